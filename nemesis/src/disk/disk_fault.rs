@@ -3,9 +3,9 @@
 //! The node sees errors and a full disk as results of its system calls. Errors affect all files, the file that was
 //! written last, or (`disk-error:REGEX`) those whose path in the node's data directory matches. A server may exit when
 //! its disk fails, and many should: while such a fault is active, exits of the node and its log messages are tolerated,
-//! and other faults do not touch its processes. Nothing is tolerated for slow disks, nor for short writes, which POSIX
-//! always allows. A node with a slow disk can be paused and killed: its pending disk operations are completed first,
-//! because a process that waits for a file system can be neither stopped nor killed.
+//! and other faults do not touch its processes. Nothing is tolerated for slow disks. A node with a slow disk can be
+//! paused and killed: its pending disk operations are completed first, because a process that waits for a file system
+//! can be neither stopped nor killed.
 //!
 //! Evidence: a probe process that writes to the disk like the node fails, has to wait, or (as the kernel counts them)
 //! needs more calls than blocks. Healed: the probe succeeds, and the node answers.

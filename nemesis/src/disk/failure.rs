@@ -61,9 +61,10 @@ pub(crate) enum Failure {
 }
 
 impl Failure {
-    /// Whether a server may exit because of it.
+    /// Whether a server may exit because of it. A local file system makes a write short only when space runs out, and servers
+    /// such as PostgreSQL take it for that.
     pub(crate) fn is_fatal(&self) -> bool {
-        matches!(self, Self::Errors { .. } | Self::Full { .. })
+        matches!(self, Self::Errors { .. } | Self::ShortWrites { .. } | Self::Full { .. })
     }
 }
 
