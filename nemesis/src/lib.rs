@@ -52,6 +52,6 @@ pub use links::switch::SwitchError;
 pub use nemesis::{Nemesis, UnknownNemesis};
 pub use network::links;
 pub use process::registry::Registry;
-pub use process::{ProcessError, Processes, procfs};
+pub use process::{ProcessError, Processes, output, procfs};
 pub use recovery::heal_everything;
 pub use trigger::{Event, OpenOperation, OpenOperations, Trigger, UnknownEvent};

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use anstream::adapter::strip_str;
 use checker::run_health;
 use history::{Nanos, NodeId, RunEvent, RunPaths};
+use nemesis::output;
 use targets::Target;
 use targets::system::System;
 
@@ -139,24 +140,21 @@ fn search_file(path: &Path, rules: &Rules<'_>, tolerated: &[Range<u64>]) -> Sear
 pub(crate) fn explain_crashes(paths: &RunPaths, events: &mut Vec<RunEvent>) {
     let time = events.last().map(RunEvent::time).unwrap_or_default();
     let nodes: Vec<NodeId> = run_health::unexplained_crashes(events).into_iter().cloned().collect();
-    let ended_itself = |node: &NodeId| {
-        events.iter().any(|event| match event {
-            RunEvent::Exited { node: exited, status, .. } => exited == node && status.starts_with("exit "),
-            _ => false,
-        })
-    };
     let explain = |node: NodeId| {
-        let last = || first_found(paths, &node, None, last_line).filter(|_| ended_itself(&node));
-        let (file, line, text) = cause(paths, &node, None).or_else(last)?;
+        let exits = events.iter().filter_map(|event| match event {
+            RunEvent::Exited { node: exited, status, licensed, .. } if *exited == node => {
+                Some((status, licensed))
+            }
+            _ => None,
+        });
+        let (process, (status, _)) = exits.enumerate().filter(|(_, (_, licensed))| !**licensed).last()?;
+        let find = |find| first_found(paths, &node, None, Some(process), find);
+        let last = || find(last_line).filter(|_| status.starts_with("exit "));
+        let (file, line, text) = find(log_cause::cause).or_else(last)?;
         Some(RunEvent::ForbiddenLog { time, node, file, line, text })
     };
     let explained: Vec<RunEvent> = nodes.into_iter().filter_map(explain).collect();
     events.extend(explained);
-}
-
-/// What the logs of a node say about its end: file, number and text of a line.
-fn cause(paths: &RunPaths, node: &NodeId, system: Option<&System>) -> Option<(String, u64, String)> {
-    first_found(paths, node, system, log_cause::cause)
 }
 
 /// The last line of a log that is not empty, with its number.
@@ -165,22 +163,27 @@ fn last_line(lines: &[String]) -> Option<(usize, String)> {
     Some((at + 1, lines[at].clone()))
 }
 
-/// What is found first in the logs of a node, beginning with the one that it wrote to last.
+/// What is found first in the logs of a node, beginning with the one that it wrote to last: file, number and text of a line. Only
+/// the output of one process is searched, by default of the last one that has ended.
 fn first_found(
     paths: &RunPaths,
     node: &NodeId,
     system: Option<&System>,
+    process: Option<usize>,
     find: fn(&[String]) -> Option<(usize, String)>,
 ) -> Option<(String, u64, String)> {
     by_time(paths, node, system).into_iter().rev().find_map(|log| {
-        let (number, text) = find(&lines(&log))?;
-        Some((log.strip_prefix(&paths.dir).unwrap_or(&log).display().to_string(), number as u64, text))
+        let (mut lines, part) = (lines(&log), output::of_process(&log, process));
+        lines.truncate(part.end);
+        let (number, text) = find(lines.get(part.start..)?)?;
+        let file = log.strip_prefix(&paths.dir).unwrap_or(&log).display().to_string();
+        Some((file, (part.start + number) as u64, text))
     })
 }
 
-/// The same for error messages; if it is not known, what the node wrote last.
+/// Why the last process of a node has ended, for error messages; if that is not known, what the node wrote last.
 pub(crate) fn last_words(paths: &RunPaths, node: &NodeId, system: Option<&System>) -> String {
-    match cause(paths, node, system) {
+    match first_found(paths, node, system, None, log_cause::cause) {
         Some((file, number, text)) => format!("Its log says: {text} ({file}:{number})."),
         None => end(paths, node, system),
     }
@@ -301,6 +304,38 @@ mod tests {
             "{line:?}"
         );
         assert!(matches!(found("signal 9"), Some(RunEvent::Exited { .. })));
+    }
+
+    #[test]
+    fn crash_is_explained_only_by_what_its_process_wrote() {
+        let dir = tempfile::tempdir().unwrap();
+        let (paths, node, time) = (RunPaths::new(dir.path()), NodeId::numbered(2), Nanos(1));
+        std::fs::create_dir_all(paths.node(&node)).unwrap();
+        let log = paths.node(&node).join("stderr.log");
+        let mut written = String::new();
+        for output in ["FATAL: tolerated\n", "started\nno space\n", "", "FATAL: later\n"] {
+            written.push_str(output);
+            std::fs::write(&log, &written).unwrap();
+            output::mark_exit(&log).unwrap();
+        }
+        let explanation = |crashed: usize| {
+            let exited = |process| {
+                let (node, status) = (node.clone(), "exit status 1".to_owned());
+                RunEvent::Exited { time, node, pid: 7, status, licensed: process != crashed }
+            };
+            let mut events = vec![RunEvent::FirstAcknowledged { time }];
+            events.extend((0..4).map(exited));
+            explain_crashes(&paths, &mut events);
+            match events.pop() {
+                Some(RunEvent::ForbiddenLog { line, text, .. }) => Some((line, text)),
+                _ => None,
+            }
+        };
+        assert_eq!(explanation(1), Some((3, "no space".to_owned())));
+        assert_eq!(explanation(2), None);
+        std::fs::write(&log, written + "bad option\n").unwrap();
+        output::mark_exit(&log).unwrap();
+        assert!(last_words(&paths, &node, None).ends_with("bad option"));
     }
 
     /// A node whose server panics in colours, with these keys in its description.

@@ -13,6 +13,7 @@ mod downgrade;
 mod external;
 pub(crate) mod kill;
 pub(crate) mod limit;
+pub mod output;
 pub(crate) mod pause;
 pub(crate) mod place;
 pub mod procfs;

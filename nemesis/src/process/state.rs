@@ -9,6 +9,7 @@ use history::{NodeId, RunEvent};
 use tokio::sync::{Mutex, mpsc, watch};
 
 use super::downgrade::Downgrade;
+use super::output;
 use super::place::{Place, Removal};
 use super::procfs::Identity;
 use crate::clock::NodeClock;
@@ -111,6 +112,10 @@ pub(super) async fn follow(
             }
             GuardianEvent::Exited { node, identity, status } => {
                 registry.set_main(&node, None);
+                for log in state.borrow().nodes.get(&node).into_iter().flat_map(NodeState::logs) {
+                    // Without the mark, the whole log counts as the output of the process.
+                    _ = output::mark_exit(log);
+                }
                 let refusal = state.borrow().nodes.get(&node).and_then(NodeState::refusal);
                 let licensed = refusal.is_some() || state.borrow().expects(&node, status);
                 let (time, pid, text) = (sink.now(), identity.pid, status.to_string());

@@ -1,0 +1,45 @@
+//! Which lines of a node's output each of its processes wrote.
+//!
+//! All processes of a node append to the same logs. For each exit, `stderr.exits` has a line with the length of `stderr.log` at that
+//! time, in lines and in bytes. Readers use the lines, because removing secrets changes the number of bytes.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Seek, SeekFrom, Write};
+use std::ops::Range;
+use std::path::Path;
+
+const EXTENSION: &str = "exits";
+
+/// Notes that a process that wrote to a log has ended.
+pub fn mark_exit(log: &Path) -> io::Result<()> {
+    let (mut lines, bytes) = lengths(log).pop().unwrap_or_default();
+    let mut input = BufReader::new(File::open(log)?);
+    input.seek(SeekFrom::Start(bytes))?;
+    while input.skip_until(b'\n')? > 0 {
+        lines += 1;
+    }
+    let mut exits = File::options().append(true).create(true).open(log.with_extension(EXTENSION))?;
+    writeln!(exits, "{lines} {}", input.stream_position()?)
+}
+
+/// The lines of a log, from 0, that a process wrote: the one with this number, from 0, or else the last one that has ended. All lines
+/// if that is not known.
+pub fn of_process(log: &Path, process: Option<usize>) -> Range<usize> {
+    let lengths = lengths(log);
+    let mut parts = lengths.windows(2).map(|part| part[0].0..part[1].0);
+    let part = match process {
+        Some(number) => parts.nth(number),
+        None => parts.next_back(),
+    };
+    part.unwrap_or(0..usize::MAX)
+}
+
+/// The lines and bytes of a log at its beginning, and at each exit.
+fn lengths(log: &Path) -> Vec<(usize, u64)> {
+    let exits = std::fs::read_to_string(log.with_extension(EXTENSION)).unwrap_or_default();
+    let length = |line: &str| {
+        let (lines, bytes) = line.split_once(' ')?;
+        Some((lines.parse().ok()?, bytes.parse().ok()?))
+    };
+    std::iter::once((0, 0)).chain(exits.lines().map_while(length)).collect()
+}
