@@ -178,8 +178,8 @@ impl Key<'_, '_> {
 
     /// Checks that elements of one transaction are in the order in which it appended them.
     fn check_order(&mut self, version: usize, writer: u32) {
-        let earlier = self.accesses.iter().zip(&self.scratch.version_of);
-        let earlier = earlier.take(self.scratch.writers[version] as usize).rev();
+        let at = self.scratch.writers[version] as usize;
+        let earlier = self.accesses[..at].iter().zip(&self.scratch.version_of[..at]).rev();
         let mut own = earlier.take_while(|(access, _)| access.transaction() == writer);
         let Some((_, version_of)) = own.find(|(access, _)| access.is_write()) else { return };
         if *version_of == SEVERAL || (1..version).contains(&(*version_of as usize)) {
@@ -235,7 +235,9 @@ impl Key<'_, '_> {
     fn relate_read(&mut self, at: usize, access: Access, later: &mut Fan, edges: &mut Edges) -> bool {
         let reader = access.transaction();
         let list = elements(self.log.values(), access.value);
-        if !self.longest.starts_with(list) {
+        // Without an early exit, several elements are compared at once.
+        let differs = || list.iter().zip(self.longest).fold(0, |bits, (a, b)| bits | a.0 ^ b.0) != 0;
+        if list.as_ptr() != self.longest.as_ptr() && differs() {
             let readers = [reader, self.reader];
             self.key_anomalies.add(Phenomenon::IncompatibleOrder, self.name, access.value, &readers);
             return false;

@@ -306,6 +306,7 @@ impl<'a> Reader<'a> {
 }
 
 /// The elements of a list; none for an absent value.
+#[inline]
 pub(super) fn elements(values: &Values, list: ValueId) -> &[ValueId] {
     values.list(list).unwrap_or_default()
 }
