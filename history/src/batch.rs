@@ -2,10 +2,10 @@
 //!
 //! The batches are merged in the order of the file, so the number of threads changes neither the history nor the first error.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::path::Path;
-use std::sync::mpsc;
-use std::thread;
+use std::thread::{self, ScopedJoinHandle};
 
 use memchr::{memchr, memrchr};
 
@@ -122,58 +122,34 @@ fn other_event(line: &[u8], is_run: bool) -> Result<Option<Event>, String> {
     canonical::exact(line, parsed, |event: &Event| !is_run && canonical::is_rounded(&event.value)).map(Some)
 }
 
-/// The number of batches for each thread.
-const BATCHES_PER_THREAD: usize = 2;
-
 /// Parses the batches of a file, in several threads if it is long. `merge` gets them in the order of the file.
 pub(crate) fn in_order(
     batches: &mut Batches,
     mut merge: impl FnMut(&Batch) -> Result<(), ReadError>,
 ) -> Result<(), ReadError> {
-    let (mut batch, mut threads) = (Batch::default(), threads::for_work(1));
-    while threads == 1 {
-        if batches.next_bytes == MOST_BYTES / 2 {
-            threads = threads::for_work(usize::MAX);
-        }
-        if !batches.fill(&mut batch)? {
-            return Ok(());
-        }
-        batch.parse();
-        merge(&batch)?;
-    }
     thread::scope(|scope| {
-        let start = |_| {
-            let ((queue, tasks), (parsed, results)) = (mpsc::channel::<Batch>(), mpsc::channel());
-            scope.spawn(move || {
-                for mut batch in tasks {
-                    batch.parse();
-                    // After an error in an earlier batch there is no receiver.
-                    let _ = parsed.send(batch);
+        let (mut batch, mut threads, mut parsing) = (Batch::default(), threads::for_work(1), VecDeque::new());
+        let parsed =
+            |thread: ScopedJoinHandle<Batch>| thread.join().expect("invariant: parsing cannot panic");
+        let read = loop {
+            if batches.next_bytes == MOST_BYTES / 2 {
+                threads = threads::for_work(usize::MAX);
+            }
+            match batches.fill(&mut batch) {
+                Ok(true) if threads == 1 => batch.parse(),
+                Ok(true) => {
+                    parsing.push_back(scope.spawn(move || {
+                        batch.parse();
+                        batch
+                    }));
+                    let is_full = parsing.len() > threads;
+                    batch = parsing.pop_front_if(|_| is_full).map(parsed).unwrap_or_default();
                 }
-            });
-            (queue, results)
+                end => break end,
+            }
+            merge(&batch)?;
         };
-        let workers: Vec<_> = (0..threads).map(start).collect();
-        let (mut read, mut left) = (Ok(true), BATCHES_PER_THREAD * threads);
-        // The threads take turns. Each batch is merged when its turn comes again, and then filled with further lines.
-        for (turn, (queue, results)) in workers.iter().cycle().enumerate() {
-            let mut batch = Batch::default();
-            if turn >= BATCHES_PER_THREAD * threads {
-                batch = results.recv().expect("invariant: parsing does not panic");
-                merge(&batch)?;
-            }
-            if let Ok(true) = read {
-                read = batches.fill(&mut batch);
-            }
-            if let Ok(true) = read {
-                queue.send(batch).expect("invariant: the thread waits for batches");
-                continue;
-            }
-            left -= 1;
-            if left == 0 {
-                break;
-            }
-        }
+        parsing.into_iter().try_for_each(|thread| merge(&parsed(thread)))?;
         read.map(drop)
     })
 }

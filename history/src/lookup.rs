@@ -12,6 +12,9 @@ use rustc_hash::FxBuildHasher;
 /// The number of searches whose memory is loaded at once.
 pub(crate) const PREFETCHED: usize = 64;
 
+/// Tables with fewer slots are at most a quarter full, which is faster; others three quarters.
+const LARGE: usize = 1 << 18;
+
 /// The numbers from 0, in the order in which their hashes were added.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Lookup {
@@ -22,7 +25,7 @@ pub(crate) struct Lookup {
 
 impl Lookup {
     /// The first number with this hash for which `is_same` holds.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn find(&self, hash: u32, is_same: impl Fn(u32) -> bool) -> Option<u32> {
         let (mut at, tag) = self.start(hash);
         let mask = self.slots.len().checked_sub(1)?;
@@ -41,7 +44,8 @@ impl Lookup {
         let mut first = self.hashes.len();
         assert!(first < i32::MAX as usize, "invariant: fewer than 2^31 different values in a history");
         self.hashes.push(hash);
-        if self.hashes.len() * 4 > self.slots.len() * 3 {
+        let quarters = if self.slots.len() < LARGE { 1 } else { 3 };
+        if self.hashes.len() * 4 > self.slots.len() * quarters {
             (first, self.slots) = (0, vec![0; PREFETCHED.max(2 * self.slots.len())]);
         }
         for number in first..self.hashes.len() {

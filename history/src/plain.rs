@@ -12,7 +12,7 @@ mod recent;
 use crate::interned::{Interned, InternedEvent};
 use crate::values::Kind;
 use crate::{EventKind, NameId, Nanos, Process, ValueId};
-use recent::{Recent, Words};
+use recent::{LEAST_ELEMENTS, LISTS, RecentList};
 
 /// Integers with more digits may need more than 64 bits.
 const MAX_DIGITS: usize = 18;
@@ -20,6 +20,9 @@ const MAX_DIGITS: usize = 18;
 const MAX_TIME_DIGITS: usize = 19;
 /// Lists in lists have at most this depth.
 const MAX_DEPTH: u32 = 8;
+
+/// The number of short strings that are remembered: two for each byte of a hash.
+const WORDS: usize = 2 << 8;
 
 /// The bits of the fields without a default.
 const REQUIRED: u32 = 0b1_1111;
@@ -29,7 +32,14 @@ pub(crate) struct Scanner<'a> {
     text: &'a str,
     at: usize,
     pub(crate) interned: &'a mut Interned,
-    recent: Recent,
+    /// Short strings as numbers, with their ids: values in the even slots, names in the odd ones.
+    words: [(u64, u32); WORDS],
+    lists: Vec<RecentList>,
+    /// The elements of all lists that are being read, and their ends.
+    elements: Vec<ValueId>,
+    ends: Vec<u32>,
+    /// The key of the event.
+    key: u32,
 }
 
 /// The fields of an event.
@@ -42,14 +52,14 @@ struct Fields {
 
 impl<'a> Scanner<'a> {
     pub(crate) fn new(text: &'a str, interned: &'a mut Interned) -> Self {
-        Self { text, at: 0, interned, recent: Recent::default() }
+        let (words, lists) = ([(0, 0); WORDS], vec![RecentList::default(); LISTS]);
+        Self { text, at: 0, interned, words, lists, elements: Vec::new(), ends: Vec::new(), key: 0 }
     }
 
     /// The event on the line that starts at a position, and the start of the next line; `None` if the line is not plain, or not a
     /// valid event.
     pub(crate) fn event(&mut self, start: usize) -> Option<(InternedEvent, usize)> {
         self.at = start;
-        self.recent.lists.begin();
         let mut fields = Fields { is_open: self.eat("{"), seen: 0 };
         let mut event = InternedEvent::default();
         while fields.is_open {
@@ -78,9 +88,10 @@ impl<'a> Scanner<'a> {
         self.field(fields, 5, "\"node\":", &mut event.node, Self::name)?;
         self.field(fields, 4, "\"f\":", &mut event.f, Self::name)?;
         self.field(fields, 6, "\"key\":", &mut event.key, Self::name)?;
-        let place = event.key.0;
-        self.recent.lists.key = place;
-        self.field(fields, 7, "\"value\":", &mut event.value, |scanner| scanner.value(MAX_DEPTH, place))?;
+        self.key = event.key.0;
+        self.field(fields, 7, "\"value\":", &mut event.value, |scanner| {
+            scanner.value(MAX_DEPTH, usize::MAX)
+        })?;
         self.field(fields, 8, "\"intended\":", &mut event.intended, |scanner| scanner.time().map(Some))?;
         self.field(fields, 9, "\"final\":", &mut event.is_final, Self::bool)?;
         self.field(fields, 10, "\"error\":", &mut event.error, Self::name)
@@ -121,8 +132,10 @@ impl<'a> Scanner<'a> {
     /// Skips spaces, and `token` if it follows.
     #[inline(always)]
     fn eat(&mut self, token: &str) -> bool {
-        self.skip_spaces();
-        let is_next = self.rest().starts_with(token.as_bytes());
+        let is_next = self.rest().starts_with(token.as_bytes()) || {
+            self.skip_spaces();
+            self.rest().starts_with(token.as_bytes())
+        };
         self.at += if is_next { token.len() } else { 0 };
         is_next
     }
@@ -151,34 +164,22 @@ impl<'a> Scanner<'a> {
     }
 
     /// The id of a string: that of the same word before, or a new one.
-    #[inline]
-    fn interned<T: Copy + Default>(
-        &mut self,
-        words: impl Fn(&mut Recent) -> &mut Words<T>,
-        intern: impl FnOnce(&mut Interned, &str) -> T,
-    ) -> Option<T> {
-        let word = self.word();
-        if let Some((word, length)) = word
-            && let Some(id) = words(&mut self.recent).get(word)
-        {
+    #[inline(always)]
+    fn interned(&mut self, is_name: bool) -> Option<u32> {
+        let (word, length) = self.word().unwrap_or_default();
+        let slot = (word.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 56) as usize * 2 + usize::from(is_name);
+        if word != 0 && self.words[slot].0 == word {
             self.at += length + 2;
-            return Some(id);
+        } else {
+            let (text, Interned { names, values }) = (self.string()?, &mut *self.interned);
+            let id = if is_name { names.intern(text).0 } else { values.intern_text(Kind::Text, text).0 };
+            self.words[slot] = (word, id);
         }
-        let text = self.string()?;
-        let id = intern(self.interned, text);
-        word.into_iter().for_each(|(word, _)| words(&mut self.recent).set(word, id));
-        Some(id)
+        Some(self.words[slot].1)
     }
 
     fn name(&mut self) -> Option<NameId> {
-        self.interned(|recent| &mut recent.names, |interned, text| interned.names.intern(text))
-    }
-
-    fn text(&mut self) -> Option<ValueId> {
-        self.interned(
-            |recent| &mut recent.texts,
-            |interned, text| interned.values.intern_text(Kind::Text, text),
-        )
+        self.interned(true).map(NameId)
     }
 
     /// An integer of at most `limit` digits, without a sign.
@@ -223,21 +224,24 @@ impl<'a> Scanner<'a> {
         if self.eat("true") { Some(true) } else { self.eat("false").then_some(false) }
     }
 
-    /// A plain value, with lists of at most this depth. Values at the same `place` are probably similar.
-    fn value(&mut self, depth: u32, place: u32) -> Option<ValueId> {
+    /// A plain value, with lists of at most this depth. The list around it has the elements from `first` on.
+    #[inline(always)]
+    fn value(&mut self, depth: u32, first: usize) -> Option<ValueId> {
         self.skip_spaces();
         match self.rest().first()? {
-            b'"' => self.text(),
+            b'"' => self.interned(false).map(ValueId),
             b'0'..=b'9' | b'-' => self.integer(),
-            b'[' => self.list(depth.checked_sub(1)?, place),
+            b'[' => self.list(depth.checked_sub(1)?, first),
             _ if self.eat("null") => Some(ValueId::ABSENT),
             _ => self.bool().map(|value| if value { ValueId::TRUE } else { ValueId::FALSE }),
         }
     }
 
+    #[inline(always)]
     fn integer(&mut self) -> Option<ValueId> {
         let start = self.at;
-        let is_negative = self.eat("-");
+        let is_negative = self.rest().first() == Some(&b'-');
+        self.at += usize::from(is_negative);
         let number = self.digits(MAX_DIGITS)?.cast_signed();
         // `-0` is equal to `0`, but has another text.
         let is_plain = !is_negative || number != 0;
@@ -246,26 +250,39 @@ impl<'a> Scanner<'a> {
         is_plain.then(|| i32::try_from(integer).ok().and_then(ValueId::of_small).unwrap_or_else(large))
     }
 
-    fn list(&mut self, depth: u32, place: u32) -> Option<ValueId> {
-        self.eat("[");
-        if self.eat("]") {
-            return Some(self.interned.values.intern_list(&[]));
+    fn list(&mut self, depth: u32, outer_first: usize) -> Option<ValueId> {
+        let place = recent::place(self.key, self.elements.get(outer_first..).unwrap_or_default());
+        let (start, first, slot) = (self.at + 1, self.elements.len(), place as usize % LISTS);
+        let earlier = &self.lists[slot];
+        let known = if earlier.place == place { earlier.common(self.text.as_bytes(), start) } else { 0 };
+        let (earlier_id, earlier_start) = (earlier.id, earlier.start);
+        self.at = start + earlier.ends[..known].last().map_or(0, |end| *end as usize);
+        let mut is_next =
+            if known > 0 { self.eat(",") } else { !self.rest().trim_ascii_start().starts_with(b"]") };
+        while is_next {
+            let element = self.value(depth, first)?;
+            self.elements.push(element);
+            self.ends.push((self.at - start) as u32);
+            is_next = self.eat(",");
         }
-        let start = self.at;
-        let (open, known_bytes) = self.recent.lists.open(place, self.rest());
-        self.at += known_bytes;
-        let mut is_over = open.known > 0 && self.eat("]");
-        let mut is_next = open.known == 0 || is_over || self.eat(",");
-        while is_next && !is_over {
-            self.skip_spaces();
-            let place = if self.rest().starts_with(b"[") { self.recent.lists.place(&open) } else { 0 };
-            let element = self.value(depth, place)?;
-            self.recent.lists.push(element, self.at - start);
-            is_over = self.eat("]");
-            is_next = is_over || self.eat(",");
+        self.eat("]").then_some(())?;
+        let (rest, recent) = (&self.elements[first..], &mut self.lists[slot]);
+        let id = match known {
+            0 => self.interned.values.intern_list(rest),
+            _ => self.interned.values.intern_after(earlier_id, known, rest),
+        };
+        // A list within this one may have replaced the earlier one.
+        if !rest.is_empty()
+            && known + rest.len() >= LEAST_ELEMENTS
+            && (known == 0 || recent.start == earlier_start)
+        {
+            (recent.place, recent.id, recent.start) = (place, id, start);
+            recent.ends.truncate(known);
+            recent.ends.extend_from_slice(&self.ends[first..]);
         }
-        is_next
-            .then(|| self.recent.lists.close(open, &self.text.as_bytes()[start..], &mut self.interned.values))
+        self.elements.truncate(first);
+        self.ends.truncate(first);
+        Some(id)
     }
 }
 
@@ -352,6 +369,27 @@ mod tests {
             // As Python writes it.
             assert_same(&line.replace("\":", "\": ").replace(",\"", ", \""));
             prop_assert_eq!(super::tests::event(&line), Some(event));
+        }
+
+        /// Each list keeps a part of the one before. An inner list can have the place of the outer one.
+        #[test]
+        fn lists_with_common_beginnings_have_the_meaning_of_serde(
+            changes in vec((0..4_usize, vec(select(vec![
+                "1", "12", " 1", "1 ", "\"a\"", "\"a,\"", "[]", "[1,1,1,1,1,1,1,1]", "[1, 1,1,1,1,1,1,1,12]", "null",
+            ]), 0..5)), 1..40),
+        ) {
+            let (mut text, mut list, mut interned) = (String::new(), Vec::new(), Interned::default());
+            for (removed, added) in changes {
+                list.splice(list.len().saturating_sub(removed).., added);
+                text += &format!(r#"{{"index":1,"time":1,"type":"ok","process":1,"f":"r","value":[{}]}}"#, list.join(","));
+                text += "\n";
+            }
+            let (mut scanner, mut at) = (Scanner::new(&text, &mut interned), 0);
+            for line in text.lines() {
+                let (event, end) = scanner.event(at).unwrap();
+                prop_assert_eq!(scanner.interned.restore(&event), serde_json::from_str(line).unwrap());
+                at = end;
+            }
         }
 
         #[test]

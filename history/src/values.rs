@@ -49,7 +49,8 @@ impl ValueId {
     /// The id of the same value where the values of a part of the file have these ids.
     #[inline]
     pub(crate) fn translated(self, ids: &[Self]) -> Self {
-        if self.0 & INLINE == 0 { ids[self.0 as usize] } else { self }
+        // Integers in ids are larger than the number of values.
+        *ids.get(self.0 as usize).unwrap_or(&self)
     }
 
     /// The lower 31 bits as a signed integer.
@@ -161,6 +162,7 @@ impl Values {
     }
 
     /// Interns the list of the elements of a range and of `rest`, which has this hash.
+    #[inline(always)]
     fn intern_hashed_list(&mut self, shared: Range<usize>, rest: &[ValueId], hash: u32) -> ValueId {
         let len = shared.len() + rest.len();
         let is_same = |id| {
@@ -173,7 +175,10 @@ impl Values {
         if let Some(id) = self.find_hashed(Kind::List, hash, is_same) {
             return id;
         }
-        let start = if shared.is_empty() && len >= LONG_LIST {
+        let start = if shared.is_empty() && len < LONG_LIST {
+            self.lists.extend(rest.iter().copied());
+            self.lists.len() - len
+        } else if shared.is_empty() {
             let known = self.known_beginning(rest);
             let new = &rest[known.len()..];
             self.place(known, new)
@@ -228,7 +233,7 @@ impl Values {
                 continue;
             }
             let is_long = place.len() >= LONG_LIST;
-            let known = longest.get(&place.start).filter(|_| is_long);
+            let known = if is_long { longest.get(&place.start) } else { None };
             let known = known.map_or(0..0, |known| self.range(known.0));
             let shared = known.start..known.end.min(known.start + place.len());
             rest.clear();
@@ -269,6 +274,7 @@ impl Values {
     }
 
     /// Adds an entry for the text or the list that was stored last.
+    #[inline]
     fn add(&mut self, hash: u32, kind: Kind, start: usize, len: usize) -> ValueId {
         let id = self.lookup.push(hash);
         self.entries.push(Entry::new(kind, start, len));
@@ -332,7 +338,7 @@ impl Values {
         self.find_hashed(Kind::List, hash, |id| self.lists[self.range(id)] == *list)
     }
 
-    #[inline]
+    #[inline(always)]
     fn find_hashed(&self, kind: Kind, hash: u32, is_same: impl Fn(u32) -> bool) -> Option<ValueId> {
         self.lookup.find(hash, |id| self.entries[id as usize].kind() == kind && is_same(id)).map(ValueId)
     }

@@ -12,7 +12,6 @@ const PARTS: usize = 8;
 pub(super) struct Beside {
     parts: Receiver<io::Result<Vec<u8>>>,
     current: io::Cursor<Vec<u8>>,
-    failure: Option<(io::ErrorKind, String)>,
 }
 
 impl Beside {
@@ -22,28 +21,23 @@ impl Beside {
         let mut read_part = move || {
             let mut part = Vec::with_capacity(PART_BYTES);
             let read = (&mut input).take(PART_BYTES as u64).read_to_end(&mut part);
-            let is_full = part.len() == PART_BYTES;
             // What was read before an error is still valid.
-            let sent =
-                sender.send(Ok(part)).and_then(|()| read.err().map_or(Ok(()), |e| sender.send(Err(e))));
-            is_full && sent.is_ok()
+            let is_wanted = sender.send(Ok(part)).is_ok();
+            while let Err(error) = &read
+                && sender.send(Err(io::Error::new(error.kind(), error.to_string()))).is_ok()
+            {}
+            is_wanted && matches!(read, Ok(PART_BYTES))
         };
         thread::Builder::new().name("unpack".into()).spawn(move || while read_part() {})?;
-        Ok(Self { parts, current: io::Cursor::default(), failure: None })
+        Ok(Self { parts, current: io::Cursor::default() })
     }
 }
 
 impl Read for Beside {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.current.position() == self.current.get_ref().len() as u64 {
-            if let Some((kind, text)) = &self.failure {
-                return Err(io::Error::new(*kind, text.clone()));
-            }
-            match self.parts.recv() {
-                Ok(Ok(part)) => self.current = io::Cursor::new(part),
-                Ok(Err(error)) => self.failure = Some((error.kind(), error.to_string())),
-                Err(_) => return Ok(0),
-            }
+            let Ok(part) = self.parts.recv() else { return Ok(0) };
+            self.current = io::Cursor::new(part?);
         }
         self.current.read(buffer)
     }
