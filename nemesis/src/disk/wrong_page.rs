@@ -25,7 +25,7 @@ use history::NodeId;
 use regex_lite::Regex;
 
 use crate::disk::{Corruption, Disk, Failure, Form, probes};
-use crate::fault::{EVIDENCE_LIMIT, Fault, FaultError, LOOK_INTERVAL, Request, Scope, Skip};
+use crate::fault::{EVIDENCE_LIMIT, Fault, FaultError, LOOK_INTERVAL, Request, Scope, Skip, retry};
 use crate::faults::description::{Argument, Description, Need, Removes, resolve};
 use crate::links::FaultId;
 use crate::process::kill::End;
@@ -51,6 +51,8 @@ pub(crate) const BIT_FLIP: Description = Description {
 
 /// The possible rates: one in so many reads is wrong.
 const ONE_IN: [usize; 3] = [1, 1, 2];
+/// How long to wait for nodes that catch up, as they do after most other faults; in election timeouts.
+const CATCH_UP_UNITS: u32 = 4;
 /// Prints a checksum of the page on the disk, without the page cache.
 const READ_PAGE: &str = "dd if=\"$0\" iflag=direct bs=4096 skip=PAGE count=1 2>/dev/null | cksum";
 
@@ -83,15 +85,9 @@ impl Fault for WrongPage {
         let files = request.argument.map(Regex::new).transpose().map_err(|error| Skip(error.to_string()))?;
         let processes = cluster.processes();
         let eligible = |node: &NodeId| processes.is_active(node) && processes.disk(node).is_some();
+        retry(cluster.election_timeout() * CATCH_UP_UNITS, || all_are_whole(cluster)).await?;
         let victims = Victims::choose(&chosen, cluster, eligible).await?;
         let node = victims.only_one()?;
-        for other in processes.nodes() {
-            if !cluster.is_whole(&other).await {
-                return Err(Skip(format!(
-                    "{other} does not confirm that it has everything that it acknowledged"
-                )));
-            }
-        }
         let mut rng = SeededRng::new(!request.seed);
         let one_in = *rng.pick(&ONE_IN).expect("invariant: there are some");
         let seed = rng.seed();
@@ -168,6 +164,15 @@ impl Fault for WrongPage {
         let answering = bring_up_tolerated(cluster, &mut self.victims).await;
         Ok(format!("{}{}", repaired?, answering?))
     }
+}
+
+async fn all_are_whole(cluster: &dyn Cluster) -> Result<(), Skip> {
+    for node in cluster.processes().nodes() {
+        if !cluster.is_whole(&node).await {
+            return Err(Skip(format!("{node} does not confirm that it has everything that it acknowledged")));
+        }
+    }
+    Ok(())
 }
 
 impl WrongPage {

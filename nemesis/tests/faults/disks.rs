@@ -104,6 +104,17 @@ async fn exit_because_of_a_corrupt_page_is_tolerated() {
     }
 }
 
+#[tokio::test]
+async fn page_is_corrupted_only_when_all_nodes_have_caught_up() {
+    for (lagging_answers, skipped) in [(1, 0), (usize::MAX, 1)] {
+        let Some(mut scene) = Scene::with_disks().await else { return };
+        scene.cluster.system().lagging_answers = lagging_answers;
+        let (summary, events) =
+            scene.run_whole(&[fault(SOME_RECORDS, A_WHILE, Kind::BitFlip, "read one")]).await;
+        assert_eq!(summary.kinds[&Kind::BitFlip].skipped, skipped, "{events:#?}");
+    }
+}
+
 /// Only matching files are corrupted, and none before later fsyncs have settled its pages.
 #[tokio::test]
 async fn unselected_files_are_left_alone() {

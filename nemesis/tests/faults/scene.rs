@@ -72,6 +72,8 @@ pub(crate) struct Behaviour {
     pub(crate) refuses_until: Option<Instant>,
     /// Whether it does not answer operations instead.
     pub(crate) is_silent: bool,
+    /// How many more answers say that a node still catches up.
+    pub(crate) lagging_answers: usize,
     /// Whether the reads that are sent to its nodes are lost.
     pub(crate) loses_reads: bool,
     /// The fault that the user describes.
@@ -171,6 +173,11 @@ impl Cluster for Beating {
             // A node that has ended reads nothing.
             let _ = stream.write_all(&[READ]).await;
         }
+    }
+
+    async fn is_whole(&self, _node: &NodeId) -> bool {
+        let left = &mut self.system().lagging_answers;
+        std::mem::replace(left, left.saturating_sub(1)) == 0
     }
 
     fn offers_membership(&self) -> bool {
