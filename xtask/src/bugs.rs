@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -10,13 +10,26 @@ use std::time::Duration;
 use anyhow::ensure;
 use serde::Deserialize;
 
-use crate::bounded;
+use crate::{acceptance, bounded};
 
 const BUGS: &str = "harness/src/cli/reproduce/bugs.toml";
 /// Most runs show the bug, so several in a row do not miss it by chance.
 const ATTEMPTS: u64 = 5;
 /// More than the longest load and the slowest start need.
 const RUN_LIMIT: Duration = Duration::from_secs(900);
+
+/// Which bugs, and how.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Options {
+    /// The bugs [default: all whose servers can be installed]
+    pub(crate) names: Vec<String>,
+    /// The seed of the first attempt
+    #[arg(long, default_value_t = 1)]
+    pub(crate) seed: u64,
+    /// The build of shakedown to use [default: a new one]
+    #[arg(long, value_name = "PATH")]
+    pub(crate) binary: Option<PathBuf>,
+}
 
 #[derive(Debug, Deserialize)]
 struct Known {
@@ -28,13 +41,21 @@ struct Bug {
     fixed: Option<String>,
 }
 
-/// Runs all whose servers can be installed, with other seeds each time.
-pub(crate) fn run(root: &Path, shakedown: &Path, store: &Path, seed: u64) -> anyhow::Result<()> {
-    let known: Known = toml::from_str(&fs::read_to_string(root.join(BUGS))?)?;
-    let wrong = Mutex::new(Vec::new());
-    crate::at_once(known.bugs.into_iter(), |(name, bug)| {
+/// Runs those whose servers can be installed.
+pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
+    let Options { names, seed, binary } = options;
+    let Known { mut bugs } = toml::from_str(&fs::read_to_string(root.join(BUGS))?)?;
+    for name in names {
+        ensure!(bugs.contains_key(name), "there is no bug `{name}`; `shakedown reproduce` lists them");
+    }
+    bugs.retain(|name, _| names.is_empty() || names.contains(name));
+    let (seed, store) = (*seed, root.join(format!("target/bugs/{seed}")));
+    fs::create_dir_all(&store)?;
+    let shakedown = binary.clone().map_or_else(|| acceptance::build(root, &store, "shakedown", &[]), Ok)?;
+    let are_right = Mutex::new(BTreeMap::new());
+    crate::at_once(bugs.into_iter(), |(name, bug)| {
         let reproduce = |options: &[&str], seed: Option<u64>| {
-            let mut command = Command::new(shakedown);
+            let mut command = Command::new(&shakedown);
             command.args(["reproduce", "--yes"]).args(options).arg(&name).arg("--out").arg(store.join(&name));
             match seed {
                 Some(seed) => command.arg(format!("--seed={seed}")),
@@ -55,15 +76,20 @@ pub(crate) fn run(root: &Path, shakedown: &Path, store: &Path, seed: u64) -> any
                 break;
             }
         }
-        // 1 is a violation. A run that decided nothing is no mistake here.
-        let is_clean = bug.fixed.is_none() || reproduce(&["--fixed"], Some(seed))?.status.code() != Some(1);
-        println!("   {name} with the fix: {}", if is_clean { "nothing" } else { "a violation" });
-        if !is_seen || !is_clean {
-            wrong.lock().expect("no job panics").push(name);
+        let mut is_clean = true;
+        if bug.fixed.is_some() {
+            let fixed = reproduce(&["--fixed"], Some(seed))?.status;
+            println!("   {name} with the fix: {fixed}");
+            // 1 is a violation. A run that decided nothing is no mistake here.
+            is_clean = fixed.code() != Some(1);
         }
+        are_right.lock().expect("no job panics").insert(name, is_seen && is_clean);
         Ok(())
     })?;
-    let wrong = wrong.into_inner().expect("no job panicked");
+    let are_right = are_right.into_inner().expect("no job panicked");
+    ensure!(!are_right.is_empty(), "no server could be installed");
+    let wrong: Vec<String> =
+        are_right.into_iter().filter(|(_, is_right)| !is_right).map(|(name, _)| name).collect();
     ensure!(wrong.is_empty(), "missed, or also in the release with the fix: {}", wrong.join(", "));
     Ok(())
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand};
 
 use crate::bench::{checker, node, recorder, transactions};
-use crate::{nightly, slurm, systems};
+use crate::{bugs, nightly, slurm, systems};
 
 /// House rules, continuous integration and benchmarks of shakedown.
 #[derive(Debug, Parser)]
@@ -27,6 +27,8 @@ pub(crate) enum Task {
     Acceptance,
     /// The systems that come with shakedown, with their known-bad settings; writes docs/systems.md
     Systems(systems::Options),
+    /// The known bugs of released servers: each must be seen in its release, and not in the one with the fix
+    Bugs(bugs::Options),
     /// A campaign on Slurm with killed and requeued tasks. The packages of Slurm are unpacked, not installed
     Slurm(slurm::Options),
     /// An archive with the program for machines without Rust, in `target/package`

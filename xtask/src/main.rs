@@ -47,6 +47,7 @@ fn run(task: Task) -> anyhow::Result<()> {
         Task::Unprivileged => unprivileged::run(root()),
         Task::Acceptance => acceptance::run(root()),
         Task::Systems(options) => systems::run(root(), &options),
+        Task::Bugs(options) => bugs::run(root(), &options),
         Task::Package => package::run(root()),
         Task::Slurm(options) => slurm::run(root(), &options),
         Task::Bench(benchmark) => bench::run(root(), &benchmark),

@@ -50,7 +50,9 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     std::fs::create_dir_all(&work)?;
     let shakedown = acceptance::build(root, &work, "shakedown", &[])?;
     crate::step("default runs of safe servers", || test_safe_servers(root, &work))?;
-    crate::step("known bugs", || bugs::run(root, &shakedown, &work.join(format!("bugs-{seed}")), seed))?;
+    crate::step("known bugs", || {
+        bugs::run(root, &bugs::Options { names: Vec::new(), seed, binary: Some(shakedown.clone()) })
+    })?;
     crate::step("campaign on Slurm", || {
         slurm::run(root, &slurm::Options { binary: Some(shakedown.clone()) })
     })?;
