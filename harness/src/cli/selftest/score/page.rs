@@ -78,7 +78,9 @@ impl Score {
              name, is\nnot looked at when schedules and workloads are improved.\n\n`random` is the default without the power failures at \
              acknowledgements. Triggers at other events, such as `kill@hub`\nand `partition@answer`, are not in the default: in a run each they \
              showed no mutant that the default missed. Nor did shorter pauses of\nrefused clients, or a leader that is paused while it \
-             is cut off, show more in two runs each of seven mutants that are often missed.\n",
+             is cut off, show more in two runs each of seven mutants that are often missed.\nRuns with two to four kinds of faults, \
+             drawn anew each time, detected 16 mutants in one try, so the default has fixed kinds.\nA table that learns within a \
+             campaign is not built, because triggers have missed their goal of twice as many.\n",
             all.count(),
             faulty.len()
         );
@@ -181,8 +183,8 @@ impl Score {
             "\n## Method\n\n```\ncargo run --release --features mutants -- selftest --score bench/detection.json --page \
              docs/detection.md --effort default,random,mix,directed --seeds 10\n```\n\nThis writes the page, and makes only the runs that \
              [bench/detection.json](../bench/detection.json) lacks, so that it can be interrupted.\nDirected runs are made for mutants that \
-             the others missed.\n\n{} runs, of which {undecided} ended `unknown` and {broken} `infrastructure`; {} processors ({}), several \
-             runs at a time; commits {}.",
+             the others missed.\n\n{} runs, of which {undecided} ended `unknown` and {broken} `infrastructure`; several runs at a time, the last ones on \
+             {} processors ({}); commits {}.",
             self.runs.len(),
             of_machine("processors"),
             of_machine("processor"),
@@ -219,9 +221,10 @@ fn mean(counts: &[usize]) -> Option<(f64, f64)> {
     (counts.len() > 1).then(|| (mean, (squares / (number - 1.0) / number).sqrt()))
 }
 
-fn median(mut values: Vec<usize>) -> Option<usize> {
+fn median(mut values: Vec<usize>) -> Option<f64> {
     values.sort_unstable();
-    values.get(values.len() / 2).copied()
+    let upper = values.get(values.len() / 2)?;
+    Some((values[(values.len() - 1) / 2] + upper) as f64 / 2.0)
 }
 
 #[cfg(test)]
@@ -284,6 +287,7 @@ mod tests {
             [run(effort, Some("A1"), seed, checks(0)), run(effort, Some("A5"), seed, checks(1))]
         });
         let page = Score { schema: 1, environment: BTreeMap::new(), runs: runs.collect() }.page(&VARIANTS);
+        assert!(page.contains("| default | none | 2 | 1.5 of 2 |"), "{page}");
         assert!(page.contains("detects 1.5 and `random` 1.0: 1.50 times as many (0.50 to 2.50,"), "{page}");
     }
 
