@@ -235,7 +235,7 @@ impl Key<'_, '_> {
     fn relate_read(&mut self, at: usize, access: Access, later: &mut Fan, edges: &mut Edges) -> bool {
         let reader = access.transaction();
         let list = elements(self.log.values(), access.value);
-        // Without an early exit, several elements are compared at once.
+        // No read is longer than `longest`. Without an early exit, several elements are compared at once.
         let differs = || list.iter().zip(self.longest).fold(0, |bits, (a, b)| bits | a.0 ^ b.0) != 0;
         if list.as_ptr() != self.longest.as_ptr() && differs() {
             let readers = [reader, self.reader];

@@ -141,13 +141,13 @@ pub(crate) fn explain_crashes(paths: &RunPaths, events: &mut Vec<RunEvent>) {
     let time = events.last().map(RunEvent::time).unwrap_or_default();
     let nodes: Vec<NodeId> = run_health::unexplained_crashes(events).into_iter().cloned().collect();
     let explain = |node: NodeId| {
-        let exits = events.iter().filter_map(|event| match event {
-            RunEvent::Exited { node: exited, status, licensed, .. } if *exited == node => {
-                Some((status, licensed))
-            }
+        let exits =
+            events.iter().filter(|event| matches!(event, RunEvent::Exited { node: of, .. } if *of == node));
+        let crashes = exits.enumerate().filter_map(|(process, exit)| match exit {
+            RunEvent::Exited { status, licensed: false, .. } => Some((process, status)),
             _ => None,
         });
-        let (process, (status, _)) = exits.enumerate().filter(|(_, (_, licensed))| !**licensed).last()?;
+        let (process, status) = crashes.last()?;
         let find = |find| first_found(paths, &node, None, Some(process), find);
         let last = || find(last_line).filter(|_| status.starts_with("exit "));
         let (file, line, text) = find(log_cause::cause).or_else(last)?;
