@@ -5,7 +5,8 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::path::Path;
-use std::thread::{self, ScopedJoinHandle};
+use std::sync::{Mutex, mpsc};
+use std::thread;
 
 use memchr::{memchr, memrchr};
 
@@ -123,33 +124,45 @@ fn other_event(line: &[u8], is_run: bool) -> Result<Option<Event>, String> {
 }
 
 /// Parses the batches of a file, in several threads if it is long. `merge` gets them in the order of the file.
+///
+/// Only the calling thread can read and merge, so it parses only while the next batch is not ready.
 pub(crate) fn in_order(
     batches: &mut Batches,
     mut merge: impl FnMut(&Batch) -> Result<(), ReadError>,
 ) -> Result<(), ReadError> {
+    let (queue, queued) = mpsc::channel();
+    let queued = Mutex::new(queued);
+    let parse = |(mut batch, parsed): (Batch, mpsc::SyncSender<Batch>)| {
+        batch.parse();
+        parsed.send(batch).ok()
+    };
+    let wait_for_work = || queued.lock().ok()?.recv().ok();
+    let spare_work = || queued.try_lock().ok()?.try_recv().ok();
+    let mut merge_next = |next: mpsc::Receiver<Batch>| {
+        let mut ready = next.try_recv();
+        while ready.is_err() && spare_work().and_then(parse).is_some() {
+            ready = next.try_recv();
+        }
+        let batch = ready.or_else(|_| next.recv()).expect("invariant: parsing cannot panic");
+        merge(&batch).map(|()| batch)
+    };
     thread::scope(|scope| {
-        let (mut batch, mut threads, mut parsing) = (Batch::default(), threads::for_work(1), VecDeque::new());
-        let parsed =
-            |thread: ScopedJoinHandle<Batch>| thread.join().expect("invariant: parsing cannot panic");
-        let read = loop {
-            if batches.next_bytes == MOST_BYTES / 2 {
-                threads = threads::for_work(usize::MAX);
+        // The other threads end when the queue is dropped.
+        let (queue, mut others, mut pending, mut batch) = (queue, 0, VecDeque::new(), Batch::default());
+        let mut read = batches.fill(&mut batch);
+        while let Ok(true) = read {
+            let useful = if batches.next_bytes == MOST_BYTES / 2 { usize::MAX } else { 1 };
+            for _ in others + 1..threads::for_work(useful) {
+                scope.spawn(|| while wait_for_work().and_then(parse).is_some() {});
+                others += 1;
             }
-            match batches.fill(&mut batch) {
-                Ok(true) if threads == 1 => batch.parse(),
-                Ok(true) => {
-                    parsing.push_back(scope.spawn(move || {
-                        batch.parse();
-                        batch
-                    }));
-                    let is_full = parsing.len() > threads;
-                    batch = parsing.pop_front_if(|_| is_full).map(parsed).unwrap_or_default();
-                }
-                end => break end,
-            }
-            merge(&batch)?;
-        };
-        parsing.into_iter().try_for_each(|thread| merge(&parsed(thread)))?;
-        read.map(drop)
+            let (parsed, next) = mpsc::sync_channel(1);
+            queue.send((batch, parsed)).expect("invariant: the queue is open");
+            pending.push_back(next);
+            let is_full = pending.len() > 2 * others;
+            batch = pending.pop_front_if(|_| is_full).map(&mut merge_next).transpose()?.unwrap_or_default();
+            read = batches.fill(&mut batch);
+        }
+        pending.into_iter().try_for_each(|next| merge_next(next).map(drop)).and(read.map(drop))
     })
 }

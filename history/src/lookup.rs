@@ -24,41 +24,46 @@ pub(crate) struct Lookup {
 }
 
 impl Lookup {
-    /// The first number with this hash for which `is_same` holds.
+    /// The first number with this hash for which `is_same` holds, or else the free slot for the hash.
     #[inline(always)]
-    pub(crate) fn find(&self, hash: u32, is_same: impl Fn(u32) -> bool) -> Option<u32> {
+    pub(crate) fn find(&self, hash: u32, is_same: impl Fn(u32) -> bool) -> Result<u32, usize> {
         let (mut at, tag) = self.start(hash);
-        let mask = self.slots.len().checked_sub(1)?;
-        loop {
-            let number = self.slots[at].checked_sub(1)? ^ tag;
-            if number as usize <= mask && is_same(number) {
-                return Some(number);
+        while let Some(slot @ 1..) = self.slots.get(at) {
+            let number = (slot - 1) ^ tag;
+            if (number as usize) < self.slots.len() && is_same(number) {
+                return Ok(number);
             }
-            at = (at + 1) & mask;
+            at = (at + 1) & (self.slots.len() - 1);
         }
+        Err(at)
     }
 
-    /// Adds the next number, and returns it.
-    #[inline]
-    pub(crate) fn push(&mut self, hash: u32) -> u32 {
-        let mut first = self.hashes.len();
-        assert!(first < i32::MAX as usize, "invariant: fewer than 2^31 different values in a history");
+    /// Adds the next number in the free slot for its hash, and returns it.
+    #[inline(always)]
+    pub(crate) fn push(&mut self, hash: u32, free: usize) -> u32 {
         self.hashes.push(hash);
         let quarters = if self.slots.len() < LARGE { 1 } else { 3 };
         if self.hashes.len() * 4 > self.slots.len() * quarters {
-            (first, self.slots) = (0, vec![0; PREFETCHED.max(2 * self.slots.len())]);
+            self.grow();
+        } else {
+            self.slots[free] = self.start(hash).1 | self.hashes.len() as u32;
         }
-        for number in first..self.hashes.len() {
+        self.hashes.len() as u32 - 1
+    }
+
+    #[cold]
+    fn grow(&mut self) {
+        assert!(self.slots.len() < 1 << 31, "invariant: at most 1.6 billion different values in a history");
+        // Fresh zeroed memory would cause two page faults for each page: it is read before it is written.
+        self.slots.fill(0);
+        self.slots.resize(PREFETCHED.max(2 * self.slots.len()), 0);
+        for (number, hash) in self.hashes.iter().enumerate() {
             if number % PREFETCHED == 0 {
                 self.prefetch(&self.hashes[number..]);
             }
-            let (mut at, tag) = self.start(self.hashes[number]);
-            while self.slots[at] != 0 {
-                at = (at + 1) & (self.slots.len() - 1);
-            }
-            self.slots[at] = tag | (number as u32 + 1);
+            let free = self.find(*hash, |_| false).unwrap_err();
+            self.slots[free] = self.start(*hash).1 | (number as u32 + 1);
         }
-        self.hashes.len() as u32 - 1
     }
 
     /// Loads the slots of the first hashes into the processor's cache.

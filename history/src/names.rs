@@ -22,10 +22,11 @@ pub struct Names {
 impl Names {
     /// Interns a string.
     pub fn intern(&mut self, name: &str) -> NameId {
-        self.find(name).unwrap_or_else(|| {
+        let hash = hash_text(name);
+        self.find_hashed(name, hash).unwrap_or_else(|free| {
             self.text.push_str(name);
             self.ends.push(self.text.len() as u64);
-            NameId(self.lookup.push(hash_text(name)) + 1)
+            NameId(self.lookup.push(hash, free) + 1)
         })
     }
 
@@ -48,9 +49,11 @@ impl Names {
 
     /// The id of a string, if it is interned.
     pub fn find(&self, name: &str) -> Option<NameId> {
-        self.lookup
-            .find(hash_text(name), |at| self.get(NameId(at + 1)) == Some(name))
-            .map(|at| NameId(at + 1))
+        self.find_hashed(name, hash_text(name)).ok()
+    }
+
+    fn find_hashed(&self, name: &str, hash: u32) -> Result<NameId, usize> {
+        self.lookup.find(hash, |at| self.get(NameId(at + 1)) == Some(name)).map(|at| NameId(at + 1))
     }
 
     /// The string; `None` for [`NameId::NONE`].

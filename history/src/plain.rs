@@ -4,14 +4,14 @@
 //! them, with no white space but spaces. [`crate::HistoryWriter`] and most other programs write nothing else. `serde_json` reads
 //! all other lines, and reports the errors.
 //!
-//! Short strings are recognized as a whole, and a list that begins like the previous one at its place is read only from their first
-//! difference; see [`recent`].
+//! Lists that were read shortly before are recognized by their texts, as a whole or by their beginnings; see [`recent`].
 
 mod recent;
 
 use crate::interned::{Interned, InternedEvent};
+use crate::lookup::hash_text;
 use crate::values::Kind;
-use crate::{EventKind, NameId, Nanos, Process, ValueId};
+use crate::{EventKind, NameId, Nanos, ValueId};
 use recent::{LEAST_ELEMENTS, LISTS, RecentList};
 
 /// Integers with more digits may need more than 64 bits.
@@ -21,9 +21,6 @@ const MAX_TIME_DIGITS: usize = 19;
 /// Lists in lists have at most this depth.
 const MAX_DEPTH: u32 = 8;
 
-/// The number of short strings that are remembered: two for each byte of a hash.
-const WORDS: usize = 2 << 8;
-
 /// The bits of the fields without a default.
 const REQUIRED: u32 = 0b1_1111;
 
@@ -32,8 +29,8 @@ pub(crate) struct Scanner<'a> {
     text: &'a str,
     at: usize,
     pub(crate) interned: &'a mut Interned,
-    /// Short strings as numbers, with their ids: values in the even slots, names in the odd ones.
-    words: [(u64, u32); WORDS],
+    /// Texts of micro-operations by their hashes, with their ids.
+    steps: Vec<(&'a str, ValueId)>,
     lists: Vec<RecentList>,
     /// The elements of all lists that are being read, and their ends.
     elements: Vec<ValueId>,
@@ -52,8 +49,8 @@ struct Fields {
 
 impl<'a> Scanner<'a> {
     pub(crate) fn new(text: &'a str, interned: &'a mut Interned) -> Self {
-        let (words, lists) = ([(0, 0); WORDS], vec![RecentList::default(); LISTS]);
-        Self { text, at: 0, interned, words, lists, elements: Vec::new(), ends: Vec::new(), key: 0 }
+        let (steps, lists) = (vec![("", ValueId::ABSENT); LISTS], vec![RecentList::default(); LISTS]);
+        Self { text, at: 0, interned, steps, lists, elements: Vec::new(), ends: Vec::new(), key: 0 }
     }
 
     /// The event on the line that starts at a position, and the start of the next line; `None` if the line is not plain, or not a
@@ -84,7 +81,9 @@ impl<'a> Scanner<'a> {
         self.field(fields, 0, "\"index\":", &mut event.index, Self::unsigned)?;
         self.field(fields, 1, "\"time\":", &mut event.at.time, Self::time)?;
         self.field(fields, 2, "\"type\":", &mut event.at.kind, Self::kind)?;
-        self.field(fields, 3, "\"process\":", &mut event.at.process, Self::process)?;
+        self.field(fields, 3, "\"process\":", &mut event.at.process.0, |scanner| {
+            scanner.unsigned()?.try_into().ok()
+        })?;
         self.field(fields, 5, "\"node\":", &mut event.node, Self::name)?;
         self.field(fields, 4, "\"f\":", &mut event.f, Self::name)?;
         self.field(fields, 6, "\"key\":", &mut event.key, Self::name)?;
@@ -140,46 +139,17 @@ impl<'a> Scanner<'a> {
         is_next
     }
 
-    /// A string of at most seven bytes with the quote behind it, as a number, and its length. Most strings are so short, and occur
-    /// again and again.
-    #[inline]
-    fn word(&mut self) -> Option<(u64, usize)> {
-        self.skip_spaces();
-        let (b'"', text) = self.rest().split_first()? else { return None };
-        let text = u64::from_le_bytes(*text.first_chunk()?);
-        let special = special_bytes(text).trailing_zeros();
-        // The bytes up to the first special one, which has to be the quote.
-        let word = text & u64::MAX.checked_shr(63_u32.checked_sub(special)?)?;
-        (word >> (special - 7) == u64::from(b'"')).then_some((word, special as usize / 8))
-    }
-
     /// A string without escapes.
-    #[inline]
-    fn string(&mut self) -> Option<&'a str> {
-        let is_string = self.eat("\"");
-        let start = self.at;
-        self.at += plain_length(self.rest())?;
-        let text = &self.text[start..self.at];
-        (is_string && self.eat("\"")).then_some(text)
-    }
-
-    /// The id of a string: that of the same word before, or a new one.
     #[inline(always)]
-    fn interned(&mut self, is_name: bool) -> Option<u32> {
-        let (word, length) = self.word().unwrap_or_default();
-        let slot = (word.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 56) as usize * 2 + usize::from(is_name);
-        if word != 0 && self.words[slot].0 == word {
-            self.at += length + 2;
-        } else {
-            let (text, Interned { names, values }) = (self.string()?, &mut *self.interned);
-            let id = if is_name { names.intern(text).0 } else { values.intern_text(Kind::Text, text).0 };
-            self.words[slot] = (word, id);
-        }
-        Some(self.words[slot].1)
+    fn string(&mut self) -> Option<&'a str> {
+        let rest = self.eat("\"").then(|| &self.text[self.at..])?;
+        let length = plain_length(rest.as_bytes())?;
+        self.at += length + 1;
+        (rest.as_bytes()[length] == b'"').then(|| &rest[..length])
     }
 
     fn name(&mut self) -> Option<NameId> {
-        self.interned(true).map(NameId)
+        self.string().map(|name| self.interned.names.intern(name))
     }
 
     /// An integer of at most `limit` digits, without a sign.
@@ -206,10 +176,6 @@ impl<'a> Scanner<'a> {
         self.unsigned().map(Nanos)
     }
 
-    fn process(&mut self) -> Option<Process> {
-        self.unsigned()?.try_into().ok().map(Process)
-    }
-
     fn kind(&mut self) -> Option<EventKind> {
         match self.string()? {
             "invoke" => Some(EventKind::Invoke),
@@ -228,10 +194,11 @@ impl<'a> Scanner<'a> {
     #[inline(always)]
     fn value(&mut self, depth: u32, first: usize) -> Option<ValueId> {
         self.skip_spaces();
-        match self.rest().first()? {
-            b'"' => self.interned(false).map(ValueId),
-            b'0'..=b'9' | b'-' => self.integer(),
-            b'[' => self.list(depth.checked_sub(1)?, first),
+        match self.rest() {
+            [b'"', ..] => self.string().map(|text| self.interned.values.intern_text(Kind::Text, text)),
+            [b'0'..=b'9' | b'-', ..] => self.integer(),
+            [b'[', b'"', ..] if depth == MAX_DEPTH - 1 => self.step(depth - 1, first),
+            [b'[', ..] => self.list(depth.checked_sub(1)?, first),
             _ if self.eat("null") => Some(ValueId::ABSENT),
             _ => self.bool().map(|value| if value { ValueId::TRUE } else { ValueId::FALSE }),
         }
@@ -250,8 +217,23 @@ impl<'a> Scanner<'a> {
         is_plain.then(|| i32::try_from(integer).ok().and_then(ValueId::of_small).unwrap_or_else(large))
     }
 
+    /// A micro-operation of a transaction. Most of them are repeated in the completion, or in other transactions.
+    #[inline(always)]
+    fn step(&mut self, depth: u32, outer_first: usize) -> Option<ValueId> {
+        let (start, rest) = (self.at, &self.text[self.at..]);
+        let slot = hash_text(&rest[..memchr::memchr(b']', rest.as_bytes())?]) as usize % LISTS;
+        let (text, id) = self.steps[slot];
+        if !text.is_empty() && rest.starts_with(text) {
+            self.at += text.len();
+            return Some(id);
+        }
+        let id = self.list(depth, outer_first)?;
+        self.steps[slot] = (&rest[..self.at - start], id);
+        Some(id)
+    }
+
     fn list(&mut self, depth: u32, outer_first: usize) -> Option<ValueId> {
-        let place = recent::place(self.key, self.elements.get(outer_first..).unwrap_or_default());
+        let place = recent::place(self.key, depth, self.elements.get(outer_first..).unwrap_or_default());
         let (start, first, slot) = (self.at + 1, self.elements.len(), place as usize % LISTS);
         let earlier = &self.lists[slot];
         let known = if earlier.place == place { earlier.common(self.text.as_bytes(), start) } else { 0 };
@@ -317,7 +299,7 @@ mod tests {
     use serde_json::Value;
 
     use super::*;
-    use crate::{Event, NodeId};
+    use crate::{Event, NodeId, Process};
 
     fn plain_value() -> impl Strategy<Value = Value> {
         let leaf = prop_oneof![
@@ -376,6 +358,7 @@ mod tests {
         fn lists_with_common_beginnings_have_the_meaning_of_serde(
             changes in vec((0..4_usize, vec(select(vec![
                 "1", "12", " 1", "1 ", "\"a\"", "\"a,\"", "[]", "[1,1,1,1,1,1,1,1]", "[1, 1,1,1,1,1,1,1,12]", "null",
+                r#"["]",1]"#, r#"["]",12]"#, r#"["r",[1]]"#, r#"["r",[1],2]"#,
             ]), 0..5)), 1..40),
         ) {
             let (mut text, mut list, mut interned) = (String::new(), Vec::new(), Interned::default());
@@ -440,6 +423,8 @@ mod tests {
             r#""value":[1,]"#,
             r#""value":truex"#,
             r#""value":[[[[[[[[[1]]]]]]]]]"#,
+            r#""value":[["a",[[[[[[1]]]]]]],[["a",[[[[[[1]]]]]]]]]"#,
+            r#""value":[[[[[[[[1]]]]],1,1,1,1,1,1,1]],[[[[[[[[1]]]]],1,1,1,1,1,1,1]]]]"#,
             r#""index":1"#,
             r#""other":1"#,
             r#""key":1"#,

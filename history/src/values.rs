@@ -172,9 +172,10 @@ impl Values {
                 && self.lists[split..end] == *rest
                 && (start == shared.start || self.lists[start..split] == self.lists[shared.clone()])
         };
-        if let Some(id) = self.find_hashed(Kind::List, hash, is_same) {
-            return id;
-        }
+        let free = match self.find_hashed(Kind::List, hash, is_same) {
+            Ok(id) => return id,
+            Err(free) => free,
+        };
         let start = if shared.is_empty() && len < LONG_LIST {
             self.lists.extend(rest.iter().copied());
             self.lists.len() - len
@@ -185,7 +186,7 @@ impl Values {
         } else {
             self.place(shared, rest)
         };
-        self.add(hash, Kind::List, start, len)
+        self.add(hash, free, Kind::List, start, len)
     }
 
     /// Where the elements of a new list are stored, as far as a list with a few elements less is known.
@@ -265,18 +266,16 @@ impl Values {
     }
 
     fn intern_hashed(&mut self, kind: Kind, text: &str, hash: u32) -> ValueId {
-        if let Some(id) = self.find_hashed(kind, hash, |id| self.text[self.range(id)] == *text) {
-            return id;
-        }
-        let start = self.text.len();
-        self.text.push_str(text);
-        self.add(hash, kind, start, text.len())
+        self.find_hashed(kind, hash, |id| self.text[self.range(id)] == *text).unwrap_or_else(|free| {
+            self.text.push_str(text);
+            self.add(hash, free, kind, self.text.len() - text.len(), text.len())
+        })
     }
 
     /// Adds an entry for the text or the list that was stored last.
-    #[inline]
-    fn add(&mut self, hash: u32, kind: Kind, start: usize, len: usize) -> ValueId {
-        let id = self.lookup.push(hash);
+    #[inline(always)]
+    fn add(&mut self, hash: u32, free: usize, kind: Kind, start: usize, len: usize) -> ValueId {
+        let id = self.lookup.push(hash, free);
         self.entries.push(Entry::new(kind, start, len));
         if len as u64 >= LONG {
             self.long.push((id, len));
@@ -331,15 +330,15 @@ impl Values {
     }
 
     fn find_text(&self, kind: Kind, text: &str) -> Option<ValueId> {
-        self.find_hashed(kind, hash_text(text), |id| self.text[self.range(id)] == *text)
+        self.find_hashed(kind, hash_text(text), |id| self.text[self.range(id)] == *text).ok()
     }
 
     fn find_list(&self, list: &[ValueId], hash: u32) -> Option<ValueId> {
-        self.find_hashed(Kind::List, hash, |id| self.lists[self.range(id)] == *list)
+        self.find_hashed(Kind::List, hash, |id| self.lists[self.range(id)] == *list).ok()
     }
 
     #[inline(always)]
-    fn find_hashed(&self, kind: Kind, hash: u32, is_same: impl Fn(u32) -> bool) -> Option<ValueId> {
+    fn find_hashed(&self, kind: Kind, hash: u32, is_same: impl Fn(u32) -> bool) -> Result<ValueId, usize> {
         self.lookup.find(hash, |id| self.entries[id as usize].kind() == kind && is_same(id)).map(ValueId)
     }
 

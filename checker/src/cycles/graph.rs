@@ -65,6 +65,7 @@ impl<'a> Dependencies<'a> {
     }
 
     /// The next edge of a node; `cursor` starts with 0.
+    #[inline(always)]
     pub(super) fn next_arrow(&self, node: u32, cursor: &mut u32) -> Option<Arrow> {
         let at = *cursor;
         *cursor += 1;

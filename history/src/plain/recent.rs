@@ -6,7 +6,7 @@
 
 use crate::ValueId;
 
-/// The number of lists that are remembered.
+/// The number of lists that are remembered, and that of micro-operations.
 pub(super) const LISTS: usize = 512;
 /// Shorter lists are read as fast as they are compared.
 pub(super) const LEAST_ELEMENTS: usize = 8;
@@ -35,8 +35,9 @@ impl RecentList {
     }
 }
 
-/// The place of a list that follows these elements in an event with this key.
-pub(super) fn place(key: u32, before: &[ValueId]) -> u32 {
+/// The place of a list that follows these elements in an event with this key. Lists at different depths have different places.
+pub(super) fn place(key: u32, depth: u32, before: &[ValueId]) -> u32 {
     let before = before[before.len().saturating_sub(2)..].iter();
-    before.fold(key, |place, value| (place ^ value.0).wrapping_mul(0x9e37_79b1).rotate_left(15))
+    before.fold(key, |place, value| (place ^ value.0).wrapping_mul(0x9e37_79b1).rotate_left(15)) >> 4
+        | depth << 28
 }
