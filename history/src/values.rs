@@ -359,7 +359,7 @@ impl Values {
     pub fn integer(&self, id: ValueId) -> Option<i64> {
         match id.small() {
             Some(integer) => Some(i64::from(integer)),
-            None => self.get(id)?.as_i64(),
+            None => (self.kind(id)? == Kind::Json).then(|| self.text[self.range(id.0)].parse().ok())?,
         }
     }
 

@@ -85,13 +85,13 @@ pub fn has_unexplained_state(operations: &Operations) -> bool {
     }
     (0..operations.len()).filter(|at| operations.outcome(*at) == Outcome::Ok).any(|at| {
         let list = values.list(operations.output(at)).unwrap_or_default();
-        let elements = |step: &ValueId| match values.list(*step) {
-            Some(&[_, _, read]) => values.list(read).unwrap_or_default().to_vec(),
-            _ => vec![*step],
-        };
+        let mut elements = list.iter().flat_map(|step| match values.list(*step) {
+            Some(&[_, _, read]) => values.list(read).unwrap_or_default(),
+            _ => std::slice::from_ref(step),
+        });
         let sum = sums.get(&operations.key(at)).copied().unwrap_or(0);
         let is_sum = is(at, "read") && values.integer(operations.output(at)).is_some_and(|read| read > sum);
-        is_sum || list.iter().flat_map(elements).any(|element| !added.contains(&element))
+        is_sum || elements.any(|element| !added.contains(element))
     })
 }
 
