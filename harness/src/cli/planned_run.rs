@@ -1,4 +1,4 @@
-//! `shakedown planned-run`: one run of a campaign. It ends with the process that started it.
+//! `shakedown planned-run`: one run of a campaign or of `selftest --score`. It ends with the process that started it.
 
 use rustix::process::{Signal, getppid, set_parent_process_death_signal};
 
@@ -12,7 +12,7 @@ const COMMAND_WORDS: usize = 4;
 #[derive(Debug, clap::Args)]
 #[group(id = "planned-run")]
 pub(super) struct Args {
-    /// The process id of the campaign
+    /// The process id of what has started the run
     #[arg(long)]
     parent: i32,
     #[command(flatten)]
@@ -21,7 +21,7 @@ pub(super) struct Args {
 
 pub(super) fn main(args: Args) -> anyhow::Result<u8> {
     set_parent_process_death_signal(Some(Signal::KILL))?;
-    // The campaign may have ended before the signal was asked for.
+    // The parent may have ended before the signal was asked for.
     if getppid().map(|pid| pid.as_raw_nonzero().get()) != Some(args.parent) {
         return Ok(exit::INTERRUPTED);
     }

@@ -199,7 +199,8 @@ impl Planned {
 
     fn run_in(&self, store: &Path) -> anyhow::Result<Scored> {
         let mut command = Command::new(std::env::current_exe().context("cannot find this executable")?);
-        command.args(["run", "raft", "--seed", &self.seed.to_string()]).args(self.options.split_whitespace());
+        command.args(["planned-run", "--parent", &std::process::id().to_string()]);
+        command.args(["raft", "--seed", &self.seed.to_string()]).args(self.options.split_whitespace());
         command.args(self.mutant.iter().flat_map(|mutant| ["--mutant", mutant]));
         command.arg("--ignore-traces").arg("--out").arg(store);
         let output = command.stdin(Stdio::null()).output().context("cannot start a run")?;
