@@ -56,7 +56,7 @@ pub(crate) struct Batch {
     lines: Range<usize>,
     first_line: u64,
     is_run: bool,
-    /// The strings and values of the events, with ids that have no meaning in other batches.
+    /// The strings and values of the events, with ids that have no meaning in other batches. Equal values can have different ids.
     pub(crate) interned: Interned,
     pub(crate) events: Vec<InternedEvent>,
     /// The first line that is no event. The lines after it are not parsed.

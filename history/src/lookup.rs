@@ -1,24 +1,26 @@
 //! Finds the numbers of interned values and strings by their hashes.
 //!
 //! A history of transactions has millions of values, and nearly every search in a table of this size waits for memory. Unlike a
-//! general hash table, this one needs a single cache line for a search and an insertion, and can load the lines of many searches at
-//! once. It uses linear probing, and never removes a number.
+//! general hash table, this one needs a single cache line for a search and an insertion, and can load it ahead of time. It
+//! uses linear probing, and never removes a number.
 
 use std::hash::BuildHasher;
-use std::hint::black_box;
 
+use prefetch_index::prefetch_index;
 use rustc_hash::FxBuildHasher;
 
-/// The number of searches whose memory is loaded at once.
-pub(crate) const PREFETCHED: usize = 64;
+/// Loading a slot from memory takes about as long as so many searches.
+const AHEAD: usize = 16;
 
 /// Tables with fewer slots are at most a quarter full, which is faster; others three quarters.
-const LARGE: usize = 1 << 18;
+const LARGE: usize = 1 << 21;
 
 /// The numbers from 0, in the order in which their hashes were added.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Lookup {
     pub(crate) hashes: Vec<u32>,
+    /// The numbers from this one on are all in the slots.
+    first: usize,
     /// A power of two of them. A slot is 0, or has a number plus one in the bits of a position, and a part of its hash above.
     slots: Vec<u32>,
 }
@@ -51,28 +53,33 @@ impl Lookup {
         self.hashes.len() as u32 - 1
     }
 
+    /// Adds the next number without a slot. The earlier numbers may not be found any more either.
+    pub(crate) fn push_unlisted(&mut self, hash: u32) {
+        self.hashes.push(hash);
+        self.first = self.hashes.len();
+    }
+
     #[cold]
     fn grow(&mut self) {
         assert!(self.slots.len() < 1 << 31, "invariant: at most 1.6 billion different values in a history");
         // Fresh zeroed memory would cause two page faults for each page: it is read before it is written.
         self.slots.fill(0);
-        self.slots.resize(PREFETCHED.max(2 * self.slots.len()), 0);
-        for (number, hash) in self.hashes.iter().enumerate() {
-            if number % PREFETCHED == 0 {
-                self.prefetch(&self.hashes[number..]);
-            }
+        self.slots.resize((2 * self.slots.len()).max(self.hashes.len() + 32).next_power_of_two(), 0);
+        for (number, hash) in self.hashes.iter().enumerate().skip(self.first) {
+            self.prefetch(&self.hashes, number);
             let free = self.find(*hash, |_| false).unwrap_err();
             self.slots[free] = self.start(*hash).1 | (number as u32 + 1);
         }
     }
 
-    /// Loads the slots of the first hashes into the processor's cache.
-    pub(crate) fn prefetch(&self, hashes: &[u32]) {
-        let slots = hashes.iter().take(PREFETCHED).filter_map(|hash| self.slots.get(self.start(*hash).0));
-        black_box(slots.fold(0, |all, slot| all ^ slot));
+    /// Starts to load the slot of a hash that comes soon after this position.
+    #[inline]
+    pub(crate) fn prefetch(&self, hashes: &[u32], at: usize) {
+        prefetch_index(&self.slots, hashes.get(at + AHEAD).map_or(0, |hash| self.start(*hash).0));
     }
 
     pub(crate) fn clear(&mut self) {
+        self.first = 0;
         self.hashes.clear();
         self.slots.fill(0);
     }

@@ -249,10 +249,7 @@ impl<'a> Scanner<'a> {
         }
         self.eat("]").then_some(())?;
         let (rest, recent) = (&self.elements[first..], &mut self.lists[slot]);
-        let id = match known {
-            0 => self.interned.values.intern_list(rest),
-            _ => self.interned.values.intern_after(earlier_id, known, rest),
-        };
+        let id = self.interned.values.push_list(earlier_id, known, rest);
         // A list within this one may have replaced the earlier one.
         if !rest.is_empty()
             && known + rest.len() >= LEAST_ELEMENTS
@@ -330,8 +327,9 @@ mod tests {
 
     /// The event of a plain line.
     fn event(line: &str) -> Option<Event> {
-        let mut interned = Interned::default();
-        let (event, end) = Scanner::new(line, &mut interned).event(0)?;
+        let (mut part, mut interned) = (Interned::default(), Interned::default());
+        let (event, end) = Scanner::new(line, &mut part).event(0)?;
+        let event = interned.absorb(&part)(event);
         assert_eq!(interned.values.intern(&interned.restore(&event).value), event.value, "{line}");
         (end == line.len()).then(|| interned.restore(&event))
     }

@@ -12,7 +12,7 @@ use std::ops::Range;
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 
-use crate::lookup::{Lookup, PREFETCHED, hash_text};
+use crate::lookup::{Lookup, hash_text};
 
 /// The id of an interned value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
@@ -147,18 +147,20 @@ impl Values {
         self.intern_hashed_list(0..0, list, self.hash_list(list))
     }
 
-    /// Interns the list of the first elements of another one and of `rest`.
-    pub(crate) fn intern_after(&mut self, list: ValueId, shared: usize, rest: &[ValueId]) -> ValueId {
+    /// Adds the list of the first elements of another one and of `rest`, even if it is known. This is only for the parts of a file:
+    /// [`Self::absorb`] searches for every list anyway.
+    #[inline(always)]
+    pub(crate) fn push_list(&mut self, list: ValueId, shared: usize, rest: &[ValueId]) -> ValueId {
         let Range { start, end } = self.range(list.0);
-        let range = start..start + shared;
-        let is_whole = range.end == end;
-        let hash = if is_whole {
+        let range = if shared == 0 { 0..0 } else { start..start + shared };
+        let hash = if shared > 0 && range.end == end {
             self.lookup.hashes[list.0 as usize]
         } else {
             self.hash_list(&self.lists[range.clone()])
         };
-        let hash = rest.iter().fold(hash, |hash, element| self.hash_after(hash, *element));
-        self.intern_hashed_list(range, rest, hash)
+        self.lookup.push_unlisted(rest.iter().fold(hash, |hash, element| self.hash_after(hash, *element)));
+        let start = self.place(range, rest);
+        self.add(Kind::List, start, shared + rest.len())
     }
 
     /// Interns the list of the elements of a range and of `rest`, which has this hash.
@@ -176,17 +178,15 @@ impl Values {
             Ok(id) => return id,
             Err(free) => free,
         };
-        let start = if shared.is_empty() && len < LONG_LIST {
-            self.lists.extend(rest.iter().copied());
-            self.lists.len() - len
-        } else if shared.is_empty() {
+        let start = if shared.is_empty() && len >= LONG_LIST {
             let known = self.known_beginning(rest);
             let new = &rest[known.len()..];
             self.place(known, new)
         } else {
             self.place(shared, rest)
         };
-        self.add(hash, free, Kind::List, start, len)
+        self.lookup.push(hash, free);
+        self.add(Kind::List, start, len)
     }
 
     /// Where the elements of a new list are stored, as far as a list with a few elements less is known.
@@ -202,19 +202,22 @@ impl Values {
     }
 
     /// Stores a list that begins with the elements of a range; returns its start.
+    #[inline(always)]
     fn place(&mut self, shared: Range<usize>, rest: &[ValueId]) -> usize {
-        let end = shared.end + rest.len();
-        let room = self.lists.get_mut(shared.end..end).filter(|_| !shared.is_empty());
+        let start = self.lists.len();
+        if shared.is_empty() {
+            self.lists.extend(rest.iter().copied());
+            return start;
+        }
+        let room = self.lists.get_mut(shared.end..shared.end + rest.len());
         if let Some(room) = room.filter(|room| room.iter().all(|cell| *cell == FREE)) {
             room.copy_from_slice(rest);
             return shared.start;
         }
-        let start = self.lists.len();
-        // Room for as many elements again, if more may follow.
-        let room = if shared.is_empty() { 0 } else { shared.len() + rest.len() };
         self.lists.extend_from_within(shared);
         self.lists.extend_from_slice(rest);
-        self.lists.resize(self.lists.len() + room, FREE);
+        // Room for as many elements again.
+        self.lists.resize(2 * self.lists.len() - start, FREE);
         start
     }
 
@@ -225,9 +228,7 @@ impl Values {
         let mut longest: FxHashMap<usize, ValueId> = FxHashMap::default();
         let mut rest = Vec::new();
         for (at, (entry, hash)) in part.entries.iter().zip(&part.lookup.hashes).enumerate() {
-            if at % PREFETCHED == 0 {
-                self.lookup.prefetch(&part.lookup.hashes[at..]);
-            }
+            self.lookup.prefetch(&part.lookup.hashes, at);
             let place = part.range(at as u32);
             if entry.kind() != Kind::List {
                 ids.push(self.intern_hashed(entry.kind(), &part.text[place], *hash));
@@ -268,14 +269,15 @@ impl Values {
     fn intern_hashed(&mut self, kind: Kind, text: &str, hash: u32) -> ValueId {
         self.find_hashed(kind, hash, |id| self.text[self.range(id)] == *text).unwrap_or_else(|free| {
             self.text.push_str(text);
-            self.add(hash, free, kind, self.text.len() - text.len(), text.len())
+            self.lookup.push(hash, free);
+            self.add(kind, self.text.len() - text.len(), text.len())
         })
     }
 
     /// Adds an entry for the text or the list that was stored last.
     #[inline(always)]
-    fn add(&mut self, hash: u32, free: usize, kind: Kind, start: usize, len: usize) -> ValueId {
-        let id = self.lookup.push(hash, free);
+    fn add(&mut self, kind: Kind, start: usize, len: usize) -> ValueId {
+        let id = self.entries.len() as u32;
         self.entries.push(Entry::new(kind, start, len));
         if len as u64 >= LONG {
             self.long.push((id, len));
@@ -302,6 +304,7 @@ impl Values {
     }
 
     /// The text, if the value is a string.
+    #[inline]
     pub fn str(&self, id: ValueId) -> Option<&str> {
         (self.kind(id)? == Kind::Text).then(|| &self.text[self.range(id.0)])
     }
