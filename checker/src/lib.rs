@@ -97,6 +97,7 @@ mod meter;
 mod monotonicity;
 #[cfg(test)]
 mod oracle;
+mod parallel;
 mod plain;
 #[cfg(test)]
 mod rows;

@@ -142,6 +142,15 @@ impl Edges {
         }
     }
 
+    /// Adds the edges and junctions that were found later among the same transactions.
+    pub(crate) fn followed_by(mut self, later: &Self, transactions: u32) -> Self {
+        let junctions = self.nodes - transactions;
+        let shift = |node| if node < transactions { 0 } else { junctions };
+        self.all
+            .extend(later.all.iter().map(|(from, to)| (from + shift(*from), Arrow(to.0 + shift(to.node())))));
+        Self { nodes: later.nodes + junctions, ..self }
+    }
+
     /// The memory that it uses, in bytes.
     pub(crate) fn bytes(&self) -> u64 {
         (self.all.capacity() * size_of::<(u32, Arrow)>()) as u64

@@ -67,12 +67,14 @@ impl<'a> Dependencies<'a> {
     /// The next edge of a node; `cursor` starts with 0.
     #[inline(always)]
     pub(super) fn next_arrow(&self, node: u32, cursor: &mut u32) -> Option<Arrow> {
-        let at = *cursor;
+        let at = *cursor as usize;
         *cursor += 1;
-        if node >= self.moments {
-            return self.of_moment(node, at);
+        if let Some(transaction) = node.checked_sub(self.moments) {
+            let is_last = transaction + 1 == self.transactions;
+            let head = *[node + 1, transaction].get(at + usize::from(is_last))?;
+            return Some(Arrow::new(Dependency::Junction, head));
         }
-        let (arrows, at) = (self.arrows(node), at as usize);
+        let arrows = self.arrows(node);
         if at < arrows.len() || node >= self.transactions {
             return arrows.get(at).copied();
         }
@@ -81,16 +83,6 @@ impl<'a> Dependencies<'a> {
         let in_time = next_in_time.map(|next| Arrow::new(Dependency::Realtime, self.moments + next));
         of_process.into_iter().chain(in_time).nth(at - arrows.len())
     }
-
-    fn of_moment(&self, node: u32, at: u32) -> Option<Arrow> {
-        let transaction = node - self.moments;
-        let has_next = transaction + 1 < self.transactions;
-        match at {
-            0 if has_next => Some(Arrow::new(Dependency::Junction, node + 1)),
-            0 | 1 if at == u32::from(has_next) => Some(Arrow::new(Dependency::Junction, transaction)),
-            _ => None,
-        }
-    }
 }
 
 impl Graph for Dependencies<'_> {
@@ -98,6 +90,7 @@ impl Graph for Dependencies<'_> {
         (self.moments + self.transactions) as usize
     }
 
+    #[inline(always)]
     fn next(&self, node: u32, cursor: &mut u32) -> Option<u32> {
         self.next_arrow(node, cursor).map(Arrow::node)
     }

@@ -8,8 +8,6 @@
 //! current round is finished and no further one is started. Several threads take partitions from one list when
 //! there is enough work; the results do not depend on the timing of the threads.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
-
 use history::{Operations, Outcome};
 
 use super::NAME;
@@ -21,6 +19,7 @@ use super::search::{Answer, search};
 use super::time_slices;
 use super::window::Rules;
 use crate::meter::{Limit, Meter, Poller};
+use crate::parallel::{OPERATIONS_PER_THREAD, in_parallel};
 
 /// The step limit of the first round: one millisecond, and for every operation its cost when few are open at
 /// once. A larger limit would delay later partitions that a shortcut decides.
@@ -43,9 +42,6 @@ const SHORTCUT_BYTES_PER_CALL: u64 = 128;
 
 /// The threads that ask a remote object. They need no processor while they wait.
 const REMOTE_THREADS: usize = 32;
-
-/// With fewer operations per thread, another thread costs more than it saves.
-const OPERATIONS_PER_THREAD: usize = 20_000;
 
 /// The violation of a partition, if there is one, or the limit that its last search reached.
 pub(crate) type PartitionResult<'a> = Result<Option<Violation<'a>>, Limit>;
@@ -202,29 +198,6 @@ fn share(calls: usize, round: u32) -> u64 {
 fn threads(partitions: &[Partition], open: &[usize]) -> usize {
     let operations: usize = open.iter().map(|at| partitions[*at].positions.len()).sum();
     history::threads::for_work(open.len().min(operations / OPERATIONS_PER_THREAD)).min(open.len()).max(1)
-}
-
-/// Does the work for every number of the list, in several threads with a tool each, and returns each number with its
-/// result.
-fn in_parallel<W, T: Send>(
-    threads: usize,
-    list: &[usize],
-    tool: impl Fn() -> W + Sync,
-    work: impl Fn(usize, &mut W) -> T + Sync,
-) -> Vec<(usize, T)> {
-    let next = AtomicUsize::new(0);
-    let worker = || {
-        let mut tool = tool();
-        let taken = std::iter::from_fn(|| list.get(next.fetch_add(1, Ordering::Relaxed)));
-        taken.map(|at| (*at, work(*at, &mut tool))).collect::<Vec<_>>()
-    };
-    std::thread::scope(|scope| {
-        // With fewer threads it only takes longer.
-        let spawn = |_| std::thread::Builder::new().spawn_scoped(scope, worker).ok();
-        let (others, mut done) = (Vec::from_iter((1..threads).filter_map(spawn)), worker());
-        done.extend(others.into_iter().flat_map(|other| other.join().expect("invariant: no search panics")));
-        done
-    })
 }
 
 fn is_open(result: &PartitionResult<'_>) -> bool {

@@ -1,5 +1,7 @@
 //! All anomalies of a history: those of single keys, and cycles of dependencies.
 
+use std::ops::Range;
+
 use super::cycle::cycles;
 use super::log::Log;
 use super::phenomenon::{KeyAnomalies, Phenomenon};
@@ -7,6 +9,7 @@ use super::versions::ReadFrom;
 use super::{Isolation, lists, registers, versions, visibility};
 use crate::cycles::{CyclicGraph, Dependencies, Edges, Step};
 use crate::meter::{Limit, Meter, Poller};
+use crate::parallel::{OPERATIONS_PER_THREAD, in_parallel};
 use crate::{Anomaly, Spec};
 
 /// The number of accesses between two checks of the budget.
@@ -35,7 +38,7 @@ impl Evidence {
         if spec != Spec::ListAppend {
             return self.find_in_registers(claim, log, meter);
         }
-        let edges = relate_lists(log, &mut self.key_anomalies, &mut meter.clone())?;
+        let edges = relate_lists(log, &mut self.key_anomalies, meter)?;
         self.find_cycles(spec, claim, log, edges, meter)
     }
 
@@ -69,14 +72,24 @@ impl Evidence {
     }
 }
 
-fn relate_lists(log: &Log, key_anomalies: &mut KeyAnomalies, meter: &mut Meter) -> Result<Edges, Limit> {
-    let mut edges = Edges::new(log.timeline.len());
-    let mut scratch = lists::Scratch::default();
-    for_keys(log, meter, |key| {
-        lists::relate(log, key, &mut scratch, &mut edges, key_anomalies);
-        edges.bytes()
-    })?;
-    Ok(edges)
+/// Each thread takes consecutive keys, so that the edges and anomalies have the same order as with one thread.
+fn relate_lists(log: &Log, key_anomalies: &mut KeyAnomalies, meter: &Meter) -> Result<Edges, Limit> {
+    let (keys, transactions) = (log.keys().len(), log.timeline.len());
+    let threads = history::threads::for_work(keys.min(transactions / OPERATIONS_PER_THREAD));
+    let relate = |part: usize, scratch: &mut lists::Scratch| {
+        let (mut edges, mut found, mut meter) =
+            (Edges::new(transactions), KeyAnomalies::default(), meter.clone());
+        let done = for_keys(log, part * keys / threads..(part + 1) * keys / threads, &mut meter, |key| {
+            lists::relate(log, key, scratch, &mut edges, &mut found);
+            edges.bytes()
+        });
+        (found, done.map(|()| edges), meter)
+    };
+    let parts = in_parallel(threads, &Vec::from_iter(0..threads), lists::Scratch::default, relate);
+    parts.iter().for_each(|(_, (found, ..))| key_anomalies.append(found));
+    let mut parts = parts.into_iter().map(|(_, (_, edges, _))| edges);
+    let first = parts.next().expect("invariant: there is a thread")?;
+    parts.try_fold(first, |edges, later| Ok(edges.followed_by(&later?, transactions as u32)))
 }
 
 /// The source of each access to a register, and the resulting edges.
@@ -87,7 +100,7 @@ pub(super) fn attribute(
 ) -> Result<(Edges, Vec<u32>), Limit> {
     let mut edges = Edges::new(log.timeline.len());
     let (mut writes, mut sources) = (Vec::new(), Vec::new());
-    for_keys(log, &mut meter.clone(), |key| {
+    for_keys(log, 0..log.keys().len(), &mut meter.clone(), |key| {
         registers::attribute(log, key, &mut writes, &mut sources, &mut edges, key_anomalies);
         edges.bytes() + size_of_val(&sources[..]) as u64
     })?;
@@ -105,17 +118,22 @@ pub(super) fn relate_registers(
     let read_from = ReadFrom::new(log.timeline.len(), edges);
     let more_bytes = read_from.bytes() + size_of_val(sources) as u64;
     let mut scratch = versions::Scratch::default();
-    for_keys(log, meter, |key| {
+    for_keys(log, 0..log.keys().len(), meter, |key| {
         let (sources, scratch) = (&sources[log.range(key)], &mut scratch);
         versions::Key { log, key, sources, read_from: &read_from, scratch, key_anomalies }.relate(edges);
         edges.bytes() + more_bytes
     })
 }
 
-/// Examines every key, by its index, within the budget. `examine` returns the memory in use, in bytes.
-fn for_keys(log: &Log, meter: &mut Meter, mut examine: impl FnMut(usize) -> u64) -> Result<(), Limit> {
-    let (mut accesses, last) = (0, log.keys().len().saturating_sub(1));
-    for key in 0..log.keys().len() {
+/// Examines keys, by their indices, within the budget. `examine` returns the memory in use, in bytes.
+fn for_keys(
+    log: &Log,
+    keys: Range<usize>,
+    meter: &mut Meter,
+    mut examine: impl FnMut(usize) -> u64,
+) -> Result<(), Limit> {
+    let (mut accesses, last) = (0, keys.end.saturating_sub(1));
+    for key in keys {
         let bytes = examine(key);
         accesses += log.accesses(key).len();
         if accesses >= ACCESSES_PER_CHECK || key == last {

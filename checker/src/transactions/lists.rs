@@ -57,17 +57,7 @@ pub(super) fn relate(
     key_anomalies: &mut KeyAnomalies,
 ) {
     let (name, accesses) = (log.keys()[key], log.accesses(key));
-    let mut longest = (&[][..], NONE);
-    for access in accesses.iter().filter(|access| !access.is_write()) {
-        let list = elements(log.values(), access.value);
-        if longest.1 == NONE || list.len() > longest.0.len() {
-            longest = (list, access.transaction());
-        }
-    }
-    let (longest, reader) = longest;
-    if reader == NONE {
-        return;
-    }
+    let Some((longest, reader)) = log.longest_read(key) else { return };
     let mut key = Key { log, name, accesses, longest, reader, scratch, key_anomalies };
     key.find_writers();
     key.order_writers();
@@ -82,9 +72,7 @@ impl Key<'_, '_> {
         appends.clear();
         let writes = self.accesses.iter().enumerate().filter(|(_, access)| access.is_write());
         appends.extend(writes.map(|(at, access)| (access.value, at as u32)));
-        if !appends.is_sorted() {
-            appends.sort_unstable();
-        }
+        appends.sort_unstable();
         version_of.clear();
         version_of.resize(self.accesses.len(), 0);
         writers.clear();
@@ -204,12 +192,8 @@ impl Key<'_, '_> {
     fn relate_reads(&mut self, edges: &mut Edges) -> bool {
         let mut unread = std::mem::take(&mut self.scratch.unread);
         unread.clear();
-        let version_of = &self.scratch.version_of;
-        let writes = self
-            .accesses
-            .iter()
-            .zip(version_of)
-            .filter(|(access, version_of)| access.is_write() && **version_of == 0);
+        let accesses = self.accesses.iter().zip(&self.scratch.version_of);
+        let writes = accesses.filter(|(access, version_of)| access.is_write() && **version_of == 0);
         unread.extend(
             writes.map(|(access, _)| access.transaction()).filter(|t| !self.log.timeline.has_failed(*t)),
         );

@@ -120,11 +120,12 @@ impl<'a> Log<'a> {
         self.starts[key] as usize..self.starts[key + 1] as usize
     }
 
-    /// The longest list that was read from a key.
-    pub(super) fn longest_read(&self, key: usize) -> &'a [ValueId] {
+    /// The longest list that was read from a key, and the first transaction that read such a list.
+    pub(super) fn longest_read(&self, key: usize) -> Option<(&'a [ValueId], u32)> {
         let reads = self.accesses(key).iter().filter(|access| !access.is_write());
-        let lists = reads.map(|access| elements(self.timeline.operations.values(), access.value));
-        lists.max_by_key(|list| list.len()).unwrap_or_default()
+        let lists =
+            reads.map(|read| (elements(self.timeline.operations.values(), read.value), read.transaction()));
+        lists.rev().max_by_key(|(list, _)| list.len())
     }
 
     /// The known micro-operations of a transaction, in order.
@@ -167,9 +168,6 @@ struct Reader<'a> {
     write: Option<ValueId>,
 }
 
-/// An error in a list of micro-operations.
-struct Malformed;
-
 impl<'a> Reader<'a> {
     fn new(spec: Spec, operations: &'a Operations, key_anomalies: &'a mut KeyAnomalies) -> Self {
         let write = if spec == Spec::ListAppend { "append" } else { "w" };
@@ -202,11 +200,11 @@ impl<'a> Reader<'a> {
         let is_ok = operations.outcome(at) == Outcome::Ok;
         if is_ok && !operations.output(at).is_absent() {
             let done = self.micro_operations(transaction, operations.output(at), true);
-            return done.map_err(|Malformed| malformed_output(operations, at, self.expected()));
+            return done.ok_or_else(|| malformed_output(operations, at, self.expected()));
         }
         // There is no output, which is correct for transactions without reads.
         let done = self.micro_operations(transaction, operations.input(at), false);
-        done.map_err(|Malformed| malformed_input(operations, at, self.expected()))
+        done.ok_or_else(|| malformed_input(operations, at, self.expected()))
     }
 
     /// Records the initial values of keys (see `history::import::write_initial_values`).
@@ -226,19 +224,15 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn micro_operations(
-        &mut self,
-        transaction: u32,
-        list: ValueId,
-        with_reads: bool,
-    ) -> Result<(), Malformed> {
+    /// Records a list of micro-operations; `None` if it is malformed.
+    fn micro_operations(&mut self, transaction: u32, list: ValueId, with_reads: bool) -> Option<()> {
         let values = self.operations.values();
         let first = self.accesses.len();
-        for micro in values.list(list).ok_or(Malformed)? {
-            let Some([function, key, value]) = values.list(*micro) else { return Err(Malformed) };
+        for micro in values.list(list)? {
+            let Some([function, key, value]) = values.list(*micro) else { return None };
             let is_write = Some(*function) == self.write;
             if !is_write && Some(*function) != self.read {
-                return Err(Malformed);
+                return None;
             }
             if !is_write && with_reads {
                 self.read(transaction, first, *key, *value)?;
@@ -247,19 +241,13 @@ impl<'a> Reader<'a> {
                 self.push(number, Access { owner: transaction | WRITE, value: *value });
             }
         }
-        Ok(())
+        Some(())
     }
 
-    fn read(
-        &mut self,
-        transaction: u32,
-        first: usize,
-        key: ValueId,
-        value: ValueId,
-    ) -> Result<(), Malformed> {
+    fn read(&mut self, transaction: u32, first: usize, key: ValueId, value: ValueId) -> Option<()> {
         let values = self.operations.values();
         if self.spec == Spec::ListAppend && !value.is_absent() && values.list(value).is_none() {
-            return Err(Malformed);
+            return None;
         }
         let number = self.number(key);
         let last = self.last[number as usize];
@@ -268,7 +256,7 @@ impl<'a> Reader<'a> {
             self.key_anomalies.add(Phenomenon::Internal, key, value, &[transaction]);
         }
         self.push(number, Access { owner: transaction, value });
-        Ok(())
+        Some(())
     }
 
     /// Whether a read returns what the transaction itself had read or written before.

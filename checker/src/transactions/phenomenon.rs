@@ -1,7 +1,5 @@
 //! The anomalies of transactions, with the names of Adya's thesis and of Elle, and the models that forbid them.
 
-use std::collections::BTreeMap;
-
 use history::ValueId;
 
 use super::Isolation;
@@ -145,20 +143,17 @@ pub(super) struct KeyAnomaly {
     pub transactions: Vec<u32>,
 }
 
-/// All anomalies of single keys, with their numbers.
+/// The first anomalies of single keys.
 #[derive(Debug, Default)]
 pub(super) struct KeyAnomalies {
     kept: Vec<KeyAnomaly>,
-    counts: BTreeMap<String, usize>,
     /// Accesses that prove nothing, because several transactions wrote the same value to the key.
     pub ambiguous: usize,
 }
 
 impl KeyAnomalies {
     pub(super) fn add(&mut self, phenomenon: Phenomenon, key: ValueId, value: ValueId, transactions: &[u32]) {
-        let count = self.counts.entry(phenomenon.name()).or_default();
-        *count += 1;
-        if *count <= KEPT {
+        if self.kept.iter().filter(|kept| kept.phenomenon == phenomenon).count() < KEPT {
             self.kept.push(KeyAnomaly { phenomenon, key, value, transactions: transactions.to_vec() });
         }
     }
@@ -167,8 +162,9 @@ impl KeyAnomalies {
         &self.kept
     }
 
-    /// The number of anomalies of a phenomenon, including those that were not kept.
-    pub(super) fn count(&self, phenomenon: Phenomenon) -> usize {
-        self.counts.get(&phenomenon.name()).copied().unwrap_or(0)
+    /// Adds the anomalies of later keys.
+    pub(super) fn append(&mut self, later: &Self) {
+        later.kept.iter().for_each(|one| self.add(one.phenomenon, one.key, one.value, &one.transactions));
+        self.ambiguous += later.ambiguous;
     }
 }

@@ -209,7 +209,7 @@ impl Explainer<'_> {
     /// The distance between two elements in the longest list that was read.
     fn distance(&self, key: ValueId, one: ValueId, other: ValueId) -> usize {
         let Some(at) = self.log.keys().iter().position(|name| *name == key) else { return usize::MAX };
-        let longest = self.log.longest_read(at);
+        let (longest, _) = self.log.longest_read(at).unwrap_or_default();
         let place = |element: ValueId| longest.iter().position(|other| *other == element);
         match (place(one), place(other)) {
             (Some(one), Some(other)) if one < other => other - one,

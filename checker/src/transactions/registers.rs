@@ -33,9 +33,7 @@ pub(super) fn attribute(
     writes.clear();
     let all = accesses.iter().enumerate().filter(|(_, access)| access.is_write());
     writes.extend(all.map(|(at, access)| (access.value, at as u32)));
-    if !writes.is_sorted() {
-        writes.sort_unstable();
-    }
+    writes.sort_unstable();
     let mut key = Key { log, name, accesses, writes, key_anomalies };
     // The last transaction that wrote, and its first write.
     let (mut writer, mut first) = (UNKNOWN, 0);

@@ -48,7 +48,7 @@ pub(super) fn examine(
     let mut poller = Poller::new(meter);
     examination.find_fractured_reads(&mut poller)?;
     // Causal consistency implies read atomic, so it is already ruled out.
-    if examination.key_anomalies.count(Phenomenon::FracturedRead) > 0 {
+    if examination.key_anomalies.kept().iter().any(|kept| kept.phenomenon == Phenomenon::FracturedRead) {
         return Ok(());
     }
     examination.follow_causes(meter, &mut poller)
