@@ -20,8 +20,8 @@ use nemesis::procfs::{self, Identity, TaskCount};
 use rustix::process::Signal;
 use tokio::sync::mpsc;
 
-/// A shell with a child, a daemon that left its session, and a main process that replaced the shell.
-const MESSY: &str = "sleep 7711 & (setsid sleep 7712 &) ; exec sleep 7713";
+/// A shell with a child, a daemon that left its session and its environment, and a main process that replaced the shell.
+const MESSY: &str = "sleep 7711 & (env -i setsid sleep 7712 &) ; exec sleep 7713";
 
 /// The variable with the file in which a mock orchestrator reports the loss of its guardian.
 const REPORT: &str = "SHAKEDOWN_TEST_REPORT";
@@ -70,7 +70,7 @@ async fn kill_ends_the_whole_process_tree_and_is_expected() {
 async fn exit_of_a_node_ends_its_process_tree() {
     let mut ground = Ground::new().await;
     ground
-        .add_shell(&n(1), "sleep 7711 & (setsid sleep 7712 &) ; read line < fifo; kill -9 $$")
+        .add_shell(&n(1), "sleep 7711 & (env -i setsid sleep 7712 &) ; read line < fifo; kill -9 $$")
         .await
         .unwrap();
     let fifo = ground.directory.path().join("fifo");

@@ -74,8 +74,8 @@ struct Node {
     end: OwnedFd,
     /// The exit status of the main process, while other processes of its tree may still exist.
     status: Option<ExitStatus>,
-    /// The killed processes of its tree. A dying process loses its environment, which identifies it, before its
-    /// sockets, so it is remembered until it is gone.
+    /// The killed processes of its tree. A dying process loses its environment, which may be all that identifies it,
+    /// before its sockets, so it is remembered until it is gone.
     dying: BTreeSet<Identity>,
     following: Option<Following>,
     is_outlived: bool,
@@ -279,6 +279,7 @@ impl Server {
             environment: variables
                 .map(|(name, value)| c_string(format!("{name}={value}")))
                 .collect::<Result<_, _>>()?,
+            mark: procfs::mark(node),
             directory: command.directory,
             stdin,
             stdout,

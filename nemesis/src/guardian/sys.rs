@@ -17,7 +17,8 @@ use std::time::{Duration, Instant};
 
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::process::{
-    Pid, Signal, WaitOptions, getpid, getppid, kill_process, set_parent_process_death_signal, waitpid,
+    Pid, Resource, Rlimit, Signal, WaitOptions, getpid, getppid, getrlimit, kill_process,
+    set_parent_process_death_signal, setrlimit, waitpid,
 };
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
@@ -46,6 +47,8 @@ pub(super) struct Launch<'a> {
     pub(super) is_script: bool,
     pub(super) arguments: Vec<CString>,
     pub(super) environment: Vec<CString>,
+    /// See [`crate::process::procfs::mark`].
+    pub(super) mark: u64,
     pub(super) directory: PathBuf,
     pub(super) stdin: File,
     pub(super) stdout: File,
@@ -167,6 +170,8 @@ fn prepare(launch: &Launch<'_>, guardian: Pid) -> Result<(), Failure> {
     let step = |what: &'static str| move |error: rustix::io::Errno| (what, io::Error::from(error));
     rustix::process::setsid().map_err(step("cannot create a session"))?;
     restore_signals();
+    // This fails only below a hard limit; then the session and the environment identify the node's processes.
+    let _ = setrlimit(Resource::Locks, Rlimit { current: Some(launch.mark), ..getrlimit(Resource::Locks) });
     rustix::process::chdir(&launch.directory).map_err(step("cannot enter the working directory"))?;
     rustix::stdio::dup2_stdin(&launch.stdin).map_err(step("cannot redirect standard input"))?;
     rustix::stdio::dup2_stdout(&launch.stdout).map_err(step("cannot redirect standard output"))?;

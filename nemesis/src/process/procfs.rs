@@ -9,6 +9,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::fs;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -19,6 +20,12 @@ use serde::{Deserialize, Serialize};
 
 /// The environment variable that identifies a process of a node after its parents have exited.
 pub const NODE_VARIABLE: &str = "SHAKEDOWN_NODE";
+
+/// The number that all processes of a node inherit as their soft `RLIMIT_LOCKS`, which Linux has not enforced since 2.4.25. Unlike the
+/// environment, servers do not overwrite it with their title, and it can be read until the process is reaped.
+pub(crate) fn mark(node: &NodeId) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(node) >> 1
+}
 
 /// A process, safe against the reuse of its pid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -161,10 +168,16 @@ pub fn strays(node: &NodeId, main: i32, guardian: i32) -> BTreeSet<Identity> {
 }
 
 /// Whether an adopted process descends from a node. The main process of a node leads a session; a process that left the
-/// session still has the node's name in its environment. A process that did both is not recognized.
+/// session still has the node's [`mark`]. Where a hard limit forbids that, the node's name in the environment remains.
 pub(crate) fn belongs(pid: i32, node: &NodeId, main: i32) -> bool {
     stat(pid).is_some_and(|stat| stat.session == main)
+        || soft_limit_of_locks(pid) == Some(mark(node))
         || texts(pid, "environ").contains(&format!("{NODE_VARIABLE}={node}"))
+}
+
+fn soft_limit_of_locks(pid: i32) -> Option<u64> {
+    let limits = fs::read_to_string(format!("/proc/{pid}/limits")).ok()?;
+    limits.split_once("Max file locks")?.1.split_ascii_whitespace().next()?.parse().ok()
 }
 
 /// The arguments (`cmdline`) or the environment (`environ`) of a process; empty when they cannot be read.
