@@ -8,6 +8,7 @@ use crate::list_append::{self, ListAppend};
 use crate::register::{self, Register};
 use crate::rw_register::{self, RwRegister};
 use crate::set::Set;
+use crate::workload::only_reads;
 use crate::{Feature, Properties, Template, Workload};
 
 /// The workloads that can be parts, each with the prefix of its keys. The set has no keys.
@@ -43,7 +44,10 @@ impl Workload for Parts {
 
     fn template(&self, seed: u64, worker: u32, workers: u32, i: u64) -> Template {
         let (parts, turns) = (self.choices[0], self.choices[0].len() as u64);
-        parts[(i % turns) as usize].template(seed, worker, workers, i / turns)
+        let turn = i % turns;
+        // Readers keep asking an old leader that still answers. One write or transaction would block them there.
+        let (part, seed) = if only_reads(worker, workers) { (0, seed ^ turn << 32) } else { (turn, seed) };
+        parts[part as usize].template(seed, worker, workers, i / turns)
     }
 
     fn final_templates(&self, used: u64) -> Vec<Template> {

@@ -1,11 +1,11 @@
-//! Workloads with several parts run one check for more than one of them.
+//! Workloads with several parts: who performs which, and the names of their checks.
 
 use std::collections::BTreeSet;
 
 use checker::{Budget, Claim};
 use history::{History, Nanos, Operation, Outcome};
 use serde_json::{Value, json};
-use workloads::Workload;
+use workloads::{Invocation, Request, Template, Workload};
 
 #[test]
 fn checks_of_different_parts_have_different_names() {
@@ -37,4 +37,12 @@ fn checks_of_different_parts_have_different_names() {
     assert_eq!(names(&*mixed), expected);
     let sequential = names(&*mixed.for_claim(Claim::Sequential).unwrap());
     assert_eq!(sequential.iter().collect::<BTreeSet<_>>().len(), 3, "{sequential:?}");
+}
+
+#[test]
+fn readers_of_several_parts_only_read_registers() {
+    let mixed = workloads::find("mixed").unwrap();
+    let is_read = |template| matches!(template, Template::Known(Invocation::Request(Request::Read { .. })));
+    let only_reads = |worker: &u32| (0..200).all(|i| is_read(mixed.template(1, *worker, 15, i)));
+    assert_eq!((0..15).filter(only_reads).collect::<Vec<_>>(), [10, 11, 12, 13, 14]);
 }
