@@ -6,6 +6,7 @@ pub(crate) mod addresses;
 mod applicable;
 pub(crate) mod arguments;
 mod events;
+mod faults;
 mod named;
 mod names;
 mod options;

@@ -87,7 +87,11 @@ fn needed_control(nemesis: &Nemesis) -> &'static str {
         "its clocks"
     } else if nemesis.needs_disks() || kind.damages_data() {
         "its disks"
-    } else if nemesis.needs_peer_addresses() || nemesis.needs_links() || kind.needs_switch() {
+    } else if nemesis.needs_peer_addresses()
+        || nemesis.needs_links()
+        || kind.needs_switch()
+        || kind == Kind::Idle
+    {
         "its network"
     } else {
         "its processes"

@@ -10,14 +10,14 @@ use anyhow::Context;
 use checker::Expect;
 use clap::Parser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use nemesis::{Kind, Nemesis};
-use targets::system::System;
-use targets::{Executable, Peering, Target};
+use nemesis::Nemesis;
+use targets::{Executable, Target};
 use workloads::Workload;
 
+use super::faults::{self, every_fault, is_program, nemeses, wants_all};
 use super::{
-    CONCURRENCY_LIMIT, HERE, NODE_LIMIT, Named, Net, Options, Plan, ROUTED_NODE_LIMIT, Verbatim, addresses,
-    applicable, events, parse_nemeses, separated,
+    CONCURRENCY_LIMIT, NODE_LIMIT, Named, Net, Options, Plan, ROUTED_NODE_LIMIT, Verbatim, addresses,
+    applicable, events, separated,
 };
 use crate::about::Labels;
 use crate::exit::usage;
@@ -25,8 +25,6 @@ use crate::{binary, own_workload};
 
 /// The longest run; longer ones belong into several.
 const TIME_LIMIT: Duration = Duration::from_secs(24 * 3600);
-/// A power failure when a write is acknowledged. Systems that survive power failures survive it too.
-const AT_PROMISE: &str = "power@acked";
 /// Operations per second that one machine can record.
 const RATE_LIMIT: f64 = 1e6;
 
@@ -45,7 +43,7 @@ pub(crate) struct Arguments {
     #[arg(
         long,
         value_delimiter = ',',
-        help = "The faults, separated by commas (see `shakedown list nemeses`), `none`, or `all` that the target survives [default: kill,pause,partition,power@acked; no partition for a single node; what the file of your own system says]"
+        help = "The faults, separated by commas (see `shakedown list nemeses`), `none`, or `all` that the target survives [default: kill,pause,partition,idle,black-hole,power@acked; fewer for small clusters and short runs; what the file of your own system says]"
     )]
     nemesis: Vec<String>,
     /// The number of nodes [default: 5; 1 for systems without replication]
@@ -168,7 +166,11 @@ pub(crate) fn possible_faults(arguments: &[String]) -> anyhow::Result<Vec<Nemesi
 
 pub(crate) fn plan(args: Arguments) -> anyhow::Result<Plan> {
     let (has_all, may_load) = (wants_all(&args.nemesis), args.yes || args.dry_run);
+    let has_default = args.nemesis.is_empty() && args.target.system().is_none();
     let mut plan = draft(args)?;
+    if has_default {
+        faults::add_returns_of_leaders(&mut plan);
+    }
     addresses::check(&plan, may_load)?;
     let name = plan.workload.name();
     if let Some(system) = plan.target.system().filter(|system| system.own_workload(name).is_some())
@@ -178,6 +180,7 @@ pub(crate) fn plan(args: Arguments) -> anyhow::Result<Plan> {
     }
     if has_all {
         plan.nemesis = every_fault(&plan)?;
+        faults::add_late_acknowledgements(&mut plan)?;
         let names: Vec<String> = plan.nemesis.iter().map(Nemesis::to_string).collect();
         eprintln!("{:>12} {}", "Faults", names.join(", "));
     }
@@ -243,34 +246,6 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
     })
 }
 
-fn wants_all(typed: &[String]) -> bool {
-    matches!(&separated(typed)[..], [all] if all == "all")
-}
-
-/// Every fault that is possible with the other options and that the target promises to survive.
-fn every_fault(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
-    let promised = plan.target.system().and_then(System::default_faults);
-    let mut candidates = match promised {
-        Some(faults) => parse_nemeses(&faults).map_err(usage)?,
-        // They may keep everything in memory, so they need not survive the end of a process.
-        None if is_program(&*plan.target) => {
-            [Kind::Partition, Kind::Latency, Kind::Pause].map(Nemesis::from).into()
-        }
-        None => Kind::ALL.into_iter().filter(|kind| kind.is_survived()).map(Nemesis::from).collect(),
-    };
-    let operations = plan.target.operations().iter().map(|name| format!("{}:{name}", Kind::Operation));
-    candidates.extend(parse_nemeses(&operations.collect::<Vec<_>>())?);
-    if candidates.contains(&Kind::Power.into()) {
-        candidates.extend(parse_nemeses(&[AT_PROMISE.to_owned()])?);
-    }
-    let is_possible = |nemesis: &Nemesis| {
-        let alone = Plan { nemesis: vec![nemesis.clone()], ..plan.clone() };
-        applicable::check(&alone).is_ok() && alone.with_schedule().is_ok()
-    };
-    candidates.retain(is_possible);
-    Ok(candidates)
-}
-
 /// The first workload that the target supports and that can be checked for its claim. A program of the user answers the requests
 /// of one workload only.
 fn default_workload(target: &dyn Target) -> anyhow::Result<Named<dyn Workload>> {
@@ -288,11 +263,6 @@ fn default_workload(target: &dyn Target) -> anyhow::Result<Named<dyn Workload>> 
     Ok(Named::of_target(target, name).expect("invariant: it is one of all"))
 }
 
-/// Whether the target is a program that speaks Maelstrom's protocol.
-fn is_program(target: &dyn Target) -> bool {
-    target.peering() == Peering::Messages
-}
-
 /// What connects the nodes of a system that cannot be told the addresses of proxies: a switch, where the machine allows it. `None`
 /// for other targets, and for nodes that run already.
 pub(crate) fn network(target: &dyn Target) -> anyhow::Result<Option<Verbatim<Net>>> {
@@ -306,37 +276,6 @@ pub(crate) fn network(target: &dyn Target) -> anyhow::Result<Option<Verbatim<Net
         "links"
     };
     Ok(Some(name.parse().expect("invariant: both are networks")))
-}
-
-/// The faults that were named, or those of a run for which none were.
-fn nemeses(
-    typed: &[String],
-    target: &dyn Target,
-    nodes: usize,
-    net: Option<&Net>,
-) -> anyhow::Result<Vec<Nemesis>> {
-    let names = match &separated(typed)[..] {
-        [] if !typed.is_empty() => return Err(usage("--nemesis: name a fault, or `none`")),
-        // Their faults are a later step than a first valid run.
-        [] if is_program(target) => Vec::new(),
-        [] => match target.system().and_then(System::default_faults) {
-            Some(faults) => faults,
-            None => default_faults(nodes, target.system().is_none()),
-        },
-        [none] if none == "none" || none == "all" => Vec::new(),
-        named => {
-            let here = target.system().map(|system| system.here().to_string_lossy());
-            let in_place = |name: &String| name.replace(HERE, here.as_deref().unwrap_or(HERE));
-            let full =
-                |name: String| target.system().map_or(name.clone(), |system| system.full_fault_name(&name));
-            named.iter().map(in_place).map(full).collect()
-        }
-    };
-    let mut nemeses = parse_nemeses(&names).map_err(|error| usage(format!("--nemesis: {error}")))?;
-    if typed.is_empty() {
-        nemeses.retain(|nemesis| !applicable::lacks_peer_links(target, net, nemesis.needs_peer_addresses()));
-    }
-    Ok(nemeses)
 }
 
 fn milliseconds(option: &str, time: Duration) -> anyhow::Result<u64> {
@@ -361,12 +300,6 @@ impl TargetDefaults {
         }
         Self { nodes: 1, most_nodes: 1, concurrency: "15n" }
     }
-}
-
-/// The faults of a run for which none are named. A single node has no links to cut.
-fn default_faults(nodes: usize, survives_power: bool) -> Vec<String> {
-    let faults = [("kill", true), ("pause", true), ("partition", nodes > 1), (AT_PROMISE, survives_power)];
-    faults.into_iter().filter(|(_, is_possible)| *is_possible).map(|(name, _)| name.to_owned()).collect()
 }
 
 /// A number of workers, or a multiple of the nodes.
@@ -415,7 +348,7 @@ mod tests {
     use nemesis::Kind;
 
     use super::*;
-    use crate::plan::Missing;
+    use crate::plan::{Missing, parse_nemeses};
 
     #[test]
     fn shell_takes_the_command_that_repeats_a_run_for_the_same_plan() {
@@ -515,7 +448,9 @@ write = { send = "PUT /{key}", body = "{value}" }"#;
         for (arguments, nemesis) in [
             (["", "raft", "--nodes=1"], "kill,pause,power@acked"),
             (["", "raft", "--nodes=2"], "kill,pause,partition,power@acked"),
-            (["", "raft", "--nodes=9"], "kill,pause,partition,power@acked"),
+            (["", "raft", "--nodes=9"], "kill,pause,partition,idle,black-hole,power@acked"),
+            (["", "raft", "--time-limit=5s"], "kill,pause,partition,power@acked"),
+            (["", "raft", "--quorum=never"], "kill,pause,partition,power@acked"),
             (["", "etcd", "--nodes=1"], "kill,pause,power@acked"),
             (["", "postgres", "--nodes=1"], "kill,pause,power@acked"),
         ] {
@@ -545,6 +480,8 @@ write = { send = "PUT /{key}", body = "{value}" }"#;
         );
         let never = ["damage", "clock-monotonic", "command", "scenario", "upgrade", "packet"];
         assert!(!never.iter().any(|name| has(&raft, name)), "{raft:?}");
+        let late = "scenario:late-acknowledgements";
+        assert!(has(&raft, late) && !has(&names(&["raft", "--nodes=2"]), late));
         assert!(has(&names(&["etcd"]), "operation:compact"));
         assert!(has(&names(&["etcd", "--net", "switch"]), "packet"));
         assert!(!has(&names(&["postgres"]), "partition"));

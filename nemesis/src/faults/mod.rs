@@ -50,6 +50,7 @@ registry! {
     Kill => kill::KILL,
     Pause => pause::PAUSE,
     Partition => partition::PARTITION,
+    Idle => partition::IDLE,
     Latency => link_fault::LATENCY,
     Term => kill::TERM,
     CrashLoop => crash_loop::CRASH_LOOP,

@@ -72,6 +72,19 @@ pub(crate) const BLACK_HOLE: Description = Description {
     ..PARTITION
 };
 
+pub(crate) const IDLE: Description = Description {
+    selectors: &[ALL_CLIENTS],
+    removes: Removes::By(|_, nodes| nodes),
+    ..Description::new(
+        "idle",
+        "holds all requests of clients; with kill and partition, a new leader writes less than the old one has left uncommitted",
+        resolve::<Partition>,
+    )
+};
+
+/// The selector of the links between clients and all nodes.
+pub(crate) const ALL_CLIENTS: &str = "clients-all";
+
 /// One in so many partitions resets connections.
 const RESETS_ONE_IN: usize = 2;
 
@@ -113,6 +126,7 @@ impl CutMode {
         match request.kind {
             Kind::BlackHole => Self::Loses,
             _ if links.lose_what_is_held() => Self::Drops,
+            Kind::Idle => Self::Holds,
             _ if resets() => Self::Resets,
             _ => Self::Holds,
         }
@@ -129,7 +143,9 @@ impl Fault for Partition {
         }
         let mode = CutMode::draw(request, cluster.links());
         let cut: Vec<Link> = grudges.into_iter().collect();
-        let scope = Scope::of_links(request, cluster, &cut, &cut).with(mode.words());
+        let mut scope = Scope::of_links(request, cluster, &cut, &cut).with(mode.words());
+        // No client can expect an answer.
+        scope.leaves_quorum &= request.kind != Kind::Idle;
         Ok((scope, Self { links: AffectedLinks::new(request, cluster, cut), mode, passed_before: 0 }))
     }
 
@@ -189,6 +205,7 @@ async fn shape(request: &Request<'_>, cluster: &dyn Cluster, nodes: &[NodeId]) -
         "mute-leader" => grudges::mute(&leader(cluster).await?, nodes),
         "clients-one" => grudges::cut_clients(one),
         "clients-leader" => grudges::cut_clients(&leader(cluster).await?),
+        ALL_CLIENTS => nodes.iter().flat_map(grudges::cut_clients).collect(),
         _ => by_name(request, nodes)?.into_iter().collect(),
     })
 }

@@ -2,7 +2,7 @@
 //!
 //! While no client is served, further faults test nothing. So if the active faults have taken the majority, and no
 //! operation has succeeded for a while, they are healed before another one begins. Scripts are left alone: their steps
-//! belong together.
+//! belong together. So is a cluster that is kept idle on purpose.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,7 +11,7 @@ use history::Nanos;
 use tokio::sync::watch;
 
 use crate::schedule::Quorum;
-use crate::selection::quorum::can_serve;
+use crate::selection::quorum::{is_idle, is_left_after};
 use crate::{Cluster, EventSink};
 
 /// The time without a successful operation, in election timeouts.
@@ -71,7 +71,7 @@ impl Relief {
     pub(super) async fn bring(&self, served: &Served, cluster: &dyn Cluster, sink: &EventSink) {
         let silence = sink.now().0.saturating_sub(served.last().0);
         let limit = Nanos::from(SILENCE_TIMEOUTS * cluster.election_timeout());
-        if silence < limit.0 || can_serve(cluster) {
+        if silence < limit.0 || is_idle(cluster) || is_left_after(cluster, &[], &[]) {
             return;
         }
         self.requests.send_modify(|requests| *requests += 1);

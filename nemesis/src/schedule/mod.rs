@@ -8,11 +8,15 @@
 //!   nodes with old logs take part in the election (Raft, section 5.4.1);
 //! * *uncommitted tail*: a leader is cut off with requests that it cannot commit, its successor dies as soon as it leads,
 //!   and the old leader meets the next one with a diverging log (Raft, figures 7 and 8);
+//! * *idle successor*, with `idle`: the same while no client reaches a node, and then all nodes restart. Under load the successors write
+//!   over the whole tail within milliseconds, which repairs what a node did wrong with it;
+//! * *lost appends*, with `black-hole` as well: a leader is cut off, and the first message that it gets from its successor is
+//!   not the first that was sent;
 //! * *kill during a fault*: the leader dies while another fault slows or changes the cluster, so that the election, the
 //!   first entries of the new leader and its first reads take place under that fault;
 //! * if no fault kills nodes: two kinds at the same time.
 //!
-//! With many kinds, later rounds repeat the first two, which would otherwise be rare.
+//! With many kinds, later rounds repeat the first four, which would otherwise be rare.
 //!
 //! Guarantees: at least one whole round, shortened if necessary; no fault at the beginning and at the end of the load.
 //! Selectors are resolved when the fault starts. With `timing` a user chooses other intervals, fault-free times and the
@@ -30,6 +34,7 @@ use history::{Nanos, ScheduledFault};
 
 use crate::faults::description::{Description, Removes};
 use crate::faults::scenario::{Script, Scripts};
+use crate::network::partition::ALL_CLIENTS;
 use crate::rng::SeededRng;
 use crate::selection::quorum::{majority, minority};
 use crate::{Event, Kind, Nemesis};
@@ -70,7 +75,13 @@ const DEAD_BEFORE_HEAL_UNITS: (f64, f64) = (0.3, 1.5);
 /// The time between the cut of an *uncommitted tail* and the kill of the successor. An early kill comes before the
 /// successor acknowledges anything; a late one leaves it some writes that the old leader has not seen.
 const SUCCESSOR_UNITS: (f64, f64) = (0.1, 2.0);
-/// For so many kinds a round after the first one has every *stale minority* and *uncommitted tail* once.
+/// The time in which the leader of an *idle successor* collects its tail: too short for an election.
+const TAIL_UNITS: f64 = 0.5;
+/// The time between the death of its successor and its return, and the time for which the successor is down.
+const DEAD_SUCCESSOR_UNITS: (f64, f64) = (0.5, 2.0);
+/// The time between the return of that leader and the restart of all nodes: an election, and the repair of its log.
+const REPAIR_UNITS: (f64, f64) = (2.5, 3.5);
+/// For so many kinds a round after the first one has every composition with a node that returns once.
 const KINDS_PER_COMPOSITION: usize = 4;
 /// The minimum number of whole rounds.
 const ROUNDS_AT_LEAST: usize = 1;
@@ -244,6 +255,8 @@ enum Step {
     Single(Nemesis),
     StaleMinority(Kind, &'static str),
     UncommittedTail(&'static str),
+    IdleSuccessor,
+    LostAppends,
     KillDuringFault(Nemesis),
     Both(Nemesis, Nemesis),
 }
@@ -289,6 +302,11 @@ impl Draft<'_> {
                 behind.extend(bears_both.then_some(cut_off));
                 behind.extend(self.setting.bears(2).then_some(Step::UncommittedTail("strand-leader")));
                 behind.extend(bears_both.then_some(Step::UncommittedTail("leader-minority")));
+                if has(Kind::Idle) {
+                    steps.retain(|step| !matches!(step, Step::Single(single) if single.kind() == Kind::Idle));
+                    behind.push(Step::IdleSuccessor);
+                    behind.extend(has(Kind::BlackHole).then_some(Step::LostAppends));
+                }
             }
             let times = if self.steps == 0 { 1 } else { (others.len() / KINDS_PER_COMPOSITION).max(1) };
             steps.extend(std::iter::repeat_n(behind, times).flatten());
@@ -304,6 +322,10 @@ impl Draft<'_> {
                 Step::Single(kind) => self.single(begin, kind),
                 Step::StaleMinority(kind, selector) => self.stale_minority(begin, kind, selector),
                 Step::UncommittedTail(selector) => self.uncommitted_tail(begin, selector),
+                Step::IdleSuccessor => self.idle_successor(begin),
+                Step::LostAppends => {
+                    self.add(begin, COMPOSED_UNITS, Kind::BlackHole.into(), "isolate-leader")
+                }
                 Step::KillDuringFault(fault) => self.kill_during_fault(begin, fault),
                 Step::Both(first, second) => self.both(begin, first, second),
             };
@@ -354,6 +376,19 @@ impl Draft<'_> {
         let healed = self.add(begin, COMPOSED_UNITS, Kind::Partition.into(), selector);
         let delay = self.rng.even(SUCCESSOR_UNITS.0, SUCCESSOR_UNITS.1) * self.election_timeout;
         healed.max(self.add(begin + delay, DURATION_UNITS, Kind::Kill.into(), "working-leader"))
+    }
+
+    fn idle_successor(&mut self, begin: f64) -> f64 {
+        let (unit, once) = (self.election_timeout, |units| (units, units));
+        let selector =
+            *self.rng.pick(&["strand-leader", "leader-minority"]).expect("invariant: there are two");
+        let healed = self.add(begin, once(COMPOSED_UNITS.0), Kind::Partition.into(), selector);
+        let restart = healed + self.rng.even(REPAIR_UNITS.0, REPAIR_UNITS.1) * unit;
+        let idle = begin + TAIL_UNITS * unit;
+        self.add(idle, once((restart - idle) / unit + DURATION_UNITS.0), Kind::Idle.into(), ALL_CLIENTS);
+        let (before, down) = DEAD_SUCCESSOR_UNITS;
+        self.add(healed - before * unit, once(down), Kind::Kill.into(), "working-leader");
+        self.add(restart, once(DURATION_UNITS.0), Kind::Kill.into(), "all")
     }
 
     fn kill_during_fault(&mut self, begin: f64, fault: Nemesis) -> f64 {

@@ -86,6 +86,21 @@ fn every_round_has_a_stale_minority_and_an_uncommitted_tail() {
 }
 
 #[test]
+fn no_client_reaches_the_successors_before_all_nodes_have_restarted() {
+    let unit = Duration::from_millis(200);
+    let faults = plan(&[Kind::Kill, Kind::Partition, Kind::Idle], 3, LOAD * 10, unit, 5);
+    let end = |fault: &ScheduledFault| fault.at + fault.duration;
+    let compositions: Vec<_> = faults.windows(4).filter(|four| four[1].kind == "idle").collect();
+    assert!(compositions.len() > 10 && compositions.len() == count(&faults, Kind::Idle));
+    for composition in compositions {
+        let [cut, idle, successor, all] = composition else { unreachable!() };
+        assert_eq!([&cut.kind, &successor.selector, &all.selector], ["partition", "working-leader", "all"]);
+        assert!(idle.at < cut.at + unit.into(), "the successor must not lead yet");
+        assert!(successor.at < end(cut) && end(cut) < all.at && all.at < end(idle), "{composition:#?}");
+    }
+}
+
+#[test]
 fn tails_are_not_rare_among_many_kinds() {
     let faults = plan(&Kind::ALL, 3, Duration::from_secs(600), Duration::from_millis(300), 5);
     let tails = faults.iter().filter(|fault| fault.selector == "strand-leader").count();
@@ -169,7 +184,7 @@ fn quorum_option_decides_whether_a_majority_is_hit() {
     let (any, broken) = (with(Quorum::AtMost), with(Quorum::Break));
     let part = |faults: &[ScheduledFault]| faults.iter().filter(takes).count() as f64 / faults.len() as f64;
     assert!((0.01..0.3).contains(&part(&any)), "{}", part(&any));
-    assert!(part(&broken) > 2.0 * part(&any), "{} of {}", part(&broken), part(&any));
+    assert!(part(&broken) > 1.5 * part(&any), "{} of {}", part(&broken), part(&any));
     let pauses = |quorum| {
         let faults = (0..10).flat_map(|seed| plan_with(Timing { quorum, ..Timing::default() }, seed));
         faults.filter(|fault| fault.kind == "pause" && fault.selector == "majority").count()

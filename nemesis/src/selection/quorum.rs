@@ -46,12 +46,11 @@ pub(crate) fn reaches_majority(cluster: &dyn Cluster, node: &NodeId) -> bool {
     nodes.contains(node) && processes.is_active(node) && reached.count() >= majority(nodes.len())
 }
 
-/// Whether a majority is up and connected, and clients reach a member.
-pub(crate) fn can_serve(cluster: &dyn Cluster) -> bool {
+/// Whether clients are cut off from all members.
+pub(crate) fn is_idle(cluster: &dyn Cluster) -> bool {
     let is_held = |link: &Link| cluster.links().rule(link).held;
-    let members = cluster.processes().members();
-    let is_reached = |node: &NodeId| !Link::both(node, Endpoint::Clients).iter().any(is_held);
-    members.iter().any(is_reached) && is_left_after(cluster, &[], &[])
+    let is_cut_off = |node: &NodeId| Link::both(node, Endpoint::Clients).iter().any(is_held);
+    cluster.processes().members().iter().all(is_cut_off)
 }
 
 /// Whether clients can expect answers: their own links and those of a running majority are undisturbed.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use history::{FaultPhase, RunEvent};
 use nemesis::links::{ANY_PORT, FaultId, Rule, Unattributed};
 use nemesis::{Endpoint, Kind, Link};
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::common::{eventually, n, within};
 use crate::scene::*;
@@ -24,6 +24,27 @@ async fn bytes_in_a_black_hole_never_arrive() {
     eventually("what is lost does not come back", || lost(&scene) >= 20).await;
     scene.flows().await;
     assert!(lost(&scene) >= 20);
+}
+
+#[tokio::test]
+async fn request_to_an_idle_cluster_waits_and_no_answer_is_expected() {
+    let mut scene = Scene::new().await;
+    let links = scene.cluster.links.clone();
+    let node = links.listen_clients(ANY_PORT, &n(1), scene.cluster.upstreams[&n(1)]).await.unwrap();
+    let mut client = tokio::net::TcpStream::connect(node).await.unwrap();
+    let run = scene.run(&[fault(Duration::ZERO, FOR_EVER, Kind::Idle, "clients-all")]);
+    let injected = scene.ground.next_event(|event| matches!(event, RunEvent::Fault { .. })).await;
+    assert!(matches!(injected, RunEvent::Fault { leaves_quorum: Some(false), .. }), "{injected:?}");
+    scene.phase(0, FaultPhase::Verified).await;
+    client.write_all(&[crate::ASK]).await.unwrap();
+    let requests = Link::new(Endpoint::Clients, &n(1));
+    eventually("the request waits", || {
+        let stats = links.stats()[&requests];
+        stats.bytes_held + stats.waited > 0
+    })
+    .await;
+    assert_eq!(scene.end(run).await.kinds[&Kind::Idle].effective, 1);
+    within(client.read_exact(&mut [0])).await.unwrap();
 }
 
 #[tokio::test]

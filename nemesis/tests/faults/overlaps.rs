@@ -45,10 +45,11 @@ async fn faults_that_overlap_in_any_order_leave_a_whole_cluster() {
 /// The silence counts from the start of the clock, because no client was ever served.
 #[tokio::test]
 async fn faults_that_leave_no_service_are_healed_before_others_begin() {
-    for (selector, is_relieved) in [("majority", true), ("minority", false)] {
+    let first = [(Kind::Pause, "majority"), (Kind::Pause, "minority"), (Kind::Idle, "clients-all")];
+    for ((kind, selector), is_relieved) in first.into_iter().zip([true, false, false]) {
         let mut scene = Scene::new().await;
         let faults = [
-            fault(Duration::ZERO, FOR_EVER, Kind::Pause, selector),
+            fault(Duration::ZERO, FOR_EVER, kind, selector),
             fault(A_LONG_WHILE, A_WHILE, Kind::Latency, "all"),
         ];
         let handle = scene.run_with(&faults, Rules { served: Some(Served::default()), ..Rules::default() });

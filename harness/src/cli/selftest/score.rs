@@ -38,7 +38,7 @@ const RANDOM: &str = "--nemesis kill,pause,partition";
 pub(super) enum Effort {
     /// `shakedown run` without options.
     Default,
-    /// The same with faults at random times only.
+    /// The same with kills, pauses and partitions at random times only.
     Random,
     /// Two minutes with all faults that a correct server survives.
     Mix,

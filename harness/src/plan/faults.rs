@@ -1,0 +1,112 @@
+//! The faults of a run: those that were named, the default ones, and those that `all` stands for.
+
+use nemesis::schedule::Timing;
+use nemesis::{Kind, Nemesis};
+use targets::system::System;
+use targets::{Peering, Target};
+
+use super::{HERE, Net, Plan, applicable, parse_nemeses, separated};
+use crate::exit::usage;
+
+/// A power failure when a write is acknowledged. Systems that survive power failures survive it too.
+const AT_PROMISE: &str = "power@acked";
+/// An old leader that still hears from its followers. No random overlap of faults keeps it in office for so long.
+const LATE_ACKNOWLEDGEMENTS: &str = "scenario:late-acknowledgements";
+/// The shortest load that has room for that scenario beside all other faults, in election timeouts.
+const LONG_LOAD_UNITS: u32 = 300;
+/// The same for the compositions with `idle` and `black-hole` beside the other default faults.
+const USUAL_LOAD_UNITS: u32 = 50;
+
+/// The faults that were named, or those of a run for which none were.
+pub(super) fn nemeses(
+    typed: &[String],
+    target: &dyn Target,
+    nodes: usize,
+    net: Option<&Net>,
+) -> anyhow::Result<Vec<Nemesis>> {
+    let names = match &separated(typed)[..] {
+        [] if !typed.is_empty() => return Err(usage("--nemesis: name a fault, or `none`")),
+        // Their faults are a later step than a first valid run.
+        [] if is_program(target) => Vec::new(),
+        [] => match target.system().and_then(System::default_faults) {
+            Some(faults) => faults,
+            None => default_faults(nodes, target.system().is_none()),
+        },
+        [none] if none == "none" || none == "all" => Vec::new(),
+        named => {
+            let here = target.system().map(|system| system.here().to_string_lossy());
+            let in_place = |name: &String| name.replace(HERE, here.as_deref().unwrap_or(HERE));
+            let full =
+                |name: String| target.system().map_or(name.clone(), |system| system.full_fault_name(&name));
+            named.iter().map(in_place).map(full).collect()
+        }
+    };
+    let mut nemeses = parse_nemeses(&names).map_err(|error| usage(format!("--nemesis: {error}")))?;
+    if typed.is_empty() {
+        nemeses.retain(|nemesis| !applicable::lacks_peer_links(target, net, nemesis.needs_peer_addresses()));
+    }
+    Ok(nemeses)
+}
+
+/// The faults of a run for which none are named. A single node has no links to cut.
+fn default_faults(nodes: usize, survives_power: bool) -> Vec<String> {
+    let faults = [("kill", true), ("pause", true), ("partition", nodes > 1), (AT_PROMISE, survives_power)];
+    faults.into_iter().filter(|(_, is_possible)| *is_possible).map(|(name, _)| name.to_owned()).collect()
+}
+
+/// Adds the faults with which the default schedule lets an old leader return. They need a majority without that leader.
+pub(super) fn add_returns_of_leaders(plan: &mut Plan) {
+    let has_successor = plan.nodes > 2 && plan.nemesis.contains(&Kind::Partition.into());
+    if has_successor && has_room(plan, USUAL_LOAD_UNITS) {
+        plan.nemesis.extend([Kind::Idle, Kind::BlackHole].map(Nemesis::from));
+        plan.nemesis.sort();
+    }
+}
+
+pub(super) fn wants_all(typed: &[String]) -> bool {
+    matches!(&separated(typed)[..], [all] if all == "all")
+}
+
+/// Every fault that is possible with the other options and that the target promises to survive.
+pub(super) fn every_fault(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
+    let promised = plan.target.system().and_then(System::default_faults);
+    let mut candidates = match promised {
+        Some(faults) => parse_nemeses(&faults).map_err(usage)?,
+        // They may keep everything in memory, so they need not survive the end of a process.
+        None if is_program(&*plan.target) => {
+            [Kind::Partition, Kind::Latency, Kind::Pause].map(Nemesis::from).into()
+        }
+        None => Kind::ALL.into_iter().filter(|kind| kind.is_survived()).map(Nemesis::from).collect(),
+    };
+    let operations = plan.target.operations().iter().map(|name| format!("{}:{name}", Kind::Operation));
+    candidates.extend(parse_nemeses(&operations.collect::<Vec<_>>())?);
+    if candidates.contains(&Kind::Power.into()) {
+        candidates.extend(parse_nemeses(&[AT_PROMISE.to_owned()])?);
+    }
+    let is_possible = |nemesis: &Nemesis| {
+        let alone = Plan { nemesis: vec![nemesis.clone()], ..plan.clone() };
+        applicable::check(&alone).is_ok() && alone.with_schedule().is_ok()
+    };
+    candidates.retain(is_possible);
+    Ok(candidates)
+}
+
+/// Adds the scenario to all faults, if the target survives its steps and the load has room for it.
+pub(super) fn add_late_acknowledgements(plan: &mut Plan) -> anyhow::Result<()> {
+    let has_steps =
+        [Kind::Latency, Kind::Partition].iter().all(|kind| plan.nemesis.contains(&(*kind).into()));
+    if has_steps && has_room(plan, LONG_LOAD_UNITS) && plan.nodes > 2 && plan.target.reports_leader() {
+        plan.nemesis.extend(parse_nemeses(&[LATE_ACKNOWLEDGEMENTS.to_owned()])?);
+    }
+    Ok(())
+}
+
+/// Whether the load lasts so many election timeouts, and no timing option restricts its faults.
+fn has_room(plan: &Plan, units: u32) -> bool {
+    plan.time_limit() >= plan.target.election_timeout() * units && plan.fault_timing() == Timing::default()
+}
+
+/// Whether the target is a program that speaks Maelstrom's protocol.
+pub(super) fn is_program(target: &dyn Target) -> bool {
+    target.peering() == Peering::Messages
+}
