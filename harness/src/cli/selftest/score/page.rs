@@ -75,12 +75,15 @@ impl Score {
         let _infallible = writeln!(
             text,
             "\nAll runs together detected {} of {} at least once. `left out`: a third of the mutants, chosen by a hash of their \
-             name, is\nnot looked at when schedules and workloads are improved. C1 is no longer unknown: the readers of `mixed` were changed for C4, \
-             which is of the same kind.\n\n`random` is the default without `power@acked`, `idle` and `black-hole`.\nTriggers at other events, such as `kill@hub`\nand `partition@answer`, are not in the default: in a run each they \
-             showed no mutant that the default missed. Nor did shorter pauses of\nrefused clients, or a leader that is paused while it \
-             is cut off, show more in two runs each of seven mutants that are often missed.\nRuns with two to four kinds of faults, \
+             name, is\nnot looked at when schedules and workloads are improved. \
+             C1 and C3 are an exception:\nthe readers of `mixed` and the scenario in `all` were chosen for C4, which is of \
+             the same kind.\n\n`random` is the default without `power@acked`, `idle` and `black-hole`. Triggers at other \
+             events, such as `kill@hub`\nand `partition@answer`, are not in the default: in a run each they showed no mutant \
+             that the default missed. Nor did shorter pauses of\nrefused clients, or a leader that is paused while it is cut \
+             off, show more in two runs each of seven mutants that are often missed.\nRuns with two to four kinds of faults, \
              drawn anew each time, detected 16 mutants in one try, so the default has fixed kinds.\n`register` has no keys \
-             that are written only once: it shows B11 after about as many power failures as `set` (2.8 and 2.4, five runs each).\nA table that learns within a \
+             that are written only once: it shows B11 after about as many power failures as `set` (2.8 and 2.4, five runs \
+             each).\nA table that learns within a \
              campaign is not built, because triggers have missed their goal of twice as many.\n",
             all.count(),
             faulty.len()
