@@ -142,7 +142,7 @@ mod tests {
         let written = serde_json::to_string(&Record::new(&plan, &facts).unwrap()).unwrap();
         for part in [
             r#"{"schema":1,"run_id":"plan-1","plan_id":"plan","target":"raft","#,
-            r#""workload":"register","claim":"linearizable","read_consistency":"linearizable","nemesis":["kill","pause","partition","power@acked"],"nodes":["n1","n2","n3","n4","n5"],"seed":1,"#,
+            r#""workload":"register","claim":"linearizable","read_consistency":"linearizable","nemesis":["kill","pause","partition","idle","black-hole","power@acked"],"nodes":["n1","n2","n3","n4","n5"],"seed":1,"#,
             r#""promise":{"text":"Requests are linearizable"#,
             r#""time_limit_ms":20000,"extend_ms":0,"keys":["k1"],"quiet":"1500ms/10s","expect":"valid","#,
         ] {
