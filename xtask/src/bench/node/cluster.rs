@@ -348,8 +348,9 @@ mod tests {
             std::thread::scope(|scope| {
                 scope.spawn(|| {
                     let mut stream = listener.accept().unwrap().0;
-                    let asked = stream.read(&mut [0; 1000]).unwrap();
-                    write!(stream, "HTTP/1.0 200 OK\r\nX: {asked}\r\n\r\n{answer}").unwrap();
+                    // The request comes in pieces, and closing before the last would reset the connection.
+                    BufReader::new(&stream).skip_until(b'}').unwrap();
+                    write!(stream, "HTTP/1.0 200 OK\r\nServer: mock\r\n\r\n{answer}").unwrap();
                 });
                 status(system, listener.local_addr().unwrap()).ok()
             })
