@@ -98,6 +98,8 @@ fn no_client_reaches_the_successors_before_all_nodes_have_restarted() {
         assert!(idle.at < cut.at + unit.into(), "the successor must not lead yet");
         assert!(successor.at < end(cut) && end(cut) < all.at && all.at < end(idle), "{composition:#?}");
     }
+    let timing = Timing { quorum: Quorum::Never, ..Timing::default() };
+    assert!(!Setting { timing, ..setting(3, LOAD, unit, 5) }.allows(&Kind::Idle.into()));
 }
 
 #[test]
@@ -137,7 +139,8 @@ fn small_clusters_get_only_selectors_that_fit() {
 }
 
 fn plan_with(timing: Timing, seed: u64) -> Vec<ScheduledFault> {
-    let kinds = Kind::ALL.into_iter().filter(|kind| !kind.takes_argument());
+    // With `idle` all nodes restart, whether the quorum has to break or not.
+    let kinds = Kind::ALL.into_iter().filter(|kind| !kind.takes_argument() && *kind != Kind::Idle);
     let nemeses: Vec<Nemesis> = kinds.map(Nemesis::from).collect();
     let setting = setting(seed, Duration::from_secs(120), Duration::from_millis(200), 5);
     super::plan(&nemeses, &Setting { timing, ..setting })
@@ -184,7 +187,7 @@ fn quorum_option_decides_whether_a_majority_is_hit() {
     let (any, broken) = (with(Quorum::AtMost), with(Quorum::Break));
     let part = |faults: &[ScheduledFault]| faults.iter().filter(takes).count() as f64 / faults.len() as f64;
     assert!((0.01..0.3).contains(&part(&any)), "{}", part(&any));
-    assert!(part(&broken) > 1.5 * part(&any), "{} of {}", part(&broken), part(&any));
+    assert!(part(&broken) > 2.0 * part(&any), "{} of {}", part(&broken), part(&any));
     let pauses = |quorum| {
         let faults = (0..10).flat_map(|seed| plan_with(Timing { quorum, ..Timing::default() }, seed));
         faults.filter(|fault| fault.kind == "pause" && fault.selector == "majority").count()
