@@ -37,7 +37,7 @@ async fn request_to_an_idle_cluster_waits_and_no_answer_is_expected() {
     assert!(matches!(injected, RunEvent::Fault { leaves_quorum: Some(false), .. }), "{injected:?}");
     scene.phase(0, FaultPhase::Verified).await;
     client.write_all(&[crate::ASK]).await.unwrap();
-    let requests = Link::new(Endpoint::Clients, &n(1));
+    let requests = Link::new(Endpoint::Clients, n(1));
     eventually("the request waits", || {
         let stats = links.stats()[&requests];
         stats.bytes_held + stats.waited > 0
