@@ -14,7 +14,7 @@ use nemesis::Nemesis;
 use targets::{Executable, Target};
 use workloads::Workload;
 
-use super::faults::{self, every_fault, is_program, nemeses, wants_all};
+use super::faults::{self, every_fault, is_program, wants_all};
 use super::{
     CONCURRENCY_LIMIT, NODE_LIMIT, Named, Net, Options, Plan, ROUTED_NODE_LIMIT, Verbatim, addresses,
     applicable, events, separated,
@@ -166,10 +166,10 @@ pub(crate) fn possible_faults(arguments: &[String]) -> anyhow::Result<Vec<Nemesi
 
 pub(crate) fn plan(args: Arguments) -> anyhow::Result<Plan> {
     let (has_all, may_load) = (wants_all(&args.nemesis), args.yes || args.dry_run);
-    let has_default = args.nemesis.is_empty() && args.target.system().is_none();
+    let has_default = args.nemesis.is_empty();
     let mut plan = draft(args)?;
     if has_default {
-        faults::add_returns_of_leaders(&mut plan);
+        plan.nemesis = faults::default_faults(&plan)?;
     }
     addresses::check(&plan, may_load)?;
     let name = plan.workload.name();
@@ -189,7 +189,7 @@ pub(crate) fn plan(args: Arguments) -> anyhow::Result<Plan> {
     plan.with_schedule()
 }
 
-/// The plan without its schedule, and without the faults of `--nemesis all`.
+/// The plan without its schedule, and without the default faults or those of `--nemesis all`.
 fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
     let given = match args.target.executable() {
         Executable::Given(program) => program,
@@ -221,7 +221,7 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
         return Err(usage("--time-limit: must be at least 1ms"));
     }
     Ok(Plan {
-        nemesis: nemeses(&args.nemesis, &*args.target, nodes, args.options.net.as_deref())?,
+        nemesis: faults::named(&args.nemesis, &*args.target)?,
         nodes,
         concurrency: concurrency(args.concurrency.as_deref().unwrap_or(shape.concurrency), nodes)?,
         rate,

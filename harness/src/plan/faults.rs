@@ -5,7 +5,7 @@ use nemesis::{Kind, Nemesis};
 use targets::system::System;
 use targets::{Peering, Target};
 
-use super::{HERE, Net, Plan, applicable, parse_nemeses, separated};
+use super::{HERE, Plan, applicable, parse_nemeses, separated};
 use crate::exit::usage;
 
 /// A power failure when a write is acknowledged. Systems that survive power failures survive it too.
@@ -17,21 +17,10 @@ const LONG_LOAD_UNITS: u32 = 300;
 /// The same for the compositions with `idle` and `black-hole` beside the other default faults.
 const USUAL_LOAD_UNITS: u32 = 50;
 
-/// The faults that were named, or those of a run for which none were.
-pub(super) fn nemeses(
-    typed: &[String],
-    target: &dyn Target,
-    nodes: usize,
-    net: Option<&Net>,
-) -> anyhow::Result<Vec<Nemesis>> {
+/// The faults that were named one by one.
+pub(super) fn named(typed: &[String], target: &dyn Target) -> anyhow::Result<Vec<Nemesis>> {
     let names = match &separated(typed)[..] {
         [] if !typed.is_empty() => return Err(usage("--nemesis: name a fault, or `none`")),
-        // Their faults are a later step than a first valid run.
-        [] if is_program(target) => Vec::new(),
-        [] => match target.system().and_then(System::default_faults) {
-            Some(faults) => faults,
-            None => default_faults(nodes, target.system().is_none()),
-        },
         [none] if none == "none" || none == "all" => Vec::new(),
         named => {
             let here = target.system().map(|system| system.here().to_string_lossy());
@@ -41,26 +30,33 @@ pub(super) fn nemeses(
             named.iter().map(in_place).map(full).collect()
         }
     };
+    parse_nemeses(&names).map_err(|error| usage(format!("--nemesis: {error}")))
+}
+
+/// The faults of a run for which none are named.
+pub(super) fn default_faults(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
+    let target = &*plan.target;
+    // Their faults are a later step than a first valid run.
+    if is_program(target) {
+        return Ok(Vec::new());
+    }
+    let is_built_in = target.system().is_none();
+    // An old leader can return only if a majority has elected another one without it.
+    let has_successor = is_built_in && plan.nodes > 2 && has_room(plan, USUAL_LOAD_UNITS);
+    let usual = [
+        ("kill", true),
+        ("pause", true),
+        ("partition", plan.nodes > 1),
+        ("idle", has_successor),
+        ("black-hole", has_successor),
+        (AT_PROMISE, is_built_in),
+    ];
+    let usual = usual.into_iter().filter(|(_, is_possible)| *is_possible).map(|(name, _)| name.to_owned());
+    let names = target.system().and_then(System::default_faults).unwrap_or_else(|| usual.collect());
     let mut nemeses = parse_nemeses(&names).map_err(|error| usage(format!("--nemesis: {error}")))?;
-    if typed.is_empty() {
-        nemeses.retain(|nemesis| !applicable::lacks_peer_links(target, net, nemesis.needs_peer_addresses()));
-    }
+    let net = plan.options.net.as_deref();
+    nemeses.retain(|nemesis| !applicable::lacks_peer_links(target, net, nemesis.needs_peer_addresses()));
     Ok(nemeses)
-}
-
-/// The faults of a run for which none are named. A single node has no links to cut.
-fn default_faults(nodes: usize, survives_power: bool) -> Vec<String> {
-    let faults = [("kill", true), ("pause", true), ("partition", nodes > 1), (AT_PROMISE, survives_power)];
-    faults.into_iter().filter(|(_, is_possible)| *is_possible).map(|(name, _)| name.to_owned()).collect()
-}
-
-/// Adds the faults with which the default schedule lets an old leader return. They need a majority without that leader.
-pub(super) fn add_returns_of_leaders(plan: &mut Plan) {
-    let has_successor = plan.nodes > 2 && plan.nemesis.contains(&Kind::Partition.into());
-    if has_successor && has_room(plan, USUAL_LOAD_UNITS) {
-        plan.nemesis.extend([Kind::Idle, Kind::BlackHole].map(Nemesis::from));
-        plan.nemesis.sort();
-    }
 }
 
 pub(super) fn wants_all(typed: &[String]) -> bool {
