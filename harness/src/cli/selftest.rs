@@ -90,6 +90,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
             page: args.page.as_deref(),
             efforts: &args.effort,
             variants: &variants,
+            shown: &all_variants(),
             seeds: args.seed..args.seed.saturating_add(args.seeds),
             jobs: args.jobs.map_or(2 * processors, NonZeroUsize::get),
         });
@@ -142,12 +143,20 @@ fn select(args: &Args) -> anyhow::Result<Vec<Variant>> {
         return Err(usage(format!("--only {unknown}: known are {}", names.join(", "))));
     }
     parse_nemeses(&separated(&args.nemesis)).map_err(usage)?;
-    let chosen =
-        known.iter().filter(|(id, _)| args.only.is_empty() || args.only.iter().any(|only| only == id));
+    let is_chosen = |id: &str| args.only.is_empty() || args.only.iter().any(|only| only == id);
+    Ok(all_variants().into_iter().filter(|variant| variant.mutant.is_none_or(is_chosen)).collect())
+}
+
+/// The unmodified server and all mutants.
+fn all_variants() -> Vec<Variant> {
     let is_safe = |id: &str| server::controls().contains(&id);
-    let variants = chosen.map(|&(id, title)| Variant { mutant: Some(id), title, is_safe: is_safe(id) });
+    let mutants = server::mutants().iter().map(|&(id, title)| Variant {
+        mutant: Some(id),
+        title,
+        is_safe: is_safe(id),
+    });
     let unmodified = Variant { mutant: None, title: "the unmodified server", is_safe: true };
-    Ok(std::iter::once(unmodified).chain(variants).collect())
+    std::iter::once(unmodified).chain(mutants).collect()
 }
 
 fn run(args: &Args, variant: &Variant, seed: u64) -> anyhow::Result<Run> {

@@ -110,7 +110,10 @@ pub(super) struct Wanted<'a> {
     pub(super) file: &'a Path,
     pub(super) page: Option<&'a Path>,
     pub(super) efforts: &'a [Effort],
+    /// The variants to run.
     pub(super) variants: &'a [Variant],
+    /// The variants that the page shows: all of them.
+    pub(super) shown: &'a [Variant],
     pub(super) seeds: std::ops::Range<u64>,
     pub(super) jobs: usize,
 }
@@ -152,7 +155,7 @@ pub(super) fn measure(wanted: &Wanted<'_>) -> anyhow::Result<u8> {
     })?;
     let score = score.into_inner().expect("invariant: no run panics");
     if let Some(page) = wanted.page {
-        std::fs::write(page, score.page(wanted.variants))
+        std::fs::write(page, score.page(wanted.shown))
             .with_context(|| format!("cannot write {}", page.display()))?;
     }
     Ok(if score.has_false_alarm(wanted.variants) { exit::VIOLATION } else { exit::VALID })
@@ -243,6 +246,7 @@ mod tests {
             page: None,
             efforts: &efforts,
             variants: &variants,
+            shown: &variants,
             seeds: 1..3,
             jobs: 1,
         };
@@ -266,5 +270,16 @@ mod tests {
         assert_eq!((count(Effort::Default, Some("A1")), count(Effort::Default, Some("A2"))), (1, 2));
         assert_eq!((count(Effort::Directed, Some("A1")), count(Effort::Directed, Some("A2"))), (0, 2));
         assert_eq!(count(Effort::Directed, None), 2 * DIRECTED.len());
+    }
+
+    #[test]
+    fn page_shows_the_mutants_that_were_not_selected() {
+        let dir = tempfile::tempdir().unwrap();
+        let (file, page) = (dir.path().join("score.json"), dir.path().join("page.md"));
+        let shown = &["A1", "A2"].map(|id| Variant { mutant: Some(id), title: "", is_safe: false });
+        let (file, variants, seeds) = (&file, &shown[..1], 1..2);
+        measure(&Wanted { file, page: Some(&page), efforts: &[], variants, shown, seeds, jobs: 1 }).unwrap();
+        let text = std::fs::read_to_string(page).unwrap();
+        assert!(text.contains("| A1 |") && text.contains("| A2 |"), "{text}");
     }
 }
