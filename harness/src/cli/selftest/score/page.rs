@@ -76,8 +76,8 @@ impl Score {
             text,
             "\nAll runs together detected {} of {} at least once. `left out`: a third of the mutants, chosen by a hash of their \
              name, is\nnot looked at when schedules and workloads are improved. \
-             C1 and C3 are an exception:\nthe readers of `mixed` and the scenario in `all` were chosen for C4, which is of \
-             the same kind.\n\n`random` is the default without `power@acked`, `idle` and `black-hole`. Triggers at other \
+             B2, C1 and C3 are exceptions:\na composition of the default was tried on B2, and the readers of `mixed` and the \
+             scenario in `all` were chosen for C4, which is of the\nsame kind as the other two.\n\n`random` is the default without `power@acked`, `idle` and `black-hole`. Triggers at other \
              events, such as `kill@hub`\nand `partition@answer`, are not in the default: in a run each they showed no mutant \
              that the default missed. Nor did shorter pauses of\nrefused clients, or a leader that is paused while it is cut \
              off, show more in two runs each of seven mutants that are often missed.\nRuns with two to four kinds of faults, \
