@@ -69,14 +69,14 @@ async fn kill_ends_the_whole_process_tree_and_is_expected() {
 #[tokio::test]
 async fn exit_of_a_node_ends_its_process_tree() {
     let mut ground = Ground::new().await;
-    ground
-        .add_shell(&n(1), "sleep 7711 & (env -i setsid sleep 7712 &) ; read line < fifo; kill -9 $$")
-        .await
-        .unwrap();
+    // Each child keeps only one sign of its node: the session, the limit, or the environment.
+    let children = "env -i prlimit --locks=9: sleep 7711 & (env -i setsid sleep 7712 &) ; \
+                    (prlimit --locks=9: setsid sleep 7713 &)";
+    ground.add_shell(&n(1), &format!("{children} ; read line < fifo; kill -9 $$")).await.unwrap();
     let fifo = ground.directory.path().join("fifo");
     assert!(std::process::Command::new("mkfifo").arg(&fifo).status().unwrap().success());
     ground.processes.launch(&n(1)).await.unwrap();
-    grown(&ground, 3, 2).await;
+    grown(&ground, 4, 3).await;
     let tree = ground.processes.tree(&n(1));
     tokio::task::spawn_blocking(|| fs::write(fifo, "go\n")).await.unwrap().unwrap();
     assert_eq!(ground.exit().await, ("signal 9".to_owned(), false), "it was not requested");
