@@ -4,7 +4,7 @@ use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::mem;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use history::NodeId;
 
@@ -63,6 +63,10 @@ impl Detector {
     pub(super) fn search(&mut self, unsaved: Option<Unsaved>) -> Option<Unsaved> {
         let Self::Acked(answers) = self else { return None };
         answers.forget_ended();
+        if let Some(ended) = &answers.unsaved {
+            answers.stalled_before = Some(ended.since + ended.since.elapsed() / 2);
+            answers.needed.clear();
+        }
         mem::replace(&mut answers.unsaved, unsaved)
     }
 
@@ -87,17 +91,20 @@ impl Detector {
 
 /// The first bytes of the answer that ends a client's write. Many nodes refuse all writes, because they do not lead, and some
 /// clients need several exchanges for one write. So an answer is an event if the last write that its node has answered succeeded,
-/// and needed as many exchanges.
+/// and needed as many exchanges. That count is often wrong if clients use several connections each. A surer sign is that the request
+/// has waited through a search. Reads can wait behind writes, but need no fsync, so they are answered before the first write succeeds.
 #[derive(Debug)]
 pub(super) struct Answers {
     operations: OpenOperations,
-    /// The operation of the request that each connection waits for, if one is known.
-    requests: HashMap<u64, Option<Arc<Operation>>>,
+    /// The time of the request that each connection waits for, and its operation if one is known.
+    requests: HashMap<u64, (Instant, Option<Arc<Operation>>)>,
     /// The operations whose end is not known yet.
     open: Vec<Exchanges>,
     /// The exchanges of the last write that each node has answered; none if that failed.
     needed: BTreeMap<NodeId, Option<u32>>,
     unsaved: Option<Unsaved>,
+    /// The middle of a search that has ended. Earlier requests that are still open have waited for the disks.
+    stalled_before: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -117,6 +124,7 @@ impl Answers {
             open: Vec::new(),
             needed: BTreeMap::new(),
             unsaved: None,
+            stalled_before: None,
         }
     }
 
@@ -140,18 +148,23 @@ impl Answers {
         if let Some(operation) = &operation {
             operation.wait(true);
         }
-        unanswered.insert(operation);
+        unanswered.insert((burst.at, operation));
     }
 
     /// Whether the answer probably ends a write. Its request may have come before the trigger began to wait.
     fn answer(&mut self, node: &NodeId, connection: u64) -> bool {
-        let Some(operation) = self.requests.remove(&connection).flatten() else { return false };
+        let Some((asked, operation)) = self.requests.remove(&connection) else { return false };
+        let has_stalled = Some(asked) < self.stalled_before && self.needed.values().any(Option::is_some);
+        // An operation that ended without this answer did not send the request.
+        let Some(operation) = operation.filter(|operation| !operation.has_ended()) else {
+            return has_stalled;
+        };
         operation.wait(false);
         let known = self.open.iter().position(|exchanges| Arc::ptr_eq(&exchanges.operation, &operation));
         let before = known.map_or(0, |known| self.open.swap_remove(known).number);
         let (number, writes, begin) = (before + 1, operation.writes, operation.begin);
         self.open.push(Exchanges { operation, number, connection, node: node.clone() });
-        let ends_write = writes && self.needed.get(node) == Some(&Some(number));
+        let ends_write = writes && (has_stalled || self.needed.get(node) == Some(&Some(number)));
         ends_write && self.unsaved.as_ref().is_none_or(|unsaved| unsaved.takes(begin))
     }
 
@@ -168,8 +181,6 @@ impl Answers {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Instant;
-
     use history::Process;
 
     use super::*;
@@ -256,6 +267,31 @@ mod tests {
         assert_eq!(taken(&early), [false, false, false, true], "the first one shows that they occur");
         let refused = [(1, true), (0, false), (1, true), (0, false), (2, true)];
         assert_eq!(taken(&refused), [false; 5], "refusals need not be saved");
+    }
+
+    #[test]
+    fn answer_that_waited_for_the_fsyncs_acknowledges_a_write() {
+        let (operations, node) = (OpenOperations::default(), NodeId::numbered(1));
+        operations.watch();
+        let mut detector = detector(Event::Acked, &operations);
+        let [answer, request] = Link::both(Endpoint::Clients, &node);
+        let ask = |detector: &mut Detector, connection: u32, writes| {
+            let operation = operations.begin(Process(connection), &node, writes);
+            assert!(!detector.sees(&bytes(&request, connection.into())));
+            operation
+        };
+        let [first, _write, _read, mistaken] =
+            [(0, true), (1, true), (2, false), (3, false)].map(|(at, writes)| ask(&mut detector, at, writes));
+        // It was not this operation that sent the request.
+        mistaken.end(true);
+        detector.search(Some(Unsaved::search(Vec::new())));
+        detector.search(None);
+        assert!(!detector.sees(&bytes(&answer, 0)), "reads are answered first");
+        assert!(!detector.sees(&bytes(&request, 0)) && !detector.sees(&bytes(&answer, 0)));
+        first.end(true);
+        let _late = ask(&mut detector, 4, true);
+        let seen = [4, 1, 2, 3].map(|connection| detector.sees(&bytes(&answer, connection)));
+        assert_eq!(seen, [false, true, false, true]);
     }
 
     #[test]
