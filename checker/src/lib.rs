@@ -42,45 +42,21 @@
 //! [`mod@broadcast`], [`mod@echo`], [`mod@etcd`], [`mod@membership`] and [`mod@availability`]. [`mod@check`] lists those that
 //! support histories of other tools. [`simulation`] generates histories, to test and measure checkers.
 
-pub mod availability;
-pub mod bank;
-pub mod broadcast;
-pub mod causal_reverse;
-pub mod check;
-pub mod claim;
-pub mod coverage;
 pub mod custom;
-pub mod decide;
-pub mod delivery_order;
-mod delta_debugging;
-pub mod echo;
 pub mod error;
-pub mod etcd;
-pub mod expect;
-pub mod insert_order;
 pub mod linearizable;
-pub mod lock;
-pub mod log;
-pub mod long_fork;
-pub mod membership;
 pub mod model;
-pub mod owned_lock;
-pub mod pn_counter;
 pub mod progress;
-pub mod raft_trace;
-pub mod run_health;
-pub mod sequential;
-pub mod sessions;
-pub mod set_full;
 pub mod simulation;
 pub mod spec;
-pub mod stale_reads;
-pub mod total_queue;
-pub mod transactions;
-pub mod unique_ids;
-pub mod verdict;
-pub mod watch;
-pub mod write_skew;
+
+pub use checks::{
+    availability, bank, broadcast, causal_reverse, check, delivery_order, echo, etcd, insert_order, lock,
+    log, long_fork, membership, owned_lock, pn_counter, raft_trace, run_health, set_full, stale_reads,
+    total_queue, unique_ids, watch, write_skew,
+};
+pub use consistency::{claim, sequential, sessions, transactions};
+pub use verdicts::{coverage, decide, expect, verdict};
 
 /// The former name of [`run_health`].
 #[deprecated(note = "renamed to `run_health`")]
@@ -88,11 +64,10 @@ pub mod always {
     pub use crate::run_health::*;
 }
 
-mod anomaly;
-mod clarity;
+mod checks;
+mod consistency;
 mod cycles;
-mod final_reads;
-mod inspection;
+mod delta_debugging;
 mod meter;
 mod monotonicity;
 #[cfg(test)]
@@ -103,45 +78,43 @@ mod plain;
 mod rows;
 mod sorting;
 mod text;
-mod version_order;
-mod visibility;
-mod writer_index;
+mod verdicts;
 
-pub use availability::{AvailabilityLimits, availability, successful_share};
-pub use bank::bank;
-pub use broadcast::broadcast;
-pub use causal_reverse::causal_reverse;
-pub use check::{Check, Model};
-pub use claim::Claim;
-pub use coverage::{Measured, Need, Requirements, measure};
+pub use checks::availability::{AvailabilityLimits, availability, successful_share};
+pub use checks::bank::bank;
+pub use checks::broadcast::broadcast;
+pub use checks::causal_reverse::causal_reverse;
+pub use checks::check::{Check, Model};
+pub use checks::delivery_order::delivery_order;
+pub use checks::echo::echo;
+pub use checks::etcd::etcd;
+pub use checks::insert_order::insert_order;
+pub use checks::lock::{lock, protected_set};
+pub use checks::log::log;
+pub use checks::long_fork::long_fork;
+pub use checks::membership::{membership, membership_under};
+pub use checks::owned_lock::OwnedLock;
+pub use checks::pn_counter::pn_counter;
+pub use checks::set_full::set_full;
+pub use checks::stale_reads::stale_reads;
+pub use checks::total_queue::{Delivery, message_queue, total_queue};
+pub use checks::unique_ids::{growing_ids, unique_ids};
+pub use checks::watch::watch;
+pub use checks::write_skew::write_skew;
+pub use consistency::claim::Claim;
+pub use consistency::sequential::sequential;
+pub use consistency::sessions::{session_guarantee, session_guarantees};
+pub use consistency::transactions::Isolation;
 pub use custom::{CustomModel, Invocation, linearizable_as};
-pub use decide::{decide, decide_counted, decide_history};
-pub use delivery_order::delivery_order;
-pub use echo::echo;
 pub use error::CheckError;
-pub use etcd::etcd;
-pub use expect::Expect;
-pub use insert_order::insert_order;
 pub use linearizable::stream::{Broken, Standing, Stream, StreamError};
 pub use linearizable::{linearizable, linearizable_register};
-pub use lock::{lock, protected_set};
-pub use log::log;
-pub use long_fork::long_fork;
-pub use membership::{membership, membership_under};
-pub use owned_lock::OwnedLock;
-pub use pn_counter::pn_counter;
 pub use progress::{Progress, Snapshot};
-pub use sequential::sequential;
-pub use sessions::{session_guarantee, session_guarantees};
-pub use set_full::set_full;
 pub use spec::Spec;
-pub use stale_reads::stale_reads;
-pub use total_queue::{Delivery, message_queue, total_queue};
-pub use transactions::Isolation;
-pub use unique_ids::{growing_ids, unique_ids};
-pub use verdict::{
+pub use verdicts::coverage::{Measured, Need, Requirements, measure};
+pub use verdicts::decide::{decide, decide_counted, decide_history};
+pub use verdicts::expect::Expect;
+pub use verdicts::verdict::{
     Affected, Anomaly, Budget, CheckOutcome, CheckResult, CounterRange, Counts, Coverage, FaultTally,
     Finding, Observation, RangeStep, RunOutcome, Verdict,
 };
-pub use watch::watch;
-pub use write_skew::write_skew;

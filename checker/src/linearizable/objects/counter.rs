@@ -11,9 +11,9 @@ use super::super::object::{
     unknown_function,
 };
 use super::{function, is_ok, specified_by};
-use crate::anomaly::MAX_TIMES;
 use crate::meter::Poller;
 use crate::model::{Counter, CounterOp, CounterRet};
+use crate::verdicts::anomaly::MAX_TIMES;
 use crate::{CheckError, CounterRange, RangeStep};
 
 type CounterCall = Call<CounterOp, CounterRet>;

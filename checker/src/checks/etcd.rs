@@ -1,0 +1,245 @@
+//! Checks that all answers of an etcd cluster agree with one store that has keys, revisions and leases.
+//!
+//! Every transaction that changes a key creates the next revision of the whole store, and every answer contains
+//! the revision at which it was given. So the order of known changes is known. Requests of unknown outcome may
+//! fill the gaps between them, each at any time after its invocation, or never take effect.
+//!
+//! | function | argument | observes |
+//! |---|---|---|
+//! | `range` | `[start, end, limit, revision]`; revision 0 is the newest | `[revision, keys]` |
+//! | `txn` | `[[[key, mod revision], …], steps, steps]`: conditions, steps if they match, steps if not | `[revision, did they match, results]` |
+//! | `lease-grant` | the time to live in seconds, or `null` | `[revision, lease]` |
+//! | `lease-revoke` | lease | revision |
+//! | `compact` | revision | nothing |
+//!
+//! Keys are `[[key, value, mod revision], …]` or, with their number in the whole range, `[number, [[key, value, mod
+//! revision], …]]`. The version may follow the mod revision. A value is `null` when only keys were requested. A condition on
+//! the version is `[key, null, version]`, and one on another property `[key, null]`.
+//!
+//! Steps are `["range", start, end, limit]`, `["put", key, value, has a lease]` and `["delete", key]`; a delete
+//! returns the number of deleted keys. The id of the lease may follow. Without it the lease may expire at any time, and take
+//! other such keys with it.
+//!
+//! * `old-revision`: an operation began after another had completed, and was answered with an older revision, or
+//!   changed a key without a new revision;
+//! * `duplicate-revision`: two transactions created the same revision;
+//! * `skipped-revision`: no request can have created a revision;
+//! * `stale`: a range returned a value that had been replaced or deleted by its revision;
+//! * `lost`: a range lacks a key that existed at its revision;
+//! * `unexpected`: a range returned something that was not in the store at that revision, or a key was put with a
+//!   lease that did not exist;
+//! * `wrong-compare`, `wrong-delete`, `wrong-count`: the result of conditions, the number of deleted keys or the
+//!   number of keys in a range contradicts the keys.
+//!
+//! Compactions are not checked. If the first answers show that the store was not empty at the beginning, the outcome
+//! is never `valid`, because revisions may also be missing.
+
+use history::History;
+
+use crate::checks::inspection::{Inspection, Proof, inspect};
+use crate::meter::{Limit, Poller};
+use crate::monotonicity::{Numbered, nonmonotonic_pairs};
+use crate::text::Text;
+use crate::verdict::NOT_CHECKED;
+use crate::{Budget, CheckError, Finding};
+
+use request::{Request, Revision};
+use search::{Outcome, Search, Start};
+use store::{Mismatch, Problem};
+use timeline::Timeline;
+
+mod explain;
+mod facts;
+mod request;
+mod search;
+mod store;
+mod timeline;
+
+/// The number of contradictions after which the first search gives up, and the factor for further ones.
+const PATIENCE: usize = 1 << 8;
+const MORE_PATIENCE: usize = 8;
+
+/// The maximum number of revisions of which no request is known, for a store that was not empty at first.
+const MAX_GAPS: usize = 1 << 20;
+
+/// An upper bound for the memory of a request, a step or a returned key, in bytes.
+type Item = [u8; 160];
+
+/// Checks requests to an etcd cluster.
+///
+/// # Errors
+/// When an operation has another function or shape than those above.
+pub fn etcd(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
+    let (requests, is_compacted) = request::read(&history.operations)?;
+    Ok(inspect("etcd", history, budget, |inspection| {
+        if is_compacted {
+            inspection.remark(format!("compaction {NOT_CHECKED}"));
+        }
+        judge(requests, inspection)
+    }))
+}
+
+fn judge(requests: Vec<Request<'_>>, inspection: &mut Inspection<'_>) -> Result<Option<String>, Limit> {
+    inspection.room_for::<Item>(requests.iter().map(Request::size).sum())?;
+    let state_before = |request: &Request<'_>| {
+        let answer = request.answer.as_ref()?;
+        Some(answer.revision - Revision::from(answer.is_change(&request.action) == Some(true)))
+    };
+    let Some(oldest) = requests.iter().filter_map(state_before).min() else {
+        return Ok(Some("no operation completed".to_owned()));
+    };
+    if !is_in_order(&requests, inspection) {
+        return Ok(None);
+    }
+    let mut timeline = Timeline::new(requests, inspection.operations());
+    for conflict in &timeline.conflicts {
+        inspection.report("unexpected", conflict.at, |text| explain::conflict(text, &timeline, conflict));
+    }
+    if !timeline.conflicts.is_empty() {
+        return Ok(None);
+    }
+    let meter = inspection.meter().clone();
+    let mut poller = Poller::new(&meter);
+    if oldest <= 1 {
+        report_contradictions(&timeline, Start::Empty, inspection, &mut poller)?;
+        return Ok(None);
+    }
+    let from_empty = Search::new(&timeline, Start::Empty);
+    if let Outcome::Explained = from_empty.run(timeline.newest(), PATIENCE, &mut poller)? {
+        return Ok(None);
+    }
+    let cause = format!(
+        "no recorded request created the revisions up to {oldest}, so either the store was not empty at the beginning, or it \
+         skipped them; begin with an empty store to decide it"
+    );
+    let gaps = usize::try_from(timeline.newest() - oldest).unwrap_or(usize::MAX);
+    if gaps.saturating_sub(timeline.requests.len()) < MAX_GAPS {
+        timeline.add_unrecorded_leases();
+        report_contradictions(&timeline, Start::Any(oldest), inspection, &mut poller)?;
+    }
+    Ok(Some(cause))
+}
+
+/// Checks that revisions increase with time, and that no two requests created the same one.
+fn is_in_order(requests: &[Request<'_>], inspection: &mut Inspection<'_>) -> bool {
+    // A request that changed nothing comes after the one that created its revision.
+    let numbered = requests.iter().filter_map(|request| {
+        let answer = request.answer.as_ref()?;
+        let is_change = answer.is_change(&request.action) == Some(true);
+        let number = 2 * answer.revision + i64::from(!is_change);
+        Some(Numbered::new(inspection.operations(), request.at, number))
+    });
+    let mut numbered: Vec<Numbered> = numbered.collect();
+    let mut is_consistent = true;
+    nonmonotonic_pairs(&mut numbered, |earlier, later| {
+        is_consistent = false;
+        inspection.report("old-revision", later.at, |text| old_revision(text, earlier, later));
+    });
+    let changes: Vec<Numbered> = numbered.into_iter().filter(|one| one.number % 2 == 0).collect();
+    for pair in changes.windows(2).filter(|pair| pair[0].number == pair[1].number) {
+        is_consistent = false;
+        let (first, second) =
+            if pair[1].end < pair[0].begin { (pair[1], pair[0]) } else { (pair[0], pair[1]) };
+        if first.end < second.begin {
+            inspection.report("old-revision", second.at, |text| old_revision(text, first, second));
+            continue;
+        }
+        inspection.report("duplicate-revision", second.at, |text| {
+            let (one, other, revision) = (text.who(first.at), text.who(second.at), revision_of(first));
+            let sentence = format!("two changes got revision {revision}: by {one}, and by {other}");
+            Proof::by(&[first.at, second.at], sentence)
+        });
+    }
+    // The changes are sorted by descending revision. That of an empty store is 1.
+    if let Some(first) = changes.last().filter(|first| revision_of(**first) == 1) {
+        is_consistent = false;
+        inspection.report("old-revision", first.at, |text| {
+            let who = text.who(first.at);
+            let sentence = format!("a change by {who} got revision 1, which is that of an empty store");
+            Proof::by(&[first.at], sentence)
+        });
+    }
+    is_consistent
+}
+
+fn revision_of(numbered: Numbered) -> Revision {
+    numbered.number / 2
+}
+
+fn old_revision(text: Text<'_>, earlier: Numbered, later: Numbered) -> Proof {
+    let [before, after] = [earlier, later].map(|one| Numbered { number: revision_of(one), ..one });
+    if before.number != after.number {
+        return Proof::went_back(text, "revisions", before, after);
+    }
+    let (first, end) = (text.who(earlier.at), text.ended(earlier.at));
+    let (second, begin) = (text.who(later.at), text.began(later.at));
+    let damage = format!("a change got the known revision {}", before.number);
+    let proof = format!("It was answered to {first} at {end}, before {second} began the change at {begin}");
+    Proof::by(&[earlier.at, later.at], format!("{damage}. {proof}"))
+}
+
+/// Reports answers that contradict the others.
+fn report_contradictions(
+    timeline: &Timeline<'_>,
+    start: Start,
+    inspection: &mut Inspection<'_>,
+    poller: &mut Poller<'_>,
+) -> Result<(), Limit> {
+    let mut found = contradiction(timeline, start, true, poller)?;
+    if let Some((reached, Mismatch { problem: Problem::Unmade, .. })) = found {
+        // A later answer may show that the request that created this revision had no effect.
+        let outcome =
+            Search::new(timeline, start).ignoring_later_answers().run(timeline.newest(), PATIENCE, poller)?;
+        if let Outcome::Impossible(_, mismatch) | Outcome::Undecided(_, mismatch) = outcome
+            && let Problem::Returned(read) = mismatch.problem
+        {
+            found = Some((reached, Mismatch { problem: Problem::Unchanged(read, reached), ..mismatch }));
+        }
+    }
+    while let Some((reached, mismatch)) = found {
+        let (kind, _) = explain::mismatch(inspection.text, timeline, &mismatch);
+        inspection.report(kind, mismatch.at, |text| explain::mismatch(text, timeline, &mismatch).1);
+        if reached >= timeline.newest() {
+            break;
+        }
+        found = contradiction(timeline, Start::After(reached), false, poller)?;
+    }
+    Ok(())
+}
+
+/// Finds an answer that contradicts the others, and the revision at which it does. Without `is_thorough` a contradiction that is
+/// hard to prove is left out.
+fn contradiction<'a>(
+    timeline: &Timeline<'a>,
+    start: Start,
+    is_thorough: bool,
+    poller: &mut Poller<'_>,
+) -> Result<Option<(Revision, Mismatch<'a>)>, Limit> {
+    let mut patience = PATIENCE;
+    loop {
+        let outcome = Search::new(timeline, start).run(timeline.newest(), patience, poller)?;
+        let (reached, mismatch, is_proven) = match outcome {
+            Outcome::Explained => return Ok(None),
+            Outcome::Impossible(reached, mismatch) => (reached, mismatch, true),
+            Outcome::Undecided(reached, mismatch) => (reached, mismatch, false),
+        };
+        // The shortest window that is impossible gives the simplest proof.
+        let lengths = std::iter::successors(Some(0), |length| Some((2 * length).max(1)));
+        for length in lengths.take_while(|length| reached - length > start.revision()) {
+            let window = Search::new(timeline, Start::Any(reached - length));
+            if let Outcome::Impossible(reached, mismatch) = window.run(reached, patience, poller)? {
+                return Ok(Some((reached, mismatch)));
+            }
+        }
+        if is_proven {
+            return Ok(Some((reached, mismatch)));
+        }
+        if !is_thorough {
+            return Ok(None);
+        }
+        patience *= MORE_PATIENCE;
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,237 @@
+//! Cycles of transactions.
+//!
+//! A transaction *commits* at one moment, before it is acknowledged, and its messages are polled later. It
+//! *sends* earlier, so the messages of concurrent transactions can be interleaved. This has consequences for
+//! the dependencies of Adya and Elle:
+//! * `wr`, the second polled a message of the first: the first committed before the second did. Cycles need no
+//!   other dependency, because consumers read committed messages. Messages that the second sent *before* the
+//!   poll may be older.
+//! * Process and real time: the first was acknowledged before the second began, and so before all its sends and
+//!   polls.
+//! * `ww`, the second has a later message in a partition: the first had *sent* before the second committed.
+//!   This does not order their commits, so the dependency only counts after one that precedes all sends of the
+//!   first: real time, a process, or a poll before its sends. Cycles of `ww` alone are possible. Contradictory
+//!   offsets are reported as such and order nothing.
+//! * `rw`, the first did not get a message of the second: no order. A poll returns what its consumer has
+//!   fetched, not all messages.
+//!
+//! So `G1c` is possible, and `G0` only together with processes or real time: a message that was sent later has
+//! the smaller offset, which the producer did not get (otherwise it is a `nonmonotonic-send`). Jepsen's `kafka`
+//! workload counts `wr` and real time; with `ww-deps` also every `ww`, and then allows `G0` and `G1c`, because
+//! both are normal. It does not count `rw`.
+//!
+//! A transaction of unknown outcome was committed if one of its messages was polled. Its other messages are
+//! known only from such polls, and its own polls are unknown.
+
+use history::ValueId;
+
+use super::trace::{Step, Trace};
+use crate::checks::inspection::Inspection;
+use crate::checks::version_order::{Entry, VersionOrder};
+use crate::cycles::{
+    Cycle, CyclicGraph, Dependencies, Dependency, Edges, Explain, Link, MicroOp, MicroOperation, Order,
+    Timeline, bits, by_invocation, short_cycle,
+};
+use crate::meter::{Limit, Poller};
+use crate::text::Text;
+
+/// Anomalies of offsets that make them useless for ordering.
+const CONTRADICTIONS: [&str; 3] = ["inconsistent-offsets", "duplicate", "nonmonotonic-send"];
+
+/// `wr` without and with a send of the second transaction before its poll.
+const POLLED: [Dependency; 2] = [Dependency::Wr, Dependency::WrLate];
+
+/// The counted dependencies: polls alone, then with the order of messages, with processes, and with real time.
+const COUNTED: [u16; 4] = {
+    let polls = bits(&POLLED);
+    let data = polls | bits(&[Dependency::Ww]);
+    let process = data | bits(&[Dependency::Process]);
+    [polls, data, process, process | bits(&[Dependency::Realtime])]
+};
+
+/// The order of messages does not count after a dependency that does not precede all sends of a transaction.
+const APART: [u16; 2] = [bits(&[Dependency::Ww, Dependency::WrLate]), bits(&[Dependency::Ww])];
+
+/// The memory per operation, in bytes: its position, its number, and its successor in time.
+const BYTES_PER_OPERATION: usize = 3 * size_of::<u32>();
+
+/// An operation that neither sends nor polls.
+const NONE: u32 = u32::MAX;
+
+/// Reports one cycle, if there are any: the one with the fewest kinds of dependencies.
+pub(super) fn of_transactions(
+    trace: &Trace,
+    version_order: &VersionOrder,
+    inspection: &mut Inspection<'_>,
+) -> Result<(), Limit> {
+    let operations = inspection.operations();
+    let mut meter = inspection.meter().holding((operations.len() * BYTES_PER_OPERATION) as u64)?;
+    let explainer = Explainer::new(trace, version_order, inspection.text);
+    let has_order = !CONTRADICTIONS.iter().any(|kind| inspection.has_reported(kind));
+    let graph = {
+        let mut of_edges = meter.clone();
+        let mut edges = Edges::new(explainer.timeline.len());
+        explainer.relate_polls(&mut edges);
+        of_edges.check_memory(edges.bytes())?;
+        if has_order {
+            explainer.relate_sends(&mut edges);
+            of_edges.check_memory(edges.bytes())?;
+        }
+        Dependencies::new(&explainer.timeline, edges, &mut meter)?
+    };
+    let Some(cyclic_graph) = CyclicGraph::of(&graph, &meter)? else { return Ok(()) };
+    let mut poller = Poller::new(&meter);
+    for counted in COUNTED {
+        if let Some(steps) = short_cycle(&graph, &cyclic_graph.view(counted, Some(APART)), &mut poller)? {
+            let has_polled = steps.iter().any(|(_, why)| POLLED.contains(why));
+            let cycle = if has_polled { Cycle::G1c } else { Cycle::G0 };
+            let order = steps.iter().map(|(_, why)| why.order()).max().unwrap_or(Order::Data);
+            inspection.add(explainer.cycle(cycle.kind(order), cycle.damage(order), &explainer.links(&steps)));
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Explains transactions by their sends and polls.
+struct Explainer<'a> {
+    trace: &'a Trace,
+    version_order: &'a VersionOrder,
+    text: Text<'a>,
+    /// The operations that send or poll.
+    timeline: Timeline<'a>,
+    /// Their numbers, by position in the history.
+    numbers: Vec<u32>,
+}
+
+impl<'a> Explainer<'a> {
+    fn new(trace: &'a Trace, version_order: &'a VersionOrder, text: Text<'a>) -> Self {
+        let operations = text.operations;
+        let functions = ["send", "poll", "txn"].map(|name| operations.names().find(name));
+        let mut positions = by_invocation(operations);
+        positions.retain(|at| functions.contains(&Some(operations.function(*at as usize))));
+        let mut numbers = vec![NONE; operations.len()];
+        (0..).zip(&positions).for_each(|(number, at)| numbers[*at as usize] = number);
+        Self { trace, version_order, text, timeline: Timeline::new(operations, positions), numbers }
+    }
+
+    /// Adds edges from the sender of a message to every transaction that polled it.
+    fn relate_polls(&self, edges: &mut Edges) {
+        let mut sends = self.trace.sends.iter().peekable();
+        for (place, step) in self.trace.consumers.iter().enumerate() {
+            let Step::Polled(polled) = *step else { continue };
+            while sends.next_if(|send| send.at < polled.at).is_some() {}
+            let has_sent =
+                sends.peek().is_some_and(|send| send.at == polled.at && send.steps_before <= place);
+            let seen = self.text.end(polled.at);
+            let sender = self.trace.writers.source(self.text.operations, polled.sequence, polled.value, seen);
+            if let Ok(sender) = sender {
+                edges.add(self.numbers[sender], POLLED[usize::from(has_sent)], self.numbers[polled.at]);
+            }
+        }
+    }
+
+    /// Adds edges from the sender of a message to all senders of later messages in the partition.
+    fn relate_sends(&self, edges: &mut Edges) {
+        let sender = |entry: &Entry| self.trace.writers.of(entry.sequence, entry.value);
+        for partition in self.version_order.entries().chunk_by(|a, b| a.sequence == b.sequence) {
+            let mut senders: Vec<u32> =
+                partition.iter().filter_map(sender).map(|writer| self.numbers[writer.at]).collect();
+            senders.dedup();
+            let later = edges.chain(senders.iter().skip(1).copied());
+            for (sender, junction) in senders.iter().zip(later..edges.nodes) {
+                edges.add(*sender, Dependency::Ww, junction);
+            }
+        }
+    }
+
+    /// A message that the first transaction sent, and a related later micro-operation of the second one.
+    fn find(
+        &self,
+        from: u32,
+        to: u32,
+        is_later: impl Fn(&MicroOp, &MicroOp) -> bool,
+    ) -> Option<[MicroOp; 2]> {
+        let (sent, done) = (self.micro_ops(from), self.micro_ops(to));
+        let is_related =
+            |one: &MicroOp, other: &MicroOp| one.is_write && one.key == other.key && is_later(one, other);
+        done.iter().find_map(|other| Some([*sent.iter().find(|one| is_related(one, other))?, *other]))
+    }
+
+    fn offset(&self, sent: &MicroOp) -> Option<i64> {
+        let is_it = |entry: &&Entry| entry.sequence == sent.key.0 && entry.value == sent.value;
+        self.version_order.entries().iter().find(is_it).map(|entry| entry.number)
+    }
+
+    fn partition(&self, micro_op: MicroOp) -> String {
+        format!("partition {}", self.text.show(micro_op.key))
+    }
+}
+
+impl Explain for Explainer<'_> {
+    fn timeline(&self) -> &Timeline<'_> {
+        &self.timeline
+    }
+
+    fn micro_ops(&self, transaction: u32) -> Vec<MicroOp> {
+        let at = self.timeline.position(transaction);
+        let Trace { sends, consumers, .. } = self.trace;
+        let sends =
+            sends[sends.partition_point(|send| send.at < at)..].iter().take_while(|send| send.at == at);
+        let sent = sends.map(|send| {
+            (send.steps_before, MicroOp { is_write: true, key: send.partition, value: send.value })
+        });
+        let first = consumers.partition_point(|step| step.at() < at);
+        let steps = (first + 1..).zip(&consumers[first..]).take_while(|(_, step)| step.at() == at);
+        let polled = steps.filter_map(|(steps, step)| match step {
+            Step::Polled(Entry { sequence, value, .. }) => {
+                Some((steps, MicroOp { is_write: false, key: ValueId(*sequence), value: *value }))
+            }
+            _ => None,
+        });
+        let mut micro_ops: Vec<(usize, MicroOp)> = polled.chain(sent).collect();
+        micro_ops.sort_by_key(|(steps, _)| *steps);
+        micro_ops.into_iter().map(|(_, micro_op)| micro_op).collect()
+    }
+
+    fn link(&self, from: u32, why: Dependency, to: u32) -> Link {
+        let micro_ops = match why {
+            Dependency::Ww => self.find(from, to, |one, other| {
+                other.is_write && self.offset(one).is_some_and(|offset| Some(offset) < self.offset(other))
+            }),
+            why if POLLED.contains(&why) => {
+                self.find(from, to, |one, other| !other.is_write && one.value == other.value)
+            }
+            _ => None,
+        };
+        Link { from, why, to, micro_ops, witnesses: None }
+    }
+
+    fn reason(&self, link: &Link, [first, second]: [MicroOp; 2]) -> String {
+        let (one, other) = (self.number(link.from), self.number(link.to));
+        let (partition, sent) = (self.partition(first), self.text.show(first.value));
+        if second.is_write {
+            let later = self.text.show(second.value);
+            return format!("{other} sent {later} to {partition}, after {sent}, sent by {one}");
+        }
+        format!("{other} polled {sent} from {partition}, sent by {one}")
+    }
+
+    fn describe(&self, micro_op: MicroOp) -> String {
+        let (partition, value) = (self.partition(micro_op), self.text.show(micro_op.value));
+        if micro_op.is_write {
+            format!("send {value} to {partition}")
+        } else {
+            format!("poll {value} from {partition}")
+        }
+    }
+
+    fn micro_operation(&self, micro_op: MicroOp) -> MicroOperation {
+        let f = if micro_op.is_write { "send" } else { "poll" };
+        let (key, value) = (self.partition(micro_op), self.text.show(micro_op.value));
+        MicroOperation { f: f.to_owned(), key, value, is_cited: false }
+    }
+}
+
+#[cfg(test)]
+mod tests;

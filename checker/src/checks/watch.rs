@@ -1,0 +1,289 @@
+//! Watches: every watcher of a key gets every change once, in the order of revisions, and all watchers get the
+//! same changes.
+//!
+//! | function | argument | observes |
+//! |---|---|---|
+//! | `write` | a value that is unique within the key | its revision, or `null` if the system does not return it |
+//! | `read` | none | `[revision, value]`: the value of the key at that revision, `null` for none |
+//! | `watch` | the revision after which it begins | `[[revision, value], …]`, in the order of delivery |
+//!
+//! An interrupted watch is `ok` with the delivered changes. To continue it, start another watch at the last
+//! revision that was delivered, or at that of a `read` (scan, then watch). A final watch is `ok` only when it
+//! has delivered all changes. Revisions may be shared by all keys.
+//!
+//! * `phantom`: a change was delivered that was never made, or whose write failed;
+//! * `nonmonotonic-watch`: a revision is not larger than the previous one, or than the start of the watch;
+//! * `gap`: a watch delivered a change, but not an earlier one after its start;
+//! * `conflicting-revision`: one revision has two values;
+//! * `duplicate`: one value has two revisions;
+//! * `nonmonotonic-write`: a write that began after another was acknowledged has the smaller revision;
+//! * `wrong-snapshot`: a `read` contradicts the changes up to its revision;
+//! * `unseen`: a final watch did not deliver a change that was known before it began.
+//!
+//! The definitions follow the `watch` workloads of Jepsen's etcd and d-engine tests. Those compare whole logs
+//! by edit distance; here revisions show directly which change is missing.
+
+use std::ops::Range;
+
+use history::{History, NameId, Operations, Outcome, ValueId};
+use rustc_hash::{FxHashMap, FxHashSet};
+
+use crate::checks::inspection::{Inspection, Proof, inspect};
+use crate::checks::version_order::{Entry, VersionOrder};
+use crate::checks::writer_index::{PerValue, WriterIndex};
+use crate::linearizable::completion;
+use crate::linearizable::object::{function, malformed_input, malformed_output, unknown_function};
+use crate::meter::Limit;
+use crate::monotonicity::{Numbered, nonmonotonic_pairs};
+use crate::text::{Text, capitalized};
+use crate::{Budget, CheckError, Finding};
+
+/// Checks watches, with the writes and reads of the same keys.
+///
+/// # Errors
+/// When an operation is none of these, or a value is written twice to a key.
+pub fn watch(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
+    let trace = Trace::read(&history.operations)?;
+    Ok(inspect("watch", history, budget, |inspection| judge(&trace, inspection)))
+}
+
+/// A completed watch.
+#[derive(Debug)]
+struct Watch {
+    /// The position of the operation.
+    at: usize,
+    key: NameId,
+    /// The revision after which it begins.
+    after: i64,
+    /// The delivered changes, as indices of all events.
+    events: Range<usize>,
+}
+
+/// All operations, in the order of the history.
+#[derive(Debug, Default)]
+struct Trace {
+    /// Acknowledged writes with known revisions.
+    writes: Vec<Entry>,
+    reads: Vec<Entry>,
+    watches: Vec<Watch>,
+    events: Vec<Entry>,
+    writers: WriterIndex,
+}
+
+impl Trace {
+    fn read(operations: &Operations) -> Result<Self, CheckError> {
+        let mut trace = Self::default();
+        for at in 0..operations.len() {
+            completion(operations, at)?;
+            let is_ok = operations.outcome(at) == Outcome::Ok;
+            match function(operations, at) {
+                "write" => trace.write(operations, at)?,
+                "read" if is_ok => {
+                    let read = entry(operations, at, operations.output(at));
+                    trace
+                        .reads
+                        .push(read.ok_or_else(|| malformed_output(operations, at, "[revision, value]"))?);
+                }
+                "watch" if is_ok => trace.watch(operations, at)?,
+                "read" | "watch" => {}
+                _ => return Err(unknown_function(operations, at, "watched key", FUNCTIONS)),
+            }
+        }
+        Ok(trace)
+    }
+
+    fn write(&mut self, operations: &Operations, at: usize) -> Result<(), CheckError> {
+        let (key, value, output) = (operations.key(at), operations.input(at), operations.output(at));
+        if !self.writers.add(operations, key.0, value, at) {
+            return Err(malformed_input(operations, at, "a value that is unique within the key"));
+        }
+        let number = operations.values().integer(output);
+        if number.is_none() && !output.is_absent() {
+            return Err(malformed_output(operations, at, "a revision, or null"));
+        }
+        self.writes.extend(number.map(|number| Entry { sequence: key.0, number, value, at }));
+        Ok(())
+    }
+
+    fn watch(&mut self, operations: &Operations, at: usize) -> Result<(), CheckError> {
+        let values = operations.values();
+        let after = values.integer(operations.input(at));
+        let after =
+            after.ok_or_else(|| malformed_input(operations, at, "the revision after which it begins"))?;
+        let malformed = || malformed_output(operations, at, "a list of [revision, value]");
+        let begin = self.events.len();
+        for event in values.list(operations.output(at)).ok_or_else(malformed)? {
+            self.events.push(entry(operations, at, *event).ok_or_else(malformed)?);
+        }
+        let events = begin..self.events.len();
+        self.watches.push(Watch { at, key: operations.key(at), after, events });
+        Ok(())
+    }
+}
+
+/// `[revision, value]`.
+fn entry(operations: &Operations, at: usize, pair: ValueId) -> Option<Entry> {
+    let [revision, value] = operations.values().list(pair)? else { return None };
+    let number = operations.values().integer(*revision)?;
+    Some(Entry { sequence: operations.key(at).0, number, value: *value, at })
+}
+
+const FUNCTIONS: &str = "`write`, `read` and `watch`";
+
+fn judge(trace: &Trace, inspection: &mut Inspection<'_>) -> Result<Option<String>, Limit> {
+    inspection.room_for::<(Entry, PerValue, Numbered)>(trace.writes.len())?;
+    inspection.room_for::<[Entry; 2]>(trace.writes.len() + trace.events.len())?;
+    let version_order = VersionOrder::new(believable(trace, inspection));
+    inspection.room_for::<()>(0)?;
+    revisions(&version_order, inspection);
+    order_of_writes(trace, inspection);
+    for watch in &trace.watches {
+        deliveries(trace, watch, &version_order, inspection);
+    }
+    inspection.room_for::<PerValue>(version_order.entries().len())?;
+    snapshots(trace, &version_order, inspection);
+    Ok(doubt(trace, &version_order, inspection.text))
+}
+
+/// Returns a doubt when a changed key has no final watch.
+fn doubt(trace: &Trace, version_order: &VersionOrder, text: Text<'_>) -> Option<String> {
+    let last = trace.watches.iter().filter(|watch| text.operations.is_final(watch.at));
+    let watched: FxHashSet<u32> = last.map(|watch| watch.key.0).collect();
+    if trace.watches.is_empty() {
+        return Some("no watch completed".to_owned());
+    }
+    let unwatched = version_order.entries().iter().find(|entry| !watched.contains(&entry.sequence))?;
+    let key = text.operations.names().get(NameId(unwatched.sequence));
+    let key = key.map_or_else(String::new, |key| format!(" of key {key}"));
+    Some(format!("no final watch{key} completed, so lost changes cannot be excluded"))
+}
+
+/// Acknowledged revisions, and delivered changes that can have been written. Other changes are reported.
+fn believable(trace: &Trace, inspection: &mut Inspection<'_>) -> Vec<Entry> {
+    let (operations, text) = (inspection.operations(), inspection.text);
+    let mut entries = trace.writes.clone();
+    for event in &trace.events {
+        let end = text.end(event.at);
+        let Some(unwritten) = trace.writers.unwritten(operations, event.sequence, event.value, end) else {
+            entries.push(*event);
+            continue;
+        };
+        inspection.report("phantom", event.at, |text| {
+            let seen =
+                format!("a change to {} at revision {} was seen", text.show(event.value), event.number);
+            unwritten.proof(text, event.at, &seen, "written").of_key(NameId(event.sequence))
+        });
+    }
+    entries
+}
+
+/// Checks that a revision has one value, and a value one revision.
+fn revisions(version_order: &VersionOrder, inspection: &mut Inspection<'_>) {
+    let mut report = |kind: &str, damage: &str, one: Entry, other: Entry| {
+        inspection.report(kind, other.at, |text| {
+            let [first, second] = [one, other].map(|entry| {
+                format!("{} saw {} at revision {}", text.who(entry.at), text.show(entry.value), entry.number)
+            });
+            let sentence = format!("{damage}: {first}, and {second}");
+            Proof::by(&[one.at, other.at], sentence).of_key(NameId(one.sequence))
+        });
+    };
+    let conflicts = version_order.conflicts();
+    conflicts
+        .for_each(|(one, other)| report("conflicting-revision", "a revision has two values", one, other));
+    version_order.copies(|one, other| report("duplicate", "a change has two revisions", one, other));
+}
+
+fn order_of_writes(trace: &Trace, inspection: &mut Inspection<'_>) {
+    let operations = inspection.operations();
+    let mut writes = trace.writes.clone();
+    writes.sort_unstable_by_key(|write| write.sequence);
+    for of_key in writes.chunk_by(|a, b| a.sequence == b.sequence) {
+        let numbered = |write: &Entry| Numbered::new(operations, write.at, write.number);
+        nonmonotonic_pairs(&mut of_key.iter().map(numbered).collect::<Vec<Numbered>>(), |earlier, later| {
+            inspection.report("nonmonotonic-write", later.at, |text| {
+                Proof::went_back(text, "revisions of writes", earlier, later)
+                    .of_key(NameId(of_key[0].sequence))
+            });
+        });
+    }
+}
+
+/// Checks that a watch delivered every change after its start, in order.
+fn deliveries(trace: &Trace, watch: &Watch, version_order: &VersionOrder, inspection: &mut Inspection<'_>) {
+    let text = inspection.text;
+    let mut before = watch.after;
+    for event in &trace.events[watch.events.clone()] {
+        if event.number <= before {
+            inspection.report("nonmonotonic-watch", event.at, |text| {
+                let back = format!("a watch went back from revision {before} to {}", event.number);
+                let (who, end) = (capitalized(&text.who(event.at)), text.ended(event.at));
+                let sentence =
+                    format!("{back}. {who} was notified of {} there at {end}", text.show(event.value));
+                Proof::by(&[event.at], sentence).of_key(NameId(event.sequence))
+            });
+        } else if let Some(left_out) = version_order.between(event.sequence, before, event.number) {
+            inspection.report("gap", event.at, |text| {
+                let (who, end) = (text.who(event.at), text.ended(event.at));
+                let got =
+                    format!("{who} was notified of revision {} right after {before} at {end}", event.number);
+                missed(text, left_out, event.at, "a watch", &got)
+            });
+        }
+        before = event.number;
+    }
+    if !inspection.operations().is_final(watch.at) {
+        return;
+    }
+    let begin = text.begin(watch.at);
+    let is_due = |change: &Entry| text.end(change.at) < begin;
+    if let Some(unseen) = version_order.after(watch.key.0, before).find(is_due) {
+        inspection.report("unseen", watch.at, |text| {
+            let got = format!("{} had got changes up to revision {before} in the end", text.who(watch.at));
+            missed(text, unseen, watch.at, "a final watch", &got)
+        });
+    }
+}
+
+/// Checks that a read returned the last change up to its revision.
+fn snapshots(trace: &Trace, version_order: &VersionOrder, inspection: &mut Inspection<'_>) {
+    let numbers = version_order.entries().iter().map(|entry| ((entry.sequence, entry.value), entry.number));
+    let numbers: FxHashMap<(u32, ValueId), i64> = numbers.collect();
+    for read in &trace.reads {
+        let written = numbers.get(&(read.sequence, read.value)).copied();
+        let number = if read.value.is_absent() { Some(i64::MIN) } else { written };
+        // A value with an unknown revision may be the last change.
+        let Some(number) = number else { continue };
+        let newer = version_order.last_until(read.sequence, read.number).filter(|last| last.number > number);
+        if newer.is_none() && number <= read.number {
+            continue;
+        }
+        inspection.report("wrong-snapshot", read.at, |text| {
+            let (who, value, end) = (text.who(read.at), text.show(read.value), text.ended(read.at));
+            let got = format!("{who} read {value} as of revision {} at {end}", read.number);
+            match newer {
+                Some(newer) => missed(text, newer, read.at, "a read", &got),
+                None => {
+                    let sentence = format!(
+                        "a read contains a later change: {got}, but it was written only at revision {number}"
+                    );
+                    Proof::by(&[read.at], sentence).of_key(NameId(read.sequence))
+                }
+            }
+        });
+    }
+}
+
+/// The proof for a change that the operation at `by` missed and another one shows. `got` is what it returned instead.
+fn missed(text: Text<'_>, change: Entry, by: usize, what: &str, got: &str) -> Proof {
+    let (value, who, number) = (text.show(change.value), text.who(change.at), change.number);
+    let sentence = format!(
+        "{what} missed the change to {value} at revision {number}, which {who} saw. {}",
+        capitalized(got)
+    );
+    let proof = Proof::by(&[change.at, by], sentence).of_key(NameId(change.sequence));
+    proof.showing(text, by, &[], &[change.value])
+}
+
+#[cfg(test)]
+mod tests;

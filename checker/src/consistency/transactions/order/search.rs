@@ -1,0 +1,292 @@
+//! The search for an order: starts with the order of invocations, and corrects it until every read is
+//! explained.
+
+use super::sequence::{NONE, Sequence};
+use super::{Constraint, Facts, Model, Stop, Visibility};
+use crate::cycles::Step;
+use crate::meter::{Limit, Meter, Poller};
+use crate::transactions::registers::{INITIAL, UNKNOWN};
+
+/// The reason for an added relation.
+#[derive(Debug, Clone)]
+pub(super) struct Reason {
+    pub relation: [u32; 2],
+    pub constraint: Constraint,
+    /// The other option that would also satisfy the constraint; `None` when the relation is implied by others.
+    pub other: Option<[u32; 2]>,
+    /// The relations that imply it.
+    pub implied_by: Vec<u32>,
+    /// Whether it depends on a choice whose first option failed.
+    pub is_second_option: bool,
+    pub is_removed: bool,
+    /// The index of the latest relation that depends on it, in the list of dependents, or [`NONE`].
+    pub dependent: u32,
+}
+
+pub(in crate::consistency::transactions) struct Search<'a> {
+    facts: Facts<'a, 'a>,
+    model: Model,
+    happened: &'a [bool],
+    pub(super) sequence: Sequence<'a>,
+    /// Indexed by relation.
+    pub(super) reasons: Vec<Reason>,
+    /// Linked lists of dependent relations: a relation, and the index of the previous one with the same
+    /// dependency.
+    pub(super) dependents: Vec<(u32, u32)>,
+    /// For every key the number of searches when it was last correct, or [`NONE`].
+    checked: Vec<u32>,
+    /// The violated constraints of the present key, and the places of the commits of its writers, ascending. The memory is
+    /// reused.
+    violated: Vec<Constraint>,
+    writers: Vec<(u32, u32)>,
+    steps_left: u64,
+    /// The constraint that cannot hold, and the relations that contradict it.
+    pub(super) unsatisfied: Option<Constraint>,
+    pub(super) contradiction: Vec<u32>,
+    /// Whether the contradiction was only found by trying both options of a choice.
+    pub(super) is_exhausted: bool,
+    /// For every relation the path that made the other option of its constraint impossible, and finally the
+    /// paths that leave no order. Only recorded for explanations.
+    pub(super) paths: Option<Vec<Vec<(Step, u32)>>>,
+    meter: Meter,
+}
+
+impl<'a> Search<'a> {
+    /// Prepares a search among the transactions that took effect.
+    pub(in crate::consistency::transactions) fn new(
+        facts: Facts<'a, 'a>,
+        model: Model,
+        happened: &'a [bool],
+        max_steps: u64,
+        meter: &Meter,
+    ) -> Result<Self, Limit> {
+        let (timeline, keys) = (&facts.log.timeline, facts.log.keys().len());
+        let bytes = timeline.len() * Sequence::bytes_per_transaction(model) + keys * size_of::<u32>();
+        Ok(Self {
+            facts,
+            model,
+            happened,
+            meter: meter.holding(bytes as u64)?,
+            sequence: Sequence::new(model, timeline, facts.known, happened),
+            reasons: Vec::new(),
+            dependents: Vec::new(),
+            checked: vec![NONE; keys],
+            violated: Vec::new(),
+            writers: Vec::new(),
+            steps_left: max_steps,
+            unsatisfied: None,
+            contradiction: Vec::new(),
+            is_exhausted: false,
+            paths: None,
+        })
+    }
+
+    /// Corrects the order until it explains the reads of every key.
+    pub(in crate::consistency::transactions) fn run(&mut self, meter: &Meter) -> Result<(), Stop> {
+        let mut poller = Poller::new(meter);
+        self.follow_reads(&mut poller)?;
+        let mut is_right = false;
+        while !is_right {
+            is_right = true;
+            for key in 0..self.checked.len() {
+                while self.correct(key, &mut poller)? {
+                    is_right = false;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The order of writers, as far as it was inferred.
+    pub(in crate::consistency::transactions) fn relations(&self) -> impl Iterator<Item = [u32; 2]> {
+        self.reasons.iter().map(|reason| reason.relation.map(|event| self.sequence.transaction(event)))
+    }
+
+    /// Moves every transaction behind those from which it reads.
+    fn follow_reads(&mut self, poller: &mut Poller) -> Result<(), Stop> {
+        for writer in (0..self.happened.len() as u32).filter(|writer| self.happened[*writer as usize]) {
+            for reader in self.facts.known.arrows(writer).iter().map(|arrow| arrow.node()) {
+                if self.happened[reader as usize] {
+                    let relation = [self.sequence.commit(writer), self.sequence.snapshot(reader)];
+                    self.sequence.put(relation).map_err(|_| Stop::Impossible)?;
+                }
+            }
+            self.spend(poller)?;
+        }
+        Ok(())
+    }
+
+    fn spend(&mut self, poller: &mut Poller) -> Result<(), Limit> {
+        let steps = std::mem::take(&mut self.sequence.steps);
+        poller.spend(steps as usize)?;
+        self.steps_left = self.steps_left.checked_sub(steps).ok_or(Limit::Steps)?;
+        Ok(())
+    }
+
+    /// Corrects the order where it does not explain the reads of a key; `true` when it changed.
+    fn correct(&mut self, key: usize, poller: &mut Poller) -> Result<bool, Stop> {
+        if !self.is_outdated(key) {
+            return Ok(false);
+        }
+        self.list_violated(key);
+        let mut is_corrected = false;
+        for at in 0..self.violated.len() {
+            let constraint = self.violated[at];
+            is_corrected |= match self.model.visibility {
+                Visibility::Causes => self.satisfy_causality(constraint)?,
+                Visibility::Snapshot | Visibility::Everything => self.satisfy(constraint).map(|()| true)?,
+            };
+            self.spend(poller)?;
+        }
+        if is_corrected {
+            let bytes = self.reasons.capacity() * size_of::<Reason>() + size_of_val(&self.dependents[..]);
+            self.meter.check_memory(bytes as u64)?;
+        } else {
+            self.checked[key] = self.sequence.searches();
+        }
+        Ok(is_corrected)
+    }
+
+    /// Whether a transaction that reads or writes the key was moved since the key was correct.
+    fn is_outdated(&self, key: usize) -> bool {
+        let (checked, sequence) = (self.checked[key], &self.sequence);
+        let is_moved = |transaction| {
+            let events = [sequence.snapshot(transaction), sequence.commit(transaction)];
+            events.iter().any(|event| sequence.moved(*event) > checked)
+        };
+        checked == NONE || self.facts.log.accesses(key).iter().any(|access| is_moved(access.transaction()))
+    }
+
+    /// Lists the constraints of a key that the sequence violates.
+    fn list_violated(&mut self, key: usize) {
+        let Self { facts, happened, sequence, writers, .. } = self;
+        let writes = facts.log.accesses(key).iter().filter(|access| access.is_write());
+        let committed = writes.map(|access| access.transaction()).filter(|writer| happened[*writer as usize]);
+        writers.clear();
+        writers.extend(committed.map(|writer| (sequence.place(sequence.commit(writer)), writer)));
+        writers.sort_unstable();
+        writers.dedup();
+        self.violated.clear();
+        self.list_reads(key);
+        if self.model.visibility == Visibility::Snapshot {
+            self.list_overlaps(key);
+        }
+    }
+
+    /// Adds reads of a version that was replaced before the snapshot.
+    fn list_reads(&mut self, key: usize) {
+        let Self { facts, happened, sequence, writers, .. } = self;
+        // After the latest writer has been moved, the previous one becomes visible. With causal visibility
+        // writers may stay, so all of them are checked.
+        let at_once = if self.model.visibility == Visibility::Causes { usize::MAX } else { 1 };
+        let sources = &facts.sources[facts.log.range(key)];
+        for (access, source) in facts.log.accesses(key).iter().zip(sources) {
+            let (source, reader) = (*source, access.transaction());
+            let is_known = source != UNKNOWN && (source == INITIAL || happened[source as usize]);
+            if !is_known || !happened[reader as usize] {
+                continue;
+            }
+            let place = sequence.place(sequence.snapshot(reader));
+            let earlier = &writers[..writers.partition_point(|(other, _)| *other < place)];
+            let later =
+                earlier.iter().rev().map(|(_, writer)| *writer).take_while(|writer| *writer != source);
+            let violated =
+                later.take(at_once).map(|writer| Constraint { key: key as u32, source, writer, reader });
+            self.violated.extend(violated);
+        }
+    }
+
+    /// Adds writers whose snapshots were taken before the previous writer had committed.
+    fn list_overlaps(&mut self, key: usize) {
+        for pair in self.writers.windows(2) {
+            let [(end, source), (_, writer)] = [pair[0], pair[1]];
+            if self.sequence.place(self.sequence.snapshot(writer)) < end {
+                self.violated.push(Constraint { key: key as u32, source, writer, reader: NONE });
+            }
+        }
+    }
+
+    /// The relations of which one must hold, the one that moves less first; both are equal when there is no
+    /// choice. `None` when one of them already holds.
+    fn options(&self, constraint: Constraint) -> Option<[[u32; 2]; 2]> {
+        let Constraint { source, writer, reader, .. } = constraint;
+        let sequence = &self.sequence;
+        let (commit, snapshot) = (|at: u32| sequence.commit(at), |at: u32| sequence.snapshot(at));
+        let mut options = match (source, reader) {
+            (_, NONE) => [[commit(source), snapshot(writer)], [commit(writer), snapshot(source)]],
+            (INITIAL, _) => [[snapshot(reader), commit(writer)]; 2],
+            _ => [[commit(writer), commit(source)], [snapshot(reader), commit(writer)]],
+        };
+        let distance = |[first, second]: [u32; 2]| sequence.place(first).checked_sub(sequence.place(second));
+        let [one, other] = options.map(distance);
+        if other? < one? {
+            options.reverse();
+        }
+        Some(options)
+    }
+
+    /// Moves transactions until a constraint holds.
+    fn satisfy(&mut self, constraint: Constraint) -> Result<(), Stop> {
+        let Some([relation, other]) = self.options(constraint) else { return Ok(()) };
+        let Err(refuted) = self.sequence.put(relation) else {
+            let is_forced = relation != other && self.sequence.reaches(other[1], other[0]);
+            let implied_by = if is_forced { self.sequence.path(other[0]) } else { Vec::new() };
+            self.record_path(is_forced.then_some(other[0]));
+            let choice = Some(other).filter(|_| !is_forced && relation != other);
+            self.add(relation, constraint, choice, implied_by);
+            return Ok(());
+        };
+        self.record_path(Some(relation[0]));
+        let Err(more) = self.sequence.put(other) else {
+            self.add(other, constraint, None, refuted);
+            return Ok(());
+        };
+        self.record_path(Some(other[0]));
+        self.unsatisfied = Some(constraint);
+        self.backtrack([refuted, more].concat())
+    }
+
+    /// Moves a writer that is causally visible to the reader before the version that was read; `true` when the
+    /// relation is new.
+    fn satisfy_causality(&mut self, constraint: Constraint) -> Result<bool, Stop> {
+        let Constraint { source, writer, reader, .. } = constraint;
+        let is_satisfied = source == INITIAL || self.sequence.place(writer) < self.sequence.place(source);
+        if is_satisfied || !self.sequence.causes(writer, reader) {
+            return Ok(false);
+        }
+        let is_possible = self.sequence.put([writer, source]).is_ok();
+        self.add([writer, source], constraint, None, Vec::new());
+        if is_possible { Ok(true) } else { Err(Stop::Impossible) }
+    }
+
+    /// Records the path to an event that the last search reached, for the explanation.
+    pub(super) fn record_path(&mut self, to: Option<u32>) {
+        if let Some(paths) = &mut self.paths {
+            paths.push(to.map(|to| self.sequence.steps_to(to)).unwrap_or_default());
+        }
+    }
+
+    pub(super) fn add(
+        &mut self,
+        relation: [u32; 2],
+        constraint: Constraint,
+        other: Option<[u32; 2]>,
+        implied_by: Vec<u32>,
+    ) {
+        let number = self.sequence.keep(relation);
+        for other in &implied_by {
+            let dependent = &mut self.reasons[*other as usize].dependent;
+            self.dependents.push((number, *dependent));
+            *dependent = self.dependents.len() as u32 - 1;
+        }
+        self.reasons.push(Reason {
+            relation,
+            constraint,
+            other,
+            implied_by,
+            is_second_option: false,
+            is_removed: false,
+            dependent: NONE,
+        });
+    }
+}

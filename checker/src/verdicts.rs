@@ -1,0 +1,9 @@
+//! From the findings of the checks, the events of a run and its coverage to one verdict. Start reading at [`verdict`], then [`decide`].
+
+pub mod coverage;
+pub mod decide;
+pub mod expect;
+pub mod verdict;
+
+pub(crate) mod anomaly;
+mod clarity;

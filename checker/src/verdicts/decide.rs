@@ -1,0 +1,342 @@
+//! Combines all findings of a run into one verdict.
+//!
+//! Precedence: violation > infrastructure > unknown > valid. Exception: when the recorder or the adapter was
+//! faulty, the history proves nothing, so its violations are ignored.
+
+use history::{FaultPhase, Header, History, Nanos, RunEvent, RunInfo};
+
+use crate::coverage::{Requirements, advice, measure, tallies, with_phase};
+use crate::text::count;
+use crate::verdicts::clarity;
+use crate::{
+    CheckError, CheckOutcome, Counts, Coverage, FaultTally, Finding, RunOutcome, Verdict, run_health,
+};
+
+/// The verdict on a run, from the findings in its history and the events of its nodes and faults.
+pub fn decide(
+    info: &RunInfo,
+    history: &History,
+    events: &[RunEvent],
+    findings: Result<Vec<Finding>, CheckError>,
+    required: &Requirements,
+) -> Verdict {
+    let mut infrastructure = infrastructure_reasons(info, events);
+    let mut found = vec![run_health::recovery(events)];
+    if !run_health::nodes_are_external(events) {
+        found.splice(0..0, [run_health::crash(events), run_health::forbidden_log(events)]);
+    }
+    found.extend(run_health::divergence(events));
+    found.extend(run_health::protocol(events));
+    match findings {
+        Ok(findings) => {
+            found.splice(0..0, findings);
+        }
+        Err(CheckError::Program(reason)) => infrastructure.insert(0, reason),
+        Err(error) => {
+            infrastructure
+                .insert(0, format!("the adapter of {} recorded an invalid history: {error}", info.target));
+            found.clear();
+        }
+    }
+    let measured = measure(info, history, events, required);
+    for anomaly in found.iter_mut().flat_map(|finding| &mut finding.anomalies) {
+        clarity::compare_with_leaders(anomaly, history, events);
+    }
+    let context = Context {
+        recorded: Some((history, events)),
+        infrastructure,
+        interrupted: interrupted(info, events),
+        advice: advice(info, &history.operations, events, required, &measured),
+    };
+    let mut verdict = Verdict {
+        schema: 1,
+        run_id: info.run_id.clone(),
+        plan_id: info.plan_id.clone(),
+        outcome: RunOutcome::Valid,
+        reason: String::new(),
+        target: info.target.clone(),
+        workload: info.workload.clone(),
+        nemesis: info.nemesis.clone(),
+        seed: info.seed,
+        operations: Counts::of(history),
+        checks: Vec::new(),
+        anomalies: Vec::new(),
+        faults: tallies(info, events),
+        coverage: Coverage::from(&measured[..]),
+        repro: info.repro.clone(),
+    };
+    conclude(&mut verdict, found, &context);
+    verdict
+}
+
+/// What determines the verdict beside findings and coverage.
+#[derive(Debug, Default)]
+struct Context<'a> {
+    /// The history and the events, if they are in memory.
+    recorded: Option<(&'a History, &'a [RunEvent])>,
+    /// Errors of the harness; the first one becomes the reason.
+    infrastructure: Vec<String>,
+    /// When the user interrupted the run.
+    interrupted: Option<String>,
+    /// What to change when the coverage is too low.
+    advice: Option<String>,
+}
+
+/// The verdict on a single history, without faults, logs and coverage requirements.
+///
+/// # Errors
+/// The error of the findings, if there is one.
+pub fn decide_history(
+    history: &History,
+    findings: Result<Vec<Finding>, CheckError>,
+) -> Result<Verdict, CheckError> {
+    let context = Context { recorded: Some((history, &[])), ..Context::default() };
+    Ok(of_history(history.header.as_ref(), Counts::of(history), findings?, &context))
+}
+
+/// The same for a history that is not in memory: its header, the outcomes of its operations, and its findings.
+pub fn decide_counted(header: Option<&Header>, operations: Counts, findings: Vec<Finding>) -> Verdict {
+    of_history(header, operations, findings, &Context::default())
+}
+
+fn of_history(
+    header: Option<&Header>,
+    operations: Counts,
+    findings: Vec<Finding>,
+    context: &Context<'_>,
+) -> Verdict {
+    let mut verdict = Verdict {
+        schema: 1,
+        run_id: header.map(|h| h.run_id.clone()).unwrap_or_default(),
+        plan_id: String::new(),
+        outcome: RunOutcome::Valid,
+        reason: String::new(),
+        target: String::new(),
+        workload: header.map(|h| h.workload.clone()).unwrap_or_default(),
+        nemesis: Vec::new(),
+        seed: 0,
+        operations,
+        checks: Vec::new(),
+        anomalies: Vec::new(),
+        faults: Vec::<FaultTally>::new(),
+        coverage: Coverage::default(),
+        repro: String::new(),
+    };
+    if verdict.operations.ok == 0 {
+        verdict.coverage.missing.push("no operation of the history ended ok".into());
+    }
+    conclude(&mut verdict, findings, context);
+    verdict
+}
+
+fn conclude(verdict: &mut Verdict, found: Vec<Finding>, context: &Context<'_>) {
+    for finding in found {
+        verdict.checks.push(finding.result);
+        verdict.anomalies.extend(finding.anomalies);
+    }
+    if let Some((history, events)) = context.recorded {
+        clarity::sort(&mut verdict.anomalies, history, events);
+    }
+    for (i, anomaly) in verdict.anomalies.iter_mut().enumerate() {
+        anomaly.id = format!("A{}", i + 1);
+    }
+    (verdict.outcome, verdict.reason) = outcome(verdict, context);
+}
+
+fn outcome(verdict: &Verdict, context: &Context<'_>) -> (RunOutcome, String) {
+    if let Some(first) = verdict.anomalies.first() {
+        return (RunOutcome::Violation, first.explanation.clone());
+    }
+    if let Some(reason) = context.infrastructure.first() {
+        return (RunOutcome::Infrastructure, reason.clone());
+    }
+    let unfinished = verdict.checks.iter().find(|check| check.outcome == CheckOutcome::Unknown);
+    if let Some(interrupted) = &context.interrupted
+        && (unfinished.is_some() || !verdict.coverage.missing.is_empty())
+    {
+        return (RunOutcome::Unknown, format!("{interrupted}, before its coverage was sufficient."));
+    }
+    if let Some(check) = unfinished {
+        let why = check.note.as_deref().unwrap_or("it had no result");
+        return (RunOutcome::Unknown, format!("The check `{}` could not decide: {why}.", check.name));
+    }
+    if let Some(missing) = verdict.coverage.missing.first() {
+        let advice = context.advice.iter().map(|advice| format!(" {advice}")).collect::<String>();
+        return (RunOutcome::Unknown, format!("The coverage of the run is too low: {missing}.{advice}"));
+    }
+    let Counts { ok, info, .. } = verdict.operations;
+    let checks: Vec<&str> = verdict.checks.iter().map(|check| check.name.as_str()).collect();
+    let interrupted = context.interrupted.iter().map(|when| format!(" {when}.")).collect::<String>();
+    let unchecked: String =
+        verdict.checks.iter().filter_map(|check| Some(format!("; {}", check.unchecked()?))).collect();
+    let unknown = if info > 0 { format!(" and {info} of unknown outcome") } else { String::new() };
+    let reason = format!(
+        "{}{unknown} {} every check ({}){unchecked}.{interrupted}",
+        count(ok as usize, "completed operation"),
+        if ok + info == 1 { "satisfies" } else { "satisfy" },
+        checks.join(", ")
+    );
+    (RunOutcome::Valid, reason)
+}
+
+/// When the user interrupted the run: `The run was interrupted 3.2 s into a load of 30 s`.
+fn interrupted(info: &RunInfo, events: &[RunEvent]) -> Option<String> {
+    events.iter().find(|event| matches!(event, RunEvent::Interrupted { .. }))?;
+    let Some(load) = run_health::phase(events, "load") else {
+        return Some("The run was interrupted before its load began".to_owned());
+    };
+    let lasted = run_health::phase(events, "heal").unwrap_or(load).saturating_sub(load).as_secs_f64();
+    let limit = Nanos::from_millis(info.time_limit_ms).as_secs_f64();
+    Some(format!("The run was interrupted {lasted:.1} s into a load of {limit} s"))
+}
+
+/// All errors of the harness, as opposed to the system.
+fn infrastructure_reasons(info: &RunInfo, events: &[RunEvent]) -> Vec<String> {
+    let first_ack = run_health::first_acknowledged(events);
+    // The harness's own errors are the most specific, so they come first.
+    let mut reasons: Vec<String> = events
+        .iter()
+        .filter_map(|event| match event {
+            RunEvent::Infrastructure { detail, .. } => Some(detail.clone()),
+            _ => None,
+        })
+        .collect();
+    for event in events {
+        match event {
+            RunEvent::Bypass { detail, .. } => {
+                reasons.push(format!(
+                    "a connection between nodes bypasses the links, so faults do not affect it: {detail}"
+                ));
+            }
+            RunEvent::Fault { kind, fault, phase: FaultPhase::Failed, detail, .. } => {
+                reasons.push(format!(
+                    "fault {fault} ({kind}) could not be applied, verified or healed: {detail}"
+                ));
+            }
+            RunEvent::Exited { time, node, status, licensed: false, .. }
+                if first_ack.is_none_or(|first| *time < first) =>
+            {
+                reasons.push(format!(
+                    "node {node} exited with {status} before any write was acknowledged; see its logs in nodes/{node}"
+                ));
+            }
+            _ => {}
+        }
+    }
+    reasons.extend(unverified(events).map(|fault| {
+        format!("fault {fault} was injected but never verified; see {}/nemesis.jsonl", info.run_id)
+    }));
+    reasons
+}
+
+/// Faults that were injected, but neither verified nor reported as failed.
+fn unverified(events: &[RunEvent]) -> impl Iterator<Item = u32> {
+    let settled = with_phase(events, &[FaultPhase::Verified, FaultPhase::Failed, FaultPhase::Skipped]);
+    with_phase(events, &[FaultPhase::Injected]).into_iter().filter(move |fault| !settled.contains(fault))
+}
+
+#[cfg(test)]
+mod tests {
+    use history::NodeId;
+
+    use super::*;
+
+    fn info() -> RunInfo {
+        let text = r#"{"schema": 1, "run_id": "r", "plan_id": "p", "target": "raft", "target_version": "",
+            "target_binary": "", "target_digest": "", "suite_digest": "", "suite_version": "", "workload": "register",
+            "claim": "linearizable", "read_consistency": "linearizable", "nemesis": ["kill", "transfer"],
+            "nodes": ["n1", "n2", "n3"], "seed": 1, "concurrency": 3, "rate": 10.0, "time_limit_ms": 30000,
+            "expect": "valid", "started_wall_ms": 1, "repro": "", "schedule": [], "environment": {}}"#;
+        serde_json::from_str(text).unwrap()
+    }
+
+    fn phase(millis: u64, name: &str) -> RunEvent {
+        RunEvent::Phase { time: Nanos::from_millis(millis), name: name.to_owned() }
+    }
+
+    fn fault(millis: u64, kind: &str, phase: FaultPhase, detail: &str) -> RunEvent {
+        RunEvent::Fault {
+            time: Nanos::from_millis(millis),
+            fault: 0,
+            kind: kind.to_owned(),
+            phase,
+            nodes: Vec::new(),
+            leaves_quorum: None,
+            detail: detail.to_owned(),
+        }
+    }
+
+    fn reason(events: &[RunEvent]) -> (RunOutcome, String) {
+        let required = Requirements {
+            functions: vec![("read", 25)],
+            readers: vec!["read"],
+            writers: vec!["write"],
+            overlaps: 0,
+            final_reads: false,
+            replicas: false,
+        };
+        let verdict = decide(&info(), &History::default(), events, Ok(Vec::new()), &required);
+        (verdict.outcome, verdict.reason)
+    }
+
+    /// Coverage is low in each of these runs, but only because of another cause.
+    #[test]
+    fn reason_names_the_cause_and_not_its_consequences() {
+        let time = Nanos::from_millis(1);
+        let infrastructure = |detail: &str| RunEvent::Infrastructure { time, detail: detail.to_owned() };
+        let full = "less than 16 MiB are free on the disk of store";
+        let exited = |millis| RunEvent::Exited {
+            time: Nanos::from_millis(millis),
+            node: NodeId::numbered(2),
+            pid: 7,
+            status: "exit status 1".to_owned(),
+            licensed: false,
+        };
+        let never = "node n2 exited with exit status 1 before any write";
+        let acknowledged = || RunEvent::FirstAcknowledged { time: Nanos::from_millis(2) };
+        let interrupted = || RunEvent::Interrupted { time: Nanos::from_millis(9000) };
+        let failed = fault(1, "kill", FaultPhase::Failed, "n1 (pid 7) has not ended");
+        for (events, outcome, words) in [
+            (
+                vec![phase(1000, "load"), phase(4200, "heal"), interrupted()],
+                RunOutcome::Unknown,
+                "The run was interrupted 3.2 s into a load of 30 s, before its coverage was sufficient.",
+            ),
+            (
+                vec![interrupted()],
+                RunOutcome::Unknown,
+                "The run was interrupted before its load began, before its coverage was sufficient.",
+            ),
+            (vec![phase(1, "load"), infrastructure(full)], RunOutcome::Infrastructure, full),
+            (vec![exited(1)], RunOutcome::Infrastructure, never),
+            (vec![exited(1), acknowledged()], RunOutcome::Infrastructure, never),
+            (vec![acknowledged(), exited(3)], RunOutcome::Violation, "Node n2 crashed with exit status 1"),
+            (
+                vec![infrastructure("cannot start node n1")],
+                RunOutcome::Infrastructure,
+                "cannot start node n1",
+            ),
+            (vec![failed], RunOutcome::Infrastructure, "n1 (pid 7) has not ended"),
+        ] {
+            let (found, reason) = reason(&events);
+            assert_eq!(found, outcome, "{reason}");
+            assert!(reason.contains(words), "{reason}");
+        }
+    }
+
+    #[test]
+    fn fault_that_was_skipped_after_injection_is_neither_failed_nor_verified() {
+        let events = [
+            fault(1, "transfer", FaultPhase::Injected, "leader: nodes n1"),
+            fault(2, "transfer", FaultPhase::Skipped, "transfer: no leader is known"),
+            fault(3, "transfer", FaultPhase::Healed, ""),
+        ];
+        let verdict = decide(&info(), &History::default(), &events, Ok(Vec::new()), &Requirements::default());
+        assert_eq!(verdict.outcome, RunOutcome::Unknown, "{}", verdict.reason);
+        let transfer = &verdict.faults[1];
+        assert_eq!((transfer.skipped, transfer.injected, transfer.evidenced), (1, 0, 0));
+        let missing = "only 0 `transfer` faults were verified to be active (skipped: transfer: no leader is known), at \
+                       least 1 needed";
+        assert!(verdict.coverage.missing.contains(&missing.to_owned()), "{:#?}", verdict.coverage);
+    }
+}

@@ -1,0 +1,341 @@
+//! The format of a verdict.
+//!
+//! The precedence of outcomes is the same within a run and over several runs: violation > infrastructure >
+//! unknown > valid.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use history::{History, Outcome};
+use serde::{Deserialize, Serialize};
+
+use crate::Progress;
+use crate::meter::Meter;
+use crate::text::capitalized;
+use crate::transactions::TransactionCycle;
+use crate::verdicts::anomaly::title;
+
+pub use crate::verdicts::anomaly::{Affected, CounterRange, Observation, RangeStep};
+
+/// The limits of a check. Both are strict: a check that would exceed one of them returns
+/// [`CheckOutcome::Unknown`], or the violations that it has proven by then. In any case the whole history is
+/// read once, so invalid operations are always reported.
+#[derive(Debug, Clone)]
+pub struct Budget {
+    /// Wall-clock time.
+    pub time: Duration,
+    /// The memory that the check uses for operations, partitions and searches, in bytes. The history itself is
+    /// not included.
+    pub memory_bytes: u64,
+    /// Where the check reports its progress.
+    pub progress: Option<Arc<Progress>>,
+}
+
+impl Default for Budget {
+    /// One minute, one gibibyte, no progress.
+    fn default() -> Self {
+        Self { time: Duration::from_secs(60), memory_bytes: 1 << 30, progress: None }
+    }
+}
+
+/// The outcome of one check.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum CheckOutcome {
+    /// The history satisfies the claim.
+    Valid,
+    /// An anomaly is proven.
+    Violation,
+    /// The budget was exhausted, or there was nothing to check.
+    Unknown,
+}
+
+/// One row of `checks` in `verdict.json`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CheckResult {
+    /// The checker's name, such as `linearizable`. If it checked several workloads of one run, ` of ` and the name of
+    /// the workload follow. Files have that name in the field `workload` of its own.
+    #[serde(flatten, with = "check_name")]
+    pub name: String,
+    /// The outcome.
+    pub outcome: CheckOutcome,
+    /// The number of examined operations, log lines, or exits.
+    pub examined: u64,
+    /// The duration in milliseconds.
+    pub duration_ms: u64,
+    /// The maximum memory of the check, in bytes.
+    pub peak_memory_bytes: u64,
+    /// Why the outcome is `unknown`, with the budget; or another remark.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+}
+
+/// The name of a check in files, whose `name` is that of the checker alone.
+mod check_name {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    #[derive(Serialize, Deserialize)]
+    struct Fields {
+        name: String,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        workload: Option<String>,
+    }
+
+    pub(super) fn serialize<S: Serializer>(name: &str, serializer: S) -> Result<S::Ok, S::Error> {
+        let (name, workload) = name.split_once(" of ").map_or((name, None), |(name, of)| (name, Some(of)));
+        Fields { name: name.to_owned(), workload: workload.map(str::to_owned) }.serialize(serializer)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+        let Fields { name, workload } = Fields::deserialize(deserializer)?;
+        Ok(workload.map_or(name.clone(), |workload| format!("{name} of {workload}")))
+    }
+}
+
+/// The end of a note that says what a valid outcome does not cover.
+pub(crate) const NOT_CHECKED: &str = "was not checked";
+
+impl CheckResult {
+    /// What a valid outcome does not cover, according to the note.
+    pub fn unchecked(&self) -> Option<&str> {
+        let note = self.note.as_deref().filter(|_| self.outcome == CheckOutcome::Valid)?;
+        note.ends_with(NOT_CHECKED).then_some(note)
+    }
+}
+
+/// A proven violation.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Anomaly {
+    /// `A1`, `A2`, … in the order of the verdict. Checks leave it empty; [`crate::decide()`] assigns it.
+    pub id: String,
+    /// The kind: `nonlinearizable`, `lost`, `stale`, `crash`, …
+    pub kind: String,
+    /// The kind in words, such as `stale read`. Empty in files of earlier versions; see [`Self::name`].
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub title: String,
+    /// One paragraph: first what is wrong, then the proof.
+    pub explanation: String,
+    /// What the operations prove together, as a sentence to be read after them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub definition: Option<String>,
+    /// The operations that prove it, by the indices of their invocations, in the order of the proof.
+    pub operations: Vec<u64>,
+    /// The operation whose result contradicts the others.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub contradiction: Option<u64>,
+    /// The affected key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    /// Further lines of the explanation: the longest legal prefix, the possible states after it, and why each
+    /// candidate for the next operation is illegal.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub details: Vec<String>,
+    /// The cycle of transactions, if that is the proof.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cycle: Option<TransactionCycle>,
+    /// What operations show of the affected values.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub observations: Vec<Observation>,
+    /// The possible values of a counter.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub range: Option<CounterRange>,
+    /// The writes that were lost, or missing for a while.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub affected: Option<Affected>,
+}
+
+/// The kinds of anomalies in which acknowledged writes are gone.
+pub(crate) const LOSSES: [&str; 3] = ["lost", "lost-write", "unseen"];
+
+impl Anomaly {
+    /// An anomaly that operations prove, by the indices of their invocations; the last one contradicts the others. The
+    /// sentence follows the name of the key.
+    pub(crate) fn new(kind: &str, key: Option<&str>, sentence: &str, operations: Vec<u64>) -> Self {
+        let place = key.map_or_else(String::new, |key| format!("key {key}: "));
+        Self {
+            kind: kind.to_owned(),
+            title: title(kind),
+            explanation: capitalized(&[&place, sentence].concat()),
+            contradiction: operations.last().copied(),
+            operations,
+            key: key.map(str::to_owned),
+            ..Self::default()
+        }
+    }
+
+    /// The name for readers: the title or, in files of earlier versions, the kind.
+    pub fn name(&self) -> &str {
+        if self.title.is_empty() { &self.kind } else { &self.title }
+    }
+}
+
+/// The place in `docs/verdicts.md` that explains the name of an anomaly, such as `stale-read`.
+pub fn anchor(name: &str) -> String {
+    name.to_lowercase().replace(' ', "-")
+}
+
+/// The result of a check: a row of the table, and its anomalies.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Finding {
+    /// The row.
+    pub result: CheckResult,
+    /// Not empty exactly when the outcome is [`CheckOutcome::Violation`].
+    pub anomalies: Vec<Anomaly>,
+}
+
+impl Finding {
+    /// A violation if there are anomalies. Otherwise a doubt makes the outcome `unknown`.
+    pub(crate) fn new(name: &str, examined: u64, anomalies: Vec<Anomaly>, doubt: Option<String>) -> Self {
+        let outcome = match (anomalies.is_empty(), &doubt) {
+            (false, _) => CheckOutcome::Violation,
+            (true, Some(_)) => CheckOutcome::Unknown,
+            (true, None) => CheckOutcome::Valid,
+        };
+        let name = name.to_owned();
+        let (duration_ms, peak_memory_bytes) = (0, 0);
+        let result = CheckResult { name, outcome, examined, duration_ms, peak_memory_bytes, note: doubt };
+        Self { result, anomalies }
+    }
+
+    /// The same finding with the time and the memory of its check.
+    pub(crate) fn measured_by(mut self, meter: &Meter) -> Self {
+        self.result.duration_ms = meter.elapsed_ms();
+        self.result.peak_memory_bytes = meter.peak_bytes();
+        self
+    }
+}
+
+/// The outcome of a run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum RunOutcome {
+    /// The history satisfies the claim, and the coverage is sufficient.
+    Valid,
+    /// A check exhausted its budget, or the coverage is too low.
+    Unknown,
+    /// The harness failed.
+    Infrastructure,
+    /// An anomaly is proven.
+    Violation,
+}
+
+/// The number of operations by outcome.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Counts {
+    /// Operations that took effect.
+    pub ok: u64,
+    /// Operations that had no effect.
+    pub fail: u64,
+    /// Operations of unknown outcome.
+    pub info: u64,
+}
+
+impl Counts {
+    /// Counts the operations of a history.
+    pub fn of(history: &History) -> Self {
+        let mut counts = Self::default();
+        (0..history.operations.len()).for_each(|at| counts.add(history.operations.outcome(at)));
+        counts
+    }
+
+    /// Counts one more operation.
+    pub fn add(&mut self, outcome: Outcome) {
+        match outcome {
+            Outcome::Ok => self.ok += 1,
+            Outcome::Fail => self.fail += 1,
+            Outcome::Info => self.info += 1,
+        }
+    }
+
+    /// The number of all operations.
+    pub fn all(&self) -> u64 {
+        self.ok + self.fail + self.info
+    }
+}
+
+/// The number of faults of a kind by phase.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct FaultTally {
+    /// The kind, as named on the command line.
+    pub kind: String,
+    /// Planned by the schedule, and due before the run ended.
+    pub planned: u64,
+    /// Skipped, with a reason in `nemesis.jsonl`.
+    pub skipped: u64,
+    /// Injected.
+    pub injected: u64,
+    /// Verified independently of the mechanism that injected it.
+    pub evidenced: u64,
+    /// Had an effect on the system (bytes held, leader changed, process replaced).
+    #[serde(default)]
+    pub effective: u64,
+}
+
+/// The coverage of a run.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Coverage {
+    /// The requirements that were met, as text with numbers.
+    pub met: Vec<String>,
+    /// The requirements that were not met.
+    pub missing: Vec<String>,
+}
+
+/// The content of `verdict.json`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Verdict {
+    /// The version of this format: 1.
+    pub schema: u32,
+    /// The id of the plan, with the attempt.
+    pub run_id: String,
+    /// A hash of the plan and the binaries.
+    pub plan_id: String,
+    /// The outcome.
+    pub outcome: RunOutcome,
+    /// The reason for the outcome, in one sentence.
+    pub reason: String,
+    /// The target's name.
+    pub target: String,
+    /// The workload's name.
+    pub workload: String,
+    /// The kinds of faults.
+    pub nemesis: Vec<String>,
+    /// The seed.
+    pub seed: u64,
+    /// The number of operations by outcome.
+    pub operations: Counts,
+    /// One row per check.
+    pub checks: Vec<CheckResult>,
+    /// The proven violations.
+    pub anomalies: Vec<Anomaly>,
+    /// One row per kind of fault.
+    pub faults: Vec<FaultTally>,
+    /// The coverage.
+    pub coverage: Coverage,
+    /// The command that repeats the run.
+    pub repro: String,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_have_the_name_of_the_checker_and_the_workload_in_two_fields() {
+        let of = |name: &str| CheckResult {
+            name: name.to_owned(),
+            outcome: CheckOutcome::Valid,
+            examined: 7,
+            duration_ms: 1,
+            peak_memory_bytes: 2,
+            note: None,
+        };
+        let stored = r#"{"name":"strict-serializable","workload":"exactly-once","outcome":"valid","examined":7,"duration_ms":1,"peak_memory_bytes":2}"#;
+        for (name, text) in [
+            ("strict-serializable of exactly-once", stored.to_owned()),
+            ("strict-serializable", stored.replace(r#""workload":"exactly-once","#, "")),
+        ] {
+            assert_eq!(serde_json::to_string(&of(name)).unwrap(), text);
+            assert_eq!(serde_json::from_str::<CheckResult>(&text).unwrap(), of(name));
+        }
+    }
+}
