@@ -17,20 +17,26 @@ use serde::Deserialize;
 use workloads::own::Definition;
 use workloads::{Run, Workload};
 
-use crate::availability::Limits;
-use crate::judge::how_checked::HowChecked;
-use crate::models::Model;
-use crate::own_workload;
+use self::how_checked::HowChecked;
+use self::models::Model;
+use crate::plan::availability::Limits;
+use crate::plan::own_workload;
 use crate::run::logs;
 use crate::store::read_json;
-use crate::system_files::SystemFiles;
+use crate::store::system_files::SystemFiles;
 
 mod alternatives;
+pub(crate) mod check_program;
+pub(crate) mod check_progress;
 mod criterion;
+pub(crate) mod follow;
 pub(crate) mod how_checked;
 mod input;
+pub(crate) mod model_program;
+pub(crate) mod models;
 mod nil;
 mod questions;
+pub(crate) mod user_program;
 
 pub(crate) use alternatives::{AlternativeVerdict, NilReadMeaning};
 pub(crate) use criterion::model_to_follow;

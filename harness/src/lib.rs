@@ -7,31 +7,18 @@
 #[macro_use]
 mod print;
 
-mod about;
-mod availability;
-mod binary;
-mod build_digest;
 mod campaign;
-mod check_program;
-mod check_progress;
 mod cli;
 mod digest;
 mod exit;
-mod follow;
 mod interrupts;
 mod judge;
-mod model_program;
-mod models;
-mod own_workload;
 mod plan;
-mod redact;
 mod run;
 mod server;
 mod shrink;
 mod spelling;
 mod store;
-mod system_files;
-mod user_program;
 
 pub use cli::main;
 pub use server::{Node, Server};

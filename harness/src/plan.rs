@@ -2,14 +2,19 @@
 //!
 //! The JSON of a plan is the part of `run.json` that says what was asked for.
 
+pub(crate) mod about;
 pub(crate) mod addresses;
 mod applicable;
 pub(crate) mod arguments;
+pub(crate) mod availability;
+pub(crate) mod binary;
+pub(crate) mod build_digest;
 mod events;
 mod faults;
 mod named;
 mod names;
 mod options;
+pub(crate) mod own_workload;
 mod schedule;
 mod verbatim;
 
@@ -31,11 +36,11 @@ use targets::{Executable, IsolationLevel, Peering, Target};
 use workloads::Workload;
 use workloads::own::Definition;
 
-use crate::about::Labels;
+use self::about::Labels;
 use crate::exit::usage;
 use crate::spelling;
 use crate::store::read_json;
-use crate::system_files::SystemFiles;
+use crate::store::system_files::SystemFiles;
 pub(crate) use applicable::SHARED_SET;
 pub(crate) use events::events;
 pub(crate) use named::{Listed, Named};

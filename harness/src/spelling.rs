@@ -6,7 +6,7 @@ use checker::Claim;
 use history::Format;
 use targets::spelling::closest;
 
-use crate::models::Model;
+use crate::judge::models::Model;
 
 /// The maximum number of names that a message lists.
 const LISTED_NAMES: usize = 6;

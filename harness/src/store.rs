@@ -1,5 +1,8 @@
 //! The store of runs: `STORE/<run_id>/`, written as `<run_id>.partial` and renamed when complete. Nothing is overwritten.
 
+pub(crate) mod redact;
+pub(crate) mod system_files;
+
 use std::fs;
 use std::io::{self, Write};
 use std::os::unix::fs::symlink;

@@ -9,11 +9,12 @@ use reports::campaign::Cell;
 use targets::Target;
 
 use super::blocks::{Block, Campaign, faults};
-use crate::binary::Binaries;
 use crate::exit::usage;
 use crate::plan::arguments::{network, planned, possible_faults};
+use crate::plan::binary::Binaries;
 use crate::plan::{Named, Plan};
-use crate::{build_digest, digest, own_workload, print};
+use crate::plan::{build_digest, own_workload};
+use crate::{digest, print};
 
 /// The default target, as of `run`.
 const TARGET: &str = "raft";

@@ -7,8 +7,8 @@ use anyhow::Context;
 use reports::campaign::{Row, Status, Summary, annotations, headline};
 
 use super::directory;
-use crate::about;
 use crate::exit::usage;
+use crate::plan::about;
 
 /// The folders of a run that its report does not link to.
 const DATA: [&str; 2] = ["data", "disk"];

@@ -11,9 +11,9 @@ use jiff::civil::Date;
 use reports::campaign::{Earlier, Known, Night, Past, PlanHeader, PlannedRun, SCHEMA};
 
 use super::cells::PlannedCell;
-use crate::about::About;
 use crate::digest;
 use crate::exit::usage;
+use crate::plan::about::About;
 
 /// The most runs that repeat an earlier failure.
 const MAX_EARLIER: usize = 100;

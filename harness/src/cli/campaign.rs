@@ -9,7 +9,6 @@ use jiff::civil::Date;
 use jiff::tz::Offset;
 use reports::campaign::{Past, PlanHeader, Summary};
 
-use crate::about;
 use crate::campaign::blocks::{Block, Campaign, Names};
 use crate::campaign::cells::Cells;
 use crate::campaign::directory::{Directory, SHARD};
@@ -19,6 +18,7 @@ use crate::campaign::shard::Shard;
 use crate::campaign::submit::Job;
 use crate::campaign::{merge, previous};
 use crate::exit;
+use crate::plan::about;
 use crate::plan::arguments::duration;
 use crate::plan::separated;
 

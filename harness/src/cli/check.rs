@@ -13,11 +13,12 @@ use history::import::{CasResult, Choices, Format, Unsuccessful};
 use serde_json::json;
 
 use super::usage;
+use crate::judge::check_progress;
+use crate::judge::models::{Model, Own};
 use crate::judge::{self, CAS_RESULTS, NilReadMeaning, ORDERS, Reading, UNSUCCESSFUL};
-use crate::models::{Model, Own};
 use crate::plan::arguments::duration;
 use crate::run::progress::Progress;
-use crate::{check_progress, exit, judge::CheckReport};
+use crate::{exit, judge::CheckReport};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {

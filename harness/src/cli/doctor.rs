@@ -9,8 +9,9 @@ use targets::shipped::Shipped;
 use targets::{Executable, Target};
 
 use super::usage;
+use crate::plan::binary;
 use crate::plan::{Listed, quoted};
-use crate::{binary, exit, spelling};
+use crate::{exit, spelling};
 
 /// The arguments of `doctor`.
 #[derive(Debug, clap::Args)]

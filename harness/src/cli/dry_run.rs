@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use nemesis::Nemesis;
 
-use crate::binary::Binaries;
 use crate::exit;
+use crate::plan::binary::Binaries;
 use crate::plan::{Plan, addresses, events};
 
 /// Prints the plan.

@@ -10,7 +10,7 @@ use history::import::Format;
 use tokio::sync::watch;
 
 use super::{check, usage};
-use crate::follow::{Follow, Followed, Progress};
+use crate::judge::follow::{Follow, Followed, Progress};
 use crate::judge::{self, CheckReport, Reading};
 use crate::{interrupts, run, store};
 

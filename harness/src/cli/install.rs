@@ -12,7 +12,8 @@ use targets::{Executable, Target};
 
 use super::{Failure, usage};
 use crate::plan::Named;
-use crate::{binary, exit, print};
+use crate::plan::binary;
+use crate::{exit, print};
 
 /// The programs that install packages for all users.
 const OF_ROOT: [&str; 7] = ["apt-get", "apt", "dnf", "yum", "zypper", "pacman", "apk"];

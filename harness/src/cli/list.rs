@@ -12,9 +12,10 @@ use targets::system::System;
 use workloads::{Feature, Workload};
 
 use super::usage;
-use crate::models::Model;
+use crate::judge::models::Model;
 use crate::plan::Named;
-use crate::{binary, exit, own_workload, print};
+use crate::plan::{binary, own_workload};
+use crate::{exit, print};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {

@@ -11,11 +11,13 @@ use targets::Target;
 use targets::system::System;
 
 use super::{check, usage};
+use crate::exit;
 use crate::judge::CheckReport;
+use crate::judge::{self, check_progress};
 use crate::plan::Named;
 use crate::run::progress::Progress;
-use crate::system_files::SystemFiles;
-use crate::{check_progress, exit, judge, redact, store};
+use crate::store::system_files::SystemFiles;
+use crate::store::{self, redact};
 
 /// The text that identifies a report of a history, near its beginning.
 const MARK: &str = "<meta name=\"generator\" content=\"shakedown report\">";

@@ -4,7 +4,7 @@ use checker::Expect;
 use targets::Target;
 
 use super::usage;
-use crate::about::Labels;
+use crate::plan::about::Labels;
 use crate::plan::arguments::{draw_seed, network};
 use crate::plan::{Named, Net, Options, Plan, Verbatim, addresses};
 use crate::run::client_test;

@@ -31,7 +31,7 @@ use super::nil::{Lost, fill_nil, is_nil_read};
 use super::questions::{self, Question};
 use super::{CheckReport, Reading};
 use crate::judge::how_checked::{HowChecked, claimed_by};
-use crate::models::{Model, Own};
+use crate::judge::models::{Model, Own};
 
 /// The meaning of a successful `read` of `nil` in Jepsen's histories of registers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]

@@ -10,7 +10,7 @@ use history::{Event, EventKind, History, Nanos, Operations, Outcome};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::user_program::{Program, quoted_bytes};
+use crate::judge::user_program::{Program, quoted_bytes};
 
 /// The lines of a history that are written at a time.
 const LINES_AT_ONCE: usize = 1024;

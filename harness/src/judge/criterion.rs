@@ -9,7 +9,7 @@ use history::{Header, History};
 use workloads::{Run, Workload};
 
 use super::Reading;
-use crate::models::{Model, Own};
+use crate::judge::models::{Model, Own};
 
 /// What a history is checked for.
 pub(super) enum Criterion {

@@ -15,7 +15,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use workloads::own::interned;
 
-use crate::user_program::{Program, Running, quoted, quoted_bytes};
+use crate::judge::user_program::{Program, Running, quoted, quoted_bytes};
 
 /// The longest wait for an answer.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);

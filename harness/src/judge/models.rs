@@ -5,8 +5,8 @@ use std::fmt;
 use checker::{Budget, Check, CheckError, Finding, OwnedLock, Spec};
 use history::History;
 
-use crate::model_program;
-use crate::user_program::Program;
+use crate::judge::model_program;
+use crate::judge::user_program::Program;
 
 /// A model by name.
 #[derive(Debug, Clone, Copy, PartialEq)]

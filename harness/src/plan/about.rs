@@ -39,7 +39,7 @@ impl Labels {
 pub(crate) struct Origin {
     about: Option<About>,
     campaign: Option<CampaignLink>,
-    /// See [`crate::build_digest`].
+    /// See [`crate::plan::build_digest`].
     build_digest: Option<String>,
     /// The path of the report as the CI system knows it.
     report: Option<String>,

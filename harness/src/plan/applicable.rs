@@ -9,9 +9,10 @@ use workloads::availability::Availability;
 use workloads::{Feature, Promised, Workload};
 
 use super::{Net, Plan, Verbatim};
-use crate::availability::{Limits, TOTAL};
 use crate::exit::usage;
-use crate::{own_workload, server, spelling};
+use crate::plan::availability::{Limits, TOTAL};
+use crate::plan::own_workload;
+use crate::{server, spelling};
 
 /// Why a client offers no set although it has the functions.
 pub(crate) const SHARED_SET: &str =

@@ -19,9 +19,9 @@ use super::{
     CONCURRENCY_LIMIT, NODE_LIMIT, Named, Net, Options, Plan, ROUTED_NODE_LIMIT, Verbatim, addresses,
     applicable, events, separated,
 };
-use crate::about::Labels;
 use crate::exit::usage;
-use crate::{binary, own_workload};
+use crate::plan::about::Labels;
+use crate::plan::{binary, own_workload};
 
 /// The longest run; longer ones belong into several.
 const TIME_LIMIT: Duration = Duration::from_secs(24 * 3600);

@@ -13,8 +13,9 @@ use std::path::{Path, PathBuf};
 use targets::Target;
 use targets::system::System;
 
-use crate::system_files::SystemFiles;
-use crate::{binary, digest};
+use crate::digest;
+use crate::plan::binary;
+use crate::store::system_files::SystemFiles;
 
 /// Programs that run what other words of their command name.
 const INTERPRETERS: [&str; 14] = [

@@ -16,7 +16,8 @@ use targets::system::{Choice, System};
 use targets::{Peering, Target};
 use workloads::Workload;
 
-use crate::{own_workload, spelling};
+use crate::plan::own_workload;
+use crate::spelling;
 
 /// The length of the random part of a run's name.
 const RUN_DIGITS: usize = 12;

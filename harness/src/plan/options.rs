@@ -17,7 +17,7 @@ use workloads::Reads;
 
 use super::arguments::duration;
 use super::{Net, Verbatim, quoted};
-use crate::availability::Limits;
+use crate::plan::availability::Limits;
 
 /// Options with their values. The name of a field is its key in `run.json`.
 #[derive(Debug, Clone, PartialEq, clap::Args, Serialize, Deserialize)]

@@ -8,8 +8,8 @@ use targets::Target;
 use workloads::Workload;
 use workloads::own::{Definition, JudgedBy, OwnWorkload};
 
-use crate::user_program::Program;
-use crate::{check_program, model_program};
+use crate::judge::user_program::Program;
+use crate::judge::{check_program, model_program};
 
 /// A workload whose program is in a folder: that of the description, or its copy in a run directory.
 pub(crate) fn in_folder(definition: &Definition, folder: PathBuf) -> OwnWorkload {

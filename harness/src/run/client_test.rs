@@ -32,10 +32,11 @@ use self::observers::Observers;
 use self::output::Output;
 use self::tested::Tested;
 use super::cluster::RunCluster;
-use crate::binary::Binaries;
+use crate::plan::binary::Binaries;
 use crate::plan::{Plan, SHARED_SET, quoted, typed};
 use crate::store::OpenRun;
-use crate::{exit, interrupts, print, redact};
+use crate::store::redact;
+use crate::{exit, interrupts, print};
 
 /// The keys and values of [`functions`] are smaller.
 const FIRST_NUMBER: i64 = 100;

@@ -24,10 +24,10 @@ use super::progress::{Progress, Stop};
 use super::record::Record;
 use super::recorder::Recorder;
 use super::stall::StallDetector;
-use crate::binary::Binaries;
 use crate::plan::Plan;
+use crate::plan::binary::Binaries;
 use crate::print::with_causes;
-use crate::redact;
+use crate::store::redact;
 use crate::store::{self, OpenRun};
 
 /// The time limit for the first acknowledged write after healing.

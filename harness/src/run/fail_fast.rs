@@ -13,8 +13,8 @@ use history::{RunPaths, read_run_events};
 use tokio::sync::watch;
 
 use super::progress::{Progress, Stop};
-use crate::follow::Follow;
 use crate::judge;
+use crate::judge::follow::Follow;
 use crate::plan::Plan;
 
 /// The time between two searches for crashes.

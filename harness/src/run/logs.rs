@@ -17,7 +17,7 @@ use targets::Target;
 use targets::system::System;
 
 use super::log_cause::{self, Message};
-use crate::redact;
+use crate::store::redact;
 
 /// The maximum number of findings per log.
 const FINDINGS_LIMIT: usize = 10;

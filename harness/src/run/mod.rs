@@ -33,11 +33,14 @@ use history::{History, Nanos, RunEvent, RunInfo, RunPaths, UpgradeInfo, read_his
 use targets::system::System;
 use tokio::sync::watch;
 
-use crate::binary::Binaries;
+use crate::judge::{self, check_progress};
+use crate::plan::binary::Binaries;
+use crate::plan::build_digest;
 use crate::plan::{self, Net, Plan, addresses};
+use crate::store::redact;
+use crate::store::system_files::SystemFiles;
 use crate::store::{self, OpenRun};
-use crate::system_files::SystemFiles;
-use crate::{build_digest, check_progress, digest, exit, interrupts, judge, print, redact};
+use crate::{digest, exit, interrupts, print};
 use progress::Progress;
 use record::{Facts, Record};
 

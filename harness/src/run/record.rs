@@ -11,9 +11,9 @@ use targets::system::System;
 use workloads::own::Definition;
 
 use super::environment;
-use crate::about::Origin;
 use crate::plan::Plan;
-use crate::system_files::SystemFiles;
+use crate::plan::about::Origin;
+use crate::store::system_files::SystemFiles;
 
 /// The contents of `run.json`.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -11,7 +11,7 @@ use workloads::{Completion, Feature, Guard, Request, Step};
 use super::bug::Bug;
 use super::output::Output;
 use super::tested::{Exchange, Tested};
-use crate::own_workload;
+use crate::plan::own_workload;
 
 /// The time limit for a function to answer as expected: elections take time, and reads may be stale.
 const LIMIT: Duration = Duration::from_secs(5);

@@ -4,7 +4,8 @@ use workloads::{Completion, Transcript};
 
 use super::bug::Bug;
 use super::tested::Exchange;
-use crate::{print, redact};
+use crate::print;
+use crate::store::redact;
 
 /// The longest part of a line that is shown.
 const SHOWN_CHARS: usize = 300;

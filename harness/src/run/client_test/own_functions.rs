@@ -15,7 +15,7 @@ use workloads::{Completion, Invocation, Request, Workload};
 use super::bug::Bug;
 use super::output::Output;
 use super::tested::{Exchange, Tested};
-use crate::own_workload;
+use crate::plan::own_workload;
 
 /// The operations of a workload that are tried, at least and at most.
 const FEWEST: u64 = 30;

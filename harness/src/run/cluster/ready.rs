@@ -22,7 +22,7 @@ use workloads::{Client, Completion, Feature, Invocation, Reads, Request, Step, T
 
 use super::start::Program;
 use super::{OWN_KEY, RunCluster, WRITE_PAUSE};
-use crate::binary;
+use crate::plan::binary;
 use crate::plan::{Net, Plan};
 use crate::run::client_test::arguments;
 use crate::run::logs;

@@ -24,7 +24,7 @@ use tokio::sync::watch;
 use super::RunCluster;
 use super::network::{AddressBlock, Listens, Network};
 use super::ready::{ReadyLogs, own_requests};
-use crate::binary::Binaries;
+use crate::plan::binary::Binaries;
 use crate::plan::{Net, Options, Plan};
 
 /// The environment variable that identifies all processes of a run.
