@@ -34,6 +34,17 @@ pub(crate) struct PlannedCell {
     pub(crate) weight: u32,
 }
 
+impl PlannedCell {
+    /// The cell of `shakedown run` with these arguments, with one run. The label stands for its target.
+    pub(crate) fn of(label: Option<&str>, arguments: Vec<String>) -> anyhow::Result<(Self, Plan)> {
+        let plan = planned(&[&arguments[..], &[SEED.to_owned()]].concat())?;
+        let nemesis = plan.nemesis.iter().map(Nemesis::to_string).collect();
+        let cell = Cell::new(label.unwrap_or(plan.target.name()), plan.workload.name(), nemesis, plan.nodes);
+        let (time_limit_ms, expect) = (plan.time_limit_ms, plan.expect.to_string());
+        Ok((Self { cell, arguments, time_limit_ms, expect, seeds: 1, weight: 1 }, plan))
+    }
+}
+
 /// The cells of a campaign.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Cells {
@@ -63,12 +74,16 @@ impl Cells {
     }
 
     fn add(&mut self, campaign: &Campaign, block: &Block) -> anyhow::Result<()> {
+        let (seeds, weight) = (block.seeds.or(campaign.seeds).unwrap_or(1), block.weight.unwrap_or(1));
+        if seeds == 0 || weight == 0 {
+            return Err(usage("`seeds` and `weight` must be at least 1"));
+        }
         let mut tried: Vec<(Names, Option<String>)> = Vec::new();
         for (names, arguments) in combinations(campaign, block)? {
-            let reason = match planned(&[&arguments[..], &[SEED.to_owned()]].concat()) {
-                Ok(plan) => {
+            let reason = match PlannedCell::of(block.label.as_deref(), arguments) {
+                Ok((cell, plan)) => {
                     self.find_build(block, &plan)?;
-                    self.all.push(cell(campaign, block, &plan, arguments)?);
+                    self.all.push(PlannedCell { seeds, weight, ..cell });
                     None
                 }
                 Err(error) => Some(print::with_causes(&error)),
@@ -100,29 +115,6 @@ impl Cells {
         }
         Ok(())
     }
-}
-
-fn cell(
-    campaign: &Campaign,
-    block: &Block,
-    plan: &Plan,
-    arguments: Vec<String>,
-) -> anyhow::Result<PlannedCell> {
-    let target = block.label.as_deref().unwrap_or(plan.target.name());
-    let nemesis = plan.nemesis.iter().map(Nemesis::to_string).collect();
-    let weight = block.weight.unwrap_or(1);
-    let seeds = block.seeds.or(campaign.seeds).unwrap_or(1);
-    if seeds == 0 || weight == 0 {
-        return Err(usage("`seeds` and `weight` must be at least 1"));
-    }
-    Ok(PlannedCell {
-        cell: Cell::new(target, plan.workload.name(), nemesis, plan.nodes),
-        arguments,
-        time_limit_ms: plan.time_limit_ms,
-        expect: plan.expect.to_string(),
-        seeds,
-        weight,
-    })
 }
 
 /// All combinations of a block, with their arguments.

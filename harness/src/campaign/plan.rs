@@ -23,7 +23,7 @@ pub(crate) const OVERHEAD_MS: u64 = 8_000;
 const ID_DIGITS: usize = 8;
 
 /// Everything that a plan depends on.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Inputs {
     pub(crate) campaign: String,
     pub(crate) date: Date,
@@ -53,7 +53,16 @@ type Draft<'a> = (&'a PlannedCell, u64, Option<Earlier>);
 impl CampaignPlan {
     /// Plans a campaign.
     pub(crate) fn new(inputs: &Inputs) -> Self {
-        let drafts = drafts(inputs);
+        Self::of_drafts(inputs, drafts(inputs))
+    }
+
+    /// A plan of exactly these runs, each a cell and a seed, in this order.
+    pub(crate) fn of_runs(campaign: &str, runs: &[(PlannedCell, u64)]) -> Self {
+        let inputs = Inputs { campaign: campaign.to_owned(), ..Inputs::default() };
+        Self::of_drafts(&inputs, runs.iter().map(|(cell, seed)| (cell, *seed, None)).collect())
+    }
+
+    fn of_drafts(inputs: &Inputs, drafts: Vec<Draft<'_>>) -> Self {
         let id = digest::of_texts([described(inputs).as_str()]);
         let runs: Vec<PlannedRun> = (1..).zip(drafts).map(|(run, draft)| planned(run, draft)).collect();
         let estimated_ms: u64 = runs.iter().map(|run| run.time_limit_ms + OVERHEAD_MS).sum();
@@ -209,13 +218,8 @@ pub(crate) mod tests {
             date,
             seed,
             cells: cells.iter().enumerate().map(cell).collect(),
-            builds: BTreeMap::new(),
-            left_out: Vec::new(),
-            known: Vec::new(),
             earlier: earlier.iter().map(failure).collect(),
-            nights: Vec::new(),
-            past: Past::default(),
-            about: About::new(),
+            ..Inputs::default()
         }
     }
 

@@ -44,8 +44,11 @@ pub(crate) struct Settings {
     pub(crate) shard: Option<Shard>,
 }
 
+/// Is told of every run that was not interrupted, by the user or at the end of the budget. An error ends the campaign.
+pub(crate) type Observer<'a> = &'a (dyn Fn(&PlannedRun, &RunResult) -> anyhow::Result<()> + Sync);
+
 /// Runs everything that has no result. Returns whether the user interrupted it.
-pub(crate) fn run(directory: &Directory, settings: Settings) -> anyhow::Result<bool> {
+pub(crate) fn run(directory: &Directory, settings: Settings, observer: Observer<'_>) -> anyhow::Result<bool> {
     let ended = directory.ended()?;
     let is_mine = |run: &&PlannedRun| settings.shard.is_none_or(|shard| shard.has(run));
     let mine: Vec<&PlannedRun> = directory.plan.runs.iter().filter(is_mine).collect();
@@ -61,6 +64,7 @@ pub(crate) fn run(directory: &Directory, settings: Settings) -> anyhow::Result<b
     })?;
     let work = Work {
         directory,
+        observer,
         deadline: settings.budget.map(|budget| Instant::now() + budget),
         interrupted,
         gate: RwLock::new(()),
@@ -94,6 +98,7 @@ pub(crate) fn run(directory: &Directory, settings: Settings) -> anyhow::Result<b
 /// What the threads share.
 struct Work<'a> {
     directory: &'a Directory,
+    observer: Observer<'a>,
     deadline: Option<Instant>,
     interrupted: watch::Receiver<bool>,
     /// Held for writing by a run that needs the machine for itself.
@@ -175,21 +180,21 @@ impl<'a> Work<'a> {
         let began = Instant::now();
         let (status, was_stopped) = self.wait(self.start(run, spare)?)?;
         let elapsed = began.elapsed();
-        let result = collect::result(&self.directory.path, run, Some(elapsed));
-        match result {
-            Some(result) if !was_stopped || is_decided(&result) => {
-                if !was_stopped {
-                    self.state().learn(run, elapsed);
-                }
-                self.add(run, &result)
-            }
+        let result = match collect::result(&self.directory.path, run, Some(elapsed)) {
+            Some(result) if was_stopped && is_decided(&result) => return self.add(run, &result),
             _ if was_stopped => {
                 collect::clear(self.directory.store(run));
                 self.state().pending.push_back(run);
-                Ok(())
+                return Ok(());
             }
-            _ => self.add(run, &collect::broken(&self.directory.path, run, elapsed, &how(status))),
-        }
+            Some(result) => {
+                self.state().learn(run, elapsed);
+                result
+            }
+            None => collect::broken(&self.directory.path, run, elapsed, &how(status)),
+        };
+        self.add(run, &result)?;
+        (self.observer)(run, &result)
     }
 
     fn start(&self, run: &PlannedRun, spare: Duration) -> anyhow::Result<Child> {

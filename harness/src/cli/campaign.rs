@@ -7,7 +7,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use jiff::civil::Date;
 use jiff::tz::Offset;
-use reports::campaign::{Past, PlanHeader, Summary};
+use reports::campaign::{PlanHeader, Summary};
 
 use crate::campaign::blocks::{Block, Campaign, Names};
 use crate::campaign::cells::Cells;
@@ -267,7 +267,7 @@ fn run_and_merge(plan: CampaignPlan, folder: &Path, how: &How, shard: Option<Sha
             "note:"
         );
     }
-    runner::run(&directory, Settings { jobs, budget: how.budget, shard })?;
+    runner::run(&directory, Settings { jobs, budget: how.budget, shard }, &|_, _| Ok(()))?;
     let mut summary = merge::summary(&[folder])?;
     if let Some(shard) = shard {
         // The others run elsewhere.
@@ -308,10 +308,8 @@ fn inputs(what: &What) -> anyhow::Result<Inputs> {
         cells: cells.all,
         left_out: cells.left_out,
         known: campaign.known,
-        earlier: Vec::new(),
-        nights: Vec::new(),
-        past: Past::default(),
         about: about::with(&what.about),
+        ..Inputs::default()
     })
 }
 

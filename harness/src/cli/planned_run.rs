@@ -1,4 +1,4 @@
-//! `shakedown planned-run`: one run of a campaign or of `selftest --score`. It ends with the process that started it.
+//! `shakedown planned-run`: one run of a campaign. It ends with the process that started it.
 
 use rustix::process::{Signal, getppid, set_parent_process_death_signal};
 

@@ -3,6 +3,8 @@
 //!
 //! Every seed selects another workload and other faults, the same for all variants: no run is tailored to a mutant. Seeds are the
 //! outer loop, so that a time limit leaves all variants with the same number of runs.
+//!
+//! These runs are made one after the other in the store of the user, as those of `rerun` are. With `--score` they are a campaign.
 
 mod score;
 mod table;
@@ -36,9 +38,9 @@ pub(super) struct Args {
     /// The load time of each run, in seconds
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
     seconds: u64,
-    /// Start no run after this time, such as 20m or 2h. The table shows how many runs were left out
-    #[arg(long, default_value = "1h", value_parser = duration)]
-    time_limit: Duration,
+    /// Start no run after this time, such as 20m or 2h. The table shows how many runs were left out [default: 1h; with --score, none]
+    #[arg(long, value_parser = duration)]
+    time_limit: Option<Duration>,
     /// The workload of all runs [default: depends on the seed]
     #[arg(long)]
     workload: Option<Named<dyn Workload>>,
@@ -65,6 +67,8 @@ pub(super) struct Args {
     out: PathBuf,
 }
 
+/// The default of `--time-limit`.
+const TIME_LIMIT: Duration = Duration::from_secs(3600);
 /// An option for every second seed.
 const MANY_SNAPSHOTS: &str = "--node-arg=--snapshot-entries=100";
 /// The workload and the faults of consecutive seeds.
@@ -93,6 +97,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
             shown: &all_variants(),
             seeds: args.seed..args.seed.saturating_add(args.seeds),
             jobs: args.jobs.map_or(2 * processors, NonZeroUsize::get),
+            time_limit: args.time_limit,
         });
     }
     let began = Instant::now();
@@ -101,7 +106,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
     let mut table = Table::new(variants);
     for seed in args.seed..args.seed.saturating_add(args.seeds) {
         for variant in 0..table.variants().len() {
-            if interrupted || failed.is_some() || began.elapsed() >= args.time_limit {
+            if interrupted || failed.is_some() || began.elapsed() >= args.time_limit.unwrap_or(TIME_LIMIT) {
                 table.leave_out(variant);
                 continue;
             }

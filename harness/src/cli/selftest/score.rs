@@ -1,25 +1,31 @@
 //! `shakedown selftest --score FILE`: the detection rate, which is the share of the mutants that runs of users detect.
 //!
-//! Every run is an ordinary `shakedown run` in a process of its own. Its result is one entry of FILE, which is saved after each run,
-//! so a measurement can be interrupted and continued. Seeds are the outer loop, so that all mutants have the same number of runs.
+//! The runs that FILE lacks are a campaign in a temporary directory. FILE is saved after each run, so a measurement can be
+//! interrupted and continued. Seeds are the outer loop, so that all mutants have the same number of runs.
 
 mod directed;
 mod page;
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::process::{Command, Stdio};
-use std::sync::Mutex;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use checker::raft_trace::{self, situations};
 use checker::{CheckOutcome, RunOutcome, Verdict};
 use history::{RunInfo, RunPaths};
+use reports::campaign::RunResult;
 use serde::{Deserialize, Serialize};
 
 use self::directed::{DIRECTED, Directed};
 use super::table::Variant;
-use crate::run::{environment, first_anomaly};
+use crate::campaign::cells::PlannedCell;
+use crate::campaign::collect;
+use crate::campaign::directory::Directory;
+use crate::campaign::plan::CampaignPlan;
+use crate::campaign::runner::{self, Settings};
+use crate::run::environment;
 use crate::store::{read_json, write_json};
 use crate::{exit, judge};
 
@@ -116,49 +122,38 @@ pub(super) struct Wanted<'a> {
     pub(super) shown: &'a [Variant],
     pub(super) seeds: std::ops::Range<u64>,
     pub(super) jobs: usize,
+    pub(super) time_limit: Option<Duration>,
 }
 
 /// Makes the runs that are missing in the file, and writes the page.
 pub(super) fn measure(wanted: &Wanted<'_>) -> anyhow::Result<u8> {
     let environment = environment::describe();
-    let score = if wanted.file.exists() {
+    let mut score = if wanted.file.exists() {
         Score { environment, ..read_json(wanted.file)? }
     } else {
         Score { schema: 1, environment, runs: Vec::new() }
     };
-    let mut missing = wanted.missing(&score).into_iter();
-    println!("{:>12} {} runs, {} at a time", "Measuring", missing.len(), wanted.jobs);
     if REVISION.is_none() {
         eprintln!("{:>12} the results will not name a commit: set SHAKEDOWN_REVISION for the build", "note:");
     }
-    let (score, queue) = (Mutex::new(score), Mutex::new(missing.by_ref()));
-    let is_due = |planned: &Planned| {
-        let score = score.lock().expect("invariant: no run panics");
-        planned.effort != Effort::Directed || !score.has_detected(planned.mutant)
-    };
-    let next = || queue.lock().expect("invariant: no run panics").find(is_due);
-    let work = || -> anyhow::Result<()> {
-        while let Some(planned) = next() {
-            let scored = planned.carry_out()?;
-            let found = if scored.is_violation() { scored.checks.join(", ") } else { scored.reason.clone() };
-            let name = scored.mutant.as_deref().unwrap_or("-");
-            println!("{name:>12} seed {} {}: {found}", scored.seed, scored.options);
-            let mut score = score.lock().expect("invariant: no run panics");
-            score.runs.push(scored);
-            write_json(wanted.file, &*score)?;
+    let (began, mut interrupted) = (Instant::now(), false);
+    // Which runs are directed depends on the results of the others.
+    let (directed, others): (Vec<_>, Vec<_>) = wanted.efforts.iter().partition(|e| **e == Effort::Directed);
+    for efforts in [others, directed] {
+        let budget = wanted.time_limit.map(|limit| limit.saturating_sub(began.elapsed()));
+        if !efforts.is_empty() && !interrupted {
+            interrupted = wanted.carry_out(&wanted.missing(&score, &efforts), budget, &mut score)?;
         }
-        Ok(())
-    };
-    std::thread::scope(|scope| {
-        let workers: Vec<_> = (0..wanted.jobs).map(|_| scope.spawn(work)).collect();
-        workers.into_iter().try_for_each(|worker| worker.join().expect("invariant: no run panics"))
-    })?;
-    let score = score.into_inner().expect("invariant: no run panics");
+    }
     if let Some(page) = wanted.page {
         std::fs::write(page, score.page(wanted.shown))
             .with_context(|| format!("cannot write {}", page.display()))?;
     }
-    Ok(if score.has_false_alarm(wanted.variants) { exit::VIOLATION } else { exit::VALID })
+    Ok(match (score.has_false_alarm(wanted.variants), interrupted) {
+        (true, _) => exit::VIOLATION,
+        (false, true) => exit::INTERRUPTED,
+        (false, false) => exit::VALID,
+    })
 }
 
 /// A run that is not made yet.
@@ -171,11 +166,10 @@ struct Planned {
 
 impl Wanted<'_> {
     /// The runs that the file lacks. Directed runs are made for mutants that the other runs did not detect.
-    fn missing(&self, score: &Score) -> Vec<Planned> {
+    fn missing(&self, score: &Score, efforts: &[Effort]) -> Vec<Planned> {
         let variants = || self.variants.iter().map(|variant| variant.mutant);
         let mut planned = Vec::new();
-        for (seed, effort) in self.seeds.clone().flat_map(|seed| self.efforts.iter().map(move |e| (seed, *e)))
-        {
+        for (seed, effort) in self.seeds.clone().flat_map(|seed| efforts.iter().map(move |e| (seed, *e))) {
             for mutant in
                 variants().filter(|mutant| effort != Effort::Directed || !score.has_detected(*mutant))
             {
@@ -191,32 +185,45 @@ impl Wanted<'_> {
         }
         planned
     }
+
+    /// Makes the runs as a campaign, and adds each to the file. Returns whether the user interrupted it.
+    fn carry_out(
+        &self,
+        runs: &[Planned],
+        budget: Option<Duration>,
+        score: &mut Score,
+    ) -> anyhow::Result<bool> {
+        println!("{:>12} {} runs, {} at a time", "Measuring", runs.len(), self.jobs);
+        let cells = runs.iter().map(|run| Ok((run.cell()?, run.seed))).collect::<anyhow::Result<Vec<_>>>()?;
+        let folder = tempfile::tempdir().context("cannot create a temporary directory")?;
+        let directory = Directory::open(folder.path(), CampaignPlan::of_runs("selftest", &cells), false)?;
+        let score = Mutex::new(score);
+        runner::run(&directory, Settings { jobs: self.jobs, budget, shard: None }, &|run, result| {
+            let Some(dir) = &result.directory else { bail!("a run left no result: {}", result.reason) };
+            let scored =
+                runs[run.run as usize - 1].scored(&RunPaths::new(folder.path().join(dir)), result)?;
+            // A thousand run directories would fill the disk.
+            collect::clear(directory.store(run));
+            let mut score = score.lock().unwrap_or_else(PoisonError::into_inner);
+            score.runs.push(scored);
+            write_json(self.file, &**score)
+        })
+    }
 }
 
 impl Planned {
-    fn carry_out(&self) -> anyhow::Result<Scored> {
-        // The results are in the file, and a thousand run directories would fill the disk.
-        let store = tempfile::tempdir().context("cannot create a temporary directory")?;
-        self.run_in(store.path())
+    fn cell(&self) -> anyhow::Result<PlannedCell> {
+        let words = ["raft", "--ignore-traces"].into_iter().chain(self.options.split_whitespace());
+        let arguments = words.map(str::to_owned).chain(self.mutant.map(|id| format!("--mutant={id}")));
+        Ok(PlannedCell::of(self.mutant, arguments.collect())?.0)
     }
 
-    fn run_in(&self, store: &Path) -> anyhow::Result<Scored> {
-        let mut command = Command::new(std::env::current_exe().context("cannot find this executable")?);
-        command.args(["planned-run", "--parent", &std::process::id().to_string()]);
-        command.args(["raft", "--seed", &self.seed.to_string()]).args(self.options.split_whitespace());
-        command.args(self.mutant.iter().flat_map(|mutant| ["--mutant", mutant]));
-        command.arg("--ignore-traces").arg("--out").arg(store);
-        let output = command.stdin(Stdio::null()).output().context("cannot start a run")?;
-        let latest = store.join("latest");
-        let Ok(dir) = latest.canonicalize() else {
-            bail!("a run left no result: {}", String::from_utf8_lossy(&output.stderr).trim());
-        };
-        let paths = RunPaths::new(dir);
+    fn scored(&self, paths: &RunPaths, result: &RunResult) -> anyhow::Result<Scored> {
         let (verdict, info): (Verdict, RunInfo) = (read_json(&paths.verdict())?, read_json(&paths.run())?);
         let failed = verdict.checks.iter().filter(|check| check.outcome == CheckOutcome::Violation);
         let mut checks: Vec<String> = failed.map(|check| check.name.clone()).collect();
         checks.dedup();
-        let counted = situations(&judge::traces(&paths, &info.nodes)).context("cannot read the traces")?;
+        let counted = situations(&judge::traces(paths, &info.nodes)).context("cannot read the traces")?;
         Ok(Scored {
             effort: self.effort,
             options: self.options.to_owned(),
@@ -224,9 +231,9 @@ impl Planned {
             seed: self.seed,
             commit: REVISION.unwrap_or_default().to_owned(),
             outcome: verdict.outcome,
-            reason: verdict.reason.clone(),
+            reason: verdict.reason,
             checks,
-            seconds: first_anomaly(&paths, &verdict).filter(|_| verdict.outcome == RunOutcome::Violation),
+            seconds: result.detected_s,
             situations: counted.into_iter().map(|(name, count)| (name.to_owned(), count)).collect(),
         })
     }
@@ -249,6 +256,7 @@ mod tests {
             shown: &variants,
             seeds: 1..3,
             jobs: 1,
+            time_limit: None,
         };
         let known = Scored {
             effort: Effort::Default,
@@ -263,7 +271,7 @@ mod tests {
             situations: BTreeMap::new(),
         };
         let score = Score { schema: 1, environment: BTreeMap::new(), runs: vec![known] };
-        let missing = wanted.missing(&score);
+        let missing = wanted.missing(&score, &efforts);
         let count = |effort, mutant| {
             missing.iter().filter(|planned| (planned.effort, planned.mutant) == (effort, mutant)).count()
         };
@@ -278,7 +286,17 @@ mod tests {
         let (file, page) = (dir.path().join("score.json"), dir.path().join("page.md"));
         let shown = &["A1", "A2"].map(|id| Variant { mutant: Some(id), title: "", is_safe: false });
         let (file, variants, seeds) = (&file, &shown[..1], 1..2);
-        measure(&Wanted { file, page: Some(&page), efforts: &[], variants, shown, seeds, jobs: 1 }).unwrap();
+        measure(&Wanted {
+            file,
+            page: Some(&page),
+            efforts: &[],
+            variants,
+            shown,
+            seeds,
+            jobs: 1,
+            time_limit: None,
+        })
+        .unwrap();
         let text = std::fs::read_to_string(page).unwrap();
         assert!(text.contains("| A1 |") && text.contains("| A2 |"), "{text}");
     }
