@@ -12,7 +12,7 @@ use crate::linearizable::stream::tests::streamed;
 use crate::oracle::is_linearizable;
 use crate::rows::Rows;
 use crate::simulation::tests::{history, objects, small};
-use crate::simulation::{Simulation, Step, cases, corrupt, play, script};
+use crate::simulation::{SimulatedModel, Simulation, Step, cases, corrupt, play, script};
 use crate::{Budget, CheckOutcome, Spec, linearizable};
 
 /// How often the clients wait for their answers. Then the outcomes of a register are those of etcd with 60 clients while nodes are
@@ -110,7 +110,7 @@ fn has_valid_order(spec: Spec, history: &History) -> bool {
 #[test]
 fn generated_histories_are_valid_unless_a_violation_is_asked_for() {
     let seeds = u64::from(cases(100, 3000).cases).min(10_000);
-    for model in objects() {
+    let check = |model: SimulatedModel| {
         let mut wrong = 0;
         for seed in 0..seeds {
             let simulation = Simulation {
@@ -130,5 +130,11 @@ fn generated_histories_are_valid_unless_a_violation_is_asked_for() {
             }
         }
         assert!(wrong * 3 >= seeds, "{model}: only {wrong} of {seeds} histories have a violation");
-    }
+    };
+    // This is the longest test of the crate.
+    std::thread::scope(|scope| {
+        for model in objects() {
+            scope.spawn(move || check(model));
+        }
+    });
 }
