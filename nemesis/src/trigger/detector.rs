@@ -19,6 +19,8 @@ use crate::Endpoint;
 #[derive(Debug, Clone)]
 pub(super) struct Setting {
     pub(super) election_timeout: Duration,
+    /// When the trigger began to wait.
+    pub(super) begun: Instant,
     /// The size of a majority.
     pub(super) majority: usize,
     pub(super) operations: OpenOperations,
@@ -189,11 +191,11 @@ mod tests {
 
     fn detector(event: Event, operations: &OpenOperations) -> Detector {
         let (election_timeout, operations) = (Duration::from_millis(200), operations.clone());
-        Detector::new(event, Setting { election_timeout, majority: 2, operations })
+        Detector::new(event, Setting { election_timeout, begun: Instant::now(), majority: 2, operations })
     }
 
     fn bytes(link: &Link, connection: u64) -> Sight<'_> {
-        Sight::Bytes(Burst { link, connection, bytes: 9, at: Instant::now() })
+        Sight::Bytes(Burst { link, connection, bytes: 9, at: Instant::now(), is_first: false })
     }
 
     #[test]

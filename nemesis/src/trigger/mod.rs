@@ -72,9 +72,7 @@ impl Event {
             Self::Names => ("names", "a node has created, renamed, removed or truncated a file"),
             Self::Hub => ("hub", "a node begins to lead, as far as the traffic between nodes shows it"),
             Self::Answer => ("answer", "a node answers another one that begins an election"),
-            Self::Bulk => {
-                ("bulk", "a node sends another one much more than usual, because that one was behind")
-            }
+            Self::Bulk => ("bulk", "a node that was away is sent what it has missed"),
             Self::Back => ("back", "a restarted node answers a client again"),
             Self::Asked => (
                 "asked",

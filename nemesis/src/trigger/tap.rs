@@ -34,6 +34,8 @@ pub(crate) struct Burst<'a> {
     pub(crate) connection: u64,
     pub(crate) bytes: usize,
     pub(crate) at: Instant,
+    /// Whether they are the first ones in this direction.
+    pub(crate) is_first: bool,
 }
 
 /// Sees everything. It must be fast, because the system waits.
@@ -87,12 +89,14 @@ pub(crate) struct Tapped {
     pub(crate) tap: Arc<Tap>,
     pub(crate) link: Link,
     pub(crate) connection: u64,
+    pub(crate) has_received: bool,
 }
 
 impl Tapped {
     /// Shows received bytes.
-    pub(crate) fn received(&self, bytes: usize) {
-        let Self { tap, link, connection } = self;
-        tap.show(|| Sight::Bytes(Burst { link, connection: *connection, bytes, at: Instant::now() }));
+    pub(crate) fn received(&mut self, bytes: usize) {
+        let is_first = !std::mem::replace(&mut self.has_received, true);
+        let (link, connection) = (&self.link, self.connection);
+        self.tap.show(|| Sight::Bytes(Burst { link, connection, bytes, at: Instant::now(), is_first }));
     }
 }

@@ -1,6 +1,9 @@
 //! Recognizes elections, leaders and transfers by who talks to whom, and how much. Only links between nodes count.
+//!
+//! Two nodes are *partners* while they take turns steadily, as a leader and a follower do. docs/design/faults.md compares what is
+//! recognized with the logs of two servers.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use history::NodeId;
@@ -8,230 +11,223 @@ use history::NodeId;
 use super::detector::Setting;
 use super::tap::Burst;
 
-/// The number of times that two nodes take turns before one can be a new leader: it has asked for votes, perhaps twice, and was
-/// answered, and then sends and is answered once more.
+/// So many turns make two nodes partners. An election has fewer: a node asks for votes, perhaps twice, and is answered.
 const TURNS: usize = 6;
-/// A node that heard nothing for this part of an election timeout may begin an election.
+/// A conversation ends after this part of an election timeout without a turn.
 const SILENCE_SHARE: u32 = 2;
-/// It sends to the others within this part of an election timeout.
-const CALL_SHARE: u32 = 4;
-/// They answer so often, because it may ask whether it would win before it asks for votes.
-const ANSWERS: usize = 2;
-/// It sends each of them at most so much at once.
+/// Who sends more is judged by about this last part of an election timeout.
+const MEMORY_SHARE: u32 = 4;
+/// A turn after this part of an election timeout begins an exchange, instead of answering.
+const PAUSE_SHARE: u32 = 40;
+/// A candidate sends at most so much at once.
 const CALL_BYTES: usize = 1024;
-/// Traffic is measured in slots of this part of an election timeout.
-const SLOT_SHARE: u32 = 10;
-/// A transfer has so many times the usual bytes of a slot,
-const BULK_FACTOR: usize = 8;
-/// at least so many,
+/// It is answered within this part of an election timeout.
+const ANSWER_SHARE: u32 = 8;
+/// What a node sends within this part of an election timeout after another message may be a reply, so it is no call.
+const REPLY_SHARE: u32 = 4;
+/// A node that was behind catches up if it is sent so much,
 const BULK_BYTES: usize = 4096;
-/// and so many times those of another link of the same node. After a pause a leader sends much to all.
-const BULK_LEAD: usize = 4;
-/// The number of slots with traffic from which the usual amount is known.
-const USUAL_SLOTS: usize = 5;
+/// within so many election timeouts after its return.
+const BULK_TIMEOUTS: u32 = 4;
 
-/// Both ends of a burst, if they are nodes.
-fn nodes<'a>(burst: &Burst<'a>) -> Option<(&'a NodeId, &'a NodeId)> {
-    Some((burst.link.source.node()?, burst.link.destination.node()?))
-}
-
-/// Looks for a node that begins to lead: it takes turns with a majority, and with more nodes than any other does.
+/// The pairs of nodes that have talked, each with its ends in order.
 #[derive(Debug)]
-pub(super) struct Hub {
-    window: Duration,
-    majority: usize,
-    /// For each pair who sent last, and the times at which the other one took its turn.
-    pairs: BTreeMap<[NodeId; 2], Pair>,
-    hub: Option<NodeId>,
-    /// The time of the first burst.
-    begun: Option<Instant>,
-}
-
-#[derive(Debug, Default)]
-struct Pair {
-    last: Option<(NodeId, Instant)>,
-    turns: VecDeque<Turn>,
-}
-
-/// A node sends after the other one did.
-#[derive(Debug)]
-struct Turn {
-    at: Instant,
-    by: NodeId,
-    /// The time since the other one sent.
-    after: Duration,
-}
-
-impl Hub {
-    pub(super) fn new(setting: &Setting) -> Self {
-        let (window, majority) = (setting.election_timeout, setting.majority);
-        Self { window, majority, pairs: BTreeMap::new(), hub: None, begun: None }
-    }
-
-    /// Whether the sender of this burst leads from now on.
-    pub(super) fn moves(&mut self, burst: &Burst<'_>) -> bool {
-        let Some((source, destination)) = nodes(burst) else { return false };
-        let begun = *self.begun.get_or_insert(burst.at);
-        let mut key = [source.clone(), destination.clone()];
-        key.sort();
-        self.pairs.entry(key).or_default().sent(source, burst.at);
-        for pair in self.pairs.values_mut() {
-            pair.turns.retain(|turn| burst.at.duration_since(turn.at) <= self.window);
-        }
-        if self.hub.as_ref() == Some(source) || !self.leads(source) {
-            return false;
-        }
-        let is_first = self.hub.replace(source.clone()).is_none();
-        // The present leader is no event.
-        !(is_first && burst.at.duration_since(begun) < self.window)
-    }
-
-    fn leads(&self, node: &NodeId) -> bool {
-        let partners = self.partners(node);
-        let others: BTreeSet<&NodeId> = self.pairs.keys().flatten().filter(|other| *other != node).collect();
-        partners + 1 >= self.majority
-            && others.into_iter().all(|other| {
-                let theirs = self.partners(other);
-                theirs < partners || theirs == partners && self.pauses(node) > self.pauses(other)
-            })
-    }
-
-    /// The number of nodes that it takes turns with.
-    fn partners(&self, node: &NodeId) -> usize {
-        self.pairs.iter().filter(|(ends, pair)| ends.contains(node) && pair.turns.len() >= TURNS).count()
-    }
-
-    /// How long others waited for it. A follower answers sooner than the leader sends its next message.
-    fn pauses(&self, node: &NodeId) -> Duration {
-        let turns = self.pairs.values().flat_map(|pair| &pair.turns);
-        turns.filter(|turn| turn.by == *node).map(|turn| turn.after).sum()
-    }
-}
-
-impl Pair {
-    fn sent(&mut self, by: &NodeId, at: Instant) {
-        if let Some((last, since)) = &self.last
-            && last != by
-        {
-            let after = at.duration_since(*since);
-            self.turns.push_back(Turn { at, by: by.clone(), after });
-        }
-        self.last = Some((by.clone(), at));
-    }
-}
-
-/// Looks for answers to a node that heard nothing for a while and then sent little to most others: an election, or a node that
-/// looks for the leader.
-#[derive(Debug)]
-pub(super) struct Calls {
+struct Conversations {
     election_timeout: Duration,
-    majority: usize,
-    begun: Option<Instant>,
-    heard: BTreeMap<NodeId, Instant>,
-    calls: BTreeMap<NodeId, Call>,
+    pairs: BTreeMap<[NodeId; 2], Pair>,
+    begun: Instant,
+    /// The times of the first message and of the last one.
+    times: Option<(Instant, Instant)>,
 }
 
 #[derive(Debug)]
-struct Call {
-    since: Instant,
-    /// The nodes that it has sent to, and how often each has answered.
-    to: BTreeMap<NodeId, usize>,
+struct Pair {
+    /// Who sent last, and when.
+    last: (NodeId, Instant),
+    /// How often in this conversation a node sent after the other one, and when that happened last.
+    turns: (usize, Instant),
+    /// Who began the last exchange.
+    opener: NodeId,
+    /// How many more bytes the first node has sent recently than the second one.
+    surplus: f64,
 }
 
-impl Calls {
-    pub(super) fn new(setting: &Setting) -> Self {
-        let Setting { election_timeout, majority, .. } = *setting;
-        Self { election_timeout, majority, begun: None, heard: BTreeMap::new(), calls: BTreeMap::new() }
+/// A burst between two nodes.
+struct Message<'a> {
+    source: &'a NodeId,
+    destination: &'a NodeId,
+    /// Whether it is a turn of partners.
+    is_steady: bool,
+}
+
+impl Conversations {
+    fn new(setting: &Setting) -> Self {
+        let Setting { election_timeout, begun, .. } = *setting;
+        Self { election_timeout, begun, pairs: BTreeMap::new(), times: None }
     }
 
-    /// Whether this burst answers a call.
-    pub(super) fn are_answered(&mut self, burst: &Burst<'_>) -> bool {
-        let Some((source, destination)) = nodes(burst) else { return false };
-        let begun = *self.begun.get_or_insert(burst.at);
-        let called = self.calls.get_mut(destination).filter(|call| {
-            call.to.len() + 1 >= self.majority && burst.at.duration_since(call.since) <= self.election_timeout
-        });
-        let is_answer = called.and_then(|call| call.to.get_mut(source)).is_some_and(|answers| {
-            *answers += 1;
-            *answers <= ANSWERS
-        });
-        let silence = burst.at.duration_since(*self.heard.get(source).unwrap_or(&begun));
-        if silence >= self.election_timeout / SILENCE_SHARE && burst.bytes <= CALL_BYTES {
-            let call = self.calls.entry(source.clone()).or_insert_with(|| Call::at(burst.at));
-            if burst.at.duration_since(call.since) > self.election_timeout / CALL_SHARE {
-                *call = Call::at(burst.at);
+    fn silence(&self) -> Duration {
+        self.election_timeout / SILENCE_SHARE
+    }
+
+    /// Adds a burst, unless it is of a client or opens a connection: greetings look like questions and answers.
+    fn add<'a>(&mut self, burst: &Burst<'a>) -> Option<Message<'a>> {
+        let (source, destination) = (burst.link.source.node()?, burst.link.destination.node()?);
+        if burst.is_first {
+            return None;
+        }
+        let (at, silence) = (burst.at, self.silence());
+        self.times = Some((self.times.map_or(at, |(first, _)| first), at));
+        let ends = [source.min(destination).clone(), source.max(destination).clone()];
+        let new =
+            || Pair { last: (source.clone(), at), turns: (0, at), opener: source.clone(), surplus: 0.0 };
+        let pair = self.pairs.entry(ends).or_insert_with(new);
+        let (sender, sent) = std::mem::replace(&mut pair.last, (source.clone(), at));
+        let pause = at.duration_since(sent);
+        let is_turn = sender != *source && pause < silence;
+        if is_turn {
+            let (turns, turned) = pair.turns;
+            pair.turns = (if at.duration_since(turned) < silence { turns + 1 } else { 1 }, at);
+            if pause > self.election_timeout / PAUSE_SHARE {
+                pair.opener = source.clone();
+            } else if pair.turns.0 == 1 {
+                pair.opener = sender;
             }
-            call.to.entry(destination.clone()).or_default();
         }
-        self.heard.insert(destination.clone(), burst.at);
-        is_answer
-    }
-}
-
-impl Call {
-    fn at(since: Instant) -> Self {
-        Self { since, to: BTreeMap::new() }
-    }
-}
-
-/// Looks for a link that carries much more than usual: a node that was behind catches up.
-#[derive(Debug)]
-pub(super) struct Bulk {
-    slot: Duration,
-    flows: BTreeMap<[NodeId; 2], Flow>,
-}
-
-#[derive(Debug)]
-struct Flow {
-    since: Instant,
-    bytes: usize,
-    /// The bytes of earlier slots with traffic.
-    total: usize,
-    slots: usize,
-    /// Whether the present slot was reported.
-    is_reported: bool,
-}
-
-impl Bulk {
-    pub(super) fn new(setting: &Setting) -> Self {
-        Self { slot: setting.election_timeout / SLOT_SHARE, flows: BTreeMap::new() }
+        let kept = (-pause.div_duration_f64(self.election_timeout / MEMORY_SHARE)).exp();
+        pair.surplus =
+            pair.surplus * kept + burst.bytes as f64 * if source < destination { 1.0 } else { -1.0 };
+        Some(Message { source, destination, is_steady: is_turn && pair.turns.0 >= TURNS })
     }
 
-    /// Whether a transfer begins with this burst.
-    pub(super) fn begins(&mut self, burst: &Burst<'_>) -> bool {
-        let Some((source, destination)) = nodes(burst) else { return false };
-        let flow = self.flows.entry([source.clone(), destination.clone()]).or_insert(Flow {
-            since: burst.at,
-            bytes: 0,
-            total: 0,
-            slots: 0,
-            is_reported: false,
-        });
-        if burst.at.duration_since(flow.since) >= self.slot {
-            if !flow.is_bulky() {
-                (flow.total, flow.slots, flow.is_reported) = (flow.total + flow.bytes, flow.slots + 1, false);
-            }
-            (flow.since, flow.bytes) = (burst.at, 0);
-        }
-        flow.bytes += burst.bytes;
-        if !flow.is_bulky() || flow.is_reported {
-            return false;
-        }
-        let (bytes, slot) = (flow.bytes, self.slot);
-        let is_quiet =
-            |flow: &Flow| burst.at.duration_since(flow.since) >= slot || flow.bytes * BULK_LEAD <= bytes;
-        let mut others = self.flows.iter().filter(|(ends, _)| ends[0] == *source && ends[1] != *destination);
-        let is_alone = others.any(|(_, flow)| is_quiet(flow));
-        self.flows.get_mut(&[source.clone(), destination.clone()]).is_some_and(|flow| {
-            flow.is_reported = is_alone;
-            is_alone
+    /// For each partner of a node, whether it seems to follow: the node begins their exchanges, and sends more.
+    fn partners(&self, node: &NodeId) -> impl Iterator<Item = bool> {
+        self.pairs.iter().filter_map(move |(ends, Pair { turns: (turns, turned), opener, surplus, .. })| {
+            let is_steady = *turns >= TURNS && self.times?.1.duration_since(*turned) < self.silence();
+            (is_steady && ends.contains(node))
+                .then(|| opener == node && ends[usize::from(*surplus < 0.0)] == *node)
         })
     }
 }
 
-impl Flow {
-    fn is_bulky(&self) -> bool {
-        self.slots >= USUAL_SLOTS && self.bytes >= BULK_BYTES.max(BULK_FACTOR * self.total / self.slots)
+/// Looks for a node that begins to lead: with the partners that follow it, it is a majority. Followers send much at times, too, so
+/// the present leader stays until it has lost its majority, or another node has more partners.
+#[derive(Debug)]
+pub(super) struct Hub {
+    conversations: Conversations,
+    majority: usize,
+    /// The leader, and the last time that it had a majority.
+    hub: Option<(NodeId, Instant)>,
+}
+
+impl Hub {
+    pub(super) fn new(setting: &Setting) -> Self {
+        Self { conversations: Conversations::new(setting), majority: setting.majority, hub: None }
+    }
+
+    /// Whether the sender of this burst leads from now on.
+    pub(super) fn moves(&mut self, burst: &Burst<'_>) -> bool {
+        let Some(Message { source, is_steady: true, .. }) = self.conversations.add(burst) else {
+            return false;
+        };
+        let (all, at) = (&self.conversations, burst.at);
+        let partners = |node| all.partners(node).count();
+        let is_first = self.hub.is_none();
+        let hub = self.hub.as_mut().filter(|(_, led)| at.duration_since(*led) < all.silence());
+        if let Some((hub, led)) = hub {
+            let present = all.partners(hub).count();
+            if present + 1 >= self.majority {
+                *led = at;
+            }
+            if partners(source) <= present {
+                return false;
+            }
+        }
+        if all.partners(source).filter(|follows| *follows).count() + 1 < self.majority {
+            return false;
+        }
+        self.hub = Some((source.clone(), at));
+        // The present leader is no event. It sends from the start.
+        let was_busy = all.times.is_some_and(|(first, _)| first.duration_since(all.begun) < all.silence());
+        !(is_first && was_busy && at.duration_since(all.begun) < all.election_timeout)
+    }
+}
+
+/// Looks for answers to calls. A node calls if it has no partner, and sends little without being asked: it begins an election, or
+/// looks for the leader. An answer comes soon, and is hardly longer than the call.
+#[derive(Debug)]
+pub(super) struct Calls {
+    conversations: Conversations,
+    /// The time and the size of the open call of each link.
+    calls: BTreeMap<[NodeId; 2], (Instant, usize)>,
+    /// The time of the last message of each link that was neither a call nor an answer.
+    others: BTreeMap<[NodeId; 2], Instant>,
+}
+
+impl Calls {
+    pub(super) fn new(setting: &Setting) -> Self {
+        Self { conversations: Conversations::new(setting), calls: BTreeMap::new(), others: BTreeMap::new() }
+    }
+
+    /// Whether this burst answers a call.
+    pub(super) fn are_answered(&mut self, burst: &Burst<'_>) -> bool {
+        let Some(Message { source, destination, .. }) = self.conversations.add(burst) else {
+            return false;
+        };
+        let (link, back) = ([source.clone(), destination.clone()], [destination.clone(), source.clone()]);
+        let Conversations { election_timeout: timeout, begun, .. } = self.conversations;
+        let is_recent = |at: Instant, share| burst.at.duration_since(at) < timeout / share;
+        let is_answered =
+            |&(at, bytes): &(Instant, usize)| is_recent(at, ANSWER_SHARE) && burst.bytes <= bytes + bytes / 4;
+        if self.calls.get(&back).is_some_and(is_answered) {
+            self.calls.remove(&back);
+            return true;
+        }
+        // At first nobody is known to have partners.
+        let is_alone = !is_recent(begun, SILENCE_SHARE) && self.conversations.partners(source).count() == 0;
+        let may_reply = self.others.get(&back).is_some_and(|at| is_recent(*at, REPLY_SHARE));
+        if is_alone && !may_reply && burst.bytes <= CALL_BYTES {
+            self.calls.insert(link, (burst.at, burst.bytes));
+        } else {
+            self.others.insert(link, burst.at);
+        }
+        false
+    }
+}
+
+/// Looks for a node that catches up: it was silent while others talked, has returned, and is sent much.
+#[derive(Debug)]
+pub(super) struct Bulk {
+    conversations: Conversations,
+    /// The time of the last turn of any partners.
+    steady: Option<Instant>,
+    /// When each node sent last.
+    sent: BTreeMap<NodeId, Instant>,
+    /// The nodes that are behind: when they returned, and the bytes that they were sent since.
+    behind: BTreeMap<NodeId, (Instant, usize)>,
+}
+
+impl Bulk {
+    pub(super) fn new(setting: &Setting) -> Self {
+        let conversations = Conversations::new(setting);
+        Self { conversations, steady: None, sent: BTreeMap::new(), behind: BTreeMap::new() }
+    }
+
+    /// Whether a transfer begins with this burst.
+    pub(super) fn begins(&mut self, burst: &Burst<'_>) -> bool {
+        let Some(Message { source, destination, is_steady }) = self.conversations.add(burst) else {
+            return false;
+        };
+        let sent = self.sent.insert(source.clone(), burst.at).unwrap_or(self.conversations.begun);
+        if self.steady.is_some_and(|steady| steady.duration_since(sent) >= self.conversations.silence()) {
+            self.behind.insert(source.clone(), (burst.at, 0));
+        }
+        self.steady = is_steady.then_some(burst.at).or(self.steady);
+        let Some((returned, bytes)) = self.behind.get_mut(destination) else { return false };
+        *bytes += burst.bytes;
+        let is_soon =
+            burst.at.duration_since(*returned) <= self.conversations.election_timeout * BULK_TIMEOUTS;
+        is_soon && *bytes >= BULK_BYTES && self.behind.remove(destination).is_some()
     }
 }
 
@@ -242,64 +238,102 @@ mod tests {
     use crate::trigger::tap::Sight;
     use crate::{Event, Link, OpenOperations};
 
-    /// Messages between five nodes at times in milliseconds, and the nodes whose messages were events.
+    /// Messages between nodes at times in milliseconds, and the nodes whose messages were events.
     struct Traffic {
         begin: Instant,
         detector: Detector,
         events: Vec<(u64, usize)>,
+        /// Whether the messages open their connections.
+        is_first: bool,
     }
 
     impl Traffic {
-        fn new(event: Event) -> Self {
+        fn new(event: Event, majority: usize) -> Self {
             let (election_timeout, operations) = (Duration::from_millis(200), OpenOperations::default());
-            let detector = Detector::new(event, Setting { election_timeout, majority: 3, operations });
-            Self { begin: Instant::now(), detector, events: Vec::new() }
+            let begun = Instant::now();
+            let detector = Detector::new(event, Setting { election_timeout, begun, majority, operations });
+            Self { begin: begun, detector, events: Vec::new(), is_first: false }
         }
 
         fn send(&mut self, time: u64, [from, to]: [usize; 2], bytes: usize) {
             let link = Link::new(NodeId::numbered(from), NodeId::numbered(to));
-            let at = self.begin + Duration::from_millis(time);
-            if self.detector.sees(&Sight::Bytes(Burst { link: &link, connection: 0, bytes, at })) {
+            let (at, is_first) = (self.begin + Duration::from_millis(time), self.is_first);
+            if self.detector.sees(&Sight::Bytes(Burst { link: &link, connection: 0, bytes, at, is_first })) {
                 self.events.push((time, from));
             }
         }
 
-        /// A leader sends to nodes every 20 ms, and they answer after a millisecond.
+        /// A node sends to others, and they answer after a millisecond.
+        fn exchange(&mut self, time: u64, node: usize, others: &[usize], [asked, answered]: [usize; 2]) {
+            others.iter().for_each(|other| self.send(time, [node, *other], asked));
+            others.iter().for_each(|other| self.send(time + 1, [*other, node], answered));
+        }
+
         fn lead(&mut self, leader: usize, followers: &[usize], times: std::ops::Range<u64>) {
-            for time in times.step_by(20) {
-                followers.iter().for_each(|follower| self.send(time, [leader, *follower], 100));
-                followers.iter().for_each(|follower| self.send(time + 1, [*follower, leader], 50));
-            }
+            times.step_by(20).for_each(|time| self.exchange(time, leader, followers, [100, 50]));
         }
     }
 
     #[test]
     fn new_leader_is_seen_once_and_the_present_one_is_not() {
-        let mut traffic = Traffic::new(Event::Hub);
+        let mut traffic = Traffic::new(Event::Hub, 3);
         traffic.lead(1, &[2, 3, 4, 5], 0..1000);
-        assert_eq!(traffic.events, []);
         traffic.lead(2, &[3, 4, 5], 1200..3000);
-        let [(at, 2)] = traffic.events[..] else { panic!("{:?}", traffic.events) };
-        assert!((1220..1300).contains(&at), "after {at} ms");
+        // The same node is elected again, and then hands over without a pause.
+        traffic.lead(2, &[3, 4, 5], 3200..4000);
+        traffic.lead(3, &[2, 4, 5], 4000..5000);
+        assert_eq!(traffic.events, [(1260, 2), (3260, 2), (4100, 3)]);
     }
 
     #[test]
-    fn answers_to_a_candidate_are_seen() {
-        let mut traffic = Traffic::new(Event::Answer);
-        traffic.lead(1, &[2, 3, 4, 5], 0..1000);
-        [3, 4, 5].into_iter().for_each(|peer| traffic.send(1200, [2, peer], 60));
+    fn election_is_seen_if_it_is_the_first_traffic() {
+        for (event, first) in [(Event::Hub, (210, 2)), (Event::Answer, (151, 3))] {
+            let mut traffic = Traffic::new(event, 2);
+            traffic.lead(2, &[3], 150..300);
+            assert_eq!(traffic.events.first(), Some(&first), "{event}");
+        }
+    }
+
+    #[test]
+    fn only_follower_does_not_lead_when_it_sends_much() {
+        let mut traffic = Traffic::new(Event::Hub, 2);
+        traffic.lead(1, &[2], 0..1000);
+        (1000..2000).step_by(20).for_each(|time| traffic.exchange(time, 1, &[2], [100, 900]));
         assert_eq!(traffic.events, []);
-        [4, 5, 3].into_iter().for_each(|peer| traffic.send(1201, [peer, 2], 60));
-        assert_eq!(traffic.events, [(1201, 4), (1201, 5), (1201, 3)]);
     }
 
     #[test]
-    fn transfer_is_seen_when_it_begins() {
-        let mut traffic = Traffic::new(Event::Bulk);
-        traffic.lead(1, &[2, 3], 0..1000);
-        (1000..1010).for_each(|time| traffic.send(time, [1, 3], 2000));
-        assert_eq!(traffic.events, [(1002, 1)]);
-        traffic.lead(1, &[2, 3], 1020..2000);
+    fn answers_to_each_call_of_a_candidate_are_seen() {
+        let mut traffic = Traffic::new(Event::Answer, 3);
+        traffic.lead(1, &[2, 3, 4, 5], 0..1000);
+        // Another candidate is heard shortly before, and most nodes are cut off.
+        traffic.send(1180, [4, 2], 30);
+        traffic.exchange(1210, 2, &[3], [60, 20]);
+        traffic.exchange(1212, 2, &[3], [60, 20]);
+        assert_eq!(traffic.events, [(1211, 3), (1213, 3)]);
+    }
+
+    #[test]
+    fn greetings_requests_for_data_and_probes_of_followers_are_no_calls() {
+        let mut traffic = Traffic::new(Event::Answer, 3);
+        traffic.lead(1, &[2, 3, 4], 0..1000);
+        traffic.exchange(1000, 2, &[3, 4], [60, 20]);
+        traffic.exchange(1010, 5, &[3, 4], [60, 900]);
+        traffic.is_first = true;
+        traffic.exchange(1300, 5, &[1, 2], [60, 60]);
+        assert_eq!(traffic.events, []);
+    }
+
+    #[test]
+    fn transfer_is_seen_when_it_begins_for_a_node_that_was_away() {
+        let mut traffic = Traffic::new(Event::Bulk, 2);
+        // Node 3 is down from the start.
+        traffic.lead(1, &[2], 0..1000);
+        traffic.exchange(1000, 1, &[2, 3], [100, 50]);
+        (1002..1010).for_each(|time| traffic.exchange(time, 1, &[2, 3], [2000, 50]));
+        assert_eq!(traffic.events, [(1004, 1)]);
+        // After an election all are sent much, but nobody has missed anything.
+        (1500..1510).for_each(|time| traffic.exchange(time, 2, &[1, 3], [2000, 50]));
         assert_eq!(traffic.events.len(), 1);
     }
 }

@@ -104,6 +104,7 @@ impl Trap {
         let nodes = processes.nodes();
         let setting = Setting {
             election_timeout: cluster.election_timeout(),
+            begun: Instant::now(),
             majority: majority(nodes.len()),
             operations: links.operations().clone(),
         };

@@ -168,7 +168,7 @@ impl Pump {
     fn take(&mut self, bytes: &[u8], rule: Rule) {
         count(&self.view.counters.bytes_in, bytes.len());
         // A trigger that holds the link does so before these bytes are sent on. What a fault holds goes nowhere.
-        if let Some(tapped) = self.view.tapped.as_ref().filter(|_| !rule.held) {
+        if let Some(tapped) = self.view.tapped.as_mut().filter(|_| !rule.held) {
             tapped.received(bytes.len());
         }
         let Some(messages) = &mut self.messages else { return self.queue_bytes(bytes.to_vec(), None, rule) };

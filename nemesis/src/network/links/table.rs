@@ -137,7 +137,7 @@ impl Table {
     ) -> (LinkView, LinkView) {
         let link = Link::new(source.clone(), destination.clone());
         let connection = self.next_seed();
-        let tapped = |link| Tapped { tap: Arc::clone(&self.tap), link, connection };
+        let tapped = |link| Tapped { tap: Arc::clone(&self.tap), link, connection, has_received: false };
         let mut inner = self.lock();
         [link.clone(), link.reversed()]
             .map(|link| inner.state(&link).view((!is_probe).then(|| tapped(link))))
