@@ -183,7 +183,7 @@ impl Calls {
             self.calls.remove(&back);
             return true;
         }
-        // At first nobody is known to have partners.
+        // At first the partners of a node are unknown.
         let is_alone = !is_recent(begun, SILENCE_SHARE) && self.conversations.partners(source).count() == 0;
         let may_reply = self.others.get(&back).is_some_and(|at| is_recent(*at, REPLY_SHARE));
         if is_alone && !may_reply && burst.bytes <= CALL_BYTES {
@@ -332,7 +332,7 @@ mod tests {
         traffic.exchange(1000, 1, &[2, 3], [100, 50]);
         (1002..1010).for_each(|time| traffic.exchange(time, 1, &[2, 3], [2000, 50]));
         assert_eq!(traffic.events, [(1004, 1)]);
-        // After an election all are sent much, but nobody has missed anything.
+        // After an election all are sent much, but no node has missed anything.
         (1500..1510).for_each(|time| traffic.exchange(time, 2, &[1, 3], [2000, 50]));
         assert_eq!(traffic.events.len(), 1);
     }
