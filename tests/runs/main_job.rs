@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::common::{folder, has_server, info, latest, leader_changes, said, shakedown, typed, verdict};
 use checker::RunOutcome;
-use history::{History, read_history};
+use history::{History, Nanos, RunInfo, read_history};
 
 #[test]
 fn raft_is_valid_under_faults_and_the_files_agree() {
@@ -71,7 +71,14 @@ fn rerun_repeats_templates_and_schedule(dir: &std::path::Path, run_dir: &str) {
     let second = latest(dir);
     assert_ne!(first.dir, second.dir);
     assert_eq!(info(&first).plan_id, info(&second).plan_id);
-    assert_eq!(info(&first).schedule, info(&second).schedule);
+    // On a busy machine either run may be extended, with faults of its own.
+    let planned = |run| {
+        let RunInfo { mut schedule, time_limit_ms, .. } = info(run);
+        schedule.retain(|fault| fault.at < Nanos::from_millis(time_limit_ms));
+        schedule
+    };
+    assert!(!planned(&first).is_empty());
+    assert_eq!(planned(&first), planned(&second));
     let (a, b) = (read_history(&first.history()).unwrap().0, read_history(&second.history()).unwrap().0);
     // A worker that falls behind skips templates, so each run lacks some of the other's.
     let (a, b) = (appends(&a), appends(&b));
