@@ -109,14 +109,10 @@ fn typed_option(name: &str, value: &Value) -> anyhow::Result<String> {
 
 /// The faults of a set such as `kill+pause`. A `+` before anything else than the name of a fault belongs to an argument.
 pub(crate) fn faults(set: &str) -> Vec<String> {
-    let is_fault = |part: &str| {
-        let kind = part.split(':').next().unwrap_or_default();
-        Kind::ALL.iter().any(|known| known.name() == kind)
-    };
     let mut faults: Vec<String> = Vec::new();
     for part in set.split('+') {
         match faults.last_mut() {
-            Some(last) if !is_fault(part.trim()) && last.contains(':') => {
+            Some(last) if Kind::find(part.trim()).is_none() && last.contains(':') => {
                 last.push('+');
                 last.push_str(part);
             }
@@ -134,6 +130,7 @@ mod tests {
     fn plus_separates_faults_and_not_the_arguments_of_one() {
         assert_eq!(faults("kill+pause"), ["kill", "pause"]);
         assert_eq!(faults("kill:won [0-9]+ votes+pause"), ["kill:won [0-9]+ votes", "pause"]);
+        assert_eq!(faults("kill:won+power@acked:3+pause@hub"), ["kill:won", "power@acked:3", "pause@hub"]);
         assert_eq!(faults("none"), ["none"]);
         assert_eq!(faults("kil+pause"), ["kil", "pause"]);
     }
