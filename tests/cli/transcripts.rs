@@ -109,10 +109,12 @@ pub(crate) fn save(dir: &Path, name: &str, lines: &[&str]) {
     if let Some(torn) = text.strip_suffix("\\\n") {
         text.truncate(torn.len());
     }
+    let file = dir.join(name);
+    std::fs::create_dir_all(file.parent().unwrap()).unwrap();
     if text.starts_with("#!") {
-        script(&dir.join(name), &text);
+        script(&file, &text);
     } else {
-        std::fs::write(dir.join(name), text).unwrap();
+        std::fs::write(file, text).unwrap();
     }
 }
 

@@ -1,9 +1,5 @@
 //! `shakedown run --dry-run`: says what a run would do, and which events its faults could wait for. Nothing is started.
 
-use std::collections::BTreeMap;
-
-use nemesis::Nemesis;
-
 use crate::exit;
 use crate::plan::binary::Binaries;
 use crate::plan::{Plan, addresses, events};
@@ -41,16 +37,15 @@ pub(super) fn print(plan: &Plan) -> anyhow::Result<u8> {
     Ok(exit::VALID)
 }
 
-/// `19: 8 kill, 4 pause, 7 partition`.
+/// `8 kill, 19 pause@acked, 1 hold@acked`: the faults that were named, and those that the schedule adds.
 fn faults(plan: &Plan) -> String {
-    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut counts: Vec<(String, usize)> = plan.nemesis.iter().map(|named| (named.to_string(), 0)).collect();
     for fault in &plan.schedule {
-        *counts.entry(&fault.kind).or_default() += 1;
+        match counts.iter_mut().find(|(kind, _)| *kind == fault.kind) {
+            Some((_, count)) => *count += 1,
+            None => counts.push((fault.kind.clone(), 1)),
+        }
     }
-    let of_kind = |nemesis: &Nemesis| {
-        let name = nemesis.to_string();
-        format!("{} {name}", counts.get(name.as_str()).unwrap_or(&0))
-    };
-    let counted: Vec<String> = plan.nemesis.iter().map(of_kind).collect();
+    let counted: Vec<String> = counts.iter().map(|(kind, count)| format!("{count} {kind}")).collect();
     if counted.is_empty() { "none".to_owned() } else { counted.join(", ") }
 }
