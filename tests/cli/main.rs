@@ -14,6 +14,7 @@ mod generate;
 mod interrupt;
 mod new_system;
 mod pages;
+mod reproduce;
 mod secrets;
 mod shrink;
 mod transactions;

@@ -1,16 +1,18 @@
 //! `shakedown reproduce`: shows documented bugs of released servers. An old release, or one with the fix, is installed in a folder of
-//! its own.
+//! its own; other servers and the drivers as by `shakedown install`.
 
 use std::collections::BTreeMap;
+use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 use targets::search::find_in_path;
 use targets::system::{installer, over, packages};
 
-use super::install::install;
+use super::install::{install, missing};
 use super::{run, usage};
 use crate::exit;
+use crate::plan::arguments::parsed;
 
 const BUGS: &str = include_str!("reproduce/bugs.toml");
 
@@ -89,9 +91,27 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     if args.fixed {
         typed.push("--expect=valid".to_owned());
     }
+    let arguments = bug.arguments(&typed);
+    // If the user cannot be asked, the run says what is missing.
+    if args.yes || std::io::stdin().is_terminal() {
+        let code = install_the_rest(&arguments, args.yes)?;
+        if code != exit::VALID {
+            return Ok(code);
+        }
+    }
     let word = if args.fixed { "Fixed" } else { "Reproducing" };
     eprintln!("{word:>12} {name}: {} ({})", bug.what, bug.issue);
-    run::line(&bug.arguments(&typed))
+    run::line(&arguments)
+}
+
+/// Installs what a run with these arguments lacks: the driver, and the server unless `--binary` names one.
+fn install_the_rest(arguments: &[String], is_wanted: bool) -> anyhow::Result<u8> {
+    let run = parsed(arguments)?;
+    let target = run.chosen_target()?;
+    if target.system().is_none() && run.binary.is_some() {
+        return Ok(exit::VALID);
+    }
+    install(target.name(), || missing(&*target), is_wanted)
 }
 
 impl Server {

@@ -73,7 +73,7 @@ pub(crate) struct Arguments {
     expect: Verbatim<Expect>,
     /// The executable of the target, or the folder of its programs [default: the one in PATH]
     #[arg(long, value_name = "PATH")]
-    binary: Option<PathBuf>,
+    pub(crate) binary: Option<PathBuf>,
     /// Another build of the target for the fault `upgrade`, which restarts nodes into it one by one, and back
     #[arg(long, value_name = "PATH")]
     upgrade_to: Option<PathBuf>,
@@ -92,10 +92,16 @@ pub(crate) struct Arguments {
     labels: Labels,
 }
 
+impl Arguments {
+    /// The target with the setting and the server that the options choose.
+    pub(crate) fn chosen_target(&self) -> anyhow::Result<Named<dyn Target>> {
+        self.target.with_choice(self.options.setting.as_deref(), self.binary.as_deref()).map_err(usage)
+    }
+}
+
 /// The arguments together with the options that the description of a system has.
 pub(crate) fn completed(args: Arguments, typed: &[String]) -> anyhow::Result<Arguments> {
-    let target = args.target.with_choice(args.options.setting.as_deref(), args.binary.as_deref());
-    let target = target.map_err(usage)?;
+    let target = args.chosen_target()?;
     let Some(system) = target.system() else { return Ok(args) };
     binary::installed(system)?;
     let words = system.with_options(typed);
