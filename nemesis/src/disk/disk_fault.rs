@@ -58,9 +58,10 @@ const ONE_IN: [usize; 4] = [1, 1, 4, 16];
 const SLOW_UNITS: (f64, f64) = (0.2, 3.0);
 /// The number of writes of a probe, so that it is affected by rare failures.
 const PROBE_WRITES: u32 = 64;
-/// The number of blocks that a probe writes to find short writes, and the maximum number of calls without them.
-const PROBE_BLOCKS: u64 = 512;
-const CALLS_AT_MOST: u64 = PROBE_BLOCKS + 16;
+/// The number of blocks of a probe that are expected to be written short. Each takes up to ten calls.
+const SHORT_BLOCKS: usize = 32;
+/// The maximum number of write calls of a probe that are not for its blocks.
+const OTHER_CALLS: usize = 16;
 
 /// A fault of the disks of some nodes.
 #[derive(Debug)]
@@ -118,8 +119,10 @@ impl Fault for DiskFault {
                     (Failure::SlowSync { low, .. }, Probe::Passed(slowest)) if slowest >= *low => {
                         break format!("an fsync on the disk of {node} took {slowest:.0?}");
                     }
-                    (Failure::ShortWrites { .. }, Probe::Calls(calls)) if calls > CALLS_AT_MOST => {
-                        break format!("{PROBE_BLOCKS} blocks on the disk of {node} took {calls} writes");
+                    (Failure::ShortWrites { .. }, Probe::Calls { blocks, calls })
+                        if calls > blocks + OTHER_CALLS =>
+                    {
+                        break format!("{blocks} blocks on the disk of {node} took {calls} writes");
                     }
                     (Failure::Errors { .. } | Failure::Full { .. }, Probe::Failed(error)) => {
                         break format!("a probe on the disk of {node}: {error}");
@@ -187,8 +190,8 @@ impl Fault for DiskFault {
 enum Probe {
     /// All writes were saved; the average duration of one.
     Passed(Duration),
-    /// All blocks were written; the number of calls.
-    Calls(u64),
+    /// All blocks were written, with so many calls.
+    Calls { blocks: usize, calls: usize },
     /// The error output.
     Failed(String),
 }
@@ -200,8 +203,10 @@ impl DiskFault {
 
     /// Writes to the disk of a node and waits until each write is saved.
     async fn probe(&self, cluster: &dyn Cluster, node: &NodeId, writes: u32) -> Result<Probe, FaultError> {
-        if writes > 1 && matches!(self.failure, Failure::ShortWrites { .. }) {
-            return count_calls(cluster, node).await;
+        if let Failure::ShortWrites { one_in, .. } = self.failure
+            && writes > 1
+        {
+            return count_calls(cluster, node, SHORT_BLOCKS * one_in).await;
         }
         let writes = if matches!(self.failure, Failure::SlowSync { .. }) { 1 } else { writes };
         let script = format!(
@@ -216,13 +221,13 @@ impl DiskFault {
 }
 
 /// Writes blocks, and reads the probe's number of write calls from the kernel.
-async fn count_calls(cluster: &dyn Cluster, node: &NodeId) -> Result<Probe, FaultError> {
+async fn count_calls(cluster: &dyn Cluster, node: &NodeId, blocks: usize) -> Result<Probe, FaultError> {
     let script = format!(
-        "dd if=/dev/zero of=\"$0\" bs=512 count={PROBE_BLOCKS} 2>&1 && sed -n 's/syscw: //p' /proc/$$/io; rm -f \"$0\""
+        "dd if=/dev/zero of=\"$0\" bs=512 count={blocks} 2>&1 && sed -n 's/syscw: //p' /proc/$$/io; rm -f \"$0\""
     );
     let output = probes::send(cluster, node, &script, PROBE_FILE).await?;
     let calls = output.printed.lines().last().and_then(|line| line.parse().ok());
-    Ok(calls.map_or_else(|| Probe::Failed(output.printed), Probe::Calls))
+    Ok(calls.map_or_else(|| Probe::Failed(output.printed), |calls| Probe::Calls { blocks, calls }))
 }
 
 fn draw(

@@ -180,6 +180,12 @@ async fn errors_of_other_files_have_no_effect_and_an_exit_at_a_short_write_is_to
         assert_eq!(tally.effective == 1, is_affected, "{kind}: {events:#?}");
         let injected = |event: &RunEvent| matches!(event, RunEvent::Fault { phase: FaultPhase::Injected, detail, .. } if detail.contains(words));
         assert!(events.iter().any(injected), "{kind}: {events:#?}");
+        if words.ends_with("is short") {
+            // Thousands of calls take too long on a busy machine.
+            let evidence = details(&events, FaultPhase::Verified).concat();
+            let calls: u32 = evidence.rsplit(' ').nth(1).unwrap().parse().unwrap();
+            assert!(calls < 1000, "{evidence}");
+        }
         let exits = exits(&events);
         assert_eq!(!exits.is_empty(), is_affected, "{kind}: {events:#?}");
         assert!(exits.iter().all(|(_, _, is_tolerated)| *is_tolerated), "{kind}: {events:#?}");
