@@ -7,7 +7,7 @@ use std::process::{Command, Output};
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
-use history::{RunEvent, RunInfo, RunPaths};
+use history::{RunEvent, RunInfo, RunPaths, ScheduledFault};
 
 /// The binary under test.
 pub(crate) const SHAKEDOWN: &str = env!("CARGO_BIN_EXE_shakedown");
@@ -41,6 +41,17 @@ pub(crate) fn shakedown(dir: &Path, arguments: &[&str]) -> Output {
 /// Runs a command line whose words have no blanks.
 pub(crate) fn typed(dir: &Path, line: &str) -> Output {
     shakedown(dir, &line.split(' ').collect::<Vec<_>>())
+}
+
+/// Repeats the newest run with another time limit and these faults.
+pub(crate) fn rerun_with(dir: &Path, time_limit_ms: u64, schedule: &[ScheduledFault]) -> Output {
+    let first = latest(dir);
+    let mut run: serde_json::Value = serde_json::from_slice(&std::fs::read(first.run()).unwrap()).unwrap();
+    (run["time_limit_ms"], run["schedule"]) = (time_limit_ms.into(), serde_json::json!(schedule));
+    std::fs::write(first.run(), run.to_string()).unwrap();
+    let output = typed(dir, "rerun store/latest");
+    assert_ne!(first.dir, latest(dir).dir, "{}", said(&output));
+    output
 }
 
 /// The output of a command, for messages of failed assertions.

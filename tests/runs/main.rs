@@ -6,6 +6,7 @@ mod common;
 mod campaign;
 mod client_test;
 mod clock;
+mod events;
 mod examples;
 mod extend;
 mod liar;
