@@ -7,7 +7,7 @@ use std::process::Command;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{bail, ensure};
 use serde::Deserialize;
 
 use crate::{acceptance, bounded};
@@ -17,6 +17,11 @@ const BUGS: &str = "harness/src/cli/reproduce/bugs.toml";
 const ATTEMPTS: u64 = 5;
 /// More than the longest load and the slowest start need.
 const RUN_LIMIT: Duration = Duration::from_secs(900);
+
+/// The exit code of a run that decided nothing, which is no mistake here.
+const UNKNOWN: i32 = 3;
+/// The exit code if a server is missing.
+const INFRASTRUCTURE: i32 = 5;
 
 /// Which bugs, and how.
 #[derive(Debug, clap::Args)]
@@ -52,7 +57,7 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let (seed, store) = (*seed, root.join(format!("target/bugs/{seed}")));
     fs::create_dir_all(&store)?;
     let shakedown = binary.clone().map_or_else(|| acceptance::build(root, &store, "shakedown", &[]), Ok)?;
-    let are_right = Mutex::new(BTreeMap::new());
+    let (all, are_right) = (bugs.len(), Mutex::new(BTreeMap::new()));
     crate::at_once(bugs.into_iter(), |(name, bug)| {
         let reproduce = |options: &[&str], seed: Option<u64>| {
             let mut command = Command::new(&shakedown);
@@ -63,9 +68,18 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
             };
             bounded::output(&mut command, RUN_LIMIT)
         };
-        let installed = reproduce(&[], None)?;
-        if !installed.status.success() {
-            println!("   not run: {name}: {}", String::from_utf8_lossy(&installed.stderr).trim());
+        // A server that cannot be had is left out. Any other failure is a mistake in the command.
+        let is_installed = |options: &[&str]| {
+            let output = reproduce(options, None)?;
+            let said = String::from_utf8_lossy(&output.stderr);
+            match output.status.code() {
+                Some(0) => return Ok(true),
+                Some(INFRASTRUCTURE) => println!("   not run: {name} {}: {}", options.concat(), said.trim()),
+                _ => bail!("{name}: {}", said.trim()),
+            }
+            Ok(false)
+        };
+        if !is_installed(&[])? {
             return Ok(());
         }
         let mut is_seen = false;
@@ -77,19 +91,19 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
             }
         }
         let mut is_clean = true;
-        if bug.fixed.is_some() {
+        if bug.fixed.is_some() && is_installed(&["--fixed"])? {
             let fixed = reproduce(&["--fixed"], Some(seed))?.status;
             println!("   {name} with the fix: {fixed}");
-            // 1 is a violation. A run that decided nothing is no mistake here.
-            is_clean = fixed.code() != Some(1);
+            is_clean = matches!(fixed.code(), Some(0 | UNKNOWN));
         }
         are_right.lock().expect("no job panics").insert(name, is_seen && is_clean);
         Ok(())
     })?;
     let are_right = are_right.into_inner().expect("no job panicked");
     ensure!(!are_right.is_empty(), "no server could be installed");
+    println!("   {} of {all} bugs were run", are_right.len());
     let wrong: Vec<String> =
         are_right.into_iter().filter(|(_, is_right)| !is_right).map(|(name, _)| name).collect();
-    ensure!(wrong.is_empty(), "missed, or also in the release with the fix: {}", wrong.join(", "));
+    ensure!(wrong.is_empty(), "missed, or the release with the fix did not pass: {}", wrong.join(", "));
     Ok(())
 }
