@@ -93,7 +93,8 @@ fn clock_fault_that_lasts_longer_than_the_load_is_healed() {
     let (_, status) = description.split_once("[status]").unwrap();
     let silent = [("ready   = \"http://{ip}:8001/health\"\n", ""), ("[status]", ""), (status, "")];
     let file = store(dir.path(), &[], &silent);
-    let load = ["--workload", "register", "--nemesis", "clock", "--time-limit", "3s"];
+    // The effect of a fault is recorded when it ends, so the second run uses all of its extension.
+    let load = ["--workload=register", "--nemesis=clock", "--rate=200", "--time-limit=3s", "--extend", "10s"];
     let output = shakedown(dir.path(), &[&["run", file.to_str().unwrap()], &load[..]].concat());
     assert!(matches!(output.status.code(), Some(0 | 3)), "{}", said(&output));
     let (at, duration) = (Nanos::from_millis(500), Nanos::from_millis(3_600_000));
