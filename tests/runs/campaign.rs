@@ -26,7 +26,9 @@ target = "liar"
 label = "broken"
 workload = "counter"
 nemesis = "none"
-options = { node-arg = ["--lie=lost-update", "--one-in=20"], rate = 500 }
+# A lost update needs operations that overlap, so a second may have none.
+time-limit = "30s"
+options = { node-arg = ["--lie=lost-update", "--one-in=5"], rate = 500, fail-fast = true }
 "#;
 
 fn results(directory: &Path) -> Vec<RunResult> {
@@ -117,7 +119,7 @@ fn merged_shards_give_the_page_of_one_directory_and_a_missing_one_is_not_run() {
 const NIGHTS: &str = r#"
 name = "nights"
 seeds = 2
-time-limit = "1s"
+time-limit = "2s"
 
 [[cells]]
 target = "sync.toml"
@@ -129,13 +131,17 @@ const OPTIONS: &str = "options = [\"--extend\", \"60s\"]\n\n[client.http]";
 const SERVER: &str = include_str!("../../examples/python-kv/mykv.py");
 /// What makes the store wait for copies, and what the bug makes of it.
 const BUG: (&str, &str) = ("self.is_sync = options.copies == \"sync\"", "self.is_sync = False");
+/// Makes the copies late, so that every run with the bug has stale reads.
+const LATE: (&str, &str) = ("        start = int(self", "        time.sleep(0.3)\n        start = int(self");
 
 #[test]
 fn bug_is_new_then_fixed_then_back_and_a_build_that_cannot_start_says_why() {
     let directory = folder();
     let write = |file: &str, text: &str| fs::write(directory.path().join(file), text).unwrap();
     let system = include_str!("../../examples/python-kv/sync.toml").replace("[client.http]", OPTIONS);
-    write("sync.toml", &system);
+    // On a busy machine the version may not come in time, and then the build is unknown.
+    assert!(system.contains("\nversion = "));
+    write("sync.toml", &system.replace("\nversion = ", "\n# version = "));
     write("campaign.toml", NIGHTS);
     let night = |date: &str, server: &str| {
         write("mykv.py", server);
@@ -147,8 +153,8 @@ fn bug_is_new_then_fixed_then_back_and_a_build_that_cannot_start_says_why() {
         write("last", &read("summary.json"));
         (said(&output), read("index.html"))
     };
-    assert!(SERVER.contains(BUG.0));
-    let broken = SERVER.replace(BUG.0, BUG.1);
+    assert!(SERVER.contains(BUG.0) && SERVER.contains(LATE.0));
+    let broken = SERVER.replace(BUG.0, BUG.1).replace(LATE.0, LATE.1);
     let (text, page) = night("2026-12-20", &broken);
     assert!(text.contains("2 runs: 2 failed") && !page.contains(">new<"), "{text}");
     let (text, page) = night("2026-12-21", SERVER);

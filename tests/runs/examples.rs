@@ -17,11 +17,17 @@ const SEED: &str = "2";
 const LOAD: &str = "1s";
 /// The load for faults and the recovery from them.
 const LOAD_WITH_FAULTS: &str = "4s";
+/// The load for a mistake that not every fault shows. It ends at the first violation.
+const LOAD_UNTIL_VIOLATION: &str = "40s";
 
 /// Runs a system; returns the verdict.
 fn run(dir: &Path, file: &Path, nemesis: &str, more: &[&str]) -> Verdict {
     let file = file.to_str().expect("a path in UTF-8");
-    let load = if nemesis == "none" { LOAD } else { LOAD_WITH_FAULTS };
+    let load = match nemesis {
+        _ if more.contains(&"--fail-fast") => LOAD_UNTIL_VIOLATION,
+        "none" => LOAD,
+        _ => LOAD_WITH_FAULTS,
+    };
     let arguments = ["run", file, "--seed", SEED, "--time-limit", load, "--nemesis", nemesis];
     let output = shakedown(dir, &[&arguments[..], more].concat());
     assert!([Some(0), Some(1)].contains(&output.status.code()), "{file} {nemesis}: {}", said(&output));
@@ -128,7 +134,7 @@ fn shop_sells_a_seat_twice_only_if_it_confirms_a_sale_before_it_is_in_the_journa
     let dir = folder();
     let verdict = shop(dir.path(), &[]);
     assert_eq!(verdict.outcome, RunOutcome::Valid, "{}", verdict.reason);
-    let verdict = shop(dir.path(), &["--setting", "late-journal"]);
+    let verdict = shop(dir.path(), &["--setting", "late-journal", "--fail-fast"]);
     assert_eq!(verdict.outcome, RunOutcome::Violation, "{}", verdict.reason);
     // The seat was sold again, or its sale was lost.
     let says_who = verdict.reason.starts_with("Seat k") && verdict.reason.contains("but was sold to ");
