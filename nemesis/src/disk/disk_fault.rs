@@ -58,7 +58,7 @@ const ONE_IN: [usize; 4] = [1, 1, 4, 16];
 const SLOW_UNITS: (f64, f64) = (0.2, 3.0);
 /// The number of writes of a probe, so that it is affected by rare failures.
 const PROBE_WRITES: u32 = 64;
-/// The number of blocks of a probe that are expected to be written short. Each takes up to ten calls.
+/// The number of blocks of a probe that are expected to be written short. Each takes about eight calls if every write is.
 const SHORT_BLOCKS: usize = 32;
 /// The maximum number of write calls of a probe that are not for its blocks.
 const OTHER_CALLS: usize = 16;

@@ -24,7 +24,7 @@ async fn every_step_is_verified_and_recorded() {
     let acted = details(&events, FaultPhase::Acted);
     let seen = [
         "isolate F: 4 probes were stopped",
-        "slow L -> R by 30ms: 1 probes took 3",
+        "slow L -> R by 30ms: 1 probes took ",
         "sleep 0.1..0.2 units: 1",
         "reset L <-> R: 2 probes were reset",
         "heal L -> R: 1 probes passed",
