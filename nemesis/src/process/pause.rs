@@ -71,10 +71,12 @@ impl Fault for Pause {
     }
 
     fn effect(&self, cluster: &dyn Cluster) -> Option<String> {
-        let silent = self.paused.iter().zip(&self.traffic_before).filter_map(|((node, _), before)| {
-            let after = traffic(cluster, node);
+        let silent = self.paused.iter().zip(&self.traffic_before).filter_map(|((node, identity), before)| {
+            let (after, processes) = (traffic(cluster, node), cluster.processes());
             let received = after.received - before.received;
-            (received > 0 && after.sent == before.sent)
+            // The links also count what the node had sent before, and with a switch the acknowledgements of its kernel.
+            let is_paused = processes.is_paused(node) && processes.identity(node) == Some(*identity);
+            (received > 0 && (is_paused || after.sent == before.sent))
                 .then(|| format!("{node} was sent {received} bytes and answered none"))
         });
         Some(list(silent)).filter(|effects| !effects.is_empty())

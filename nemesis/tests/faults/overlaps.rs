@@ -65,3 +65,15 @@ async fn faults_that_leave_no_service_are_healed_before_others_begin() {
         scene.end(handle).await;
     }
 }
+
+/// The heal of the partition lets bytes through that count as sent by the paused node.
+#[tokio::test]
+async fn pause_has_an_effect_although_bytes_cross_the_links_of_its_node() {
+    let mut scene = Scene::new().await;
+    let faults = [
+        fault(Duration::ZERO, 4 * A_WHILE, Kind::Partition, "mute-leader"),
+        fault(2 * A_WHILE, A_LONG_WHILE, Kind::Pause, "leader"),
+    ];
+    let (_, events) = scene.run_whole(&faults).await;
+    assert_eq!(phases(&events, 1), WHOLE_LIFE, "{events:#?}");
+}
