@@ -174,7 +174,11 @@ impl Fault for DiskFault {
             // A power failure must not happen while the probe uses the disk.
             let _lock = processes.lock(node).await?;
             // Another fault of the same disk may be active.
-            while let Probe::Failed(error) = self.probe(cluster, node, 1).await? {
+            loop {
+                let error = match self.probe(cluster, node, 1).await {
+                    Ok(Probe::Failed(error)) | Err(FaultError::NotApplicable(error)) => error,
+                    passed => break drop(passed?),
+                };
                 if Instant::now() > deadline {
                     return Err(FaultError::NotVerified(format!("the disk of {node} still fails: {error}")));
                 }

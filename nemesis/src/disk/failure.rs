@@ -277,6 +277,13 @@ impl Failures {
         self.lock().saved_until
     }
 
+    /// Whether a fault delays fsyncs.
+    pub(super) fn is_slow(&self) -> bool {
+        let state = self.lock();
+        let delays = |activity: &Activity| matches!(activity.failure, Failure::SlowSync { .. });
+        state.freezes > 0 || state.pace == Pace::Held || state.activity.values().any(delays)
+    }
+
     /// Whether there is no space left.
     pub(super) fn is_full(&self) -> bool {
         self.meet(|failure, _| matches!(failure, Failure::Full { .. }))

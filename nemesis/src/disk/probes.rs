@@ -17,13 +17,14 @@ static SENT: AtomicU32 = AtomicU32::new(0);
 pub(crate) struct ProbeOutput {
     /// Whether it exited successfully.
     pub(crate) succeeded: bool,
-    /// Its output, or the reason why there is none.
+    /// Its output.
     pub(crate) printed: String,
     /// The time from its start to its exit.
     pub(crate) took: Duration,
 }
 
-/// Executes a shell script whose `$0` is a path on the disk of a node.
+/// Executes a shell script whose `$0` is a path on the disk of a node. A script that does not end in time shows nothing:
+/// that is an error, or a lost precondition if a fault has made the disk slow.
 pub(crate) async fn send(
     cluster: &dyn Cluster,
     node: &NodeId,
@@ -45,14 +46,16 @@ pub(crate) async fn send(
         stderr: output.clone(),
         ..SpawnCommand::new(executable, ["sh", "-c", script, &file].map(str::to_owned).to_vec())
     };
-    let begin = Instant::now();
+    let (begin, was_slow) = (Instant::now(), disk.failures().is_slow());
     let status = processes.execute(&name, command, EVIDENCE_LIMIT).await?;
     let took = begin.elapsed();
-    let mut printed = std::fs::read_to_string(&output).unwrap_or_default();
+    let printed = std::fs::read_to_string(&output).unwrap_or_default();
     // The recorded event has the output.
     let _ = std::fs::remove_file(&output);
     if status.is_none() {
-        printed = format!("not over after {} s", EVIDENCE_LIMIT.as_secs());
+        let late = format!("a probe on the disk of {node} was not over after {} s", EVIDENCE_LIMIT.as_secs());
+        let is_slow = was_slow || disk.failures().is_slow();
+        return Err(if is_slow { FaultError::NotApplicable(late) } else { FaultError::NotVerified(late) });
     }
     Ok(ProbeOutput { succeeded: status == Some(ExitStatus::Code(0)), printed, took })
 }
