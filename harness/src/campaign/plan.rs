@@ -7,7 +7,9 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::Context;
+use jiff::Timestamp;
 use jiff::civil::Date;
+use jiff::tz::Offset;
 use reports::campaign::{Earlier, Known, Night, Past, PlanHeader, PlannedRun, SCHEMA};
 
 use super::cells::PlannedCell;
@@ -58,7 +60,7 @@ impl CampaignPlan {
 
     /// A plan of exactly these runs, each a cell and a seed, in this order.
     pub(crate) fn of_runs(campaign: &str, runs: &[(PlannedCell, u64)]) -> Self {
-        let inputs = Inputs { campaign: campaign.to_owned(), ..Inputs::default() };
+        let inputs = Inputs { campaign: campaign.to_owned(), date: today(), ..Inputs::default() };
         Self::of_drafts(&inputs, runs.iter().map(|(cell, seed)| (cell, *seed, None)).collect())
     }
 
@@ -190,6 +192,11 @@ fn described(inputs: &Inputs) -> String {
 /// A number that is short enough to be typed.
 fn number(parts: &[&str]) -> u64 {
     digest::of_texts(parts.iter().copied())[..4].iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
+}
+
+/// The day in UTC.
+pub(crate) fn today() -> Date {
+    Offset::UTC.to_datetime(Timestamp::now()).date()
 }
 
 #[cfg(test)]

@@ -4,15 +4,13 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use jiff::Timestamp;
 use jiff::civil::Date;
-use jiff::tz::Offset;
 use reports::campaign::{PlanHeader, Summary};
 
 use crate::campaign::blocks::{Block, Campaign, Names};
 use crate::campaign::cells::Cells;
 use crate::campaign::directory::{Directory, SHARD};
-use crate::campaign::plan::{CampaignPlan, Inputs};
+use crate::campaign::plan::{CampaignPlan, Inputs, today};
 use crate::campaign::runner::{self, Settings};
 use crate::campaign::shard::Shard;
 use crate::campaign::submit::Job;
@@ -298,7 +296,7 @@ fn inputs(what: &What) -> anyhow::Result<Inputs> {
     for line in &cells.left_out {
         eprintln!("{:>12} {line}", "Left out");
     }
-    let date = what.date.unwrap_or_else(|| Offset::UTC.to_datetime(Timestamp::now()).date());
+    let date = what.date.unwrap_or_else(today);
     let day = date.strftime("%Y%m%d").to_string().parse().expect("invariant: a date has digits");
     Ok(Inputs {
         campaign: what.name.clone().or(campaign.name).unwrap_or_else(|| name(&cells)),

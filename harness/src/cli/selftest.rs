@@ -4,25 +4,29 @@
 //! Every seed selects another workload and other faults, the same for all variants: no run is tailored to a mutant. Seeds are the
 //! outer loop, so that a time limit leaves all variants with the same number of runs.
 //!
-//! These runs are made one after the other in the store of the user, as those of `rerun` are. With `--score` they are a campaign.
+//! The runs are a campaign in the store of the user.
 
 mod score;
 mod table;
 
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use checker::RunOutcome;
-use nemesis::Nemesis;
+use jiff::Timestamp;
 use workloads::Workload;
 
 use self::score::{Effort, Wanted};
-use self::table::{Run, Table, Variant};
+use self::table::{Table, Variant};
 use super::usage;
-use crate::plan::arguments::{duration, planned};
-use crate::plan::{Named, Plan, parse_nemeses, separated};
-use crate::{exit, run, server};
+use crate::campaign::cells::PlannedCell;
+use crate::campaign::directory::Directory;
+use crate::campaign::merge;
+use crate::campaign::plan::CampaignPlan;
+use crate::campaign::runner::{self, Settings};
+use crate::plan::arguments::duration;
+use crate::plan::{Named, parse_nemeses, separated};
+use crate::{exit, server};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -38,7 +42,7 @@ pub(super) struct Args {
     /// The load time of each run, in seconds
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
     seconds: u64,
-    /// Start no run after this time, such as 20m or 2h. The table shows how many runs were left out [default: 1h; with --score, none]
+    /// Start no run that would end after this time, such as 20m or 2h. The table shows how many runs were left out [default: 1h; with --score, none]
     #[arg(long, value_parser = duration)]
     time_limit: Option<Duration>,
     /// The workload of all runs [default: depends on the seed]
@@ -53,8 +57,8 @@ pub(super) struct Args {
     /// With --score: what a user spends on a test
     #[arg(long, requires = "score", value_delimiter = ',', default_values = ["default", "mix", "directed"])]
     effort: Vec<Effort>,
-    /// With --score: how many runs at a time [default: twice the number of processors]
-    #[arg(long, requires = "score")]
+    /// How many runs at a time [default: 1; with --score, twice the number of processors]
+    #[arg(long)]
     jobs: Option<NonZeroUsize>,
     /// With --score: write the results to this Markdown page
     #[arg(long, requires = "score", value_name = "FILE")]
@@ -87,6 +91,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
         println!("{:>12} no mutant was selected", "nothing:");
         return Ok(exit::NOTHING_SELECTED);
     }
+    let seeds = args.seed..args.seed.saturating_add(args.seeds);
     if let Some(file) = &args.score {
         let processors = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
         return score::measure(&Wanted {
@@ -95,44 +100,29 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
             efforts: &args.effort,
             variants: &variants,
             shown: &all_variants(),
-            seeds: args.seed..args.seed.saturating_add(args.seeds),
+            seeds,
             jobs: args.jobs.map_or(2 * processors, NonZeroUsize::get),
             time_limit: args.time_limit,
         });
     }
-    let began = Instant::now();
-    let mut interrupted = false;
-    let mut failed = None;
-    let mut table = Table::new(variants);
-    for seed in args.seed..args.seed.saturating_add(args.seeds) {
-        for variant in 0..table.variants().len() {
-            if interrupted || failed.is_some() || began.elapsed() >= args.time_limit.unwrap_or(TIME_LIMIT) {
-                table.leave_out(variant);
-                continue;
-            }
-            match run(&args, &table.variants()[variant], seed) {
-                Ok(run) => {
-                    interrupted = run.interrupted;
-                    table.add(variant, run);
-                }
-                // The results so far took long, so they are printed all the same.
-                Err(error) => {
-                    table.leave_out(variant);
-                    failed = Some(error);
-                }
-            }
-        }
-    }
+    let runs = seeds.flat_map(|seed| variants.iter().map(move |variant| (variant, seed)));
+    let cells = runs.map(|(variant, seed)| Ok((cell(&args, variant, seed)?, seed)));
+    let plan = CampaignPlan::of_runs("selftest", &cells.collect::<anyhow::Result<Vec<_>>>()?);
+    let folder = args.out.join(Timestamp::now().strftime("selftest-%Y%m%dT%H%M%S%.3fZ").to_string());
+    let (jobs, budget) = (args.jobs.map_or(1, NonZeroUsize::get), args.time_limit.or(Some(TIME_LIMIT)));
+    let directory = Directory::open(&folder, plan, false)?;
+    let ended = runner::run(&directory, Settings { jobs, budget, shard: None }, &|_, _| Ok(()));
+    // The results so far took long, so they are printed even after an error.
+    let summary = merge::summary(&[&folder])?;
+    let table = Table::of(variants, &summary.runs, &folder);
     if args.json {
         println!("{}", serde_json::to_string_pretty(&table.json())?);
     } else {
         table.print();
+        println!("{:>12} {}", "report:", folder.join("index.html").display());
     }
-    match failed {
-        Some(error) => Err(error),
-        None if interrupted => Ok(exit::INTERRUPTED),
-        None => Ok(table.exit_code()),
-    }
+    merge::write(&summary, &[&folder], &folder)?;
+    Ok(if ended? { exit::INTERRUPTED } else { table.exit_code() })
 }
 
 /// The unmodified server and the selected mutants.
@@ -164,27 +154,8 @@ fn all_variants() -> Vec<Variant> {
     std::iter::once(unmodified).chain(mutants).collect()
 }
 
-fn run(args: &Args, variant: &Variant, seed: u64) -> anyhow::Result<Run> {
-    let plan = plan(args, variant, seed)?;
-    let (workload, nemesis) = (plan.workload.name(), plan.nemesis.clone());
-    let outcome = if args.json { run::quietly(plan, &args.out)? } else { run::to_report(plan, &args.out)? };
-    let violates = outcome.verdict.outcome == RunOutcome::Violation;
-    let kind = outcome.verdict.anomalies.first().map_or("violation", |anomaly| &anomaly.kind).to_owned();
-    Ok(Run {
-        seed,
-        workload,
-        nemesis: nemesis.iter().map(Nemesis::to_string).collect(),
-        outcome: outcome.verdict.outcome,
-        reason: outcome.verdict.reason.clone(),
-        detected_by: violates.then_some(kind),
-        seconds: outcome.first_anomaly_seconds.filter(|_| violates),
-        report: outcome.paths.report(),
-        interrupted: outcome.interrupted,
-    })
-}
-
-/// The plan of `shakedown run` with these options.
-fn plan(args: &Args, variant: &Variant, seed: u64) -> anyhow::Result<Plan> {
+/// The run of a variant with a seed.
+fn cell(args: &Args, variant: &Variant, seed: u64) -> anyhow::Result<PlannedCell> {
     // The first one is that of seed 1, the default. It depends on nothing else, so that a single seed repeats a run of a series.
     let mix = (seed % MIXES.len() as u64) as usize + MIXES.len() - 1;
     let (workload, faults) = MIXES[mix % MIXES.len()];
@@ -198,12 +169,11 @@ fn plan(args: &Args, variant: &Variant, seed: u64) -> anyhow::Result<Plan> {
         format!("--time-limit={}s", args.seconds),
         // All variants have the same time.
         "--extend=0".to_owned(),
-        format!("--seed={seed}"),
         format!("--expect={expect}"),
     ];
     options.extend(variant.mutant.map(|id| format!("--mutant={id}")));
     options.extend((mix % 2 == 1).then(|| MANY_SNAPSHOTS.to_owned()));
-    planned(&options)
+    Ok(PlannedCell::of(variant.mutant, options)?.0)
 }
 
 #[cfg(test)]
@@ -223,13 +193,17 @@ mod tests {
         let variant = Variant { mutant: None, title: "", is_safe: true };
         let planned = |first: &str, seed| {
             let line = Line::parse_from(["selftest", "--seeds", "9", "--seed", first]);
-            plan(&line.args, &variant, seed).unwrap()
+            cell(&line.args, &variant, seed).unwrap()
         };
-        let mixes: Vec<&str> = (1..=6).map(|seed| planned("1", seed).workload.name()).collect();
+        let mixes: Vec<String> = (1..=6).map(|seed| planned("1", seed).cell.workload).collect();
         assert_eq!(mixes, MIXES.iter().map(|(workload, _)| *workload).collect::<Vec<_>>());
         for seed in 1..=9 {
-            assert_eq!(planned(&seed.to_string(), seed), planned("1", seed), "seed {seed}");
+            assert_eq!(
+                planned(&seed.to_string(), seed).arguments,
+                planned("1", seed).arguments,
+                "seed {seed}"
+            );
         }
-        assert_eq!(planned("0", 0).workload.name(), MIXES[5].0);
+        assert_eq!(planned("0", 0).cell.workload, MIXES[5].0);
     }
 }

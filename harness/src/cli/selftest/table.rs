@@ -1,8 +1,10 @@
 //! The results of the runs: a table, JSON, and an exit code.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use checker::RunOutcome;
+use history::RunPaths;
+use reports::campaign::Row;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -19,18 +21,17 @@ pub(super) struct Variant {
 
 /// One run.
 #[derive(Debug, Serialize)]
-pub(super) struct Run {
-    pub(super) seed: u64,
-    pub(super) workload: &'static str,
-    pub(super) nemesis: Vec<String>,
-    pub(super) outcome: RunOutcome,
-    pub(super) reason: String,
-    pub(super) detected_by: Option<String>,
+struct Run {
+    seed: u64,
+    workload: String,
+    nemesis: Vec<String>,
+    outcome: RunOutcome,
+    reason: String,
+    detected_by: Option<String>,
     /// The time from the start of the load to the anomaly.
-    pub(super) seconds: Option<f64>,
-    pub(super) report: PathBuf,
-    #[serde(skip)]
-    pub(super) interrupted: bool,
+    seconds: Option<f64>,
+    /// Missing if the run left no directory.
+    report: Option<PathBuf>,
 }
 
 /// All runs of all variants.
@@ -54,23 +55,34 @@ enum Finding {
 }
 
 impl Table {
-    pub(super) fn new(variants: Vec<Variant>) -> Self {
+    fn new(variants: Vec<Variant>) -> Self {
         let runs = variants.iter().map(|_| Vec::new()).collect();
         let left_out = vec![0; variants.len()];
         Self { variants, runs, left_out }
     }
 
-    pub(super) fn variants(&self) -> &[Variant] {
-        &self.variants
-    }
-
-    pub(super) fn add(&mut self, variant: usize, run: Run) {
-        self.runs[variant].push(run);
-    }
-
-    /// Notes that a run was left out.
-    pub(super) fn leave_out(&mut self, variant: usize) {
-        self.left_out[variant] += 1;
+    /// The table of the campaign in a folder, whose runs take the variants in turn.
+    pub(super) fn of(variants: Vec<Variant>, rows: &[Row], folder: &Path) -> Self {
+        let mut table = Self::new(variants);
+        for Row { planned, result, .. } in rows {
+            let variant = (planned.run as usize - 1) % table.variants.len();
+            let Some(result) = result else {
+                table.left_out[variant] += 1;
+                continue;
+            };
+            let violates = result.outcome == RunOutcome::Violation;
+            table.runs[variant].push(Run {
+                seed: planned.seed,
+                workload: planned.cell.workload.clone(),
+                nemesis: planned.cell.nemesis.clone(),
+                outcome: result.outcome,
+                reason: result.reason.clone(),
+                detected_by: violates.then(|| result.kind.as_deref().unwrap_or("violation").to_owned()),
+                seconds: result.detected_s.filter(|_| violates),
+                report: result.directory.as_ref().map(|dir| RunPaths::new(folder.join(dir)).report()),
+            });
+        }
+        table
     }
 
     fn finding(&self, variant: usize) -> Finding {
@@ -185,14 +197,13 @@ mod tests {
     fn run(outcome: RunOutcome, detected: Option<(&str, f64)>) -> Run {
         Run {
             seed: 1,
-            workload: "",
+            workload: String::new(),
             nemesis: Vec::new(),
             outcome,
             reason: String::new(),
             detected_by: detected.map(|(kind, _)| kind.to_owned()),
             seconds: detected.map(|(_, seconds)| seconds),
-            report: PathBuf::new(),
-            interrupted: false,
+            report: None,
         }
     }
 
@@ -202,33 +213,33 @@ mod tests {
 
     fn table() -> Table {
         let mut table = Table::new(vec![variant(None, true), variant(Some("C1"), false)]);
-        table.add(0, run(RunOutcome::Valid, None));
+        table.runs[0].push(run(RunOutcome::Valid, None));
         table
     }
 
     #[test]
     fn mutant_is_detected_by_one_of_its_seeds() {
         let mut table = table();
-        table.add(1, run(RunOutcome::Valid, None));
+        table.runs[1].push(run(RunOutcome::Valid, None));
         assert_eq!(table.exit_code(), exit::VIOLATION);
-        table.add(1, violation("stale", 9.0));
+        table.runs[1].push(violation("stale", 9.0));
         assert_eq!(table.exit_code(), exit::VALID);
     }
 
     #[test]
     fn violation_by_a_safe_variant_is_a_failure() {
         let mut table = table();
-        table.add(1, violation("stale", 9.0));
-        table.add(0, violation("lost", 3.0));
+        table.runs[1].push(violation("stale", 9.0));
+        table.runs[0].push(violation("lost", 3.0));
         assert_eq!(table.exit_code(), exit::VIOLATION);
     }
 
     #[test]
     fn undecided_variant_is_neither_detected_nor_missed() {
         let mut table = table();
-        table.leave_out(1);
+        table.left_out[1] = 1;
         assert_eq!(table.exit_code(), exit::UNKNOWN);
-        table.add(1, run(RunOutcome::Infrastructure, None));
+        table.runs[1].push(run(RunOutcome::Infrastructure, None));
         assert_eq!((table.exit_code(), table.finding(1)), (exit::UNKNOWN, Finding::NotRun));
         assert_eq!(table.json()["variants"][1]["runs_left_out"], 1);
     }
@@ -237,9 +248,9 @@ mod tests {
     fn median_covers_runs_with_anomalies_and_checks_are_sorted_by_frequency() {
         let mut table = table();
         for (kind, seconds) in [("lost", 9.0), ("stale", 2.0), ("stale", 5.0)] {
-            table.add(1, violation(kind, seconds));
+            table.runs[1].push(violation(kind, seconds));
         }
-        table.add(1, run(RunOutcome::Valid, None));
+        table.runs[1].push(run(RunOutcome::Valid, None));
         assert_eq!((table.median(1), table.checks(1)), (Some(5.0), vec!["stale".into(), "lost".into()]));
     }
 }
