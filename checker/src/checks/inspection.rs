@@ -47,7 +47,7 @@ pub(crate) struct Proof {
     pub(crate) key: NameId,
     /// The predicate for all cases together, such as `messages are lost`.
     many: &'static str,
-    observations: Vec<Observation>,
+    pub(super) observations: Vec<Observation>,
 }
 
 impl Proof {

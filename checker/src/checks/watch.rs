@@ -4,8 +4,9 @@
 //! | function | argument | observes |
 //! |---|---|---|
 //! | `write` | a value that is unique within the key | its revision, or `null` if the system does not return it |
+//! | `delete` | none | the same, or `false` if the key was absent, which is no change |
 //! | `read` | none | `[revision, value]`: the value of the key at that revision, `null` for none |
-//! | `watch` | the revision after which it begins | `[[revision, value], …]`, in the order of delivery |
+//! | `watch` | the revision after which it begins | `[[revision, value], …]`, in the order of delivery; `null` for a deletion |
 //!
 //! An interrupted watch is `ok` with the delivered changes. To continue it, start another watch at the last
 //! revision that was delivered, or at that of a `read` (scan, then watch). A final watch is `ok` only when it
@@ -30,13 +31,13 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::checks::inspection::{Inspection, Proof, inspect};
 use crate::checks::version_order::{Entry, VersionOrder};
-use crate::checks::writer_index::{PerValue, WriterIndex};
+use crate::checks::writer_index::{PerValue, Unwritten, WriterIndex};
 use crate::linearizable::completion;
 use crate::linearizable::object::{function, malformed_input, malformed_output, unknown_function};
 use crate::meter::Limit;
 use crate::monotonicity::{Numbered, nonmonotonic_pairs};
 use crate::text::{Text, capitalized};
-use crate::{Budget, CheckError, Finding};
+use crate::{Budget, CheckError, Finding, Observation};
 
 /// Checks watches, with the writes and reads of the same keys.
 ///
@@ -62,12 +63,15 @@ struct Watch {
 /// All operations, in the order of the history.
 #[derive(Debug, Default)]
 struct Trace {
-    /// Acknowledged writes with known revisions.
+    /// Acknowledged writes and deletions with known revisions.
     writes: Vec<Entry>,
     reads: Vec<Entry>,
     watches: Vec<Watch>,
     events: Vec<Entry>,
+    /// The writer of the absent value is the first deletion whose revision is unknown.
     writers: WriterIndex,
+    /// The other deletions, by key and revision.
+    deletions: FxHashMap<(u32, i64), usize>,
 }
 
 impl Trace {
@@ -78,6 +82,7 @@ impl Trace {
             let is_ok = operations.outcome(at) == Outcome::Ok;
             match function(operations, at) {
                 "write" => trace.write(operations, at)?,
+                "delete" => trace.delete(operations, at)?,
                 "read" if is_ok => {
                     let read = entry(operations, at, operations.output(at));
                     trace
@@ -105,6 +110,29 @@ impl Trace {
         Ok(())
     }
 
+    fn delete(&mut self, operations: &Operations, at: usize) -> Result<(), CheckError> {
+        let (key, output) = (operations.key(at).0, operations.output(at));
+        if let Some(number) = operations.values().integer(output) {
+            self.writes.push(Entry { sequence: key, number, value: ValueId::ABSENT, at });
+            self.deletions.insert((key, number), at);
+        } else if output.is_absent() {
+            self.writers.add(operations, key, ValueId::ABSENT, at);
+        } else if output != ValueId::FALSE {
+            return Err(malformed_output(operations, at, "a revision, false, or null"));
+        }
+        Ok(())
+    }
+
+    /// Why a delivered change cannot have been made, if so.
+    fn unwritten(&self, text: Text<'_>, change: &Entry) -> Option<Unwritten> {
+        let end = text.end(change.at);
+        let unwritten = self.writers.unwritten(text.operations, change.sequence, change.value, end)?;
+        match self.deletions.get(&(change.sequence, change.number)).filter(|_| change.value.is_absent()) {
+            Some(&deletion) => (text.begin(deletion) > end).then_some(Unwritten::Later(deletion)),
+            None => Some(unwritten),
+        }
+    }
+
     fn watch(&mut self, operations: &Operations, at: usize) -> Result<(), CheckError> {
         let values = operations.values();
         let after = values.integer(operations.input(at));
@@ -128,7 +156,7 @@ fn entry(operations: &Operations, at: usize, pair: ValueId) -> Option<Entry> {
     Some(Entry { sequence: operations.key(at).0, number, value: *value, at })
 }
 
-const FUNCTIONS: &str = "`write`, `read` and `watch`";
+const FUNCTIONS: &str = "`write`, `delete`, `read` and `watch`";
 
 fn judge(trace: &Trace, inspection: &mut Inspection<'_>) -> Result<Option<String>, Limit> {
     inspection.room_for::<(Entry, PerValue, Numbered)>(trace.writes.len())?;
@@ -160,18 +188,16 @@ fn doubt(trace: &Trace, version_order: &VersionOrder, text: Text<'_>) -> Option<
 
 /// Acknowledged revisions, and delivered changes that can have been written. Other changes are reported.
 fn believable(trace: &Trace, inspection: &mut Inspection<'_>) -> Vec<Entry> {
-    let (operations, text) = (inspection.operations(), inspection.text);
     let mut entries = trace.writes.clone();
     for event in &trace.events {
-        let end = text.end(event.at);
-        let Some(unwritten) = trace.writers.unwritten(operations, event.sequence, event.value, end) else {
+        let Some(unwritten) = trace.unwritten(inspection.text, event) else {
             entries.push(*event);
             continue;
         };
         inspection.report("phantom", event.at, |text| {
-            let seen =
-                format!("a change to {} at revision {} was seen", text.show(event.value), event.number);
-            unwritten.proof(text, event.at, &seen, "written").of_key(NameId(event.sequence))
+            let seen = format!("a {} was seen", describe(text, event));
+            let participle = if event.value.is_absent() { "made" } else { "written" };
+            unwritten.proof(text, event.at, &seen, participle).of_key(NameId(event.sequence))
         });
     }
     entries
@@ -191,7 +217,11 @@ fn revisions(version_order: &VersionOrder, inspection: &mut Inspection<'_>) {
     let conflicts = version_order.conflicts();
     conflicts
         .for_each(|(one, other)| report("conflicting-revision", "a revision has two values", one, other));
-    version_order.copies(|one, other| report("duplicate", "a change has two revisions", one, other));
+    version_order.copies(|one, other| {
+        if !one.value.is_absent() {
+            report("duplicate", "a change has two revisions", one, other);
+        }
+    });
 }
 
 fn order_of_writes(trace: &Trace, inspection: &mut Inspection<'_>) {
@@ -216,10 +246,13 @@ fn deliveries(trace: &Trace, watch: &Watch, version_order: &VersionOrder, inspec
     for event in &trace.events[watch.events.clone()] {
         if event.number <= before {
             inspection.report("nonmonotonic-watch", event.at, |text| {
-                let back = format!("a watch went back from revision {before} to {}", event.number);
+                let back = match before == watch.after {
+                    true => format!("a watch of the changes after revision {before} delivered an old one"),
+                    false => format!("a watch went back from revision {before} to {}", event.number),
+                };
                 let (who, end) = (capitalized(&text.who(event.at)), text.ended(event.at));
                 let sentence =
-                    format!("{back}. {who} was notified of {} there at {end}", text.show(event.value));
+                    format!("{back}. {who} was notified of the {} at {end}", describe(text, event));
                 Proof::by(&[event.at], sentence).of_key(NameId(event.sequence))
             });
         } else if let Some(left_out) = version_order.between(event.sequence, before, event.number) {
@@ -250,11 +283,15 @@ fn snapshots(trace: &Trace, version_order: &VersionOrder, inspection: &mut Inspe
     let numbers = version_order.entries().iter().map(|entry| ((entry.sequence, entry.value), entry.number));
     let numbers: FxHashMap<(u32, ValueId), i64> = numbers.collect();
     for read in &trace.reads {
-        let written = numbers.get(&(read.sequence, read.value)).copied();
-        let number = if read.value.is_absent() { Some(i64::MIN) } else { written };
-        // A value with an unknown revision may be the last change.
+        let (operations, end) = (inspection.operations(), inspection.text.end(read.at));
+        let number = match read.value.is_absent() {
+            true => trace.writers.unwritten(operations, read.sequence, read.value, end).map(|_| i64::MIN),
+            false => numbers.get(&(read.sequence, read.value)).copied(),
+        };
+        // A change with an unknown revision may be the last one.
         let Some(number) = number else { continue };
-        let newer = version_order.last_until(read.sequence, read.number).filter(|last| last.number > number);
+        let last = version_order.last_until(read.sequence, read.number);
+        let newer = last.filter(|last| last.value != read.value && last.number > number);
         if newer.is_none() && number <= read.number {
             continue;
         }
@@ -276,13 +313,21 @@ fn snapshots(trace: &Trace, version_order: &VersionOrder, inspection: &mut Inspe
 
 /// The proof for a change that the operation at `by` missed and another one shows. `got` is what it returned instead.
 fn missed(text: Text<'_>, change: Entry, by: usize, what: &str, got: &str) -> Proof {
-    let (value, who, number) = (text.show(change.value), text.who(change.at), change.number);
-    let sentence = format!(
-        "{what} missed the change to {value} at revision {number}, which {who} saw. {}",
-        capitalized(got)
-    );
-    let proof = Proof::by(&[change.at, by], sentence).of_key(NameId(change.sequence));
-    proof.showing(text, by, &[], &[change.value])
+    let (described, who) = (describe(text, &change), text.who(change.at));
+    let sentence = format!("{what} missed the {described}, which {who} saw. {}", capitalized(got));
+    let mut proof = Proof::by(&[change.at, by], sentence).of_key(NameId(change.sequence));
+    let lacks = if change.value.is_absent() { "the deletion".to_owned() } else { text.show(change.value) };
+    let operation = text.operations.index(by);
+    proof.observations.push(Observation { operation, has: Vec::new(), lacks: vec![lacks] });
+    proof
+}
+
+/// A change without an article: `deletion at revision 7`.
+fn describe(text: Text<'_>, change: &Entry) -> String {
+    match change.value.is_absent() {
+        true => format!("deletion at revision {}", change.number),
+        false => format!("change to {} at revision {}", text.show(change.value), change.number),
+    }
 }
 
 #[cfg(test)]

@@ -16,10 +16,10 @@ const SLACK: u64 = 35;
 /// The random numbers of one step, which takes 10 ns.
 type Draw = (u8, u8, u8, u8);
 
-/// Writes with concurrent reads and watches of any range; in the end every key is watched from the beginning.
+/// Writes and deletions with concurrent reads and watches of any range; in the end every key is watched from the beginning.
 fn simulate(draws: &[Draw]) -> Rows {
     let mut rows = Rows::default();
-    let mut changes: Vec<(usize, u64, usize)> = Vec::new();
+    let mut changes: Vec<(usize, u64, Option<usize>)> = Vec::new();
     let mut push = |key: usize, call: (&str, Value), answer: (Outcome, Value), time: (u64, u64)| {
         rows.push(rows.operations.len() as u32, call, answer, time);
         rows.operations.last_mut().expect("it was pushed").key = Some(KEYS[key].to_owned());
@@ -33,8 +33,12 @@ fn simulate(draws: &[Draw]) -> Rows {
         if kind % 2 == 0 {
             let outcome = if shape % 5 == 0 { Outcome::Info } else { Outcome::Ok };
             let time = (now - u64::from(*before) % SLACK, now + u64::from(*after) % SLACK);
-            push(key, ("write", json!(step)), (outcome, json!(revision + 1)), time);
-            changes.push((key, revision + 1, step));
+            let value = (kind % 3 != 0).then_some(step);
+            let last = changes.iter().rfind(|change| change.0 == key).and_then(|change| change.2);
+            let is_change = value.or(last).is_some();
+            let answer = (outcome, if is_change { json!(revision + 1) } else { json!(false) });
+            push(key, (if value.is_some() { "write" } else { "delete" }, json!(value)), answer, time);
+            changes.extend(is_change.then_some((key, revision + 1, value)));
         } else if kind % 4 == 1 {
             let snapshot = u64::from(*before).min(revision);
             let last = expected(0, snapshot).pop().map_or(Value::Null, |change| change[1].clone());
@@ -74,13 +78,13 @@ proptest! {
         choice in any::<prop::sample::Index>(),
     ) {
         let mut rows = simulate(&draws);
-        let is_acknowledged = |row: &&history::Operation| row.f == "write" && row.outcome == Outcome::Ok;
+        let is_acknowledged = |row: &&history::Operation| row.output.is_number() && row.outcome == Outcome::Ok;
         let writes: Vec<(Option<String>, Value)> =
-            rows.operations.iter().filter(is_acknowledged).map(|row| (row.key.clone(), row.input.clone())).collect();
+            rows.operations.iter().filter(is_acknowledged).map(|row| (row.key.clone(), row.output.clone())).collect();
         if !writes.is_empty() {
-            let (key, value) = choice.get(&writes);
+            let (key, revision) = choice.get(&writes);
             let last = rows.operations.iter_mut().rfind(|row| row.key == *key).expect("every key is watched");
-            last.output.as_array_mut().expect("a list").retain(|change| change[1] != *value);
+            last.output.as_array_mut().expect("a list").retain(|change| change[0] != *revision);
             let kinds: Vec<String> = judge(&rows).anomalies.into_iter().map(|anomaly| anomaly.kind).collect();
             prop_assert!(kinds == ["gap"] || kinds == ["unseen"], "{:?}", kinds);
         }
