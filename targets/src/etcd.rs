@@ -139,7 +139,8 @@ impl Target for Etcd {
     }
 
     fn promise(&self, _isolation: Option<IsolationLevel>) -> Option<Promise> {
-        let text = "Key-value requests are strictly serializable, except for serializable reads, which may be stale.";
+        let text = "Key-value requests are strictly serializable, except for serializable reads, which may be stale. \
+                    Watches deliver every change once and in order, back to the last compaction.";
         Some(Promise::documented(text, "https://etcd.io/docs/v3.5/learning/api_guarantees/"))
     }
 

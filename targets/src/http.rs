@@ -50,7 +50,10 @@ pub async fn lines(
     let status = response.status().as_u16();
     if status != 200 {
         let body = response.bytes().await.map_err(|e| broken(&e))?.to_vec();
-        return Err(Answer { status, body, ..Answer::default() }.rejected());
+        return Err(match wants_more(&String::from_utf8_lossy(&body)) {
+            Err(compacted @ Exchange::Compacted(_)) => compacted,
+            _ => Answer { status, body, ..Answer::default() }.rejected(),
+        });
     }
     let mut unread = Vec::new();
     while let Some(bytes) = response.chunk().await.map_err(|e| broken(&e))? {

@@ -1,5 +1,6 @@
 //! Reads watches, which are streams of lines without an end: up to a known change, or for as long as they stay open.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use reqwest::RequestBuilder;
@@ -12,8 +13,8 @@ use workloads::{Client, Completion, Request};
 
 use crate::http;
 
-/// A change of the key: its revision and the new value.
-pub(crate) type Change = (i64, i64);
+/// A change of the key: its revision, and the new value unless it is a deletion.
+pub(crate) type Change = (i64, Option<i64>);
 
 /// After this time a watch is opened anew, because its connection may have been lost without notice.
 const LONGEST_WATCH: Duration = Duration::from_secs(60);
@@ -47,24 +48,39 @@ pub(crate) async fn changes_until(
     }
 }
 
-/// A client that can keep one watch open, for [`Request::TakeChanges`].
+/// The result of a watch when a read at the revision `read_at` has found no key. That does not tell whether the key has changed, so
+/// there is no change to wait for. A later watch gets them, but a final watch must know that there are none.
+pub(crate) fn changes_of_absent_key(
+    after: i64,
+    read_at: Option<i64>,
+    is_final: bool,
+) -> Result<Value, Exchange> {
+    if is_final && read_at.is_none_or(|revision| revision > after) {
+        return Err(Exchange::NoAnswer(format!(
+            "the key is absent, and may have changed since revision {after}"
+        )));
+    }
+    Ok(json!([]))
+}
+
+/// A client that can keep one watch of each key open, for [`Request::TakeChanges`].
 pub(crate) struct Watcher<C> {
     client: C,
-    /// The task that reads the watch, and what it has received. An error is the last item.
-    open: Option<(JoinSet<()>, Arrived)>,
+    /// The tasks that read the watches, and what they have received. An error is the last item.
+    open: BTreeMap<String, (JoinSet<()>, Arrived)>,
 }
 
 type Arrived = UnboundedReceiver<Result<Change, Exchange>>;
 
 impl<C: Watches> Watcher<C> {
     pub(crate) fn new(client: C) -> Self {
-        Self { client, open: None }
+        Self { client, open: BTreeMap::new() }
     }
 
     /// What has arrived. Opens a watch if there is none, or if the last one has ended and was taken completely.
     fn arrived(&mut self, key: &str, after: i64) -> &mut Arrived {
-        self.open.take_if(|(_, arrived)| arrived.is_closed() && arrived.is_empty());
-        let (_, arrived) = self.open.get_or_insert_with(|| {
+        self.open.retain(|_, (_, arrived)| !(arrived.is_closed() && arrived.is_empty()));
+        let (_, arrived) = self.open.entry(key.to_owned()).or_insert_with(|| {
             let request = self.client.watch_request(key, after).timeout(2 * LONGEST_WATCH);
             let ((sender, arrived), mut task) = (unbounded_channel(), JoinSet::new());
             task.spawn(async move {
@@ -74,7 +90,7 @@ impl<C: Watches> Watcher<C> {
                 if let Ok(Err(error)) =
                     tokio::time::timeout(LONGEST_WATCH, http::lines(request, pass_on)).await
                 {
-                    // Without a receiver nobody asks why.
+                    // Without a receiver the reason is not needed.
                     let _ = sender.send(Err(error));
                 }
             });
@@ -127,7 +143,7 @@ mod tests {
                 std::future::pending::<()>().await;
             }
         };
-        let change = |line: &str| Ok(vec![(line.parse().unwrap(), 1)]);
+        let change = |line: &str| Ok(vec![(line.parse().unwrap(), Some(1))]);
         let changes = changes_until(9, client.get(url), change);
         tokio::select! {
             changes = changes => changes,
@@ -139,6 +155,13 @@ mod tests {
     async fn watch_ends_with_the_last_known_change() {
         assert_eq!(watch("5\n9\n12\n", false).await, Ok(json!([[5, 1], [9, 1]])));
         assert!(matches!(watch("5\n", true).await, Err(Exchange::NoAnswer(_))));
+    }
+
+    #[test]
+    fn final_watch_of_an_absent_key_succeeds_only_if_nothing_has_changed() {
+        let succeeds = |read_at, is_final| changes_of_absent_key(7, read_at, is_final).is_ok();
+        assert!(succeeds(Some(7), true) && succeeds(Some(9), false));
+        assert!(!succeeds(Some(9), true) && !succeeds(None, true));
     }
 
     /// Watches the server at this address. Each line is a revision.
@@ -156,8 +179,15 @@ mod tests {
         }
 
         fn changes(line: &str) -> Result<Vec<Change>, Exchange> {
-            Ok(vec![(line.parse().map_err(|_| Exchange::NoAnswer(line.to_owned()))?, 1)])
+            Ok(vec![(line.parse().map_err(|_| Exchange::NoAnswer(line.to_owned()))?, Some(1))])
         }
+    }
+
+    async fn taken(watcher: &mut Watcher<Numbers>, request: Request) -> Completion {
+        while watcher.has_nothing_for(&request) {
+            tokio::task::yield_now().await;
+        }
+        watcher.invoke(&request).await
     }
 
     #[tokio::test]
@@ -172,26 +202,27 @@ mod tests {
             stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();
             stream
         };
-        let mut take = async |after| {
-            while watcher.has_nothing_for(&request(after)) {
-                tokio::task::yield_now().await;
-            }
-            watcher.invoke(&request(after)).await
-        };
         let first = async {
             let mut stream = accept(3).await;
             stream.write_all(b"5\n").await.unwrap();
             stream
         };
-        let (taken, mut stream) = tokio::join!(take(3), first);
-        assert_eq!(taken, Completion::Ok(json!([[5, 1]])));
+        let (changes, mut stream) = tokio::join!(taken(&mut watcher, request(3)), first);
+        assert_eq!(changes, Completion::Ok(json!([[5, 1]])));
         // A change that comes again is not hidden.
         stream.write_all(b"4\n").await.unwrap();
-        assert_eq!(take(5).await, Completion::Ok(json!([[4, 1]])));
+        assert_eq!(taken(&mut watcher, request(5)).await, Completion::Ok(json!([[4, 1]])));
+        // The watch of another key leaves the first one open.
+        let of_other = Request::TakeChanges { key: "other".to_owned(), after: 2 };
+        assert!(watcher.has_nothing_for(&of_other));
+        let mut other = accept(2).await;
+        other.write_all(b"6\n").await.unwrap();
+        assert_eq!(taken(&mut watcher, of_other).await, Completion::Ok(json!([[6, 1]])));
+        assert!(watcher.has_nothing_for(&request(4)));
         drop(stream);
         let second = async { accept(4).await.write_all(b"cancelled\n").await.unwrap() };
         assert!(
-            matches!(tokio::join!(take(4), second).0, Completion::Fail(why) if why.contains("cancelled"))
+            matches!(tokio::join!(taken(&mut watcher, request(4)), second).0, Completion::Fail(why) if why.contains("cancelled"))
         );
     }
 }

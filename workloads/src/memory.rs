@@ -48,8 +48,8 @@ pub(crate) struct Store {
 #[derive(Debug, Clone, Default)]
 struct Data {
     keys: BTreeMap<String, Value>,
-    /// Every write of a register, `[revision, value]`.
-    changes: BTreeMap<String, Vec<(i64, i64)>>,
+    /// Every change of a register, `[revision, value]`.
+    changes: BTreeMap<String, Vec<(i64, Option<i64>)>>,
     revision: i64,
     set: BTreeSet<i64>,
     /// The sum of a store that is a counter.
@@ -70,7 +70,7 @@ impl Data {
             Step::Write { key, value } => {
                 *held = json!(value);
                 self.revision += 1;
-                self.changes.entry(key.clone()).or_default().push((self.revision, *value));
+                self.changes.entry(key.clone()).or_default().push((self.revision, Some(*value)));
             }
             Step::Append { element, .. } => match held {
                 Value::Array(list) => list.push(json!(element)),
@@ -129,6 +129,13 @@ impl Data {
                 self.keys.remove(&key);
                 return Value::Null;
             }
+            Request::Remove { key } if self.keys.contains_key(&key) => {
+                self.keys.remove(&key);
+                self.revision += 1;
+                self.changes.entry(key).or_default().push((self.revision, None));
+                return json!(self.revision);
+            }
+            Request::Remove { .. } => return json!(false),
             Request::Transaction { guards, steps } => (guards, steps),
             Request::AppendOnce { key, element, .. }
             | Request::Enqueue { key, value: element }
@@ -159,7 +166,7 @@ impl Data {
                 return json!([self.changes_of_members, members]);
             }
             Request::Scan { key } => return json!([self.revision, self.keys.get(&key)]),
-            Request::Watch { key, after } | Request::TakeChanges { key, after } => {
+            Request::Watch { key, after, .. } | Request::TakeChanges { key, after } => {
                 let changes = self.changes.get(&key).into_iter().flatten();
                 return changes
                     .filter(|(revision, _)| *revision > after)

@@ -8,6 +8,8 @@ use crate::Completion;
 
 /// The beginning of the reason when an answer cannot be parsed.
 pub const UNREADABLE: &str = "unreadable";
+/// The reason of [`Exchange::Compacted`], before the revision.
+const COMPACTED: &str = "compacted: the oldest revision is ";
 
 /// How an exchange ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,6 +22,8 @@ pub enum Exchange {
     Rejected(u16, String),
     /// A success with a body that cannot be parsed.
     Unreadable(String),
+    /// A watch was refused or ended, because the node has only the changes from this revision on.
+    Compacted(i64),
 }
 
 /// The completion of a request that did not succeed, or whose answer cannot be parsed.
@@ -29,8 +33,14 @@ pub fn completion(is_read: bool, exchange: Exchange) -> Completion {
         Exchange::NoAnswer(why) => (false, format!("no-answer: {why}")),
         Exchange::Rejected(status, why) => (is_definite(status), format!("{status}: {why}")),
         Exchange::Unreadable(why) => (false, format!("{UNREADABLE}: {why}")),
+        Exchange::Compacted(oldest) => (true, format!("{COMPACTED}{oldest}")),
     };
     if definite || is_read { Completion::Fail(why) } else { Completion::Info(why) }
+}
+
+/// The revision in the reason of a watch that failed with [`Exchange::Compacted`].
+pub(crate) fn oldest_revision(why: &str) -> Option<i64> {
+    why.strip_prefix(COMPACTED)?.parse().ok()
 }
 
 /// A client error means that the request had no effect, except for a timeout (408) and a cancelled request (499, which gRPC

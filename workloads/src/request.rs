@@ -133,12 +133,19 @@ pub enum Request {
         /// With what.
         value: i64,
     },
+    /// Deletes a register and returns the new revision, or `false` if it was absent.
+    Remove {
+        /// Which.
+        key: String,
+    },
     /// Waits for all changes of a register after a revision, up to the last one at the time of the request.
     Watch {
         /// Which.
         key: String,
         /// The revision.
         after: i64,
+        /// Whether it has to fail if it may have left out a change.
+        is_final: bool,
     },
     /// Takes the changes that have arrived on a watch that stays open. Recorded as a watch.
     TakeChanges {
@@ -338,6 +345,7 @@ impl Request {
             | Self::Create { key, .. }
             | Self::Scan { key }
             | Self::Put { key, .. }
+            | Self::Remove { key }
             | Self::Watch { key, .. }
             | Self::TakeChanges { key, .. }
             | Self::AppendOnce { key, .. }
@@ -381,7 +389,7 @@ impl Request {
             Self::Read { key } => ("read", Some(key), Feature::Registers),
             Self::Write { key, .. } => ("write", Some(key), Feature::Registers),
             Self::Cas { key, .. } => ("cas", Some(key), Feature::CompareAndSet),
-            Self::Delete { key } => ("delete", Some(key), Feature::Deletes),
+            Self::Delete { key } | Self::Remove { key } => ("delete", Some(key), Feature::Deletes),
             Self::Create { key, .. } => ("cas", Some(key), Feature::Creates),
             Self::Add { .. } => ("add", None, Feature::Set),
             Self::ReadAll => ("read", None, Feature::Set),
@@ -412,6 +420,7 @@ impl Request {
             | Self::Leader
             | Self::Members
             | Self::Delete { .. }
+            | Self::Remove { .. }
             | Self::Dequeue { .. }
             | Self::Deliver(_)
             | Self::Poll { .. } => Value::Null,
@@ -455,6 +464,7 @@ impl Request {
         let (_, _, kind) = self.described();
         match self {
             Self::AppendOnce { .. } => vec![Feature::Lists, kind],
+            Self::Remove { .. } => vec![Feature::Watches, kind],
             Self::Transaction { guards, steps } => {
                 let appends = steps.iter().any(|step| matches!(step, Step::Append { .. }));
                 let guarded = (!guards.is_empty()).then_some(Feature::Guards);

@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use crate::log::{Action, Consumer};
 use crate::message_queue::Delivery;
+use crate::outcome::oldest_revision;
 use crate::own::{LastResults, OwnTemplate};
 use crate::{Client, Completion, Feature, Request, Step, Update};
 
@@ -33,8 +34,11 @@ pub enum Template {
     WatchOn {
         /// The key.
         key: String,
+        /// See [`Request::Watch`].
+        is_final: bool,
     },
-    /// Take the changes of a key from a watch that stays open. It begins with a read, and so it does after a failure.
+    /// Take the changes of a key from a watch that stays open. It begins with a read, and so it does after a failure other
+    /// than a compaction.
     KeepWatching {
         /// The key.
         key: String,
@@ -91,7 +95,9 @@ impl Template {
             }
             Self::Known(Invocation::Request(Request::AppendOnce { key, .. })) => vec![key],
             Self::Known(invocation) => invocation.key().into_iter().collect(),
-            Self::CasFromLastObserved { key, .. } | Self::WatchOn { key } | Self::KeepWatching { key } => {
+            Self::CasFromLastObserved { key, .. }
+            | Self::WatchOn { key, .. }
+            | Self::KeepWatching { key } => {
                 vec![key]
             }
             Self::Log(action) => action.partitions(),
@@ -157,6 +163,10 @@ impl Invocation {
         let native = match &self {
             Self::Request(Request::Delete { key }) if !has(Feature::Deletes) => {
                 Some(Request::Write { key: key.clone(), value: 1 })
+            }
+            // A write would need a unique value.
+            Self::Request(Request::Remove { key }) if !has(Feature::Deletes) => {
+                Some(Request::Scan { key: key.clone() })
             }
             Self::Request(Request::Create { key, value }) if !has(Feature::Creates) => {
                 let cas = Request::Cas { key: key.clone(), expected: NEVER_WRITTEN, new: *value };
@@ -277,9 +287,9 @@ impl Observed {
                     None => Request::Create { key, value: new },
                 })
             }
-            Template::WatchOn { key } => {
+            Template::WatchOn { key, is_final } => {
                 let after = self.revisions.get(key).copied().unwrap_or(0);
-                Invocation::Request(Request::Watch { key: key.clone(), after })
+                Invocation::Request(Request::Watch { key: key.clone(), after, is_final: *is_final })
             }
             Template::KeepWatching { key } => Invocation::Request(match self.revisions.get(key) {
                 Some(after) => Request::TakeChanges { key: key.clone(), after: *after },
@@ -304,14 +314,24 @@ impl Observed {
         }
         let takes = matches!(invocation, Invocation::Delivery(_) | Invocation::Request(Request::Deliver(_)));
         self.took_message = takes && matches!(completion, Completion::Ok(message) if !message.is_null());
-        if let (Invocation::Request(Request::TakeChanges { key, .. }), Completion::Fail(_)) =
-            (invocation, completion)
-        {
-            self.revisions.remove(key);
+        match (invocation, completion) {
+            (Invocation::Request(request), Completion::Ok(observed)) => self.succeeded(request, observed),
+            (Invocation::Request(request), Completion::Fail(why)) => self.failed(request, why),
+            _ => {}
         }
-        let (Invocation::Request(request), Completion::Ok(observed)) = (invocation, completion) else {
-            return;
-        };
+    }
+
+    fn failed(&mut self, request: &Request, why: &str) {
+        match (request, oldest_revision(why)) {
+            (Request::Watch { key, .. } | Request::TakeChanges { key, .. }, Some(oldest)) => {
+                self.revisions.insert(key, oldest - 1);
+            }
+            (Request::TakeChanges { key, .. }, None) => self.revisions.remove(key),
+            _ => {}
+        }
+    }
+
+    fn succeeded(&mut self, request: &Request, observed: &Value) {
         match (request, observed) {
             (Request::Write { key, value }, _)
             | (Request::Cas { key, new: value, .. } | Request::Create { key, value }, Value::Bool(true)) => {
@@ -342,7 +362,10 @@ impl Observed {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
+    use crate::outcome::{Exchange, completion};
 
     #[test]
     fn compare_and_set_expects_what_the_worker_last_observed() {
@@ -356,6 +379,26 @@ mod tests {
         assert_eq!(expected(&observed), Some(4));
         observed.learn(&Invocation::Request(write), &Completion::Info("timeout".into()));
         assert_eq!(expected(&observed), Some(4));
+    }
+
+    #[test]
+    fn watcher_resumes_with_the_oldest_revision_after_a_compaction() {
+        let key = || String::from("k");
+        for template in
+            [Template::WatchOn { key: key(), is_final: false }, Template::KeepWatching { key: key() }]
+        {
+            let mut observed = Observed::default();
+            let mut next_after = |completion: Completion| {
+                observed.learn(&observed.resolve(&template).unwrap(), &completion);
+                observed.resolve(&template).unwrap().argument()
+            };
+            let first = match template {
+                Template::WatchOn { .. } => json!([[3, 1]]),
+                _ => json!([3, 1]),
+            };
+            assert_eq!(next_after(Completion::Ok(first)), 3);
+            assert_eq!(next_after(completion(true, Exchange::Compacted(9))), 8);
+        }
     }
 
     #[test]

@@ -1,11 +1,13 @@
-//! Registers that some workers write and the others watch.
+//! Registers that some workers write and delete, and the others watch.
 //!
 //! Every watcher must get every change once, in the order of revisions, and all watchers the same changes. A watcher resumes from
-//! the last revision that it knows, through its own node. If that node no longer has the revision, because it was restarted, the
-//! watcher starts over with a read, as real ones do.
+//! the last revision that it knows, through its own node. If that node no longer has the revision, the watcher resumes from the oldest
+//! one that the node offers: a compaction must keep that one whole, even if it is a deletion.
 //!
 //! Most watches are short, and get their changes from the past. Servers have other code for changes that they send at once, and for
-//! watches that are open while the node falls behind or gets a snapshot. So a third of the workers keep one watch open.
+//! watches that are open while the node falls behind or gets a snapshot. So a third of the workers keep two watches open: one
+//! for every change, and one that begins in the far future and must stay silent. These workers never write, because a write without
+//! an answer ends the connection.
 
 use checker::watch;
 
@@ -16,8 +18,21 @@ use crate::{Feature, Properties, Request, Rng, Template, Workload};
 const KEYS: Keys = Keys { prefix: "w", busy: 4, templates_each: 60, distribution: Distribution::Uniform };
 /// The key of the watches that stay open. It is used during the whole run.
 const LASTING_KEY: &str = "w";
+/// The key of the watches that begin in the future, after a revision that no run reaches.
+const FUTURE_KEY: &str = "wf";
+const FUTURE: i64 = 1_000_000_000_000;
+/// One in so many templates of a watching worker is for that watch.
+const FUTURE_EVERY: u64 = 16;
 /// The mix of the other workers' operations in percent. A read sets the revision from which its worker watches.
-const MIX: [(u64, &str); 4] = [(35, "write"), (25, "write lasting"), (32, "watch"), (8, "read")];
+const MIX: [(u64, &str); 7] = [
+    (23, "write"),
+    (12, "delete"),
+    (21, "write lasting"),
+    (4, "delete lasting"),
+    (2, "write future"),
+    (30, "watch"),
+    (8, "read"),
+];
 
 /// The workload `watch`.
 #[derive(Debug, Clone, Copy)]
@@ -29,8 +44,10 @@ impl Workload for Watch {
             name: "watch",
             description: "write registers and watch them; every watcher gets every change once, in one order",
             needs: &[Feature::Watches],
+            optional: &[("delete", Feature::Deletes)],
             default_rate: 400.0,
             checks: &[watch],
+            // Not `delete`, which stored runs of earlier versions lack.
             functions: &[("write", 50), ("watch", 50)],
             readers: &["watch"],
             writers: &["write"],
@@ -41,7 +58,10 @@ impl Workload for Watch {
 
     fn template(&self, seed: u64, worker: u32, workers: u32, i: u64) -> Template {
         if reserve(worker, workers, 3) == 2 {
-            return Template::KeepWatching { key: LASTING_KEY.to_owned() };
+            return match i % FUTURE_EVERY {
+                1 => Request::TakeChanges { key: FUTURE_KEY.to_owned(), after: FUTURE }.into(),
+                _ => Template::KeepWatching { key: LASTING_KEY.to_owned() },
+            };
         }
         let mut rng = Rng::of(seed, worker, i);
         let value = unique(worker, workers, i);
@@ -49,7 +69,10 @@ impl Workload for Watch {
         match mix(&mut rng, &MIX) {
             "write" => Request::Put { key, value }.into(),
             "write lasting" => Request::Put { key: LASTING_KEY.to_owned(), value }.into(),
-            "watch" => Template::WatchOn { key },
+            "write future" => Request::Put { key: FUTURE_KEY.to_owned(), value }.into(),
+            "delete" => Request::Remove { key }.into(),
+            "delete lasting" => Request::Remove { key: LASTING_KEY.to_owned() }.into(),
+            "watch" => Template::WatchOn { key, is_final: false },
             _ => Request::Scan { key }.into(),
         }
     }
@@ -57,8 +80,10 @@ impl Workload for Watch {
     /// A restarted node has only later changes, so its final watchers begin with a read.
     fn final_templates(&self, used: u64) -> Vec<Template> {
         KEYS.used(used)
-            .chain([LASTING_KEY.to_owned()])
-            .flat_map(|key| [Request::Scan { key: key.clone() }.into(), Template::WatchOn { key }])
+            .chain([LASTING_KEY, FUTURE_KEY].map(str::to_owned))
+            .flat_map(|key| {
+                [Request::Scan { key: key.clone() }.into(), Template::WatchOn { key, is_final: true }]
+            })
             .collect()
     }
 }

@@ -335,7 +335,7 @@ mod tests {
     }
 
     fn outcome(workload: &dyn Workload, defect: Defect) -> Vec<CheckOutcome> {
-        outcome_on(&[Feature::CompareAndSet], workload, defect)
+        outcome_on(&[Feature::CompareAndSet, Feature::Deletes], workload, defect)
     }
 
     fn outcome_on(offers: &[Feature], workload: &dyn Workload, defect: Defect) -> Vec<CheckOutcome> {

@@ -36,7 +36,7 @@ impl Client for EtcdClient {
     fn invoke<'a>(&'a mut self, request: &'a Request) -> workloads::client::Pending<'a> {
         Box::pin(async move {
             let observed = match request {
-                Request::Watch { key, after } => self.watch(key, *after).await,
+                Request::Watch { key, after, is_final } => self.watch(key, *after, *is_final).await,
                 Request::ReadAll => self.elements().await,
                 _ => {
                     http::exchange(self.build(request)).await.and_then(|answer| read_answer(request, &answer))
@@ -91,7 +91,7 @@ fn body(request: &Request, serializable: bool) -> (&'static str, Value) {
     match request {
         Request::Read { key } | Request::Scan { key } => ("range", range(key, serializable)),
         Request::Write { key, value } | Request::Put { key, value } => ("put", put(key, *value)),
-        Request::Delete { key } => ("deleterange", json!({ "key": encode(key) })),
+        Request::Delete { key } | Request::Remove { key } => ("deleterange", json!({ "key": encode(key) })),
         Request::Cas { key, expected, new } => {
             let guard = Guard { key: key.clone(), expected: Some(*expected) };
             ("txn", transaction(&[guard], &[Step::Write { key: key.clone(), value: *new }], serializable))
@@ -140,15 +140,23 @@ pub(super) struct Response {
     /// Whether the range has further keys.
     #[serde(default)]
     more: bool,
+    /// The number of deleted keys, unless it is zero.
+    deleted: Option<String>,
     #[serde(default)]
     succeeded: bool,
     #[serde(default)]
     responses: Vec<StepResponse>,
 }
 
+impl Response {
+    /// The revision of the store at the time of the response.
+    pub(super) fn revision(&self) -> Option<i64> {
+        self.header.revision.parse().ok()
+    }
+}
+
 #[derive(Deserialize)]
 struct Header {
-    /// The revision of the store at the time of the response.
     #[serde(default)]
     revision: String,
 }
@@ -205,12 +213,12 @@ pub(super) fn response(answer: &Answer) -> Result<Response, Exchange> {
 }
 
 fn observed(request: &Request, response: &Response) -> Option<Value> {
-    let revision = || response.header.revision.parse::<i64>().ok();
     match request {
         Request::Read { .. } => value_of(&response.kvs),
-        Request::Scan { .. } => Some(json!([revision()?, value_of(&response.kvs)?])),
+        Request::Scan { .. } => Some(json!([response.revision()?, value_of(&response.kvs)?])),
         Request::Write { .. } | Request::Delete { .. } | Request::Add { .. } => Some(Value::Null),
-        Request::Put { .. } => revision().map(Value::from),
+        Request::Remove { .. } if response.deleted.is_none() => Some(Value::Bool(false)),
+        Request::Put { .. } | Request::Remove { .. } => response.revision().map(Value::from),
         Request::Cas { .. } | Request::Create { .. } => Some(Value::Bool(response.succeeded)),
         Request::Transaction { .. } if !response.succeeded => Some(Value::Bool(false)),
         Request::Transaction { steps, .. } if steps.len() == response.responses.len() => {
@@ -279,6 +287,13 @@ mod tests {
         let put = Request::Put { key: "k".into(), value: 42 };
         assert_eq!(read_answer(&put, &answer(200, r#"{"header":{"revision":"8"}}"#)), Ok(json!(8)));
         assert!(matches!(read_answer(&put, &answer(200, r#"{"header":{}}"#)), Err(Exchange::Unreadable(_))));
+    }
+
+    #[test]
+    fn deletion_of_an_absent_key_has_no_revision() {
+        let deleted = |body| read_answer(&Request::Remove { key: "k".into() }, &answer(200, body));
+        assert_eq!(deleted(r#"{"header":{"revision":"8"},"deleted":"1"}"#), Ok(json!(8)));
+        assert_eq!(deleted(r#"{"header":{"revision":"8"}}"#), Ok(json!(false)));
     }
 
     #[test]

@@ -8,7 +8,7 @@ use workloads::outcome::Exchange;
 
 use super::client::{EtcdClient, KeyValue, encode, response};
 use crate::http::{self, unreadable};
-use crate::watch::{Change, Watches, changes_until};
+use crate::watch::{Change, Watches, changes_of_absent_key, changes_until};
 
 /// A line of `POST /v3/watch`. Errors have no `result`.
 #[derive(Deserialize)]
@@ -21,22 +21,30 @@ struct Line {
 struct WatchResponse {
     #[serde(default)]
     events: Vec<Event>,
-    /// The usual reason is that the requested revision has been compacted.
     #[serde(default)]
     canceled: bool,
+    /// The oldest revision that can be watched, if that is why the watch was cancelled.
+    #[serde(default)]
+    compact_revision: String,
 }
 
 #[derive(Deserialize)]
 struct Event {
+    /// `DELETE`; omitted for a write.
+    #[serde(rename = "type")]
+    kind: Option<String>,
     kv: KeyValue,
 }
 
 impl EtcdClient {
     /// The changes of a key after a revision, from a watch on the client's node. It ends with the last change that a read on the
     /// same node has returned.
-    pub(super) async fn watch(&self, key: &str, after: i64) -> Result<Value, Exchange> {
+    pub(super) async fn watch(&self, key: &str, after: i64, is_final: bool) -> Result<Value, Exchange> {
         let read = http::exchange(self.build(&Request::Scan { key: key.to_owned() })).await?;
-        let Some(found) = response(&read)?.kvs.pop() else { return Ok(json!([])) };
+        let mut response = response(&read)?;
+        let Some(found) = response.kvs.pop() else {
+            return changes_of_absent_key(after, response.revision(), is_final);
+        };
         let until = found.revision().ok_or_else(|| unreadable(&read.body))?;
         if until <= after {
             return Ok(json!([]));
@@ -60,9 +68,13 @@ impl Watches for EtcdClient {
 fn changes(line: &str) -> Result<Vec<Change>, Exchange> {
     let Line { result } = serde_json::from_str(line).map_err(|_| unreadable(line.as_bytes()))?;
     if result.canceled {
-        return Err(Exchange::NoAnswer(format!("the watch was cancelled: {line}")));
+        let other = |_| Exchange::NoAnswer(format!("the watch was cancelled: {line}"));
+        return Err(result.compact_revision.parse().map_or_else(other, Exchange::Compacted));
     }
-    let change = |Event { kv }: &Event| Some((kv.revision()?, kv.integer()?));
+    let change = |Event { kind, kv }: &Event| {
+        let value = if kind.as_deref() == Some("DELETE") { None } else { Some(kv.integer()?) };
+        Some((kv.revision()?, value))
+    };
     let changes: Option<Vec<Change>> = result.events.iter().map(change).collect();
     changes.ok_or_else(|| unreadable(line.as_bytes()))
 }
@@ -77,10 +89,12 @@ mod tests {
         assert_eq!(changes(created), Ok(Vec::new()));
         let events = r#"{"result":{"header":{"revision":"4"},"events":[
             {"kv":{"key":"aw==","create_revision":"2","mod_revision":"3","version":"2","value":"Mg=="}},
-            {"kv":{"key":"aw==","create_revision":"2","mod_revision":"4","version":"3","value":"NDI="}}]}}"#;
-        assert_eq!(changes(events), Ok(vec![(3, 2), (4, 42)]));
+            {"kv":{"key":"aw==","create_revision":"2","mod_revision":"4","version":"3","value":"NDI="}},
+            {"type":"DELETE","kv":{"key":"aw==","mod_revision":"5"}}]}}"#;
+        assert_eq!(changes(events), Ok(vec![(3, Some(2)), (4, Some(42)), (5, None)]));
         let compacted = r#"{"result":{"header":{},"canceled":true,"compact_revision":"4"}}"#;
-        assert!(matches!(changes(compacted), Err(Exchange::NoAnswer(_))));
+        assert_eq!(changes(compacted), Err(Exchange::Compacted(4)));
+        assert!(matches!(changes(r#"{"result":{"canceled":true}}"#), Err(Exchange::NoAnswer(_))));
         for other in
             [r#"{"error":{"http_code":503}}"#, r#"{"result":{"events":[{"type":"DELETE","kv":{}}]}}"#]
         {

@@ -35,7 +35,7 @@ impl Client for RaftClient {
                 Request::AppendOnce { key, element, copies } => {
                     return self.append_once(key, *element, *copies).await;
                 }
-                Request::Watch { key, after } => self.watch(key, *after).await,
+                Request::Watch { key, after, is_final } => self.watch(key, *after, *is_final).await,
                 Request::Leader => self.leader().await,
                 Request::Members => self.members().await,
                 _ => self.send(request).await.and_then(|answer| read_answer(request, &answer)),
@@ -101,6 +101,10 @@ impl RaftClient {
                 self.http.put(format!("{}?expect_absent=true", key_url(key))).body(sized::text(*value))
             }
             Request::Delete { key } => self.http.delete(key_url(key)),
+            // Only a transaction tells whether the key existed.
+            Request::Remove { key } => {
+                self.http.post(format!("http://{address}/txn")).json(&json!({ "then": [{ "delete": key }] }))
+            }
             Request::Add { element } => {
                 self.http.put(key_url(&format!("{SET_PREFIX}{element}"))).body(element.to_string())
             }
@@ -126,7 +130,7 @@ pub(super) fn revision(answer: &Answer) -> Option<i64> {
 }
 
 /// The revision of the whole store.
-fn store_revision(answer: &Answer) -> Option<i64> {
+pub(super) fn store_revision(answer: &Answer) -> Option<i64> {
     answer.header("x-store-revision")?.parse().ok()
 }
 
@@ -181,6 +185,10 @@ pub(super) fn read_answer(request: &Request, answer: &Answer) -> Result<Value, E
         }
         (Request::Write { .. } | Request::Delete { .. } | Request::Add { .. }, 200) => Some(Value::Null),
         (Request::Put { .. }, 200) => parse(answer).map(|written: Written| written.revision.into()),
+        (Request::Remove { .. }, 200) => parse(answer).and_then(|done: Value| {
+            let existed = done["results"][0]["deleted"].as_bool()?;
+            if existed { done["revision"].as_i64().map(Value::from) } else { Some(false.into()) }
+        }),
         (Request::Cas { .. } | Request::Create { .. }, 200) => {
             parse(answer).map(|written: Written| written.matched.into())
         }
