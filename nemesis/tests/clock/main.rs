@@ -283,7 +283,8 @@ async fn process_tree_with_a_traced_shell_can_be_paused() {
         eventually("all tasks are stopped", || count().all_stopped() && count().processes == 3).await;
         let rounds = watched.rounds();
         tokio::time::sleep(Duration::from_millis(10)).await;
-        assert!(count().all_stopped(), "{:?}", count());
+        // The shell stops twice: for its tracer, which passes the signal on, and by the signal. In between the kernel runs it.
+        eventually("all tasks are still stopped", || count().all_stopped()).await;
         assert_eq!(watched.rounds(), rounds);
         processes.resume(&n(1)).await.unwrap();
         eventually("all tasks run", || count().none_stopped()).await;
