@@ -234,7 +234,7 @@ impl Disk {
             None => (self.inodes()?, None),
         };
         let end = move || {
-            session.map_or(Ok(()), BackgroundSession::join)?;
+            session.map_or(Ok(()), |session| ended_by_unmount(session.join()))?;
             change(&inodes)
         };
         let changed = blocking(end).await.map_err(|source| self.io(source))?;
@@ -287,6 +287,12 @@ fn serve(filesystem: DiskFilesystem, device: OwnedFd) -> io::Result<BackgroundSe
     Session::from_fd(filesystem, device, SessionACL::All, Config::default())?.spawn()
 }
 
+/// A read of the device that overlaps the unmount gets `ECONNABORTED` instead of `ENODEV` (`fuse_dev_do_read` in Linux), and `fuser`
+/// takes only the latter for the normal end. No data is affected: the kernel has written all pages by then.
+fn ended_by_unmount(end: io::Result<()>) -> io::Result<()> {
+    end.or_else(|error| if error.kind() == io::ErrorKind::ConnectionAborted { Ok(()) } else { Err(error) })
+}
+
 /// Runs a function that waits for a disk.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
@@ -299,4 +305,17 @@ fn raise_descriptor_limit() {
     let limit = getrlimit(Resource::Nofile);
     // If this fails, the previous limit applies.
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum });
+}
+
+#[cfg(test)]
+mod tests {
+    use rustix::io::Errno;
+
+    use super::*;
+
+    #[test]
+    fn only_an_aborted_read_is_a_normal_end_of_a_session() {
+        assert!(ended_by_unmount(Err(Errno::CONNABORTED.into())).is_ok());
+        assert!(ended_by_unmount(Err(Errno::IO.into())).is_err());
+    }
 }
