@@ -9,6 +9,7 @@ pub mod delivery_order;
 pub mod echo;
 pub mod etcd;
 pub mod insert_order;
+pub mod lease;
 pub mod lock;
 pub mod log;
 pub mod long_fork;

@@ -101,7 +101,9 @@ mod tests {
     #[test]
     fn every_check_names_an_unknown_function_and_those_that_it_knows() {
         let history = rows(&[("jump", Value::Null, Value::Null)]).history();
-        for check in [bank, causal_reverse, lock, log, long_fork, membership, unique_ids, watch, write_skew] {
+        for check in
+            [bank, causal_reverse, lease, lock, log, long_fork, membership, unique_ids, watch, write_skew]
+        {
             let error = check(&history, &Budget::default()).unwrap_err().to_string();
             assert!(error.contains("has no function `jump`; it knows `"), "{error}");
         }

@@ -36,7 +36,7 @@
 //! [`claim`] lists them all. The sequential specifications of objects are in [`model`].
 //!
 //! Other properties have a check of their own, whose documentation begins with the functions that it supports:
-//! [`mod@log`], [`mod@bank`], [`mod@watch`], [`mod@lock`], [`mod@owned_lock`], [`mod@unique_ids`],
+//! [`mod@log`], [`mod@bank`], [`mod@watch`], [`mod@lease`], [`mod@lock`], [`mod@owned_lock`], [`mod@unique_ids`],
 //! [`mod@pn_counter`], [`mod@total_queue`], [`mod@delivery_order`], [`mod@long_fork`], [`mod@write_skew`], [`mod@causal_reverse`],
 //! [`mod@insert_order`], [`mod@stale_reads`],
 //! [`mod@broadcast`], [`mod@echo`], [`mod@etcd`], [`mod@membership`] and [`mod@availability`]. [`mod@check`] lists those that
@@ -51,8 +51,8 @@ pub mod simulation;
 pub mod spec;
 
 pub use checks::{
-    availability, bank, broadcast, causal_reverse, check, delivery_order, echo, etcd, insert_order, lock,
-    log, long_fork, membership, owned_lock, pn_counter, raft_trace, run_health, set_full, stale_reads,
+    availability, bank, broadcast, causal_reverse, check, delivery_order, echo, etcd, insert_order, lease,
+    lock, log, long_fork, membership, owned_lock, pn_counter, raft_trace, run_health, set_full, stale_reads,
     total_queue, unique_ids, watch, write_skew,
 };
 pub use consistency::{claim, sequential, sessions, transactions};
@@ -89,6 +89,7 @@ pub use checks::delivery_order::delivery_order;
 pub use checks::echo::echo;
 pub use checks::etcd::etcd;
 pub use checks::insert_order::insert_order;
+pub use checks::lease::lease;
 pub use checks::lock::{lock, protected_set};
 pub use checks::log::log;
 pub use checks::long_fork::long_fork;

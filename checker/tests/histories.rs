@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use checker::{
     Anomaly, Budget, CheckError, CheckOutcome, Claim, Delivery, Finding, Observation, OwnedLock, Spec, bank,
-    broadcast, causal_reverse, delivery_order, echo, growing_ids, insert_order, lock, log, long_fork,
+    broadcast, causal_reverse, delivery_order, echo, growing_ids, insert_order, lease, lock, log, long_fork,
     membership, message_queue, pn_counter, protected_set, session_guarantees, set_full, stale_reads,
     total_queue, unique_ids, watch, write_skew,
 };
@@ -103,13 +103,14 @@ const STALENESS: Duration = Duration::from_secs(1);
 type Check = fn(&History, &Budget) -> Result<Finding, CheckError>;
 
 /// The checks without parameters.
-const CHECKS: [(&str, Check); 15] = [
+const CHECKS: [(&str, Check); 16] = [
     ("bank", bank),
     ("broadcast", broadcast),
     ("causal-reverse", causal_reverse),
     ("delivery-order", delivery_order),
     ("echo", echo),
     ("growing-ids", growing_ids),
+    ("lease", lease),
     ("lock", lock),
     ("log", log),
     ("long-fork", long_fork),

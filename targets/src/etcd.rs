@@ -10,6 +10,7 @@
 //! 3.4.20 to 3.4.41 have a known rare stale read after a pause (etcd #20418). It is reported as a violation.
 
 mod client;
+mod lease;
 mod replica;
 mod watch;
 
@@ -156,6 +157,7 @@ impl Target for Etcd {
             Feature::Transactions,
             Feature::Guards,
             Feature::Watches,
+            Feature::Leases,
         ]
     }
 

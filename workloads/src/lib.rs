@@ -16,6 +16,7 @@ pub mod counter;
 pub mod exactly_once;
 pub mod generator;
 mod keys;
+pub mod lease;
 pub mod list_append;
 pub mod lock;
 pub mod log;

@@ -115,9 +115,9 @@ impl Data {
         let step = |step| vec![step];
         let (guards, steps) = match request.clone() {
             Request::Read { key } => (vec![], step(Step::Read { key })),
-            Request::Write { key, value } | Request::Put { key, value } => {
-                (vec![], step(Step::Write { key, value }))
-            }
+            Request::Write { key, value }
+            | Request::Put { key, value }
+            | Request::Grant { key, seconds: value } => (vec![], step(Step::Write { key, value })),
             Request::Cas { key, expected, new } => (
                 vec![Guard { key: key.clone(), expected: Some(expected) }],
                 step(Step::Write { key, value: new }),
@@ -136,6 +136,7 @@ impl Data {
                 return json!(self.revision);
             }
             Request::Remove { .. } => return json!(false),
+            Request::Renew { key, .. } => return json!(self.keys.get(&key).is_some_and(Value::is_i64)),
             Request::Transaction { guards, steps } => (guards, steps),
             Request::AppendOnce { key, element, .. }
             | Request::Enqueue { key, value: element }
@@ -180,7 +181,10 @@ impl Data {
         let done: Value = steps.iter().map(|step| self.step(step)).collect();
         match request {
             Request::Read { .. } => done[0][2].clone(),
-            Request::Write { .. } | Request::Enqueue { .. } | Request::Publish { .. } => Value::Null,
+            Request::Write { .. }
+            | Request::Grant { .. }
+            | Request::Enqueue { .. }
+            | Request::Publish { .. } => Value::Null,
             Request::Send { partition, .. } => json!(self.list(partition).len() - 1),
             Request::Put { .. } => json!(self.revision),
             Request::Cas { .. } | Request::Create { .. } => json!(true),
@@ -207,7 +211,14 @@ impl Client for Store {
                 self.data.answer(&first_half(request));
                 answer
             }
-            Defect::Forgets if is_defective && !request.is_read() => self.data.clone().answer(request),
+            Defect::Forgets if is_defective && !request.is_read() => {
+                let answer = self.data.clone().answer(request);
+                // The store has no clock, so a lease whose renewal is lost ends at once.
+                if let Request::Renew { key, .. } = request {
+                    self.data.keys.remove(key);
+                }
+                answer
+            }
             _ => {
                 if !request.is_read() {
                     self.remember();

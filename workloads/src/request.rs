@@ -29,6 +29,8 @@ pub enum Feature {
     Guards,
     /// Revisions, and watching all changes of a key after one.
     Watches,
+    /// Keys that exist for as long as they are renewed.
+    Leases,
     /// Numbered writes, which take effect once however often they are sent.
     NumberedWrites,
     /// Every node reports the leader with its term, and the members with their revision.
@@ -61,6 +63,7 @@ impl Feature {
             Self::Lists => "appending transactions",
             Self::Guards => "guarded transactions",
             Self::Watches => "watches",
+            Self::Leases => "leases",
             Self::NumberedWrites => "numbered writes",
             Self::Members => "leader and members",
             Self::Queues => "queues",
@@ -153,6 +156,20 @@ pub enum Request {
         key: String,
         /// The last revision that is known.
         after: i64,
+    },
+    /// Creates a register that is deleted unless it is renewed in time. It may have any value.
+    Grant {
+        /// Which.
+        key: String,
+        /// The time to live.
+        seconds: i64,
+    },
+    /// Starts the time to live of such a register anew, and returns whether it exists.
+    Renew {
+        /// Which.
+        key: String,
+        /// The time to live of its grant.
+        seconds: i64,
     },
     /// Appends to a list by a numbered write. Recorded as a transaction.
     AppendOnce {
@@ -348,6 +365,8 @@ impl Request {
             | Self::Remove { key }
             | Self::Watch { key, .. }
             | Self::TakeChanges { key, .. }
+            | Self::Grant { key, .. }
+            | Self::Renew { key, .. }
             | Self::AppendOnce { key, .. }
             | Self::Enqueue { key, .. }
             | Self::Dequeue { key }
@@ -396,6 +415,8 @@ impl Request {
             Self::Scan { key } => ("read", Some(key), Feature::Watches),
             Self::Put { key, .. } => ("write", Some(key), Feature::Watches),
             Self::Watch { key, .. } | Self::TakeChanges { key, .. } => ("watch", Some(key), Feature::Watches),
+            Self::Grant { key, .. } => ("grant-lease", Some(key), Feature::Leases),
+            Self::Renew { key, .. } => ("renew-lease", Some(key), Feature::Leases),
             Self::AppendOnce { .. } => ("txn", None, Feature::NumberedWrites),
             Self::Leader => ("leader", None, Feature::Members),
             Self::Members => ("members", None, Feature::Members),
@@ -429,6 +450,7 @@ impl Request {
             | Self::Put { value, .. }
             | Self::Enqueue { value, .. }
             | Self::Publish { value, .. } => json!(value),
+            Self::Grant { seconds, .. } | Self::Renew { seconds, .. } => json!(seconds),
             Self::Send { partition, value } => json!([partition, value]),
             Self::Own { value, .. } => value.clone(),
             Self::Cas { expected, new, .. } => json!([expected, new]),

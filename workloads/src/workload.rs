@@ -13,6 +13,7 @@ use crate::calls::{broadcast, echo, g_counter, g_set, pn_counter, unordered_ids}
 use crate::counter::Counter;
 use crate::exactly_once::ExactlyOnce;
 use crate::generator::reserve;
+use crate::lease::Lease;
 use crate::list_append::ListAppend;
 use crate::lock::Lock;
 use crate::log::Log;
@@ -244,6 +245,7 @@ pub fn all() -> Vec<Box<dyn Workload>> {
         Box::new(MessageQueue { is_ordered: false }),
         Box::new(MessageQueue { is_ordered: true }),
         Box::new(Lock),
+        Box::new(Lease),
         Box::new(UniqueIds),
         Box::new(LongFork),
         Box::new(WriteSkew),

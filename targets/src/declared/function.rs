@@ -23,6 +23,8 @@ pub(super) enum Function {
     Elements,
     Enqueue,
     Dequeue,
+    Grant,
+    Renew,
     /// One that a user has defined.
     Own(&'static str),
 }
@@ -32,7 +34,7 @@ const OF_OWN: &[&str] = &["key", "value"];
 
 /// The functions with their keys in the table, and the placeholders that their requests must have. Without `{key}`, for example, all
 /// keys would be one register.
-const FUNCTIONS: [(Function, &str, &[&str]); 9] = [
+const FUNCTIONS: [(Function, &str, &[&str]); 11] = [
     (Function::Read, "read", &["key"]),
     (Function::Write, "write", &["key", "value"]),
     (Function::Cas, "cas", &["key", "expected", "new"]),
@@ -42,6 +44,8 @@ const FUNCTIONS: [(Function, &str, &[&str]); 9] = [
     (Function::Elements, "elements", &[]),
     (Function::Enqueue, "enqueue", &["key", "value"]),
     (Function::Dequeue, "dequeue", &["key"]),
+    (Function::Grant, "grant-lease", &["key", "seconds"]),
+    (Function::Renew, "renew-lease", &["key", "seconds"]),
 ];
 
 impl Function {
@@ -79,6 +83,10 @@ impl Function {
                 (Self::Enqueue, vec![("key", key.clone()), ("value", value.to_string())])
             }
             Request::Dequeue { key } => (Self::Dequeue, vec![("key", key.clone())]),
+            Request::Grant { key, seconds } | Request::Renew { key, seconds } => (
+                Self::named(request.function()),
+                vec![("key", key.clone()), ("seconds", seconds.to_string())],
+            ),
             Request::Own { function, key, value } => {
                 (Self::named(function), own_arguments(key.as_ref(), value))
             }
@@ -111,7 +119,7 @@ impl Function {
 
     /// Whether its answer says if the condition held.
     pub(super) fn is_conditional(self) -> bool {
-        matches!(self, Self::Cas | Self::Create)
+        matches!(self, Self::Cas | Self::Create | Self::Renew)
     }
 
     /// Checks that the parts of a request have all placeholders of the function, and no others. Those of a user's function depend on its
@@ -125,7 +133,9 @@ impl Function {
                 "unknown placeholder {{{unknown}}}; `{name}` has {known}{{env.NAME}}, {{value.NAME}}, {{run}}, and {{{{{unknown}}}}} is the literal text"
             ));
         }
-        match needed.iter().find(|needed| !used.contains(needed)) {
+        // Many systems remember the time to live.
+        let is_optional = |placeholder: &str| self == Self::Renew && placeholder == "seconds";
+        match needed.iter().find(|needed| !used.contains(needed) && !is_optional(needed)) {
             Some(missing) if !matches!(self, Self::Own(_)) => {
                 Err(format!("`{name}` must contain the placeholder {{{missing}}}"))
             }
@@ -154,6 +164,7 @@ pub(super) fn features(has: impl Fn(Function) -> bool) -> Vec<Feature> {
         (Feature::Creates, &[Function::Create]),
         (Feature::Set, &[Function::Add, Function::Elements]),
         (Feature::Queues, &[Function::Enqueue, Function::Dequeue]),
+        (Feature::Leases, &[Function::Grant, Function::Renew]),
     ];
     all.into_iter()
         .filter(|(_, needed)| needed.iter().all(|needed| has(*needed)))

@@ -260,10 +260,10 @@ fn observed(function: Function, reply: &Reply) -> Option<Value> {
         (Function::Elements, Reply::Array(elements)) => {
             elements.iter().map(|element| element.integer().map(Value::from)).collect()
         }
-        (Function::Cas | Function::Create, Reply::Integer(0) | Reply::Nil) => Some(false.into()),
-        (Function::Cas | Function::Create, Reply::Integer(1) | Reply::Simple(_)) => Some(true.into()),
+        (_, Reply::Integer(0) | Reply::Nil) if function.is_conditional() => Some(false.into()),
+        (_, Reply::Integer(1) | Reply::Simple(_)) if function.is_conditional() => Some(true.into()),
         (
-            Function::Write | Function::Delete | Function::Add | Function::Enqueue,
+            Function::Write | Function::Delete | Function::Add | Function::Enqueue | Function::Grant,
             Reply::Simple(_) | Reply::Integer(_) | Reply::Bulk(_),
         ) => Some(Value::Null),
         (Function::Own(_), reply) => reply.json(),

@@ -38,6 +38,8 @@ impl Client for EtcdClient {
             let observed = match request {
                 Request::Watch { key, after, is_final } => self.watch(key, *after, *is_final).await,
                 Request::ReadAll => self.elements().await,
+                Request::Grant { key, seconds } => self.grant(key, *seconds).await,
+                Request::Renew { key, .. } => self.renew(key).await,
                 _ => {
                     http::exchange(self.build(request)).await.and_then(|answer| read_answer(request, &answer))
                 }
@@ -53,11 +55,11 @@ impl Client for EtcdClient {
 impl EtcdClient {
     pub(super) fn build(&self, request: &Request) -> RequestBuilder {
         let (path, body) = body(request, self.serializable);
-        self.post(path, &body)
+        self.post(&format!("kv/{path}"), &body)
     }
 
-    fn post(&self, path: &str, body: &Value) -> RequestBuilder {
-        self.http.post(format!("http://{}/v3/kv/{path}", self.address)).json(body)
+    pub(super) fn post(&self, path: &str, body: &Value) -> RequestBuilder {
+        self.http.post(format!("http://{}/v3/{path}", self.address)).json(body)
     }
 
     /// Reads the whole set, in pages of the same revision.
@@ -67,7 +69,7 @@ impl EtcdClient {
         page["limit"] = PAGE_KEYS.into();
         let mut elements = Vec::new();
         loop {
-            let answer = http::exchange(self.post("range", &page)).await?;
+            let answer = http::exchange(self.post("kv/range", &page)).await?;
             let found = response(&answer)?;
             let read: Option<Vec<i64>> = found.kvs.iter().map(KeyValue::integer).collect();
             elements.extend(read.ok_or_else(|| unreadable(&answer.body))?);
@@ -112,7 +114,7 @@ fn range(key: &str, serializable: bool) -> Value {
     json!({ "key": encode(key), "serializable": serializable })
 }
 
-fn put(key: &str, value: i64) -> Value {
+pub(super) fn put(key: &str, value: i64) -> Value {
     json!({ "key": encode(key), "value": encode(sized::text(value)) })
 }
 

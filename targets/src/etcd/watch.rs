@@ -56,7 +56,7 @@ impl EtcdClient {
 impl Watches for EtcdClient {
     fn watch_request(&self, key: &str, after: i64) -> RequestBuilder {
         let watch = json!({ "key": encode(key), "start_revision": (after + 1).to_string() });
-        self.http.post(format!("http://{}/v3/watch", self.address)).json(&json!({ "create_request": watch }))
+        self.post("watch", &json!({ "create_request": watch }))
     }
 
     fn changes(line: &str) -> Result<Vec<Change>, Exchange> {

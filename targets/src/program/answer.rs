@@ -90,6 +90,7 @@ pub(crate) fn result(request: &Request, value: Option<Value>) -> Result<Value, S
         Request::Write { .. }
         | Request::Delete { .. }
         | Request::Add { .. }
+        | Request::Grant { .. }
         | Request::Enqueue { .. }
         | Request::Publish { .. } => Ok(Value::Null),
         Request::Own { .. } => Ok(value.unwrap_or_default()),
@@ -97,7 +98,9 @@ pub(crate) fn result(request: &Request, value: Option<Value>) -> Result<Value, S
         Request::Dequeue { .. } | Request::Deliver(_) => {
             expect(value, is_register, "an integer, or null if the queue is empty")
         }
-        Request::Cas { .. } | Request::Create { .. } => expect(value, Value::is_boolean, "true or false"),
+        Request::Cas { .. } | Request::Create { .. } | Request::Renew { .. } => {
+            expect(value, Value::is_boolean, "true or false")
+        }
         Request::ReadAll => expect(value, is_list, "the list of all elements, which are integers"),
         Request::Send { .. } => {
             let is_known = |value: &Value| value.is_null() || is_offset(value);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use workloads::Feature;
 
 /// The functions that a client program must offer for a feature. It cannot offer other features.
-const FEATURES: [(Feature, &[&str]); 11] = [
+const FEATURES: [(Feature, &[&str]); 12] = [
     (Feature::Registers, &["read", "write"]),
     (Feature::CompareAndSet, &["cas"]),
     (Feature::Deletes, &["delete"]),
@@ -14,6 +14,7 @@ const FEATURES: [(Feature, &[&str]); 11] = [
     (Feature::Transactions, &["txn"]),
     (Feature::Lists, &["txn", "append"]),
     (Feature::Guards, &["txn", "guards"]),
+    (Feature::Leases, &["grant-lease", "renew-lease"]),
     (Feature::Queues, &["enqueue", "dequeue"]),
     (Feature::MessageQueues, &["publish", "receive", "requeue"]),
     (Feature::Logs, &["send", "poll"]),

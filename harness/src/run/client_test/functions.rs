@@ -61,6 +61,9 @@ struct Call {
     expected: Expected,
 }
 
+/// The time to live of a lease that must not expire.
+const LEASE_SECONDS: i64 = 600;
+
 /// What an answer must be.
 #[derive(Debug, PartialEq)]
 enum Expected {
@@ -147,6 +150,14 @@ fn calls_of(feature: Feature, offered: &[Feature]) -> Vec<Call> {
             let guards = vec![Guard { key: key(guarded), expected: Some(9) }];
             let steps = vec![Step::Write { key: key(guarded), value: 2 }];
             vec![call(Request::Transaction { guards, steps }, Expected::This(json!(false)))]
+        }
+        Feature::Leases => {
+            let renew = |name| Request::Renew { key: key(name), seconds: LEASE_SECONDS };
+            vec![
+                call(Request::Grant { key: key("k6"), seconds: LEASE_SECONDS }, Expected::Anything),
+                call(renew("k6"), Expected::This(json!(true))),
+                call(renew("k7"), Expected::This(json!(false))),
+            ]
         }
         Feature::Queues => vec![
             call(Request::Enqueue { key: key(queue), value: 1 }, Expected::Anything),

@@ -1,0 +1,69 @@
+//! Leases that all workers renew and read: none may end before its time to live has passed since the last renewal.
+//!
+//! All workers renew every lease, so it stays alive while one node works, as with a client that tries several nodes. The older a
+//! lease is, the more rarely it is renewed. So it first lives through faults, and then expires while renewals still arrive.
+
+use checker::lease;
+
+use crate::keys::Distribution;
+use crate::{Feature, Properties, Request, Rng, Template, Workload};
+
+/// The times to live of one generation of leases. Faults outlast the short ones, and the long one must be there at the end.
+const SECONDS: [i64; 3] = [1, 2, 86_400];
+const PER_GENERATION: u64 = SECONDS.len() as u64;
+/// The templates of a worker from one generation to the next.
+const TEMPLATES_EACH: u64 = 32;
+/// The generations that are in use at the same time.
+const GENERATIONS: u64 = 10;
+/// One operation in so many is a read.
+const READ_EVERY: u64 = 3;
+
+/// The workload `lease`.
+#[derive(Debug, Clone, Copy)]
+pub struct Lease;
+
+impl Workload for Lease {
+    fn properties(&self) -> Properties {
+        Properties {
+            name: "lease",
+            description: "grant leases, renew them and read their keys; none ends before its time, and none comes back",
+            needs: &[Feature::Registers, Feature::Leases],
+            default_rate: 200.0,
+            checks: &[lease],
+            functions: &[("grant-lease", 5), ("renew-lease", 100), ("read", 50)],
+            readers: &["read"],
+            writers: &["grant-lease", "renew-lease"],
+            ..Properties::default()
+        }
+    }
+
+    fn template(&self, seed: u64, worker: u32, workers: u32, i: u64) -> Template {
+        let (newest, turn) = (i / TEMPLATES_EACH, i % TEMPLATES_EACH);
+        let new = newest * PER_GENERATION + turn;
+        if turn < PER_GENERATION && new % u64::from(workers) == u64::from(worker) {
+            return Request::Grant { key: name(new), seconds: seconds(new) }.into();
+        }
+        let mut rng = Rng::of(seed, worker, i);
+        let is_read = rng.below(READ_EVERY) == 0;
+        let ages = if is_read { Distribution::Uniform } else { Distribution::Exponential };
+        let generation = newest.saturating_sub(ages.rank(&mut rng, GENERATIONS));
+        let lease = generation * PER_GENERATION + rng.below(PER_GENERATION);
+        match is_read {
+            true => Request::Read { key: name(lease) }.into(),
+            false => Request::Renew { key: name(lease), seconds: seconds(lease) }.into(),
+        }
+    }
+
+    fn final_templates(&self, used: u64) -> Vec<Template> {
+        let leases = 0..(used / TEMPLATES_EACH + 1) * PER_GENERATION;
+        leases.map(|lease| Request::Read { key: name(lease) }.into()).collect()
+    }
+}
+
+fn name(lease: u64) -> String {
+    format!("lease{lease}")
+}
+
+fn seconds(lease: u64) -> i64 {
+    SECONDS[(lease % PER_GENERATION) as usize]
+}
