@@ -2,6 +2,8 @@
 //!
 //! They are searched for lines that the target must never write, such as panics. Servers colour their lines even in files, and often
 //! in the middle of a message, so texts are compared without the escape sequences of terminals.
+//!
+//! A log may have tens of megabytes. It is read in [`block_in_place`], or the links and clients on that thread would stand still.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -15,6 +17,7 @@ use history::{Nanos, NodeId, RunEvent, RunPaths};
 use nemesis::output;
 use targets::Target;
 use targets::system::System;
+use tokio::task::block_in_place;
 
 use super::log_cause::{self, Message};
 use crate::store::redact;
@@ -69,7 +72,7 @@ pub(crate) fn search(
         let has_tolerated = output.iter().any(|log| !tolerated(log).is_empty());
         let logs = of_node(paths, node, target.system());
         for path in logs.iter().filter(|log| output.contains(log) || !has_tolerated) {
-            let searched = search_file(path, &rules, &tolerated(path));
+            let searched = block_in_place(|| search_file(path, &rules, &tolerated(path)));
             lines += searched.lines;
             let file = path.strip_prefix(&paths.dir).unwrap_or(path).display().to_string();
             events.extend(searched.found.into_iter().take(FINDINGS_LIMIT).map(|(line, text)| {
@@ -172,13 +175,14 @@ fn first_found(
     process: Option<usize>,
     find: fn(&[String]) -> Option<(usize, String)>,
 ) -> Option<(String, u64, String)> {
-    by_time(paths, node, system).into_iter().rev().find_map(|log| {
+    let in_log = |log: PathBuf| {
         let (mut lines, part) = (lines(&log), output::of_process(&log, process));
         lines.truncate(part.end);
         let (number, text) = find(lines.get(part.start..)?)?;
         let file = log.strip_prefix(&paths.dir).unwrap_or(&log).display().to_string();
         Some((file, (part.start + number) as u64, text))
-    })
+    };
+    block_in_place(|| by_time(paths, node, system).into_iter().rev().find_map(in_log))
 }
 
 /// Why the last process of a node has ended, for error messages; if that is not known, what the node wrote last.
@@ -205,16 +209,15 @@ fn by_time(paths: &RunPaths, node: &NodeId, system: Option<&System>) -> Vec<Path
 pub(crate) fn end(paths: &RunPaths, node: &NodeId, system: Option<&System>) -> String {
     let last = by_time(paths, node, system).pop();
     let last = last.unwrap_or_else(|| paths.node(node).join("stderr.log"));
-    let mut lines = lines(&last);
-    let without_digits = |line: &str| line.replace(|letter: char| letter.is_ascii_digit(), "");
-    lines.reverse();
-    lines.dedup_by_key(|line| without_digits(line));
-    lines.reverse();
-    let end = if lines.is_empty() {
-        "(empty)".to_owned()
-    } else {
-        lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n")
+    let mut later = None;
+    let is_new = |line: &String| {
+        let without_digits = Some(line.replace(|letter: char| letter.is_ascii_digit(), ""));
+        std::mem::replace(&mut later, without_digits.clone()) != without_digits
     };
+    let mut lines: Vec<String> =
+        block_in_place(|| lines(&last).into_iter().rev().filter(is_new).take(SHOWN_LINES).collect());
+    lines.reverse();
+    let end = if lines.is_empty() { "(empty)".to_owned() } else { lines.join("\n") };
     format!("{} ends with: {end}", last.strip_prefix(&paths.dir).unwrap_or(&last).display())
 }
 
@@ -283,6 +286,27 @@ mod tests {
             end(&paths, &node, None),
             "nodes/n2/stderr.log ends with: WARNING: an option is deprecated"
         );
+    }
+
+    #[test]
+    fn other_tasks_go_on_while_a_log_is_read() {
+        for read in [end, last_words] {
+            let dir = tempfile::tempdir().unwrap();
+            let (paths, node) = (RunPaths::new(dir.path()), NodeId::numbered(2));
+            std::fs::create_dir_all(paths.node(&node)).unwrap();
+            // Reading a pipe takes until the other task has written to it.
+            let log = paths.node(&node).join("stderr.log");
+            rustix::fs::mkfifoat(rustix::fs::CWD, &log, rustix::fs::Mode::RWXU).unwrap();
+            let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).build().unwrap();
+            let (done, result) = std::sync::mpsc::channel();
+            runtime.spawn(async move {
+                tokio::spawn(async move { std::fs::write(log, "FATAL: late\n") });
+                done.send(read(&paths, &node, None))
+            });
+            let said = result.recv_timeout(std::time::Duration::from_secs(60));
+            runtime.shutdown_background();
+            assert!(said.expect("the other task never ran").contains("FATAL: late"));
+        }
     }
 
     #[test]

@@ -230,7 +230,8 @@ impl RunCluster {
         let text = system.ready_log()?;
         let process = self.processes.identity(node);
         let is_found = |process| {
-            self.ready_logs.found(node, process, &logs::of_node(&self.paths, node, Some(system)), text)
+            let files = logs::of_node(&self.paths, node, Some(system));
+            tokio::task::block_in_place(|| self.ready_logs.found(node, process, &files, text))
         };
         (!process.is_some_and(is_found)).then_some(text)
     }
