@@ -123,19 +123,18 @@ impl Bench {
 
     /// A campaign all of whose runs must pass, one at a time.
     fn campaign(&self, name: &'static str) -> Job<'_> {
-        Box::new(move || self.campaign_in(name, &self.store()))
+        Box::new(move || self.campaign_in(name, &self.store()).map(drop))
     }
 
-    fn campaign_in(&self, name: &str, store: &Path) -> anyhow::Result<()> {
-        campaigns::run(&self.root, &self.shakedown, (name, true), &["--seed", "1", "--jobs", "1"], store)
+    fn campaign_in(&self, name: &str, store: &Path) -> anyhow::Result<Vec<campaigns::Row>> {
+        campaigns::run(&self.shakedown, (name, true), &["--seed", "1", "--jobs", "1"], store)
     }
 
     /// The main job, and one of its reports in a browser.
     fn main_runs(&self) -> anyhow::Result<()> {
         let store = self.store();
-        self.campaign_in("main", &store)?;
-        let summary = json(&store.join("summary.json"))?;
-        let run = summary["runs"][0]["result"]["directory"].as_str().context("a run without a directory")?;
+        let rows = self.campaign_in("main", &store)?;
+        let run = rows.into_iter().find_map(|row| row.result?.directory).context("no run has a directory")?;
         self.browser(&store.join(run).join("report.html"))
     }
 

@@ -1,32 +1,62 @@
-//! The campaigns of this repository, `xtask/campaigns/NAME.toml`.
+//! The campaigns of this repository, `xtask/campaigns/NAME.toml`, and their results.
 
 use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, ensure};
-use serde_json::Value;
+use serde::Deserialize;
+
+#[derive(Debug, Deserialize)]
+struct Summary {
+    runs: Vec<Row>,
+}
+
+/// A planned run.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Row {
+    pub(crate) cell: String,
+    pub(crate) seed: u64,
+    status: String,
+    pub(crate) result: Option<Ended>,
+}
+
+/// The result of a run.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Ended {
+    pub(crate) outcome: String,
+    pub(crate) reason: String,
+    pub(crate) directory: Option<String>,
+    pub(crate) target_version: String,
+}
+
+impl Row {
+    pub(crate) fn has_passed(&self) -> bool {
+        self.status == "passed"
+    }
+}
 
 /// Runs a campaign with further arguments, and keeps it in a folder. Runs that a budget left out are accepted; with `is_strict` all
 /// others must have passed, else they may also have covered too little.
 pub(crate) fn run(
-    root: &Path,
     shakedown: &Path,
     (name, is_strict): (&str, bool),
     more: &[&str],
     folder: &Path,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Vec<Row>> {
+    let rows = rows(shakedown, Path::new(&format!("xtask/campaigns/{name}.toml")), more, folder)?;
+    let is_accepted =
+        |row: &Row| row.has_passed() || row.status == "not-run" || row.status == "unknown" && !is_strict;
+    ensure!(rows.iter().any(Row::has_passed), "no run of the campaign {name} passed");
+    ensure!(rows.iter().all(is_accepted), "the campaign {name} failed; see {}", folder.display());
+    Ok(rows)
+}
+
+/// Runs the campaign of a file, however it ends.
+pub(crate) fn rows(shakedown: &Path, file: &Path, more: &[&str], folder: &Path) -> anyhow::Result<Vec<Row>> {
     let mut command = Command::new(shakedown);
-    command.args(["campaign", "--config"]).arg(root.join(format!("xtask/campaigns/{name}.toml")));
-    command.args(more).arg("--out").arg(folder).current_dir(root);
-    let status = command.status().context("cannot start shakedown")?;
+    command.args(["campaign", "--config"]).arg(file).args(more).arg("--out").arg(folder);
+    let status = command.current_dir(crate::root()).status().context("cannot start shakedown")?;
     let summary = folder.join("summary.json");
     let text = std::fs::read(&summary).with_context(|| format!("{status}: no {}", summary.display()))?;
-    let summary: Value = serde_json::from_slice(&text)?;
-    let rows = summary["runs"].as_array().context("a summary without runs")?;
-    let accepted = ["passed", "not-run", "unknown"];
-    let accepted = if is_strict { &accepted[..2] } else { &accepted };
-    let is_accepted = |row: &Value| row["status"].as_str().is_some_and(|status| accepted.contains(&status));
-    ensure!(rows.iter().any(|row| row["status"] == "passed"), "no run of the campaign {name} passed");
-    ensure!(rows.iter().all(is_accepted), "the campaign {name} failed; see {}", folder.display());
-    Ok(())
+    Ok(serde_json::from_slice::<Summary>(&text)?.runs)
 }

@@ -44,7 +44,7 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     })?;
     crate::step("acceptance", || acceptance::run(root))?;
     crate::step("systems", || {
-        systems::run(root, &systems::Options { names: Vec::new(), seeds: 1, missing: false, binary: None })
+        systems::run(root, &systems::Options { names: Vec::new(), seeds: 1, jobs: 1, binary: None })
     })?;
     let work = root.join("target/nightly");
     std::fs::create_dir_all(&work)?;
@@ -59,11 +59,11 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let (seed, minutes) = (seed.to_string(), format!("{}m", budget.as_secs() / 60));
     let folder = |name: &str| work.join(format!("{name}-{seed}"));
     crate::step("scenarios", || {
-        campaigns::run(root, &shakedown, ("scenarios", true), &["--seed", &seed], &folder("scenarios"))
+        campaigns::run(&shakedown, ("scenarios", true), &["--seed", &seed], &folder("scenarios"))
     })?;
     crate::step("workloads and faults", || {
         let more = ["--seed", &seed, "--budget", &minutes];
-        campaigns::run(root, &shakedown, ("nightly", false), &more, &folder("nightly"))
+        campaigns::run(&shakedown, ("nightly", false), &more, &folder("nightly")).map(drop)
     })
 }
 

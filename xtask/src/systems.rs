@@ -1,5 +1,5 @@
 //! The systems that come with shakedown. Each is run as its description says, which must be valid, and with its known-bad settings,
-//! which must show their violation. The results are `bench/systems.json`, and `docs/systems.md` is made of them.
+//! which must show their violation. All runs are one campaign. The results are `bench/systems.json`, and `docs/systems.md` is made of them.
 
 mod page;
 
@@ -11,9 +11,10 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::json;
 
-use crate::{acceptance, bounded};
+use crate::campaigns::Row;
+use crate::{acceptance, bounded, campaigns};
 
 const FOLDER: &str = "targets/systems";
 const RESULTS: &str = "bench/systems.json";
@@ -21,25 +22,23 @@ const RESULTS: &str = "bench/systems.json";
 const DEFAULT: &str = "default";
 /// A stand-in for a server that cannot be had here, with the same client.
 const TWIN: &str = "twin.toml";
-/// More than the slowest start and the longest load need.
-const RUN_LIMIT: Duration = Duration::from_secs(480);
 /// Servers of Maven are a hundred megabytes.
 const INSTALL_LIMIT: Duration = Duration::from_secs(900);
 /// What continuous integration runs: the cheapest systems, each with one known-bad setting.
-const SAMPLE: [(&str, [&str; 2]); 2] =
-    [("redis-sentinel", [DEFAULT, "isolated-master"]), ("nats", [DEFAULT, "direct-reads"])];
+const SAMPLE: [&str; 4] =
+    ["redis-sentinel/default", "redis-sentinel/isolated-master", "nats/default", "nats/direct-reads"];
 
 /// Which systems, and how often.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
     /// The systems, as `kafka` or `kafka/acks-1` [default: all whose server can be installed]
     pub(crate) names: Vec<String>,
-    /// The runs of each setting; 0 only writes the page
+    /// The runs of each setting, with the seeds of the day; 0 only writes the page
     #[arg(long, default_value_t = 1)]
     pub(crate) seeds: u64,
-    /// Only the runs that have no result yet
-    #[arg(long)]
-    pub(crate) missing: bool,
+    /// The runs at once
+    #[arg(long, default_value_t = 1)]
+    pub(crate) jobs: u32,
     /// The build of shakedown to use [default: a new one]
     #[arg(long, value_name = "PATH")]
     pub(crate) binary: Option<PathBuf>,
@@ -87,68 +86,26 @@ type All = BTreeMap<String, BTreeMap<String, Results>>;
 
 /// Runs systems, and writes their results and the page. Fails if one ends otherwise than it must.
 pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
-    let work = root.join("target/systems");
-    fs::create_dir_all(&work)?;
-    let shakedown = match &options.binary {
-        Some(binary) => binary.clone(),
-        None => acceptance::build(root, &work, "shakedown", &[])?,
-    };
-    let mut wrong = Vec::new();
-    for system in systems(root)? {
-        let is_chosen = |setting: &str| {
-            let whole = format!("{}/{setting}", system.name);
-            options.names.is_empty()
-                || options.names.iter().any(|name| *name == system.name || *name == whole)
-        };
-        let settings: Vec<&str> = system.settings().filter(|setting| is_chosen(setting)).collect();
-        if settings.is_empty() || options.seeds == 0 {
-            continue;
-        }
-        if let Err(missing) = install(&shakedown, &system) {
-            if !options.names.is_empty() {
-                return Err(missing);
-            }
-            println!("   not run: {}: {missing}", system.name);
-            continue;
-        }
-        let known = results(root)?.remove(&system.name).unwrap_or_default();
-        // A run that failed by itself says nothing about the system.
-        let is_known = |setting: &str, seed| {
-            let outcome = known.get(setting).and_then(|results| results.outcomes.get(&seed));
-            outcome.is_some_and(|outcome| outcome != "infrastructure")
-        };
-        for (setting, seed) in
-            settings.iter().flat_map(|setting| (1..=options.seeds).map(move |s| (*setting, s)))
-        {
-            if options.missing && is_known(setting, seed) {
-                continue;
-            }
-            let results = carry_out(&shakedown, &work, &system, setting, seed)?;
-            if !system.is_right(setting, &results.outcomes[&seed]) {
-                wrong.push(format!("{}/{setting} seed {seed}: {}", system.name, results.reason));
-            }
-            record(root, &system.name, setting, results)?;
-        }
+    let Options { names, seeds, jobs, binary } = options;
+    let (work, all) = (root.join("target/systems"), systems(root)?);
+    let mut rows = Vec::new();
+    if *seeds > 0 {
+        fs::create_dir_all(&work)?;
+        let shakedown =
+            binary.clone().map_or_else(|| acceptance::build(root, &work, "shakedown", &[]), Ok)?;
+        let cells = installed(&shakedown, &all, names)?;
+        rows = carry_out(&shakedown, &cells, *seeds, &["--jobs", &jobs.to_string()], &work)?;
+        record(root, &cells, &rows)?;
     }
     fs::write(root.join(page::PATH), page::text(root)?)?;
-    ensure!(wrong.is_empty(), "otherwise than expected:\n{}", wrong.join("\n"));
-    Ok(())
+    passed(&rows)
 }
 
 /// The part for continuous integration, with a binary that is built already.
 pub(crate) fn sample(root: &Path, shakedown: &Path, work: &Path) -> anyhow::Result<()> {
     let all = systems(root)?;
-    for (name, settings) in SAMPLE {
-        let system =
-            all.iter().find(|system| system.name == name).with_context(|| format!("no system {name}"))?;
-        install(shakedown, system)?;
-        for setting in settings {
-            let results = carry_out(shakedown, work, system, setting, 1)?;
-            let is_right = system.is_right(setting, &results.outcomes[&1]);
-            ensure!(is_right, "{name}/{setting} ended otherwise than expected: {}", results.reason);
-        }
-    }
-    Ok(())
+    let cells = installed(shakedown, &all, &SAMPLE.map(str::to_owned))?;
+    passed(&carry_out(shakedown, &cells, 1, &["--seed=1", "--jobs=1"], work)?)
 }
 
 /// Checks that the page is that of the results and descriptions.
@@ -198,51 +155,76 @@ impl System {
     }
 }
 
-/// Installs what is missing.
-fn install(shakedown: &Path, system: &System) -> anyhow::Result<()> {
-    let mut command = Command::new(shakedown);
-    let output = bounded::output(command.args(["install", "--yes"]).arg(&system.file), INSTALL_LIMIT)?;
-    let printed = [output.stdout, output.stderr].concat();
-    let printed = String::from_utf8_lossy(&printed);
-    ensure!(output.status.success(), "{}", printed.lines().last().unwrap_or_default().trim());
-    Ok(())
+/// A system with one of its settings.
+type Cell<'a> = (&'a System, &'a str);
+
+/// The name of its runs in a campaign.
+fn label((system, setting): Cell<'_>) -> String {
+    format!("{}.{setting}", system.name.replace(" (twin)", "-twin"))
 }
 
+/// Installs the named systems. Without names, those are left out that cannot be installed.
+fn installed<'a>(shakedown: &Path, all: &'a [System], names: &[String]) -> anyhow::Result<Vec<Cell<'a>>> {
+    let is_named = |name: &String, (system, setting): Cell<'_>| {
+        *name == system.name || *name == format!("{}/{setting}", system.name)
+    };
+    let mut cells = Vec::new();
+    for system in all {
+        let mut chosen: Vec<Cell<'_>> = system.settings().map(|setting| (system, setting)).collect();
+        chosen.retain(|cell| names.is_empty() || names.iter().any(|name| is_named(name, *cell)));
+        if chosen.is_empty() {
+            continue;
+        }
+        let mut command = Command::new(shakedown);
+        let output = bounded::output(command.args(["install", "--yes"]).arg(&system.file), INSTALL_LIMIT)?;
+        if output.status.success() {
+            cells.extend(chosen);
+            continue;
+        }
+        let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        let missing = format!("{}: {}", system.name, printed.lines().last().unwrap_or_default().trim());
+        ensure!(names.is_empty(), missing);
+        println!("   not run: {missing}");
+    }
+    for name in names {
+        ensure!(cells.iter().any(|cell| is_named(name, *cell)), "there is no system or setting `{name}`");
+    }
+    Ok(cells)
+}
+
+/// Runs a campaign of these cells, in place of the last one.
 fn carry_out(
     shakedown: &Path,
+    cells: &[Cell<'_>],
+    seeds: u64,
+    more: &[&str],
     work: &Path,
-    system: &System,
-    setting: &str,
-    seed: u64,
-) -> anyhow::Result<Results> {
-    let store = work.join("store").join(format!("{}-{setting}-{seed}", system.name.replace(' ', "-")));
-    let mut command = Command::new(shakedown);
-    command.arg("run").arg(&system.file).args(["--seed", &seed.to_string(), "--out"]).arg(&store);
-    if setting != DEFAULT {
-        command.args(["--setting", setting]);
+) -> anyhow::Result<Vec<Row>> {
+    let mut plan = format!("name = 'systems'\nseeds = {seeds}\n");
+    for &(system, setting) in cells {
+        // A text in JSON is one in TOML, too.
+        plan += &format!(
+            "[[cells]]\ntarget = {}\nlabel = {}\n",
+            json!(system.file),
+            json!(label((system, setting)))
+        );
+        if setting != DEFAULT {
+            plan += &format!("options.setting = {}\n", json!(setting));
+        }
     }
-    let output = bounded::output(&mut command, RUN_LIMIT)?;
-    let latest = store.join("latest");
-    let read = |file: &str| -> anyhow::Result<Value> {
-        let text = fs::read_to_string(latest.join(file)).with_context(|| {
-            format!("{}/{setting}: {}", system.name, String::from_utf8_lossy(&output.stderr))
-        })?;
-        Ok(serde_json::from_str(&text)?)
-    };
-    let (verdict, run) = (read("verdict.json")?, read("run.json")?);
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let (mut outcome, reason) = (text(&verdict["outcome"]), text(&verdict["reason"]));
-    // The exit code says whether the violation is of the expected kind.
-    if outcome == "violation" && !output.status.success() {
-        outcome = "other violation".to_owned();
+    let (file, folder) = (work.join("systems.toml"), work.join("campaign"));
+    if folder.exists() {
+        fs::remove_dir_all(&folder)?;
     }
-    println!("   {}/{setting} seed {seed}: {outcome}: {reason}", system.name);
-    Ok(Results {
-        version: text(&run["target_version"]),
-        date: today()?,
-        outcomes: [(seed, outcome)].into(),
-        reason,
-    })
+    fs::create_dir_all(work)?;
+    fs::write(&file, plan)?;
+    campaigns::rows(shakedown, &file, more, &folder)
+}
+
+fn passed(rows: &[Row]) -> anyhow::Result<()> {
+    let wrong: Vec<&str> = rows.iter().filter(|row| !row.has_passed()).map(|row| &*row.cell).collect();
+    ensure!(wrong.is_empty(), "otherwise than expected: {}", wrong.join(", "));
+    Ok(())
 }
 
 /// The day, in UTC.
@@ -251,22 +233,28 @@ fn today() -> anyhow::Result<String> {
     Ok(String::from_utf8(output.stdout)?.trim().to_owned())
 }
 
-/// Adds a run to the results. Those of another version are replaced.
-fn record(root: &Path, system: &str, setting: &str, mut new: Results) -> anyhow::Result<()> {
-    let mut all = results(root)?;
-    let known = all.entry(system.to_owned()).or_default().entry(setting.to_owned()).or_default();
-    // A server may not tell its version in time.
-    if new.version == "unknown" && !known.version.is_empty() {
-        new.version.clone_from(&known.version);
+/// Adds runs to the results. Those of another version are replaced.
+fn record(root: &Path, cells: &[Cell<'_>], rows: &[Row]) -> anyhow::Result<()> {
+    let (mut all, date) = (results(root)?, today()?);
+    for &(system, setting) in cells {
+        for row in rows.iter().filter(|row| row.cell.split('/').next() == Some(&label((system, setting)))) {
+            // A run that failed by itself says nothing about the system.
+            let Some(run) = row.result.as_ref().filter(|run| run.outcome != "infrastructure") else {
+                continue;
+            };
+            let known = all.entry(system.name.clone()).or_default().entry(setting.to_owned()).or_default();
+            // A server may not tell its version in time.
+            if known.version != run.target_version && run.target_version != "unknown" {
+                *known = Results { version: run.target_version.clone(), ..Results::default() };
+            }
+            let is_other = run.outcome == "violation" && !row.has_passed();
+            known
+                .outcomes
+                .insert(row.seed, if is_other { "other violation" } else { &run.outcome }.to_owned());
+            (known.date, known.reason) = (date.clone(), run.reason.clone());
+        }
     }
-    if known.version == new.version {
-        let mut outcomes = std::mem::take(&mut known.outcomes);
-        outcomes.append(&mut new.outcomes);
-        new.outcomes = outcomes;
-    }
-    *known = new;
-    fs::write(root.join(RESULTS), serde_json::to_string_pretty(&all)? + "\n")?;
-    Ok(())
+    Ok(fs::write(root.join(RESULTS), serde_json::to_string_pretty(&all)? + "\n")?)
 }
 
 fn results(root: &Path) -> anyhow::Result<All> {
