@@ -34,3 +34,17 @@ fn only_the_driver_is_installed_for_a_build_of_the_user() {
     let (code, said) = reproduce(&["--yes", "etcd-20418", "--binary", "/bin/sh", "--dry-run"]);
     assert!(code == Some(0) && !said.contains("called"), "{said}");
 }
+
+#[test]
+fn every_shipped_system_says_what_a_new_machine_lacks() {
+    for shipped in targets::shipped::Shipped::all() {
+        for arguments in [&["install", "--yes"][..], &["run"], &["try"]] {
+            let dir = tempfile::tempdir().unwrap();
+            let mut command = Command::new(SHAKEDOWN);
+            command.args(arguments).arg(shipped.name).current_dir(&dir);
+            let output = command.env("PATH", dir.path()).env("XDG_DATA_HOME", dir.path()).output().unwrap();
+            let said = said(&output);
+            assert!(said.contains("not found: "), "{arguments:?} {}: {said}", shipped.name);
+        }
+    }
+}

@@ -44,7 +44,7 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
             let target = args.target.as_deref().filter(|_| args.what == What::Workloads);
             let target =
                 target.ok_or_else(|| usage("only `list workloads` and `list settings` take a target"))?;
-            if let Some(missing) = target.system().and_then(System::missing_packages) {
+            if let Some(missing) = target.system().and_then(System::missing_for_client) {
                 return Err(binary::not_installed(target, &missing));
             }
             supported(target)

@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use super::System;
-use super::file::Description;
+use super::file::{Description, Words, Wrong};
 use super::template::Values;
+use crate::program::Offer;
 use crate::search::find_in_path;
 use crate::template::variable;
 
@@ -110,11 +111,25 @@ impl System {
     }
 
     /// What has to be installed before the client program can be asked what it offers.
-    pub fn missing_packages(&self) -> Option<Missing> {
-        self.lacks_packages().then(|| self.missing()).flatten()
+    pub fn missing_for_client(&self) -> Option<Missing> {
+        self.is_client_missing.then(|| self.missing()).flatten()
     }
 
-    pub(super) fn lacks_packages(&self) -> bool {
+    /// What the client program offers; nothing if it has yet to be installed. It may be part of the server, or be built with it.
+    pub(super) fn installed_offer(&self, words: &Words) -> Result<Option<Offer>, Wrong> {
+        if self.lacks_packages() {
+            return Ok(None);
+        }
+        let mut names = words.iter().flat_map(|word| word.get_ref().names());
+        match self.greeted(words) {
+            Err(_) if self.lacks_server() && names.any(|name| ["server", "packages"].contains(&name)) => {
+                Ok(None)
+            }
+            offer => offer.map(Some),
+        }
+    }
+
+    fn lacks_packages(&self) -> bool {
         let python = names(&self.description);
         !python.is_empty() && !has_packages(&environment(&python), &python)
     }

@@ -67,6 +67,8 @@ pub struct System {
     features: Vec<Feature>,
     /// What the client program offers, if there is one.
     offer: Offer,
+    /// Whether it could not be asked, because it is not installed. That is reported before the offer is needed.
+    is_client_missing: bool,
     isolation: Vec<IsolationLevel>,
     /// The place of `command` in the file.
     place: String,
@@ -170,6 +172,7 @@ impl System {
             ports,
             features: Vec::new(),
             offer: Offer::default(),
+            is_client_missing: false,
             isolation: isolation.into_iter().collect(),
             place,
             supervisor,
@@ -183,12 +186,10 @@ impl System {
         match &system.description.client {
             Client::Http(calls) => system.features = calls.features(),
             Client::Redis(calls) => system.features = calls.features(),
-            // What is missing is reported before the offer is needed.
-            Client::Program(_) if system.lacks_packages() => {}
-            Client::Program(words) => {
-                system.offer = system.greeted(words)?;
-                system.features = system.offer.functions.features();
-            }
+            Client::Program(words) => match system.installed_offer(words)? {
+                Some(offer) => (system.features, system.offer) = (offer.functions.features(), offer),
+                None => system.is_client_missing = true,
+            },
         }
         system.check_workloads()?;
         let shared = system.shared_features();
