@@ -1,6 +1,6 @@
 //! Golden tests: each drawing in `tests/histories` ends with the verdict and the explanation that its check must return.
 //!
-//! `UPDATE=1 cargo test -p checker --test histories` rewrites the expected output; review the difference before you commit it.
+//! `UPDATE_EXPECT=1 cargo test -p checker --test histories drawn` rewrites the expected output; review the difference before you commit it.
 
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
@@ -19,8 +19,7 @@ mod drawing;
 
 #[test]
 fn drawn_histories_get_the_expected_verdict_and_explanation() {
-    let update = std::env::var_os("UPDATE").is_some();
-    let (mut different, mut outcomes) = (Vec::new(), Vec::new());
+    let mut outcomes = Vec::new();
     let names = std::fs::read_to_string("../docs/verdicts.md").unwrap();
     for path in drawings() {
         let text = std::fs::read_to_string(&path).unwrap();
@@ -36,13 +35,8 @@ fn drawn_histories_get_the_expected_verdict_and_explanation() {
             assert!(names.contains(&anchor), "docs/verdicts.md does not explain `{}`", anomaly.name());
         }
         let found = findings.iter().map(show).collect::<Vec<_>>().join("\n");
-        if update {
-            std::fs::write(&path, format!("{}\n---\n{found}", drawing.picture)).unwrap();
-        } else if found != drawing.expected {
-            different.push(format!("{}\nexpected:\n{}\nfound:\n{found}", path.display(), drawing.expected));
-        }
+        expect_test::expect_file![path].assert_eq(&format!("{}\n---\n{found}", drawing.picture));
     }
-    assert!(different.is_empty(), "{}", different.join("\n\n"));
     for outcome in [CheckOutcome::Valid, CheckOutcome::Violation, CheckOutcome::Unknown] {
         assert!(outcomes.contains(&outcome), "no drawing is {outcome:?}");
     }
@@ -52,10 +46,6 @@ fn drawn_histories_get_the_expected_verdict_and_explanation() {
 fn no_history_is_valid_without_time_or_memory() {
     let time = Budget { time: Duration::ZERO, ..Budget::default() };
     let memory = Budget { memory_bytes: 1, ..Budget::default() };
-    if std::env::var_os("UPDATE").is_some() {
-        // The other test rewrites the drawings at the same time.
-        return;
-    }
     for path in drawings() {
         let drawing = drawing::parse(&std::fs::read_to_string(&path).unwrap());
         let Some((_, check)) = CHECKS.iter().find(|(name, _)| *name == drawing.check) else { continue };

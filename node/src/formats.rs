@@ -1,13 +1,12 @@
 //! The bytes of every message, command and file: other nodes, and data directories, depend on them.
 //!
-//! `UPDATE_SCENARIOS=1` rewrites `formats.txt`. A changed line needs a new version number of its format.
+//! `UPDATE_EXPECT=1` rewrites `formats.txt`. A changed line needs a new version number of its format.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::path::Path;
 
 use crate::codec::Codec;
-use crate::expected;
 use crate::machine::{
     Action, Command, Expected, Guard, Machine, Proposal, Revision, SessionWrite, Step, Transaction,
 };
@@ -136,5 +135,5 @@ fn formats_do_not_change() {
     for path in folder.ending_with("").expect("a working disk") {
         add(path.display().to_string(), &folder.read(&path).expect("a working disk"));
     }
-    expected::check(Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/src/formats.txt")), &text);
+    expect_test::expect_file![concat!(env!("CARGO_MANIFEST_DIR"), "/src/formats.txt")].assert_eq(&text);
 }

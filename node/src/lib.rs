@@ -30,9 +30,6 @@ mod codec;
 mod error;
 mod events;
 #[cfg(test)]
-#[path = "../tests/core/expected.rs"]
-mod expected;
-#[cfg(test)]
 mod formats;
 mod hash;
 mod http;

@@ -182,7 +182,7 @@ mod catalogue {
             table
         }
 
-        /// `UPDATE_DOCS=1` writes the table.
+        /// `UPDATE_EXPECT=1` writes the table.
         #[test]
         fn documented_table_matches_the_catalogue() {
             const BEGIN: &str = "<!-- mutants: begin -->\n";
@@ -190,13 +190,8 @@ mod catalogue {
             let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/mutants.md");
             let page = std::fs::read_to_string(path).expect("docs/mutants.md");
             let (before, rest) = page.split_once(BEGIN).expect("the beginning of the table is marked");
-            let (written, after) = rest.split_once(END).expect("the end of the table is marked");
-            if std::env::var_os("UPDATE_DOCS").is_some() {
-                let updated = [before, BEGIN, &table(), END, after].concat();
-                std::fs::write(path, updated).expect("docs/mutants.md is writable");
-            } else {
-                assert_eq!(written, table(), "UPDATE_DOCS=1 updates the table");
-            }
+            let (_, after) = rest.split_once(END).expect("the end of the table is marked");
+            expect_test::expect_file![path].assert_eq(&[before, BEGIN, &table(), END, after].concat());
         }
     }
 }

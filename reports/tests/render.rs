@@ -8,7 +8,7 @@ use history::RunPaths;
 use serde_json::{Value, json};
 
 use crate::fixture::{MALICIOUS, Scenario, write};
-use crate::rendered::{TestRun, assert_escaped, assert_no_request, rendered};
+use crate::rendered::{TestRun, assert_escaped, assert_no_request, rendered, without_drawings};
 
 mod fixture;
 mod rendered;
@@ -41,40 +41,37 @@ fn output_does_not_depend_on_the_path_of_the_run_directory() {
     assert!(one.outputs() == other.outputs());
 }
 
+/// `UPDATE_EXPECT=1` rewrites `tests/rendered/*.txt`.
 #[test]
-fn page_has_no_scripts_and_no_requests() {
+fn outputs_are_as_stored_and_need_no_other_files() {
     for outcome in [RunOutcome::Valid, RunOutcome::Violation, RunOutcome::Unknown, RunOutcome::Infrastructure]
     {
-        let html = rendered(outcome).html();
+        let run = rendered(outcome);
+        let (html, junit) = (run.html(), run.junit());
         assert_escaped(&html, "report.html");
+        assert_escaped(&junit, "junit.xml");
         assert_no_request(&html);
+        quick_junit::Report::deserialize_from_str(&junit).unwrap();
+        let summary = reports::summary_within(&run.verdict(), Some(&run.dir), None);
+        let metrics = fs::read_to_string(run.dir.metrics()).unwrap();
+        let all = [summary, without_drawings(&html), junit, metrics].join("\n---\n");
+        // The logs of the nodes have hundreds of these lines.
+        let all: String = all.split_inclusive('\n').filter(|line| !line.contains("last_index")).collect();
+        let name = format!("tests/rendered/{outcome:?}.txt").to_lowercase();
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(name);
+        expect_test::expect_file![file].assert_eq(&all.replace(&run.dir.dir.display().to_string(), "RUN"));
     }
 }
 
 #[test]
-fn operations_of_an_anomaly_are_in_its_table_and_diagram() {
+fn operations_of_an_anomaly_are_in_its_diagram() {
     let run = rendered(RunOutcome::Violation);
     let (html, verdict) = (run.html(), run.verdict());
     assert!(verdict.anomalies[0].operations.len() >= 7);
     for index in &verdict.anomalies[0].operations {
-        assert!(
-            html.contains(&format!("<th scope=\"row\" class=\"n\">{index}</th>")),
-            "{index} is not in the table"
-        );
         assert!(html.contains(&format!("<title>#{index} ")), "{index} is not drawn");
     }
     assert!(html.contains("w 15") && html.contains("r → 12"));
-    assert!(html.find("class=\"explanation\"").unwrap() < html.find("The operations that prove it").unwrap());
-}
-
-#[test]
-fn anomaly_has_the_faults_and_log_lines_of_its_time() {
-    let html = rendered(RunOutcome::Violation).html();
-    assert!(html.contains("partition n1, from 16.000 s to 21.530 s"));
-    assert!(
-        html.contains("&#60;b onmouseover=alert(1)&#62;") || html.contains("&lt;b onmouseover=alert(1)&gt;")
-    );
-    assert!(html.contains("stale-lease-read"), "the mutant is missing");
 }
 
 /// The part of the page with an anomaly.
@@ -171,15 +168,8 @@ fn page_has_the_faults_with_the_longest_outages() {
 }
 
 #[test]
-fn drawings_have_titles_and_descriptions() {
+fn plots_are_complete_documents() {
     let run = rendered(RunOutcome::Violation);
-    let html = run.html();
-    for id in ["timeline", "latency-raw", "latency-quantiles", "rate", "anomaly-1"] {
-        assert!(
-            html.contains(&format!("<title id=\"t-{id}\">"))
-                && html.contains(&format!("<desc id=\"d-{id}\">"))
-        );
-    }
     for (name, bytes) in run.outputs().into_iter().filter(|(name, _)| name.ends_with(".svg")) {
         let text = String::from_utf8(bytes).unwrap();
         assert!(text.contains("<title") && text.contains("<style>") && text.contains("<pattern"), "{name}");
@@ -205,31 +195,6 @@ fn cycle_of_transactions_is_in_the_page_and_in_a_file() {
     assert!(drawn.contains("#9 ended before process 1 started #7") && drawn.contains("<style>"));
     assert_escaped(&drawn, "cycle-2.svg");
     assert!(section(&run.html(), 2).contains("<title id=\"t-cycle-2\">A cycle of 2 transactions</title>"));
-}
-
-#[test]
-fn junit_of_a_violation_is_a_failure_with_the_counterexample() {
-    let run = rendered(RunOutcome::Violation);
-    let report = quick_junit::Report::deserialize_from_str(&run.junit()).unwrap();
-    assert_eq!(report.test_suites.len(), 1);
-    assert_eq!(report.test_suites[0].name.as_str(), "raft × register");
-    let case = &report.test_suites[0].test_cases[0];
-    assert_eq!(case.name.as_str(), "register, kill+pause+partition+clock, 5 nodes (raft)");
-    let text = run.junit();
-    assert!(text.contains("<failure") && text.contains("type=\"stale\"") && text.contains("write 15"));
-    assert!(text.contains("repeat: shakedown run") && text.contains("<system-err>"));
-    assert!(text.len() < 100_000);
-    assert_escaped(&text, "junit.xml");
-}
-
-#[test]
-fn junit_distinguishes_errors_from_successes() {
-    let unknown = rendered(RunOutcome::Unknown).junit();
-    assert!(unknown.contains("<error") && unknown.contains("type=\"unknown\""));
-    let infrastructure = rendered(RunOutcome::Infrastructure).junit();
-    assert!(infrastructure.contains("<error") && infrastructure.contains("type=\"infrastructure\""));
-    let valid = rendered(RunOutcome::Valid).junit();
-    assert!(!valid.contains("<error") && !valid.contains("<failure"));
 }
 
 /// Renders a run with another value in `run.json`.
@@ -359,22 +324,6 @@ fn expected_violation_is_a_success_and_a_valid_run_a_failure() {
 }
 
 #[test]
-fn reasons_of_an_unknown_outcome_come_first() {
-    let html = rendered(RunOutcome::Unknown).html();
-    let why = html.find("Why the outcome is unknown").unwrap();
-    assert!(why < html.find("id=\"coverage\"").unwrap());
-    assert!(html.contains("reads inside a fault window: 3 ok, at least 20 are needed"));
-    assert!(html.contains("1,024 MiB of memory were not enough"));
-}
-
-#[test]
-fn infrastructure_failure_has_a_reason_and_a_next_step() {
-    let html = rendered(RunOutcome::Infrastructure).html();
-    assert!(html.contains("What failed") && html.contains("choose other ports with --base-port"));
-    assert!(html.contains("Next step.") && html.contains("No operations were recorded"));
-}
-
-#[test]
 fn damaged_history_is_reported_and_rendered_up_to_the_damage() {
     let run = TestRun::new(RunOutcome::Valid);
     let path = run.dir.history_plain();
@@ -499,32 +448,4 @@ fn report_of_thirty_thousand_operations_stays_small() {
     reports::render(&dir).unwrap();
     let size = fs::metadata(dir.report()).unwrap().len();
     assert!(size < 2 << 20, "{size} bytes");
-}
-
-#[test]
-fn metrics_are_valid_json_with_units_in_the_names() {
-    let run = rendered(RunOutcome::Valid);
-    let metrics: Value = serde_json::from_slice(&fs::read(run.dir.metrics()).unwrap()).unwrap();
-    assert_eq!(metrics["schema"], 1);
-    assert_eq!(metrics["operations"]["ok"], run.verdict().operations.ok);
-    let reads = metrics["latency"].as_array().unwrap().iter().find(|row| row["function"] == "read").unwrap();
-    assert!(reads["p50_ms"].as_f64().unwrap() <= reads["p99_ms"].as_f64().unwrap());
-    assert!(metrics["availability"]["longest_without_ok_write_ms"].as_f64().unwrap() > 0.0);
-    assert!(metrics["faults"][0]["recovery_ms"].as_f64().is_some());
-}
-
-#[test]
-fn summary_has_outcome_anomalies_and_command() {
-    let run = TestRun::new(RunOutcome::Violation);
-    let summary = reports::summary_within(&run.verdict(), Some(&run.dir), None);
-    for part in [
-        "✗ VIOLATION: Key k7",
-        "A1 stale, key k7",
-        "linearizable",
-        "partition",
-        "report  ",
-        "repeat  shakedown run",
-    ] {
-        assert!(summary.contains(part), "{part} is not in\n{summary}");
-    }
 }

@@ -1,6 +1,6 @@
 //! What commands print about small files: `tests/cli/transcripts/*.txt`.
 //!
-//! `UPDATE=1 cargo test --test cli transcripts` rewrites the printed parts; review the difference before you commit it.
+//! `UPDATE_EXPECT=1 cargo test --test cli transcripts` rewrites the printed parts; review the difference before you commit it.
 //!
 //! | line | meaning |
 //! |---|---|
@@ -19,7 +19,6 @@ use crate::common::{script, shakedown};
 #[test]
 fn commands_print_what_the_transcripts_contain() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/cli/transcripts");
-    let mut different = Vec::new();
     let mut paths: Vec<_> = folder.read_dir().unwrap().map(|entry| entry.unwrap().path()).collect();
     paths.sort();
     for path in paths {
@@ -28,15 +27,8 @@ fn commands_print_what_the_transcripts_contain() {
             let cases: Vec<_> = cases(&expected).map(|case| scope.spawn(|| repeat(case))).collect();
             cases.into_iter().map(|case| case.join().unwrap()).collect()
         });
-        if std::env::var_os("UPDATE").is_some() {
-            std::fs::write(&path, &found).unwrap();
-        } else if let Some((expected, found)) =
-            cases(&expected).zip(cases(&found)).find(|(one, other)| one != other)
-        {
-            different.push(format!("{}\nexpected:\n{expected}\nfound:\n{found}", path.display()));
-        }
+        expect_test::expect_file![path].assert_eq(&found);
     }
-    assert!(different.is_empty(), "{}", different.join("\n\n"));
 }
 
 /// The text before the first case, and each case.

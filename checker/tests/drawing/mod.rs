@@ -29,13 +29,11 @@ pub(crate) struct Drawing {
     pub(crate) history: History,
     /// Everything above the line `---`.
     pub(crate) picture: String,
-    /// Everything below it.
-    pub(crate) expected: String,
 }
 
 /// Parses a scenario file.
 pub(crate) fn parse(text: &str) -> Drawing {
-    let (picture, expected) = text.split_once("\n---\n").expect("a line --- between drawing and expectation");
+    let (picture, _) = text.split_once("\n---\n").expect("a line --- between drawing and expectation");
     let setting = |name: &str| {
         let line = picture.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
         line.map(|value| value.trim().to_owned())
@@ -49,7 +47,6 @@ pub(crate) fn parse(text: &str) -> Drawing {
         check: setting("check").expect("a line `check: …`"),
         history: History { header: None, operations: operations.into_iter().collect() },
         picture: picture.to_owned(),
-        expected: expected.to_owned(),
     }
 }
 

@@ -2,13 +2,14 @@
 //!
 //! A line at the left margin is a request: method, path, body. The indented lines below are the expected
 //! response: status and body, then all headers that say more. Each file has its own node. `«x»9` stands for
-//! nine times `x`, and comments start with `#`. `UPDATE_SCENARIOS=1 cargo test -p node` rewrites the
+//! nine times `x`, and comments start with `#`. `UPDATE_EXPECT=1 cargo test -p node` rewrites the
 //! responses.
 
 use std::fmt::Write;
 use std::path::Path;
 
-use crate::expected;
+use expect_test::expect_file;
+
 use crate::harness::{Cluster, Response};
 
 /// Longer bodies are cut.
@@ -60,6 +61,6 @@ async fn responses_are_as_written() {
                 replayed += &describe(&response.expect("a response"), &term);
             }
         }
-        expected::check(&path, &replayed);
+        expect_file![path].assert_eq(&replayed);
     }
 }

@@ -2,8 +2,6 @@
 //!
 //! No test measures time: tests wait for conditions, with a generous time limit.
 
-#[path = "../core/expected.rs"]
-mod expected;
 mod harness;
 mod http;
 mod malformed;

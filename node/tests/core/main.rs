@@ -4,7 +4,6 @@
 //! `src/simulation`.
 
 mod describe;
-mod expected;
 mod safety;
 mod scenarios;
 mod storage;

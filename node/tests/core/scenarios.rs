@@ -1,7 +1,7 @@
 //! Written scenarios: `tests/scenarios/*.txt`.
 //!
 //! A file is a list of commands at the left margin; the indented lines below a command are the expected
-//! effects. Comments start with `#`. `UPDATE_SCENARIOS=1 cargo test -p node` rewrites the expected effects.
+//! effects. Comments start with `#`. `UPDATE_EXPECT=1 cargo test -p node` rewrites the expected effects.
 //!
 //! | command | meaning |
 //! |---|---|
@@ -37,7 +37,6 @@ use std::path::Path;
 
 use node::raft::Limits;
 
-use crate::expected;
 use crate::world::{MAX_DELIVERIES, World};
 
 impl World {
@@ -124,7 +123,7 @@ fn replay_all(folder: &str) -> Vec<String> {
 fn replay_file(path: &Path) -> String {
     let text = std::fs::read_to_string(path).expect("a readable scenario");
     let replayed = replay(&text);
-    expected::check(path, &replayed);
+    expect_test::expect_file![path].assert_eq(&replayed);
     replayed
 }
 

@@ -1,8 +1,8 @@
-//! Compares drawings of cycles with the files in `tests/cycles`, except for their style.
+//! Compares drawings of cycles with the files in `tests/cycles`.
 //!
-//! `UPDATE=1 cargo test -p reports cycle` rewrites the files. Examine them in a browser before you commit them.
+//! `UPDATE_EXPECT=1 cargo test -p reports cycle` rewrites the files. Examine them in a browser before you commit them.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use checker::transactions::{Versions, list_append, rw_register};
 use checker::{Budget, Isolation, log};
@@ -104,27 +104,16 @@ fn long(transactions: usize, omitted: usize) -> TransactionCycle {
     TransactionCycle { steps: (0..transactions).map(step).collect(), omitted }
 }
 
-fn without_style(document: &str) -> Option<(&str, &str)> {
-    let (head, rest) = document.split_once("<style>")?;
-    Some((head, rest.split_once("</defs>")?.1))
-}
-
 #[test]
 fn drawings_match_the_stored_files() {
     let found = PUBLISHED.iter().map(|(name, kind)| ((*name).to_owned(), published(name, kind)));
     let made = [("five", long(5, 0)), ("long", long(12, 0)), ("shortened", long(7, 30)), ("log", of_a_log())];
     let made = made.map(|(name, cycle)| (name.to_owned(), cycle));
-    let mut different = Vec::new();
     for (name, cycle) in found.chain(made) {
         let drawn = as_file(&draw(&name, &cycle).unwrap().wide).unwrap();
-        let file: PathBuf = crate_directory().join(format!("tests/cycles/{name}.svg"));
-        if std::env::var_os("UPDATE").is_some() {
-            std::fs::write(&file, drawn).unwrap();
-        } else if without_style(&std::fs::read_to_string(&file).unwrap()) != without_style(&drawn) {
-            different.push(name);
-        }
+        expect_test::expect_file![crate_directory().join(format!("tests/cycles/{name}.svg"))]
+            .assert_eq(&drawn);
     }
-    assert!(different.is_empty(), "drawn differently: {different:?}");
 }
 
 #[test]

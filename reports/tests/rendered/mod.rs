@@ -56,6 +56,19 @@ pub(crate) fn rendered(outcome: RunOutcome) -> TestRun {
     run
 }
 
+/// A page without its style sheet, and with only the title and the description of each drawing.
+pub(crate) fn without_drawings(html: &str) -> String {
+    let (head, rest) = html.split_once("<style>").unwrap();
+    let mut parts = rest.split_once("</style>").unwrap().1.split("<svg ");
+    let mut page = [head, parts.next().unwrap()].concat();
+    for part in parts {
+        let (drawing, after) = part.split_once("</svg>").unwrap();
+        let described = drawing.find("<title").zip(drawing.find("</desc>"));
+        page.extend([described.map_or("", |(start, end)| &drawing[start..end + "</desc>".len()]), after]);
+    }
+    page
+}
+
 /// Checks that no input is interpreted as markup.
 pub(crate) fn assert_escaped(text: &str, what: &str) {
     let lower = text.to_lowercase();

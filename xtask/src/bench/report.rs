@@ -268,19 +268,17 @@ fn line(cells: impl IntoIterator<Item = String>) -> String {
 mod tests {
     use super::*;
 
-    /// With `UPDATE=1` it writes the pages again.
+    /// With `UPDATE_EXPECT=1` it writes the pages again.
     #[test]
     fn pages_show_the_figures_of_their_json_files() {
         let root = crate::root();
         for name in ["checker", "clients", "nemesis", "node", "node-memory", "recorder", "transactions"] {
-            let read = |extension| {
-                fs::read_to_string(root.join("bench").join(name).with_extension(extension)).unwrap()
+            let file = |extension| {
+                expect_test::expect_file![root.join("bench").join(name).with_extension(extension)]
             };
-            let report: Report = serde_json::from_str(&read("json")).unwrap();
-            if env::var_os("UPDATE").is_some() {
-                report.publish(root).unwrap();
-            }
-            assert_eq!((report.page(), report.json().unwrap()), (read("md"), read("json")));
+            let report: Report = serde_json::from_str(&file("json").data()).unwrap();
+            file("md").assert_eq(&report.page());
+            file("json").assert_eq(&report.json().unwrap());
         }
     }
 
