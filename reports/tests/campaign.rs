@@ -42,7 +42,7 @@ proptest! {
 }
 
 #[test]
-fn gravest_of_different_results_counts_and_is_flaky() {
+fn worst_of_different_results_counts_and_is_flaky() {
     let (header, planned, mut results) = campaign(1);
     results.push(results[0].clone());
     results[1].outcome = RunOutcome::Violation;

@@ -28,7 +28,7 @@ const BROWSER_STARTS: u32 = 3;
 
 /// Runs everything.
 pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
-    Bench::build(root)?.carry_out(Bench::everything)?;
+    Acceptance::build(root)?.carry_out(Acceptance::everything)?;
     kills(root)
 }
 
@@ -45,7 +45,7 @@ pub(crate) fn build(root: &Path, work: &Path, name: &str, features: &[&str]) -> 
 pub(crate) type Job<'a> = Box<dyn FnOnce() -> anyhow::Result<()> + Send + 'a>;
 
 /// The programs and the folder of the runs.
-pub(crate) struct Bench {
+pub(crate) struct Acceptance {
     root: PathBuf,
     shakedown: PathBuf,
     mutants: PathBuf,
@@ -56,7 +56,7 @@ pub(crate) struct Bench {
     count: AtomicU32,
 }
 
-impl Bench {
+impl Acceptance {
     /// Builds the binaries, and empties the folder of the runs.
     pub(crate) fn build(root: &Path) -> anyhow::Result<Self> {
         let work = root.join("target/acceptance");
@@ -77,7 +77,7 @@ impl Bench {
         mut self,
         jobs: impl FnOnce(&Self) -> anyhow::Result<Vec<Job<'_>>>,
     ) -> anyhow::Result<()> {
-        let result = jobs(&self).and_then(|jobs| crate::at_once(jobs.into_iter(), |job| job()));
+        let result = jobs(&self).and_then(|jobs| crate::in_parallel(jobs.into_iter(), |job| job()));
         self.stores.disable_cleanup(result.is_err());
         result
     }

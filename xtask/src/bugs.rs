@@ -58,7 +58,7 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     fs::create_dir_all(&store)?;
     let shakedown = binary.clone().map_or_else(|| acceptance::build(root, &store, "shakedown", &[]), Ok)?;
     let (all, are_right) = (bugs.len(), Mutex::new(BTreeMap::new()));
-    crate::at_once(bugs.into_iter(), |(name, bug)| {
+    crate::in_parallel(bugs.into_iter(), |(name, bug)| {
         let reproduce = |options: &[&str], seed: Option<u64>| {
             let mut command = Command::new(&shakedown);
             command.args(["reproduce", "--yes"]).args(options).arg(&name).arg("--out").arg(store.join(&name));

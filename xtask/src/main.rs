@@ -62,7 +62,7 @@ fn run(task: Task) -> anyhow::Result<()> {
 fn ci() -> anyhow::Result<()> {
     step("format", || cargo(&["fmt", "--all", "--check"]))?;
     step("tidy", || tidy::check(root()).and_then(|()| systems::check_page(root())))?;
-    let acceptance = step("programs of the acceptance runs", || acceptance::Bench::build(root()))?;
+    let acceptance = step("programs of the acceptance runs", || acceptance::Acceptance::build(root()))?;
     // Real runs wait more than they compute. The compiler and the model checker use the time that they leave.
     thread::scope(|scope| {
         let computed = scope.spawn(|| {
@@ -70,7 +70,7 @@ fn ci() -> anyhow::Result<()> {
             rustix::process::nice(LOWEST_PRIORITY)?;
             compute()
         });
-        let runs = step("acceptance", || acceptance.carry_out(acceptance::Bench::sample));
+        let runs = step("acceptance", || acceptance.carry_out(acceptance::Acceptance::sample));
         runs.and(computed.join().expect("a step panicked"))
     })?;
     if !has_go() {
@@ -110,7 +110,7 @@ fn compute() -> anyhow::Result<()> {
 }
 
 /// Does all jobs, two at a time: real runs wait more than they compute. Ends with the first error.
-fn at_once<J: Send>(
+fn in_parallel<J: Send>(
     jobs: impl Iterator<Item = J> + Send,
     work: impl Fn(J) -> anyhow::Result<()> + Sync,
 ) -> anyhow::Result<()> {

@@ -1,4 +1,4 @@
-//! The order of the anomalies of a verdict: the gravest and clearest comes first, because some readers see only that one.
+//! The order of the anomalies of a verdict: the worst and clearest comes first, because some readers see only that one.
 
 use history::{History, Nanos, Operations, RunEvent};
 

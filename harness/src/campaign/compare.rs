@@ -140,8 +140,8 @@ impl Comparison {
             exit_code: exit::VALID,
         };
         let codes: Vec<u8> = limits.iter().map(|limit| comparison.judge(limit)).collect();
-        let gravest = [exit::VIOLATION, exit::UNKNOWN].into_iter().find(|code| codes.contains(code));
-        comparison.exit_code = gravest.unwrap_or(exit::VALID);
+        let worst = [exit::VIOLATION, exit::UNKNOWN].into_iter().find(|code| codes.contains(code));
+        comparison.exit_code = worst.unwrap_or(exit::VALID);
         comparison
     }
 

@@ -10,7 +10,7 @@ use crate::campaign::retention::{self, Limits, State, Stored};
 use crate::exit;
 use crate::plan::arguments::duration;
 
-/// What is counted, the gravest first.
+/// What is counted, the worst first.
 const STATES: [(State, &str); 6] = [
     (State::Ended(RunOutcome::Violation), "violation"),
     (State::Ended(RunOutcome::Infrastructure), "infrastructure"),

@@ -47,7 +47,7 @@ pub(super) fn render(summary: &Summary, place: &str) -> Result<String, Serialize
 
 /// What was found in each cell, by its name.
 struct Findings<'a> {
-    /// The gravest finding.
+    /// The worst finding.
     groups: BTreeMap<&'a str, Group<'a>>,
     gone: Vec<GoneFailure<'a>>,
     place: &'a str,
@@ -64,14 +64,14 @@ impl<'a> Findings<'a> {
 
     fn case(&self, rows: &[&Row]) -> TestCase {
         let cell = &rows[0].planned.cell;
-        let gravest = rows.iter().map(|row| row.status).min().unwrap_or(Status::Passed);
-        let those: Vec<&Row> = rows.iter().copied().filter(|row| row.status == gravest).collect();
+        let worst = rows.iter().map(|row| row.status).min().unwrap_or(Status::Passed);
+        let those: Vec<&Row> = rows.iter().copied().filter(|row| row.status == worst).collect();
         let status = self.groups.get(cell.name.as_str()).map(|group| status(group, &those));
         let status = status.unwrap_or_else(TestCaseStatus::success);
         let mut case = test_case(cell, status, time(rows.iter().copied()));
         let seeds = those.iter().take(MAX_RUNS).map(|row| row.planned.seed.to_string());
         seeds.for_each(|seed| _ = case.add_property(Property::new("seed", seed)));
-        let output = self.output(&cell.name, gravest, &those);
+        let output = self.output(&cell.name, worst, &those);
         if !output.is_empty() {
             case.set_system_out(printable(&output));
         }
@@ -98,7 +98,7 @@ fn time<'a>(rows: impl Iterator<Item = &'a Row>) -> Duration {
     Duration::try_from_secs_f64(seconds).unwrap_or_default()
 }
 
-/// The status of the gravest runs.
+/// The status of the worst runs.
 fn status(group: &Group<'_>, rows: &[&Row]) -> TestCaseStatus {
     let status = match group.first().status {
         Status::Passed => return TestCaseStatus::success(),

@@ -31,7 +31,7 @@ pub(crate) struct Line {
 pub(crate) struct Field {
     /// The name of the cell.
     pub(crate) cell: String,
-    /// The gravest status.
+    /// The worst status.
     pub(crate) status: Status,
     /// How many runs have it.
     pub(crate) count: usize,

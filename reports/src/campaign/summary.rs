@@ -14,7 +14,7 @@ use crate::summary::outcome_words;
 /// How many campaigns the trend has.
 const NIGHTS: usize = 30;
 
-/// What became of a planned run, the gravest first.
+/// What became of a planned run, the worst first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Status {
@@ -33,7 +33,7 @@ pub enum Status {
 }
 
 impl Status {
-    /// All of them, the gravest first.
+    /// All of them, the worst first.
     pub const ALL: [Self; 6] =
         [Self::Failed, Self::Infrastructure, Self::NotRun, Self::Unknown, Self::Known, Self::Passed];
 
@@ -90,7 +90,7 @@ pub struct Row {
 pub struct Summary {
     /// The version of the format: 1.
     pub schema: u32,
-    /// The gravest status of all runs.
+    /// The worst status of all runs.
     pub outcome: Status,
     /// The header of the plan. Its known failures, nights and past include this campaign.
     pub plan: PlanHeader,
@@ -99,7 +99,7 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// Summarizes a campaign. Results may come in any order and more than once. If several results of a run differ, the gravest
+    /// Summarizes a campaign. Results may come in any order and more than once. If several results of a run differ, the worst
     /// counts and the run is flaky.
     pub fn of(plan: &PlanHeader, runs: &[PlannedRun], results: impl IntoIterator<Item = RunResult>) -> Self {
         let mut by_run: BTreeMap<u32, Vec<RunResult>> = BTreeMap::new();

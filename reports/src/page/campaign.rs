@@ -225,7 +225,7 @@ impl Field {
         trend::class(self.status)
     }
 
-    /// `✕ 2/5`: the gravest status, and how many runs have it.
+    /// `✕ 2/5`: the worst status, and how many runs have it.
     fn text(&self) -> String {
         let mark = match self.status {
             Status::Failed => "✕",

@@ -195,7 +195,7 @@ fn gone(summary: &Summary) -> [List; 3] {
     let mut flaky: Vec<Entry> = of(Gone::Flaky).collect();
     let is_ambiguous = |row: &&Row| row.flaky && row.planned.earlier.is_none();
     flaky.extend(summary.runs.iter().filter(is_ambiguous).map(|row| Entry {
-        sentence: "Several results of this run differ; the gravest one counts.".to_owned(),
+        sentence: "Several results of this run differ; the worst one counts.".to_owned(),
         links: vec![link(row)],
         ..named(&row.planned.cell.name, row.planned.cell.title())
     }));

@@ -1,4 +1,4 @@
-//! `shakedown reproduce` is one command, also on a machine that has neither the server nor its driver.
+//! A machine that has neither a server nor its driver: commands say what is missing, and `shakedown reproduce` installs it.
 
 use std::process::Command;
 
