@@ -158,7 +158,7 @@ pub(crate) async fn take_at_least(
                 return Ok(Times { count: times.len(), fastest, slowest });
             }
             (Some(fastest), _) => {
-                let what = format!("a probe took {fastest:.0?} over a link that should be late by {least:?}");
+                let what = format!("a probe took {fastest:.1?} over a link that should be late by {least:?}");
                 return Err(FaultError::NotVerified(what));
             }
             (None, _) if are_cut && Instant::now() > deadline => return Err(FaultError::links_are_cut()),

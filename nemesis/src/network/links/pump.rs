@@ -122,11 +122,15 @@ impl Pump {
                     }
                 }
                 () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {}
-                read = source.read(&mut buffer), if reads => match read {
-                    Ok(0) => self.end(Piece::End, rule),
-                    Ok(count) => self.take(&buffer[..count], rule),
-                    Err(_) => self.end(Piece::Reset, rule),
-                },
+                read = source.read(&mut buffer), if reads => {
+                    // The rule may have changed since its branch was polled, and before these bytes were sent.
+                    let rule = *self.view.rule.borrow();
+                    match read {
+                        Ok(0) => self.end(Piece::End, rule),
+                        Ok(count) => self.take(&buffer[..count], rule),
+                        Err(_) => self.end(Piece::Reset, rule),
+                    }
+                }
             }
         }
     }
@@ -286,4 +290,43 @@ async fn write_front(
 /// `numerator` of 2^32 parts of a duration.
 fn part_of(whole: Duration, numerator: u32) -> Duration {
     whole.mul_f64(f64::from(numerator) / f64::from(u32::MAX))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::Pin;
+    use std::sync::atomic::Ordering;
+    use std::task::{Context, Poll};
+
+    use tokio::io::ReadBuf;
+    use tokio::sync::watch;
+
+    use super::*;
+
+    /// Makes the link slow and sends a byte, both while it is polled, as another thread can.
+    struct SlowedSource(watch::Sender<Rule>);
+
+    impl AsyncRead for SlowedSource {
+        fn poll_read(
+            self: Pin<&mut Self>,
+            _: &mut Context<'_>,
+            buffer: &mut ReadBuf<'_>,
+        ) -> Poll<io::Result<()>> {
+            if self.0.send_replace(Rule { delay: Duration::from_millis(1), ..Rule::OPEN }) == Rule::OPEN {
+                buffer.put_slice(b"x");
+            }
+            Poll::Ready(Ok(()))
+        }
+    }
+
+    #[tokio::test]
+    async fn bytes_obey_the_rule_under_which_they_were_sent() {
+        let (rule, watched) = watch::channel(Rule::OPEN);
+        let mut view = LinkView::of_probe(Rule::OPEN);
+        view.rule = watched;
+        let mut received = Vec::new();
+        Pump::new(view.clone(), None, 0).run(SlowedSource(rule), &mut received).await.unwrap();
+        assert_eq!(received, b"x");
+        assert_eq!(view.counters.bytes_delayed.load(Ordering::Relaxed), 1);
+    }
 }
