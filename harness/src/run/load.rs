@@ -32,8 +32,6 @@ const MOST_PARTS: u32 = 1000;
 const PATIENT_PAUSE: Duration = Duration::from_millis(100);
 /// The pause after a skipped operation if the rate is unlimited.
 const SKIPPED_PAUSE: Duration = Duration::from_millis(1);
-/// How long a client that ignores hints about the leader stays with a node that served it, in election timeouts.
-const LOYAL_TIMEOUTS: u32 = 3;
 
 /// Creates the client of a process.
 pub(crate) type Connect =
@@ -76,8 +74,8 @@ impl Load {
         mut stop: watch::Receiver<bool>,
     ) -> anyhow::Result<u64> {
         let follow_hints = self.workload.follows_hints(worker, self.workers);
-        let loyalty = if follow_hints { Duration::ZERO } else { LOYAL_TIMEOUTS * self.election_timeout };
-        let mut home = Home::new(&self.client_nodes, self.seed, worker, loyalty, self.start);
+        let mut home =
+            Home::new(&self.client_nodes, self.seed, worker, follow_hints, self.election_timeout, self.start);
         let mut session = Session::open(self.clone(), worker, home.node().clone(), follow_hints)?;
         let mut alarm = Alarm::new().context("cannot create a timer")?;
         let (sequence, mut used) = (self.workload.properties().sequence.unwrap_or(1), 0);
@@ -103,7 +101,9 @@ impl Load {
             let is_served = session.perform(invocation, intended, false).await?;
             let now = self.recorder.clock().now();
             if is_served {
-                home.served(now);
+                if home.served(now) {
+                    session.go_to(home.node().clone())?;
+                }
                 continue;
             }
             let (pause, leaves) = home.refused(now);

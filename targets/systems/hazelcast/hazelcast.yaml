@@ -7,7 +7,7 @@ hazelcast:
     hazelcast.partition.count: 7
     # The cluster splits after some seconds without a heartbeat, and looks for its other part every 2 s. By default these take minutes.
     hazelcast.heartbeat.interval.seconds: 1
-    hazelcast.max.no.heartbeat.seconds: {value.split_after_s}
+    hazelcast.max.no.heartbeat.seconds: 5
     hazelcast.merge.first.run.delay.seconds: 2
     hazelcast.merge.next.run.delay.seconds: 2
     # A node does not repeat an operation on a map whose outcome is unknown.
