@@ -55,6 +55,16 @@ async fn nodes_that_need_each_other_are_started_together() {
 }
 
 #[tokio::test]
+async fn tried_start_does_not_wait_for_an_answer() {
+    let mut scene = Scene::new().await;
+    scene.cluster.system().needs_all = true;
+    let script = "pick follower as F; others as A; kill F A; try start F; kill F; try start F; start A";
+    let (summary, events) = scene.run_whole(&[scenario(script, FOR_EVER)]).await;
+    assert_eq!(details(&events, FaultPhase::Effect), ["all 7 steps were done"], "{events:#?}");
+    assert_eq!(summary.unhealed, [""; 0]);
+}
+
+#[tokio::test]
 async fn link_is_slow_though_its_opposite_direction_is_cut() {
     let mut scene = Scene::new().await;
     let script = "wait leader as L; others as R; cut R -> L; slow L -> R by 30ms; heal";

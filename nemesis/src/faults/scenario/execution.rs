@@ -299,6 +299,8 @@ impl Execution {
                     self.down.remove(&node);
                     format!("{node} ({identity}) answers")
                 }
+                // It stays among the nodes that are down, so the heal waits for its answer.
+                ProcessChange::TryStart => format!("{node} ({}) runs", start(cluster, &node).await?),
                 ProcessChange::Pause => self.pause(cluster, &node).await?,
                 ProcessChange::Resume => match self.paused.remove(&node) {
                     Some(identity) => resume(cluster.processes(), &node, identity).await?,

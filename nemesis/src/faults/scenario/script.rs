@@ -14,7 +14,7 @@
 //! isolate L                      from all other nodes
 //! slow E -> R by 80ms            or `by 0.5 units`
 //! reset L <-> R                  resets connections; bytes in flight are lost
-//! kill L · power L · term L · start L · pause L · resume L
+//! kill L · power L · term L · start L · try start L · pause L · resume L
 //! remove F · remove F at M       removes the member F, by a request to M or any node; its process may exit
 //! add F · add F at M             adds F again as a new member with empty data, and waits until it answers
 //! try remove F at M · try add F at M     one request to M, whatever its result is
@@ -113,6 +113,8 @@ pub(crate) enum ProcessChange {
     Power,
     Term,
     Start,
+    /// A start that does not wait for an answer.
+    TryStart,
     Pause,
     Resume,
 }

@@ -85,7 +85,7 @@ const A_WAIT: Expected = "`wait leader as L`, `wait new leader as L`, `wait L le
 const A_PICK: Expected = "`pick follower as F` or `pick 2 followers as A B`, with as many names";
 const A_WAY: Expected = "`L -> R` or `L <-> R`, with one or more names, or `clients`, on both sides";
 const A_CHANGE: Expected = "`remove F`, `remove F at M`, `add F` or `add F at M`";
-const A_TRY: Expected = "`try remove F at M` or `try add F at M`";
+const A_TRY: Expected = "`try remove F at M`, `try add F at M` or `try start F`";
 const A_SPAN: Expected = "a time, such as `2 units`, `1..3 units`, `300ms` or `1.5s`";
 const NAMES: Expected = "one or more names, which begin with a capital letter";
 
@@ -122,6 +122,7 @@ fn step(words: &[&str]) -> Result<Step, Expected> {
         ["pause", nodes @ ..] => Step::Process(ProcessChange::Pause, names(nodes)?),
         ["resume", nodes @ ..] => Step::Process(ProcessChange::Resume, names(nodes)?),
         ["remove" | "add", ..] => Step::Members(member_change(words, false)?),
+        ["try", "start", nodes @ ..] => Step::Process(ProcessChange::TryStart, names(nodes)?),
         ["try", words @ ..] => Step::Members(member_change(words, true).map_err(|_| A_TRY)?),
         ["sleep", length @ ..] => Step::Sleep(span(length)?),
         _ => return Err(A_STEP),
