@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use crate::links::FaultId;
 use crate::network::affected_links::nodes_of;
+use crate::schedule::Quorum;
 use crate::selection::quorum;
 use crate::{Cluster, Kind, Link, ProcessError, RequestError};
 
@@ -111,9 +112,18 @@ pub(crate) struct Request<'a> {
     pub(crate) seed: u64,
     /// Whether it waits for an event.
     pub(crate) at_event: bool,
+    pub(crate) quorum: Quorum,
 }
 
 impl Request<'_> {
+    /// Whether a majority is left without the nodes `gone` and the links `cut`. A run that must keep its majority does not
+    /// count on nodes that are still starting.
+    pub(crate) fn leaves_quorum(&self, cluster: &dyn Cluster, gone: &[NodeId], cut: &[Link]) -> bool {
+        let starting =
+            if self.quorum == Quorum::Never { cluster.processes().restarting() } else { Vec::new() };
+        quorum::is_left_after(cluster, &[gone, &starting].concat(), cut)
+    }
+
     /// Splits a selector such as `remove leader` into the variant of the fault and the choice of nodes or links.
     pub(crate) fn split_variant(&self) -> Result<Self, Skip> {
         let (variant, selector) = self.selector.split_once(' ').ok_or_else(|| self.unknown_selector())?;
@@ -162,7 +172,7 @@ impl Scope {
         nodes: &[NodeId],
         gone: &[NodeId],
     ) -> Self {
-        let leaves_quorum = quorum::is_left_after(cluster, gone, &[]);
+        let leaves_quorum = request.leaves_quorum(cluster, gone, &[]);
         Self { nodes: nodes.to_vec(), detail: request.describe(NODES_PREFIX, nodes), leaves_quorum }
     }
 
@@ -173,7 +183,7 @@ impl Scope {
         links: &[Link],
         cut: &[Link],
     ) -> Self {
-        let leaves_quorum = quorum::is_left_after(cluster, &[], cut);
+        let leaves_quorum = request.leaves_quorum(cluster, &[], cut);
         Self { nodes: nodes_of(links), detail: request.describe(LINKS_PREFIX, links), leaves_quorum }
     }
 

@@ -1,5 +1,6 @@
 //! Restores a cluster after any faults.
 
+use futures_util::future::join_all;
 use history::{FaultPhase, NodeId, RunEvent};
 
 use crate::fault::{FaultError, READY_LIMIT};
@@ -23,10 +24,10 @@ pub async fn heal_everything(cluster: &dyn Cluster, sink: &EventSink) -> Vec<Str
             Err(error) => unhealed.push(record(sink, error).await),
         }
     }
-    for node in going {
-        if let Err(error) = answers(cluster, &node).await {
-            unhealed.push(record(sink, error).await);
-        }
+    // Nodes that never answer use up their time limits together.
+    let waits = going.iter().map(|node| answers(cluster, node));
+    for error in join_all(waits).await.into_iter().filter_map(Result::err) {
+        unhealed.push(record(sink, error).await);
     }
     let links: Vec<Link> = cluster.links().stats().into_keys().collect();
     if let Err(error) = link_probes::all_pass(cluster.links(), &links).await {

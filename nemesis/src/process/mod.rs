@@ -391,6 +391,12 @@ impl Processes {
         self.is_running(node) && !self.is_paused(node)
     }
 
+    /// The nodes that were started again, and have not answered yet.
+    pub(crate) fn restarting(&self) -> Vec<NodeId> {
+        let state = self.state.borrow();
+        state.nodes.iter().filter(|(_, state)| state.is_restarting).map(|(node, _)| node.clone()).collect()
+    }
+
     /// The output files of a node.
     pub fn outputs(&self, node: &NodeId) -> BTreeSet<PathBuf> {
         let of = |state: &NodeState| [state.command.stdout.clone(), state.command.stderr.clone()].into();

@@ -78,7 +78,10 @@ pub(crate) async fn start(cluster: &dyn Cluster, node: &NodeId) -> Result<Identi
     match cluster.processes().identity(node) {
         Some(running) => Ok(running),
         None if cluster.processes().is_away(node) => Err(ProcessError::NoMember(node.clone())),
-        None => cluster.processes().launch(node).await,
+        None => {
+            cluster.processes().modify(node, |state| state.is_restarting = true);
+            cluster.processes().launch(node).await
+        }
     }
 }
 
@@ -100,10 +103,8 @@ pub(crate) async fn bring_up(cluster: &dyn Cluster, node: &NodeId) -> Result<Ide
 async fn start_and_wait(cluster: &dyn Cluster, node: &NodeId) -> Result<Identity, FaultError> {
     let processes = cluster.processes();
     let identity = start(cluster, node).await?;
-    if processes.is_paused(node) {
-        return Ok(identity);
-    }
-    let ready = cluster.wait_ready(node, READY_LIMIT).await;
+    let ready = if processes.is_paused(node) { Ok(()) } else { cluster.wait_ready(node, READY_LIMIT).await };
+    processes.modify(node, |state| state.is_restarting = ready.is_err());
     if processes.guardian_died() {
         return Err(ProcessError::Guardian { node: node.clone(), source: GuardianError::Gone }.into());
     }

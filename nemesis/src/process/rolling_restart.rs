@@ -17,7 +17,6 @@ use crate::process::kill::End;
 use crate::process::procfs::{Identity, Image};
 use crate::process::restart::bring_up;
 use crate::rng::SeededRng;
-use crate::selection::quorum;
 use crate::selection::victims::Victims;
 use crate::{Cluster, Kind};
 
@@ -70,7 +69,7 @@ impl Fault for RollingRestart {
         let chosen = Victims::choose(request, cluster, eligible).await?.nodes;
         let nodes = SeededRng::new(request.seed).shuffled(&chosen);
         let leaves_quorum =
-            nodes.iter().all(|node| quorum::is_left_after(cluster, std::slice::from_ref(node), &[]));
+            nodes.iter().all(|node| request.leaves_quorum(cluster, std::slice::from_ref(node), &[]));
         let mut scope = Scope { leaves_quorum, ..Scope::of_nodes(request, cluster, &nodes, &[]) };
         if let Some(upgrade) = &upgrade {
             scope = scope.with(format_args!("to {}", upgrade.path.display()));

@@ -36,6 +36,8 @@ pub(super) struct NodeState {
     pub(super) tolerated: Option<[u64; 2]>,
     /// The tolerated parts of its logs: file, begin and end.
     pub(super) tolerated_logs: Vec<(PathBuf, Range<u64>)>,
+    /// Whether a fault has started it again, and it has not answered since.
+    pub(super) is_restarting: bool,
     /// The number of starts.
     pub(super) starts: u32,
     /// Held during a change of the process, so that a restart and a pause do not interfere.
@@ -83,6 +85,7 @@ impl NodeState {
             clock: None,
             place: Place::default(),
             removal: None,
+            is_restarting: false,
             downgrade: Downgrade::default(),
         }
     }

@@ -202,6 +202,7 @@ impl Record {
             selector,
             seed: scheduled.seed,
             at_event: self.nemesis.trigger().is_some(),
+            quorum: self.runner.rules.quorum,
         }
     }
 

@@ -220,6 +220,28 @@ async fn overlapping_fault_that_breaks_the_quorum_is_skipped_with_quorum_never()
 }
 
 #[tokio::test]
+async fn restarted_node_is_part_of_the_quorum_only_when_it_has_answered() {
+    let mut scene = Scene::new().await;
+    let meeting = std::sync::Arc::new(tokio::sync::Barrier::new(2));
+    scene.cluster.system().meeting = Some(meeting.clone());
+    let faults = [
+        fault(Duration::ZERO, A_WHILE, Kind::Kill, "nodes n2"),
+        fault(Duration::from_secs(1), FOR_EVER, Kind::Pause, "nodes n1"),
+    ];
+    let handle = scene.run_with(&faults, Quorum::Never);
+    let skipped = scene.phase(1, FaultPhase::Skipped).await;
+    assert!(skipped.contains("no majority would be left beside nodes n1"), "{skipped}");
+    scene.cluster.system().meeting = None;
+    within(meeting.wait()).await;
+    scene.phase(0, FaultPhase::Healed).await;
+    scene.end(handle).await;
+    scene.stop.send_replace(false);
+    let handle = scene.run_with(&[fault(Duration::ZERO, FOR_EVER, Kind::Pause, "nodes n1")], Quorum::Never);
+    scene.phase(0, FaultPhase::Verified).await;
+    scene.end(handle).await;
+}
+
+#[tokio::test]
 async fn paused_node_can_be_killed_and_restarted() {
     let mut scene = Scene::new().await;
     let faults = [
@@ -266,6 +288,13 @@ async fn crash_is_unexpected_and_healed_at_the_end() {
     assert_eq!(heal_everything(&*scene.cluster, &scene.ground.sink).await, [""; 0]);
     assert_eq!(heal_everything(&*scene.cluster, &scene.ground.sink).await, [""; 0]);
     assert!(scene.cluster.processes.is_active(&n(2)));
+}
+
+#[tokio::test]
+async fn last_heal_waits_for_all_nodes_at_the_same_time() {
+    let scene = Scene::new().await;
+    scene.cluster.system().meeting = Some(tokio::sync::Barrier::new(NODES).into());
+    assert_eq!(within(heal_everything(&*scene.cluster, &scene.ground.sink)).await, [""; 0]);
 }
 
 #[tokio::test]

@@ -68,6 +68,8 @@ pub(crate) struct Behaviour {
     pub(crate) ends_late: bool,
     /// Whether a node answers only while all nodes run.
     pub(crate) needs_all: bool,
+    /// Where all who wait for a node meet first.
+    pub(crate) meeting: Option<Arc<tokio::sync::Barrier>>,
     /// The time until which it refuses operations.
     pub(crate) refuses_until: Option<Instant>,
     /// Whether it does not answer operations instead.
@@ -232,6 +234,10 @@ impl Cluster for Beating {
         let answers = async || {
             !self.processes.is_paused(node) && tokio::net::TcpStream::connect(upstream).await.is_ok()
         };
+        let meeting = self.system().meeting.clone();
+        if let Some(meeting) = meeting {
+            meeting.wait().await;
+        }
         if self.system().needs_all && (1..=NODES).any(|i| self.processes.identity(&n(i)).is_none()) {
             return Err(format!("{node} waits for the others"));
         }
