@@ -5,6 +5,8 @@ set -eu
 server=$1 data=$2 index=$3
 shift 3
 mariadb=$(dirname "$0")/mariadb.sh
+# The server looks for `wsrep_sst_slow` there.
+PATH=$PATH:$(dirname "$0")
 
 # Only the first start of the first node creates a cluster. A later one would create a second cluster beside the first.
 if [ "$index" = 1 ] && [ ! -e "$data/database" ]; then
