@@ -204,6 +204,11 @@ pub trait Cluster: Send + Sync + 'static {
     /// The time in which the system notices a failure: its election timeout. Durations of faults scale with it.
     fn election_timeout(&self) -> Duration;
 
+    /// How long a healing change of members may be refused because other faults have broken the quorum.
+    fn change_limit(&self) -> Duration {
+        Duration::from_secs(30)
+    }
+
     /// How long clients wait for an answer. No trigger holds one that long.
     fn request_timeout(&self) -> Duration {
         Duration::from_secs(1)

@@ -21,8 +21,6 @@ use crate::process::restart::bring_up;
 use crate::selection::quorum;
 use crate::{Cluster, Operation, RequestError};
 
-/// How long a healing change of members may be refused because other faults have broken the quorum.
-const CHANGE_LIMIT: Duration = Duration::from_secs(30);
 /// The same for the removal of a node, in election timeouts. No other fault starts meanwhile.
 const LEAVE_UNITS: u32 = 50;
 
@@ -115,7 +113,7 @@ pub(crate) async fn rejoin(
     let processes = cluster.processes();
     if processes.is_away(node) {
         end(cluster, node).await?;
-        let make = async |operation: &Operation| change(cluster, operation, at, CHANGE_LIMIT).await;
+        let make = async |operation: &Operation| change(cluster, operation, at, cluster.change_limit()).await;
         make(&Operation::Remove { node: node.clone() }).await?;
         processes.empty(node, &cluster.data(node)).await?;
         let added = make(&Operation::Add { node: node.clone() }).await?;
@@ -124,7 +122,7 @@ pub(crate) async fn rejoin(
         processes.set_place(node, Place::Joining);
     }
     join(cluster, node).await?;
-    change(cluster, &Operation::Promote { node: node.clone() }, None, CHANGE_LIMIT).await?;
+    change(cluster, &Operation::Promote { node: node.clone() }, None, cluster.change_limit()).await?;
     processes.set_place(node, Place::Returning);
     let listed = majority_lists(cluster, node).await?;
     processes.stop_tolerating_failures(node);
@@ -244,7 +242,9 @@ async fn lists(
             Err(error) => Err(error.about(format_args!("{asked} does not list the members"))),
         }
     };
-    repeat(CHANGE_LIMIT, members).await.map_err(|error| error.about(format_args!("{node} was added, but")))
+    repeat(cluster.change_limit(), members)
+        .await
+        .map_err(|error| error.about(format_args!("{node} was added, but")))
 }
 
 /// Starts a new member. It may exit when another fault cuts it off from the others; then it is started again.
@@ -281,5 +281,5 @@ async fn majority_lists(cluster: &dyn Cluster, node: &NodeId) -> Result<String, 
         // The change itself was answered, and a new member may need long to catch up.
         Err(RequestError::Refused(format!("{node} was added and started, but {reason}")))
     };
-    repeat(CHANGE_LIMIT, agreement).await
+    repeat(cluster.change_limit(), agreement).await
 }

@@ -50,15 +50,19 @@ async fn removed_node_rejoins_as_a_new_member_with_empty_data() {
     scene.flows().await;
 }
 
-/// Removes the leader, and ends the run while the system makes no changes of members. Returns the last phases of the
-/// fault after its heal, with the mark of a failure of the system, and the last detail.
-async fn end_without_changes(silent: bool, refuses: Duration) -> (Vec<(FaultPhase, Option<bool>)>, String) {
+/// Removes the leader, and ends the run while the system makes no changes of members. Returns the phases of the
+/// fault after its first heal was skipped, with the mark of a failure of the system, and the last detail.
+async fn end_without_changes(silent: bool, recovers: bool) -> (Vec<(FaultPhase, Option<bool>)>, String) {
     let mut scene = Scene::new().await;
     let (handle, _) = scene.begin(Kind::Membership, "remove leader").await;
     scene.cluster.system().is_silent = silent;
-    scene.cluster.system().refuses_until = Some(Instant::now() + refuses);
+    scene.cluster.system().refuses_until = (!silent).then(|| Instant::now() + FOR_EVER);
+    scene.cluster.system().change_limit = Some(Duration::from_secs(8));
     scene.stop.send_replace(true);
-    scene.phase(0, FaultPhase::Healing).await;
+    scene.phase(0, FaultPhase::Skipped).await;
+    if recovers {
+        scene.cluster.system().refuses_until = None;
+    }
     assert_eq!(handle.await.unwrap().unhealed, [""; 0], "the run goes on without the member");
     let (mut phases, mut last) = (Vec::new(), String::new());
     while let Ok(event) = scene.ground.events.try_recv() {
@@ -72,17 +76,15 @@ async fn end_without_changes(silent: bool, refuses: Duration) -> (Vec<(FaultPhas
 
 #[tokio::test]
 async fn member_that_is_not_added_again_is_a_failure_only_without_an_answer() {
-    /// Longer than the first attempt lasts, and shorter than both.
-    const FIRST_ATTEMPT: Duration = Duration::from_secs(40);
     let (refused, late, silent) = tokio::join!(
-        end_without_changes(false, FOR_EVER),
-        end_without_changes(false, FIRST_ATTEMPT),
-        end_without_changes(true, Duration::ZERO),
+        end_without_changes(false, false),
+        end_without_changes(false, true),
+        end_without_changes(true, false),
     );
-    assert_eq!(refused.0, [(FaultPhase::Skipped, None); 2]);
+    assert_eq!(refused.0, [(FaultPhase::Skipped, None)]);
     assert_eq!(refused.1, "n1 was not added again: add n1: the system is busy");
-    assert_eq!(late.0, [(FaultPhase::Skipped, None), (FaultPhase::Healed, None)], "{}", late.1);
-    assert_eq!(silent.0, [(FaultPhase::Skipped, None), (FaultPhase::Failed, Some(true))]);
+    assert_eq!(late.0, [(FaultPhase::Healed, None)], "{}", late.1);
+    assert_eq!(silent.0, [(FaultPhase::Failed, Some(true))]);
     assert_eq!(silent.1, "add n1: timeout");
 }
 

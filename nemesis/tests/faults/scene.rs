@@ -68,6 +68,7 @@ pub(crate) struct Behaviour {
     pub(crate) ends_late: bool,
     /// Whether a node answers only while all nodes run.
     pub(crate) needs_all: bool,
+    pub(crate) change_limit: Option<Duration>,
     /// Where all who wait for a node meet first.
     pub(crate) meeting: Option<Arc<tokio::sync::Barrier>>,
     /// The time until which it refuses operations.
@@ -208,6 +209,10 @@ impl Cluster for Beating {
     async fn settle(&self, nodes: &[NodeId], _limit: Duration) -> Result<(), String> {
         let down = nodes.iter().find(|node| !self.processes.is_active(node));
         down.map_or(Ok(()), |down| Err(format!("{down} does not answer")))
+    }
+
+    fn change_limit(&self) -> Duration {
+        self.system().change_limit.unwrap_or(LIMIT)
     }
 
     fn election_timeout(&self) -> Duration {
