@@ -173,3 +173,19 @@ fn bug_is_new_then_fixed_then_back_and_a_build_that_cannot_start_says_why() {
     );
     assert!(page.contains("on 2026-12-22: started."), "{page}");
 }
+
+#[test]
+fn expected_violation_that_does_not_come_is_not_called_a_violation() {
+    let directory = folder();
+    let correct = CAMPAIGN.split("\n\n[[cells]]\ntarget = \"liar\"\nlabel").next().unwrap();
+    let campaign =
+        correct.replace("seeds = 3", "seeds = 1").replace("broken/", "liar/") + "\nexpect = \"violation\"\n";
+    fs::write(directory.path().join("campaign.toml"), campaign).unwrap();
+    let output = shakedown(directory.path(), &["campaign", "--config", "campaign.toml"]);
+    let text = said(&output);
+    assert!(
+        text.contains("Missed liar/counter") && text.contains("expected violation, but found none"),
+        "{text}"
+    );
+    assert_eq!(output.status.code(), Some(1));
+}

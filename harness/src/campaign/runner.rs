@@ -253,7 +253,11 @@ impl<'a> Work<'a> {
         state.done += 1;
         state.counts[status as usize] += 1;
         let counted = state.counted();
-        if status != Status::Passed {
+        if status == Status::Failed && result.outcome != RunOutcome::Violation {
+            let text =
+                format!("{} seed {}: expected {}, but found none", run.cell.name, run.seed, run.expect);
+            self.progress.line("Missed", &text);
+        } else if status != Status::Passed {
             let kinds = if result.kinds.is_empty() { &result.reason } else { &result.kinds.join(", ") };
             let text = format!("{} seed {}: {kinds}", run.cell.name, run.seed);
             self.progress.line(word(status), &text);
