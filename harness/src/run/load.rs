@@ -28,8 +28,10 @@ use super::recorder::Recorder;
 const PATIENT_ATTEMPTS: u32 = 40;
 /// The most operations for one result that a system returns in parts.
 const MOST_PARTS: u32 = 1000;
-/// The pause between two attempts.
+/// The shortest pause between two attempts.
 const PATIENT_PAUSE: Duration = Duration::from_millis(100);
+/// How long the attempts last at least, in election timeouts: a node that was healed last may refuse them for some.
+const PATIENT_TIMEOUTS: u32 = 10;
 /// The pause after a skipped operation if the rate is unlimited.
 const SKIPPED_PAUSE: Duration = Duration::from_millis(1);
 
@@ -169,6 +171,7 @@ impl Load {
         is_final: bool,
     ) -> anyhow::Result<bool> {
         let mut session = Session::open(self.clone(), process, home, true)?;
+        let pause = PATIENT_PAUSE.max(self.election_timeout * PATIENT_TIMEOUTS / PATIENT_ATTEMPTS);
         for template in templates.iter().filter(|template| self.is_wanted(template)) {
             let (mut answered, mut attempts, mut parts) = (false, 0, 0);
             while attempts < PATIENT_ATTEMPTS && parts < MOST_PARTS {
@@ -181,7 +184,7 @@ impl Load {
                     parts += 1;
                 } else {
                     attempts += 1;
-                    tokio::time::sleep(PATIENT_PAUSE).await;
+                    tokio::time::sleep(pause).await;
                 }
             }
             // The rest is skipped for a node that does not answer.

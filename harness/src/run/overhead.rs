@@ -184,4 +184,31 @@ mod tests {
         drop(load);
         ending.wait().await.unwrap();
     }
+
+    struct Refusing;
+
+    impl Client for Refusing {
+        fn invoke<'a>(&'a mut self, _: &'a Request) -> Pending<'a> {
+            Box::pin(ready(Completion::Fail("not yet".into())))
+        }
+    }
+
+    #[tokio::test]
+    async fn final_reads_wait_for_a_node_that_needs_some_election_timeouts() {
+        let (dir, clock) = (tempfile::tempdir().unwrap(), Clock::start());
+        let (recorder, ending) = Recorder::start(&RunPaths::new(dir.path()), &header(clock), clock).unwrap();
+        let mut load = load(Plan { clients: 1, rate: 0.0, time: Duration::ZERO }, recorder);
+        load.election_timeout = Duration::from_secs(1);
+        let is_back = move || clock.now() > Nanos::from_millis(5000);
+        load.connect = Box::new(move |_| Ok(if is_back() { Box::new(Ready) } else { Box::new(Refusing) }));
+        let (load, templates) = (Arc::new(load), Arc::new(Register.final_templates(1)));
+        load.clone()
+            .final_reads(templates.clone(), 0, NodeId::numbered(1), watch::channel(false).1)
+            .await
+            .unwrap();
+        let counts = load.recorder.counts().clone();
+        drop(load);
+        ending.wait().await.unwrap();
+        assert_eq!(counts.ok.load(Ordering::Relaxed), templates.len() as u64);
+    }
 }
