@@ -34,7 +34,7 @@ terminated = Event()
 signal.signal(signal.SIGTERM, lambda *_: terminated.set())
 etcd = subprocess.Popen(["etcd", *(f"--{name}={value}" for name, value in ETCD.items())])
 patroni = subprocess.Popen([PATRONI, CONFIGURATION])
-# Patroni can exit if etcd has no quorum while it starts. It is started again, as by its unit of systemd. A later exit is a crash.
+# Patroni can exit if etcd has no quorum while it starts. It is started again, as systemd does. A later exit is a crash.
 while not has_started():
     time.sleep(0.2)
     if terminated.is_set():
