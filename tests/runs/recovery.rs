@@ -124,3 +124,15 @@ fn crash_ends_the_load_of_a_run_with_fail_fast() {
         "the load lasted ten minutes"
     );
 }
+
+#[test]
+fn stale_read_that_the_claim_allows_does_not_end_the_load() {
+    let dir = folder();
+    let claim = "claim = \"monotonic-reads\"\nnodes   = 3";
+    store(dir.path(), &[("*self.node.read(self.path)", "404, b\"\"")], &[("nodes   = 3", claim)]);
+    let line = "run store.toml --workload register --nemesis none --time-limit 5s --fail-fast";
+    let output = typed(dir.path(), line);
+    let (events, _) = read_run_events(&latest(dir.path()).nemesis()).unwrap();
+    assert!(!events.iter().any(|event| matches!(event, RunEvent::FailedFast { .. })), "{}", said(&output));
+    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
+}

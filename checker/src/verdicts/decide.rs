@@ -46,6 +46,7 @@ pub fn decide(
         recorded: Some((history, events)),
         infrastructure,
         interrupted: interrupted(info, events),
+        has_failed_fast: events.iter().any(|event| matches!(event, RunEvent::FailedFast { .. })),
         advice: advice(info, &history.operations, events, required, &measured),
     };
     let mut verdict = Verdict {
@@ -78,6 +79,8 @@ struct Context<'a> {
     infrastructure: Vec<String>,
     /// When the user interrupted the run.
     interrupted: Option<String>,
+    /// Whether `--fail-fast` ended the load.
+    has_failed_fast: bool,
     /// What to change when the coverage is too low.
     advice: Option<String>,
 }
@@ -159,6 +162,10 @@ fn outcome(verdict: &Verdict, context: &Context<'_>) -> (RunOutcome, String) {
     if let Some(check) = unfinished {
         let why = check.note.as_deref().unwrap_or("it had no result");
         return (RunOutcome::Unknown, format!("The check `{}` could not decide: {why}.", check.name));
+    }
+    if context.has_failed_fast {
+        let reason = "--fail-fast ended the load at a violation that these checks do not confirm. Repeat the run without it.";
+        return (RunOutcome::Unknown, reason.to_owned());
     }
     if let Some(missing) = verdict.coverage.missing.first() {
         let advice = context.advice.iter().map(|advice| format!(" {advice}")).collect::<String>();
@@ -322,6 +329,20 @@ mod tests {
             assert_eq!(found, outcome, "{reason}");
             assert!(reason.contains(words), "{reason}");
         }
+    }
+
+    #[test]
+    fn load_that_ended_at_an_unconfirmed_violation_is_not_valid() {
+        let (time, info) = (Nanos::default(), RunInfo { nemesis: Vec::new(), ..info() });
+        let events = [
+            RunEvent::Recovered { time, after: time },
+            RunEvent::LogsSearched { time, lines: 1 },
+            RunEvent::FailedFast { time },
+        ];
+        let outcome = |events| {
+            decide(&info, &History::default(), events, Ok(Vec::new()), &Requirements::default()).outcome
+        };
+        assert_eq!((outcome(&events[..2]), outcome(&events)), (RunOutcome::Valid, RunOutcome::Unknown));
     }
 
     #[test]

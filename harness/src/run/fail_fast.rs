@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use checker::{Budget, CheckOutcome, RunOutcome, Verdict, raft_trace, run_health};
+use checker::{Budget, CheckOutcome, Claim, RunOutcome, Verdict, raft_trace, run_health};
 use history::{RunPaths, read_run_events};
 use tokio::sync::watch;
 
@@ -34,7 +34,9 @@ impl FailFast {
         progress: &Progress,
     ) -> anyhow::Result<Self> {
         let is_over = Arc::new(AtomicBool::new(false));
-        let (flag, model) = (is_over.clone(), plan.workload.model());
+        // The incremental check knows only linearizability, and a system may claim less.
+        let model = plan.workload.model().filter(|_| plan.claim() == Claim::Linearizable.name());
+        let flag = is_over.clone();
         let (paths, stop, progress) = (paths.clone(), stop.clone(), progress.clone());
         let ignores_traces = plan.options.ignore_traces;
         let judge = move || {
