@@ -215,8 +215,9 @@ impl Checked<'_> {
     fn tally(&self, keys: usize, undecided: usize) -> String {
         let valid = self.are_legal.iter().filter(|is_legal| **is_legal == Ok(true)).count();
         let (are, violated) = (if valid == 1 { "is" } else { "are" }, keys - valid - undecided);
-        let violated = if violated > 0 { format!("{} violated, ", grouped(violated)) } else { String::new() };
-        let [valid, keys, undecided] = [valid, keys, undecided].map(grouped);
+        let violated =
+            if violated > 0 { format!("{} violated, ", grouped(violated as u64)) } else { String::new() };
+        let [valid, keys, undecided] = [valid, keys, undecided].map(|number| grouped(number as u64));
         format!("{valid} of {keys} keys {are} valid, {violated}{undecided} undecided")
     }
 }

@@ -1,5 +1,7 @@
 //! Text for explanations: processes, values, numbers.
 
+use history::text::shortened;
+pub(crate) use history::text::{capitalized, count, grouped};
 use history::{Nanos, Operation, Operations, ValueId, Values};
 use serde_json::Value;
 
@@ -112,12 +114,6 @@ pub(crate) fn duration(time: Nanos) -> String {
     }
 }
 
-/// The text with a capital letter at its beginning.
-pub(crate) fn capitalized(text: &str) -> String {
-    let mut characters = text.chars();
-    characters.next().map_or_else(String::new, |first| first.to_uppercase().chain(characters).collect())
-}
-
 /// The process of an operation and its node: `process 3 (via n2)`.
 pub(crate) fn who(operation: &Operation) -> String {
     match &operation.node {
@@ -130,19 +126,6 @@ pub(crate) fn who(operation: &Operation) -> String {
 /// The number of an operation in the recorded file: `#12`. An assumed operation has none.
 pub(crate) fn number(operation: &Operation) -> String {
     if operation.is_assumed() { "the initial state".to_owned() } else { format!("#{}", operation.index) }
-}
-
-/// `1 operation`, `2 operations`.
-pub(crate) fn count(number: usize, noun: &str) -> String {
-    if number == 1 { format!("1 {noun}") } else { format!("{number} {noun}s") }
-}
-
-/// A number with thousands separators: `12,345`.
-pub(crate) fn grouped(number: usize) -> String {
-    if number < 1000 {
-        return number.to_string();
-    }
-    format!("{},{:03}", grouped(number / 1000), number % 1000)
 }
 
 /// The noun for an operation of a function: `write`, `compare-and-set`.
@@ -166,11 +149,7 @@ pub(crate) fn show_value(values: &Values, id: ValueId) -> String {
 
 /// JSON, cut after 60 characters: a history may contain values of any size.
 pub(crate) fn shorten(value: &Value) -> String {
-    let text = value.to_string();
-    if text.chars().count() <= SHOWN_CHARS {
-        return text;
-    }
-    text.chars().take(SHOWN_CHARS).chain(['…']).collect()
+    shortened(&value.to_string(), SHOWN_CHARS)
 }
 
 /// The maximum number of characters of a value.
@@ -181,11 +160,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-
-    #[test]
-    fn large_numbers_have_separators() {
-        assert_eq!([0, 999, 1000, 1_000_050].map(grouped), ["0", "999", "1,000", "1,000,050"]);
-    }
 
     #[test]
     fn times_have_the_decimals_that_distinguish_them() {

@@ -8,6 +8,7 @@
 use std::time::Duration;
 
 use history::Nanos;
+use history::text::count;
 
 use crate::plan::Plan;
 
@@ -40,13 +41,11 @@ pub(crate) enum Probe {
 
 /// A description of the size of a plan.
 pub(crate) fn size(plan: &Plan) -> String {
-    let number = |count: usize, what: &str| format!("{count} {what}{}", if count == 1 { "" } else { "s" });
     let keys = match plan.options.keys.len() {
         0 => "all keys".to_owned(),
-        count => number(count, "key"),
+        keys => count(keys, "key"),
     };
-    let (faults, clients) =
-        (number(plan.schedule.len(), "fault"), number(plan.concurrency as usize, "client"));
+    let (faults, clients) = (count(plan.schedule.len(), "fault"), count(plan.concurrency as usize, "client"));
     format!("{faults}, {} s, {clients}, {keys}", plan.time_limit().as_secs_f64())
 }
 

@@ -31,6 +31,8 @@ mod plain;
 pub mod run;
 pub mod run_event;
 mod stamp;
+#[doc(hidden)]
+pub mod text;
 pub mod threads;
 pub mod time;
 pub mod timeline;

@@ -17,7 +17,7 @@ use history::Outcome;
 
 use self::ring::{Arrow, Place, Ring};
 use crate::svg::{Anchor, Figure, Svg, bold_width, text_width};
-use crate::text::{clip_label, printable, span};
+use crate::text::{printable, shortened, span};
 
 /// The height of a box above its micro-operations, of each micro-operation, and below them.
 const HEADER: f64 = 30.0;
@@ -240,7 +240,7 @@ fn fit_value(value: &str, limit_px: f64, width: fn(&str) -> f64) -> String {
 
 /// Shortens a key or value of the history.
 fn short(text: &str, characters: usize) -> String {
-    clip_label(&printable(text), characters)
+    shortened(&printable(text), characters)
 }
 
 /// Shortens a text to a width.
@@ -249,7 +249,7 @@ fn fit(text: &str, limit_px: f64, width: fn(&str) -> f64) -> String {
     let mut characters = text.chars().count();
     while width(&shown) > limit_px && characters > 0 {
         characters -= 1;
-        shown = clip_label(text, characters);
+        shown = shortened(text, characters);
     }
     shown
 }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 use checker::{RunOutcome, Verdict};
 use history::{History, Operation, Outcome, RunPaths, read_history};
 
-use crate::text::{clip_label, count, plural, wrapped};
+use crate::text::{grouped, plural, shortened, wrapped};
 
 /// The part of a text that is compared and shown, in characters.
 const TEXT_CHARACTERS: usize = 300;
@@ -95,7 +95,7 @@ impl Errors {
 
     /// `5,312 of 10,688 operations did not succeed`.
     pub(crate) fn total(&self) -> String {
-        format!("{} of {} operations did not succeed", count(self.unsuccessful), count(self.operations))
+        format!("{} of {} operations did not succeed", grouped(self.unsuccessful), grouped(self.operations))
     }
 
     /// The most frequent errors as text for terminals; empty without errors.
@@ -107,7 +107,7 @@ impl Errors {
         for row in self.rows.iter().take(MAX_LINES) {
             let first = format!("  {:>5}  ", row.share);
             let margin = " ".repeat(first.len());
-            out += &wrapped(&first, &margin, &clip_label(&row.text, LINE_CHARACTERS), width);
+            out += &wrapped(&first, &margin, &shortened(&row.text, LINE_CHARACTERS), width);
             let places = format!("{}: {}; via {}", row.operations(), row.functions, row.nodes);
             out += &wrapped(&margin, &margin, &places, width);
         }
@@ -148,7 +148,7 @@ fn tally(names: &BTreeMap<String, u64>) -> String {
     let others: u64 = names.iter().skip(MAX_NAMES).map(|(_, count)| count).sum();
     names.truncate(MAX_NAMES);
     names.extend((others > 0).then_some(("others", others)));
-    let words = names.iter().map(|(name, number)| format!("{} {}", clip_label(name, 40), count(*number)));
+    let words = names.iter().map(|(name, number)| format!("{} {}", shortened(name, 40), grouped(*number)));
     words.collect::<Vec<_>>().join(", ")
 }
 
@@ -156,7 +156,7 @@ fn tally(names: &BTreeMap<String, u64>) -> String {
 fn text(operation: &Operation) -> String {
     let words = operation.error.as_deref().unwrap_or_default().split_whitespace();
     match words.collect::<Vec<_>>().join(" ") {
-        text if !text.is_empty() => clip_label(&text, TEXT_CHARACTERS),
+        text if !text.is_empty() => shortened(&text, TEXT_CHARACTERS),
         _ if operation.ret.is_none() => "no answer before the end of the run".to_owned(),
         _ => "no reason recorded".to_owned(),
     }

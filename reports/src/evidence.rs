@@ -5,7 +5,7 @@ use history::{Operation, Outcome};
 use serde_json::Value;
 
 use crate::op::label;
-use crate::text::{clip_label, value};
+use crate::text::{shortened, value};
 
 /// How many values of an observation are named.
 const MAX_VALUES: usize = 3;
@@ -41,7 +41,7 @@ impl<'a> Evidence<'a> {
         let observation = self.observations.iter().find(|seen| seen.operation == operation.index)?;
         let parts = [("has", &observation.has), ("lacks", &observation.lacks)];
         let part = |(verb, values): (&str, &Vec<String>)| {
-            let named = values.iter().take(MAX_VALUES).map(|value| clip_label(value, VALUE_CHARACTERS));
+            let named = values.iter().take(MAX_VALUES).map(|value| shortened(value, VALUE_CHARACTERS));
             let more = if values.len() > MAX_VALUES { ", …" } else { "" };
             (!values.is_empty()).then(|| format!("{verb} {}{more}", named.collect::<Vec<_>>().join(", ")))
         };
@@ -57,7 +57,7 @@ impl<'a> Evidence<'a> {
         let is_element = |item: &Value| item.as_str() == Some(element) || value(item) == *element;
         let verb = if list.iter().any(is_element) { "has" } else { "lacks" };
         (is_plain && operation.outcome == Outcome::Ok)
-            .then(|| format!("{verb} {}", clip_label(element, VALUE_CHARACTERS)))
+            .then(|| format!("{verb} {}", shortened(element, VALUE_CHARACTERS)))
     }
 
     /// The label of an operation in a drawing. The one that contradicts the others has a cross.
@@ -68,7 +68,7 @@ impl<'a> Evidence<'a> {
             false => label(operation, with_key),
         });
         let cross = if self.is_wrong(operation) { "✕ " } else { "" };
-        clip_label(&format!("{cross}{text}"), LABEL_CHARACTERS)
+        shortened(&format!("{cross}{text}"), LABEL_CHARACTERS)
     }
 }
 

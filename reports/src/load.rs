@@ -21,7 +21,7 @@ use crate::campaign::CampaignLink;
 use crate::faults::{self, Fault};
 use crate::logs::{self, Log};
 use crate::spread;
-use crate::text::count;
+use crate::text::grouped;
 
 /// The time in which a system notices a failed leader, if the run did not record it.
 const ELECTION_TIMEOUT: Nanos = Nanos::from_millis(1000);
@@ -220,7 +220,7 @@ fn load_history(
             problems.push(format!(
                 "{} is damaged at line {line}: {reason}. The report uses the {} operations before that line.",
                 file_name(&path),
-                count(history.operations.len() as u64),
+                grouped(history.operations.len() as u64),
             ));
             history
         }

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::evidence::Evidence;
 use crate::load::outcome_word;
-use crate::text::{clip, clip_label, plural, span, stamp, value};
+use crate::text::{clip, plural, shortened, span, stamp, value};
 
 /// The maximum length of a value in a table, in characters.
 const VALUE_CHARACTERS: usize = 160;
@@ -104,7 +104,7 @@ fn observes(operation: &Operation) -> bool {
 /// An operation and its result for a terminal: `write 15`, `read → 12`, `cas 1 → 2, not matched`.
 pub(crate) fn describe(operation: &Operation) -> String {
     let shown = |v: &Value| if v.is_null() { "nothing".to_owned() } else { value(v) };
-    let key = operation.key.as_deref().map_or_else(String::new, |key| format!("{}: ", clip_label(key, 12)));
+    let key = operation.key.as_deref().map_or_else(String::new, |key| format!("{}: ", shortened(key, 12)));
     let outcome = match operation.outcome {
         _ if operation.is_assumed() => ", the assumed initial value",
         Outcome::Ok => "",
@@ -132,7 +132,7 @@ pub(crate) fn describe(operation: &Operation) -> String {
 /// A label such as `w 15`, `r → 12` or `cas 1→2 ✗`, after the key if `with_key`.
 pub(crate) fn label(operation: &Operation, with_key: bool) -> String {
     let key = operation.key.as_deref().filter(|_| with_key);
-    let key = key.map_or_else(String::new, |key| format!("{}: ", clip_label(key, 10)));
+    let key = key.map_or_else(String::new, |key| format!("{}: ", shortened(key, 10)));
     format!("{key}{}", body(operation))
 }
 
@@ -147,7 +147,7 @@ fn brief(of: &Value) -> String {
 }
 
 fn body(operation: &Operation) -> String {
-    let short = |v: &Value| clip_label(&brief(v), 14);
+    let short = |v: &Value| shortened(&brief(v), 14);
     if let ("cas", Value::Array(pair)) = (operation.f.as_str(), &operation.input)
         && let [expected, new] = &pair[..]
     {
@@ -161,14 +161,14 @@ fn body(operation: &Operation) -> String {
     if is_transaction(operation) {
         return format!(
             "{}{}",
-            clip_label(&transaction(operation, brief), TRANSACTION_CHARACTERS),
+            shortened(&transaction(operation, brief), TRANSACTION_CHARACTERS),
             outcome_suffix(operation)
         );
     }
     let f = match operation.f.as_str() {
         "read" => "r".to_owned(),
         "write" => "w".to_owned(),
-        other => clip_label(other, 14),
+        other => shortened(other, 14),
     };
     let input =
         if operation.input.is_null() { String::new() } else { format!(" {}", short(&operation.input)) };

@@ -33,7 +33,7 @@ use crate::logs::{Log, TAIL_LINES};
 use crate::metrics::Metrics;
 use crate::plots::{self, Drawing};
 use crate::summary::outcome_words;
-use crate::text::{at, clip, count, plural, printable, span};
+use crate::text::{at, clip, grouped, plural, printable, span};
 
 /// How many anomalies are shown in full. The others have one line each.
 const MAX_FULL_ANOMALIES: usize = 25;
@@ -376,7 +376,7 @@ fn availability(metrics: &Metrics, run: &Run) -> Vec<Fact> {
     facts.push(Fact::new("Acknowledged operations per second", format!("{:.1}", metrics.ok_per_s())));
     facts.extend(metrics.load_rate.warning().map(|warning| Fact::new("Load", warning)));
     facts.extend(metrics.traffic.as_ref().map(|traffic| Fact::new("Messages", traffic.words())));
-    facts.extend(metrics.leader_changes.map(|changes| Fact::new("Leader changes", count(changes))));
+    facts.extend(metrics.leader_changes.map(|changes| Fact::new("Leader changes", grouped(changes))));
     let stalls = run.stalls();
     let stalled = if stalls.is_empty() {
         "none".to_owned()

@@ -22,7 +22,7 @@ use crate::faults;
 use crate::load::Run;
 use crate::metrics::Metrics;
 use crate::svg::escape;
-use crate::text::{clip_label, printable};
+use crate::text::{printable, shortened};
 
 /// The width of every plot, in CSS pixels.
 const WIDTH: f64 = 1080.0;
@@ -355,7 +355,7 @@ fn band_labels<Y: Ranged<ValueType = f64>>(
     let style = ("sans-serif", font(10.0)).into_font().color(&TEXT).pos(Pos::new(HPos::Left, VPos::Top));
     let mut free_from = f64::MIN;
     for band in &frame.bands {
-        let label = clip_label(&printable(faults::fault_name(&band.kind)), 28);
+        let label = shortened(&printable(faults::fault_name(&band.kind)), 28);
         let (from, to) = (frame.x(band.from_s), frame.x(band.to_s));
         let width = crate::svg::text_width(&label);
         if from < free_from || to - from < width + 6.0 {

@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::op::describe;
 use crate::surroundings::{self, Surroundings};
-use crate::text::{clip_label, stamp};
+use crate::text::{shortened, stamp};
 
 /// The maximum number of anomalies, and of operations for each anomaly.
 const MAX_ANOMALIES: usize = 25;
@@ -102,16 +102,14 @@ impl Proof {
     }
 
     fn row(&self, operation: &Operation) -> Vec<String> {
-        let node = operation
-            .node
-            .as_ref()
-            .map_or_else(String::new, |node| format!(" ({})", clip_label(&node.0, 12)));
+        let node =
+            operation.node.as_ref().map_or_else(String::new, |node| format!(" ({})", shortened(&node.0, 12)));
         let has_time = !operation.is_assumed() && operation.call.line().is_none();
         let end = operation.ret.map_or_else(|| "unknown".to_owned(), stamp);
         vec![
             if operation.is_assumed() { String::new() } else { format!("#{}", operation.index) },
             if operation.is_assumed() { "none".to_owned() } else { format!("{}{node}", operation.process) },
-            clip_label(&describe(operation), OPERATION_CHARACTERS),
+            shortened(&describe(operation), OPERATION_CHARACTERS),
             self.lines(operation.index).to_owned(),
             if has_time { format!("{} to {end}", stamp(operation.call)) } else { String::new() },
         ]

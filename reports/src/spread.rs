@@ -13,7 +13,7 @@ use crate::diagram::Diagram;
 use crate::faults::Fault;
 use crate::load::Run;
 use crate::svg::{Anchor, Figure, Svg};
-use crate::text::{at, clip_label};
+use crate::text::{at, shortened};
 
 /// The most messages of a drawing.
 const MAX_MESSAGES: usize = 40;
@@ -99,7 +99,7 @@ pub(crate) fn draw(run: &Run, id: &str, anomaly: &Anomaly) -> Option<Diagram> {
     let lost = if messages.iter().any(|sent| sent.arrived.is_none()) { " ✕: it was lost." } else { "" };
     let caption = format!(
         "Each arrow is a message that carried {} to a node without it, in the order of arrival.{lost}",
-        clip_label(subject, 24)
+        shortened(subject, 24)
     );
     Some(Diagram { figure: Figure { wide, narrow }, caption })
 }
@@ -124,7 +124,7 @@ impl Drawing<'_> {
         let mut svg = Svg::new(id, "operations", width, height, &title, &desc);
         for name in &self.names {
             let x = self.x(name, width);
-            svg.text(x, 16.0, Anchor::Middle, "strong", &clip_label(name, 8));
+            svg.text(x, 16.0, Anchor::Middle, "strong", &shortened(name, 8));
             svg.line(x, 24.0, x, height, "leader-line");
         }
         for (row, sent) in self.messages.iter().enumerate() {
@@ -162,7 +162,7 @@ impl Drawing<'_> {
                 svg.line(middle - 5.0, y - 5.0 * slope, middle + 5.0, y + 5.0 * slope, "contradiction");
             }
         }
-        svg.text(middle, y - 6.0, Anchor::Middle, "inside", &clip_label(&label, 40));
+        svg.text(middle, y - 6.0, Anchor::Middle, "inside", &shortened(&label, 40));
         svg.close();
     }
 

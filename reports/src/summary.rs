@@ -7,7 +7,7 @@ use crate::errors::{self, Errors};
 use crate::faults::fault_name;
 use crate::load_rate::LoadRate;
 use crate::proof::{self, Proof};
-use crate::text::{bytes, clip, count, printable, wrapped};
+use crate::text::{bytes, clip, grouped, printable, wrapped};
 use crate::traffic::Traffic;
 
 /// How many anomalies are shown.
@@ -136,10 +136,10 @@ fn head(out: &mut Output, verdict: &Verdict) {
     let all = counts.all();
     out.line(&format!(
         "clients {} operations: {} ok, {} fail, {} info",
-        count(all),
-        count(counts.ok),
-        count(counts.fail),
-        count(counts.info)
+        grouped(all),
+        grouped(counts.ok),
+        grouped(counts.fail),
+        grouped(counts.info)
     ));
 }
 
@@ -201,8 +201,8 @@ fn checks(out: &mut Output, verdict: &Verdict) {
         vec![
             check.name.clone(),
             check_word(check.outcome).to_owned(),
-            count(check.examined),
-            format!("{} ms", count(check.duration_ms)),
+            grouped(check.examined),
+            format!("{} ms", grouped(check.duration_ms)),
             bytes(check.peak_memory_bytes),
             check.note.clone().unwrap_or_default(),
         ]
@@ -217,7 +217,7 @@ fn faults(out: &mut Output, verdict: &Verdict) {
     let rows = verdict.faults.iter().map(|tally| {
         let mut row = vec![tally.kind.clone()];
         row.extend(
-            [tally.planned, tally.skipped, tally.injected, tally.evidenced, tally.effective].map(count),
+            [tally.planned, tally.skipped, tally.injected, tally.evidenced, tally.effective].map(grouped),
         );
         row
     });

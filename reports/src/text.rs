@@ -4,6 +4,7 @@
 //! SVG). In addition, [`printable`] escapes control characters and direction overrides in every finished file.
 
 use history::Nanos;
+pub(crate) use history::text::{grouped, shortened};
 use serde_json::Value;
 
 /// Whether a character is invisible, changes the direction of text, or is not allowed in XML.
@@ -29,15 +30,7 @@ pub fn printable(text: &str) -> String {
 pub(crate) fn clip(text: &str, limit: usize) -> String {
     match text.char_indices().nth(limit) {
         None => text.to_owned(),
-        Some((at, _)) => format!("{}… ({} characters)", &text[..at], count(text.chars().count() as u64)),
-    }
-}
-
-/// Shortens a text to `limit` characters, and appends an ellipsis.
-pub(crate) fn clip_label(text: &str, limit: usize) -> String {
-    match text.char_indices().nth(limit) {
-        None => text.to_owned(),
-        Some((at, _)) => format!("{}…", &text[..at]),
+        Some((at, _)) => format!("{}… ({} characters)", &text[..at], grouped(text.chars().count() as u64)),
     }
 }
 
@@ -88,20 +81,7 @@ pub(crate) fn value(value: &Value) -> String {
 
 /// `1 operation`, `2 operations`.
 pub(crate) fn plural(n: usize, word: &str) -> String {
-    format!("{} {word}{}", count(n as u64), if n == 1 { "" } else { "s" })
-}
-
-/// An integer with thousands separators: `12,345`.
-pub(crate) fn count(n: u64) -> String {
-    let digits = n.to_string();
-    let mut out = String::with_capacity(digits.len() + digits.len() / 3);
-    for (i, digit) in digits.chars().enumerate() {
-        if i > 0 && (digits.len() - i).is_multiple_of(3) {
-            out.push(',');
-        }
-        out.push(digit);
-    }
-    out
+    format!("{} {word}{}", grouped(n as u64), if n == 1 { "" } else { "s" })
 }
 
 /// A point on the time axis: `14.203 s`.
@@ -212,11 +192,5 @@ mod tests {
     fn wall_time_is_utc() {
         assert_eq!(wall(0), "1970-01-01 00:00:00 UTC");
         assert_eq!(wall(u64::MAX), "unknown");
-    }
-
-    #[test]
-    fn counts_have_thousands_separators() {
-        assert_eq!(count(0), "0");
-        assert_eq!(count(1_234_567), "1,234,567");
     }
 }

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::load::Run;
 use crate::metrics::{ms, nearest_rank};
-use crate::text::count;
+use crate::text::grouped;
 
 /// The nodes of the challenges with limits.
 const CHALLENGE_NODES: usize = 25;
@@ -62,7 +62,7 @@ impl Traffic {
 
     /// The measures in words.
     pub(crate) fn words(&self) -> String {
-        let (nodes, services) = (count(self.between_nodes), count(self.with_services));
+        let (nodes, services) = (grouped(self.between_nodes), grouped(self.with_services));
         let per = format!(
             "{} messages per operation ({nodes} between nodes, {services} with services)",
             self.per_operation

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use history::text::shortened;
 use reqwest::header::HeaderMap;
 use reqwest::{Client, RequestBuilder};
 use workloads::outcome::Exchange;
@@ -88,7 +89,7 @@ impl Answer {
     /// The answer as a rejection, with the beginning of its body as the reason.
     pub fn rejected(&self) -> Exchange {
         const SHOWN_CHARS: usize = 120;
-        let text: String = String::from_utf8_lossy(&self.body).chars().take(SHOWN_CHARS).collect();
+        let text = shortened(&String::from_utf8_lossy(&self.body), SHOWN_CHARS);
         Exchange::Rejected(self.status, text.trim().to_owned())
     }
 }
@@ -96,7 +97,7 @@ impl Answer {
 /// A success that cannot be parsed, with the beginning of its text.
 pub(crate) fn unreadable(text: &[u8]) -> Exchange {
     const SHOWN_CHARS: usize = 80;
-    Exchange::Unreadable(String::from_utf8_lossy(text).chars().take(SHOWN_CHARS).collect())
+    Exchange::Unreadable(shortened(&String::from_utf8_lossy(text), SHOWN_CHARS))
 }
 
 fn broken(error: &reqwest::Error) -> Exchange {

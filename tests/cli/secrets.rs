@@ -20,8 +20,8 @@ write = { send = "PUT /{key}", body = "{value}", fail = [503] }
 "#;
 
 const TOKEN: &str = "s3cr=t/'&x";
-/// The token, and its parts in base64 and in URLs.
-const WRITTEN: [&str; 5] = [TOKEN, "czNjcj10LycmeA", "zY3I9dC8nJn", "zM2NyPXQvJyZ4", "s3cr%3Dt%2F"];
+/// The beginning of the token, and its parts in base64 and in URLs.
+const WRITTEN: [&str; 4] = ["s3cr", "czNjcj10LycmeA", "zY3I9dC8nJn", "zM2NyPXQvJyZ4"];
 
 /// A store that writes the token to its logs and into its answers.
 const SERVER: &str = r##"#!/usr/bin/env python3
@@ -48,7 +48,8 @@ class Handler(BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers["Content-Length"]))
         writes.append(body)
         if len(writes) % 5 == 0:
-            return self.answer(503, f"refused: {token} {basic[1]}".encode())
+            # The history has only the beginning of a long answer, which ends within one of these tokens.
+            return self.answer(503, f"refused: {basic[1]} {'.' * (len(writes) % 11)}{token * 50}".encode())
         values[self.path] = body
         self.answer(200)
     def log_message(self, *_):

@@ -200,7 +200,7 @@ impl Case {
     fn anomaly(mut self) -> Anomaly {
         self.anomaly.affected = (!self.times.is_empty()).then(|| Affected::at(self.times));
         if self.more > 0 && !self.many.is_empty() {
-            self.anomaly.explanation += &format!(" {} {} in all.", grouped(self.more + 1), self.many);
+            self.anomaly.explanation += &format!(" {} {} in all.", grouped(self.more as u64 + 1), self.many);
         }
         if self.more > 0 {
             let cases = count(self.more, "more case");

@@ -99,7 +99,7 @@ impl Explanation<'_> {
             }
             calls => format!(
                 "No order of the {} operations up to then explains all results{past}. These are the last {MAX_LISTED}.",
-                grouped(calls)
+                grouped(calls as u64)
             ),
         }
     }

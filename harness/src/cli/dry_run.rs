@@ -1,5 +1,7 @@
 //! `shakedown run --dry-run`: says what a run would do, and which events its faults could wait for. Nothing is started.
 
+use history::text::count;
+
 use crate::exit;
 use crate::plan::binary::Binaries;
 use crate::plan::{Plan, addresses, events};
@@ -8,14 +10,13 @@ use crate::plan::{Plan, addresses, events};
 pub(super) fn print(plan: &Plan) -> anyhow::Result<u8> {
     let binaries = Binaries::find(plan)?;
     let line = |word: &str, text: &str| println!("{word:>12} {text}");
-    let (nodes, seconds) = (plan.nodes, plan.time_limit().as_secs_f64());
+    let (nodes, seconds) = (count(plan.nodes, "node"), plan.time_limit().as_secs_f64());
     line(
         "Would run",
         &format!(
-            "{} ({}) with {nodes} node{}, {} clients and the workload {} for {seconds} s",
+            "{} ({}) with {nodes}, {} clients and the workload {} for {seconds} s",
             plan.target.name(),
             binaries.tested().display(),
-            if nodes == 1 { "" } else { "s" },
             plan.concurrency,
             plan.workload.name(),
         ),

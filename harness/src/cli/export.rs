@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use history::import::{EdnWriter, EventReader, Format, ReadOptions};
+use history::text::count;
 use history::{Event, EventKind, Nanos, Process};
 
 use super::output::{self, Existing, cannot_write};
@@ -170,9 +171,8 @@ impl Tally {
     }
 
     fn said(&self, path: &Path, reader: &EventReader, key: Option<&str>) -> String {
-        let plural = if self.operations == 1 { "" } else { "s" };
-        let (operations, events) = (self.operations, self.events);
-        let mut text = format!("{:>12} {operations} operation{plural}, {events} events\n", "exported:");
+        let (operations, events) = (count(self.operations as usize, "operation"), self.events);
+        let mut text = format!("{:>12} {operations}, {events} events\n", "exported:");
         let mut note = |words: String| text += &format!("{:>12} {words}\n", "note:");
         if let Some(truncation) = reader.truncation() {
             let (path, line) = (path.display(), truncation.line);

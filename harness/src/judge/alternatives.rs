@@ -20,6 +20,7 @@ use history::import::{
     EventReader, Format, InitialState, ReadOptions, assume_initial_state, has_unexplained_state,
     rename_inserts, write_initial_state,
 };
+use history::text::capitalized;
 use history::{Header, History, Operations, Order};
 use serde::Serialize;
 use serde_json::Value;
@@ -142,7 +143,7 @@ impl Alternatives<'_> {
             };
             checked.verdict.reason = format!(
                 "valid as an eventually consistent counter; {strictly} (--model counter judges it so). {}",
-                sentence(&checked.verdict.reason)
+                capitalized(&checked.verdict.reason)
             );
             let (outcome, reason) = (strict.outcome, strict.reason);
             checked.depends = Some(AlternativeVerdict { option: "--model counter", outcome, reason });
@@ -296,7 +297,7 @@ impl Alternatives<'_> {
             checked.verdict.reason = format!(
                 "this depends on the order of equal times: the lines are taken for the order of events, and if equal times are \
                  concurrent (--order times) the history is valid. {}",
-                sentence(&checked.verdict.reason)
+                capitalized(&checked.verdict.reason)
             );
             checked.depends = Some(AlternativeVerdict {
                 option: "--order times",
@@ -335,10 +336,4 @@ fn known_state(operations: &Operations, initial: &Value) -> InitialState {
         state => Some(state.clone()),
     };
     keys.into_iter().filter_map(|key| state(&key).map(|state| (key, state))).collect()
-}
-
-/// A reason as part of another sentence.
-fn sentence(reason: &str) -> String {
-    let mut rest = reason.chars();
-    rest.next().map_or_else(String::new, |first| first.to_uppercase().chain(rest).collect())
 }

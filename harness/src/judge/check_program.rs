@@ -6,11 +6,12 @@
 use std::time::Instant;
 
 use checker::{Anomaly, Budget, CheckError, CheckOutcome, CheckResult, Finding};
+use history::text::quoted;
 use history::{Event, EventKind, History, Nanos, Operations, Outcome};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::judge::user_program::{Program, quoted_bytes};
+use crate::judge::user_program::Program;
 
 /// The lines of a history that are written at a time.
 const LINES_AT_ONCE: usize = 1024;
@@ -85,7 +86,7 @@ fn violations(program: &Program, operations: &Operations, budget: &Budget) -> Re
         running.line(deadline.saturating_duration_since(Instant::now())).map_err(late)?
     {
         if checked.is_some() {
-            return Err(format!("wrote {} after its last line", quoted_bytes(&written)));
+            return Err(format!("wrote {} after its last line", quoted(&written)));
         }
         match serde_json::from_slice(&written) {
             Ok(Line::End(End { checked: lines })) => checked = Some(lines),
@@ -94,7 +95,7 @@ fn violations(program: &Program, operations: &Operations, budget: &Budget) -> Re
                 let expected = r#"{"violation":"NAME","why":"SENTENCE","operations":[0,1]}"#;
                 return Err(format!(
                     "wrote {} instead of `{expected}` or `{{\"checked\":N}}`",
-                    quoted_bytes(&written)
+                    quoted(&written)
                 ));
             }
         }

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use checker::{Budget, RunOutcome, Spec, Standing, Stream, Verdict, decide_counted};
+use history::text::count;
 use history::{Event, Header, HistoryReader, Order, ReadError, Timeline, Truncation};
 
 use crate::judge::CheckReport;
@@ -74,8 +75,7 @@ impl Followed {
             return Some("this model has no incremental check".to_owned());
         };
         let (keys, why) = stream.standing().lost?;
-        let keys = if keys == 1 { "1 key".to_owned() } else { format!("{keys} keys") };
-        Some(format!("{keys} could not be checked incrementally ({why})"))
+        Some(format!("{} could not be checked incrementally ({why})", count(keys, "key")))
     }
 
     /// The violation that a check of the whole file found.

@@ -11,11 +11,12 @@ use std::time::Duration;
 
 use checker::{Budget, CheckError, CheckOutcome, CustomModel, Finding, Invocation, linearizable_as};
 use history::History;
+use history::text::quoted;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use workloads::own::interned;
 
-use crate::judge::user_program::{Program, Running, quoted, quoted_bytes};
+use crate::judge::user_program::{Program, Running};
 
 /// The longest wait for an answer.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
@@ -168,7 +169,10 @@ impl ModelProgram {
         let repeated = other.ask(questions.clone());
         let differs = questions.iter().zip(answers.iter().zip(&repeated)).find(|(_, (one, two))| one != two);
         if let Some((question, _)) = differs.filter(|_| other.failure.get().is_none()) {
-            return Ok(Some(format!("answered {} differently in a second process", quoted(question))));
+            return Ok(Some(format!(
+                "answered {} differently in a second process",
+                quoted(question.as_bytes())
+            )));
         }
         let violated: BTreeSet<Option<&str>> =
             finding.anomalies.iter().map(|anomaly| anomaly.key.as_deref()).collect();
@@ -270,7 +274,7 @@ impl Process {
             }
             Err(_) => {
                 let expected = r#"{"shakedown":1,"initial":null}"#;
-                Err(process.wrong(&format!("greeted with {}, not with `{expected}`", quoted_bytes(&line))))
+                Err(process.wrong(&format!("greeted with {}, not with `{expected}`", quoted(&line))))
             }
         }
     }
@@ -288,16 +292,14 @@ impl Process {
             let line = self.line()?;
             let reply: Reply = serde_json::from_slice(&line).map_err(|error| {
                 let expected = r#"{"id":1,"results":[[result, next state], …]}"#;
-                self.wrong(&format!("wrote {} instead of `{expected}`: {error}", quoted_bytes(&line)))
+                self.wrong(&format!("wrote {} instead of `{expected}`: {error}", quoted(&line)))
             })?;
             let at = reply.id.wrapping_sub(first);
             let Some(place) = answers.get_mut(at).filter(|answer| answer.is_none()) else {
-                return Err(
-                    self.wrong(&format!("answered a question that was not open: {}", quoted_bytes(&line)))
-                );
+                return Err(self.wrong(&format!("answered a question that was not open: {}", quoted(&line))));
             };
             if let Some(error) = reply.error {
-                return Err(self.wrong(&format!("rejects {}: {error}", quoted(&questions[at]))));
+                return Err(self.wrong(&format!("rejects {}: {error}", quoted(questions[at].as_bytes()))));
             }
             let text = |(result, state): (Value, Value)| (result, state.to_string().into());
             *place = Some(reply.results.into_iter().map(text).collect());

@@ -2,12 +2,13 @@
 
 use std::collections::VecDeque;
 use std::fs::File;
-use std::io::{BufRead, BufReader, ErrorKind, Read, Seek, SeekFrom, Write};
+use std::io::{BufRead, BufReader, ErrorKind, Write};
 use std::path::PathBuf;
 use std::process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 use std::{fmt, io, mem, thread};
 
+use history::text::{last_message, quoted};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::{Errno, ioctl_fionbio};
 
@@ -19,8 +20,6 @@ const PIPE_BYTES: usize = 64 << 10;
 const EXIT_LIMIT: Duration = Duration::from_secs(2);
 /// The interval of asking whether it has exited.
 const EXIT_PERIOD: Duration = Duration::from_millis(2);
-/// How much of a line is quoted.
-const QUOTED_CHARS: usize = 160;
 
 /// How to start a program.
 #[derive(Debug, Clone)]
@@ -125,7 +124,7 @@ impl Running {
                 return Ok(None);
             }
             if !is_open || self.line.len() > LINE_LIMIT {
-                return Err(format!("wrote an incomplete line: {}", quoted_bytes(&self.line)));
+                return Err(format!("wrote an incomplete line: {}", quoted(&self.line)));
             }
             if rest.is_zero() {
                 let limit = limit.as_secs();
@@ -177,17 +176,8 @@ impl Running {
     /// That it has ended, with its exit status and the last line of its standard error.
     pub(crate) fn ended(&mut self) -> String {
         let status = self.status().map_or_else(|| "it still runs".to_owned(), |status| status.to_string());
-        let message = self.last_message().map_or_else(String::new, |last| format!(": {last}"));
+        let message = last_message(&self.log).map_or_else(String::new, |last| format!(": {last}"));
         format!("ended ({status}){message}")
-    }
-
-    fn last_message(&mut self) -> Option<String> {
-        let mut text = Vec::new();
-        let length = self.log.seek(SeekFrom::End(0)).ok()?;
-        self.log.seek(SeekFrom::Start(length.saturating_sub(4 << 10))).ok()?;
-        self.log.read_to_end(&mut text).ok()?;
-        let text = String::from_utf8_lossy(&text);
-        text.lines().rev().find(|line| !line.trim().is_empty()).map(quoted)
     }
 }
 
@@ -197,15 +187,4 @@ impl Drop for Running {
         let _killed = self.child.kill();
         let _status = self.child.wait();
     }
-}
-
-pub(crate) fn quoted_bytes(line: &[u8]) -> String {
-    quoted(String::from_utf8_lossy(line).trim_end())
-}
-
-/// The beginning of a text, in quotes.
-pub(crate) fn quoted(text: &str) -> String {
-    let start: String = text.chars().take(QUOTED_CHARS).collect();
-    let more = if text.chars().nth(QUOTED_CHARS).is_some() { "…" } else { "" };
-    format!("`{start}{more}`")
 }

@@ -20,6 +20,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, bail};
+use history::text::count;
 use history::{Clock, NodeId};
 use nemesis::EventSink;
 use targets::system::System;
@@ -74,8 +75,7 @@ async fn with_cluster(
     directory: &Path,
     mut interrupted: watch::Receiver<bool>,
 ) -> anyhow::Result<u8> {
-    let nodes = if plan.nodes == 1 { "node" } else { "nodes" };
-    let text = format!("{} ({} {nodes})", plan.target.name(), plan.nodes);
+    let text = format!("{} ({})", plan.target.name(), count(plan.nodes, "node"));
     eprintln!("{}", print::status("Starting", &text, None));
     if let Some(addresses) = system.addresses() {
         let text = format!("{} with a few hundred operations", addresses.join(", "));

@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 
 use anstream::adapter::strip_str;
 use checker::run_health;
+use history::text::shortened;
 use history::{Nanos, NodeId, RunEvent, RunPaths};
 use nemesis::output;
 use targets::Target;
@@ -242,7 +243,7 @@ fn lines(log: &Path) -> Vec<String> {
 
 /// The beginning of a line.
 pub(crate) fn shown(line: &str) -> String {
-    line.trim_end().chars().take(SHOWN_CHARS).collect()
+    shortened(line.trim_end(), SHOWN_CHARS)
 }
 
 #[cfg(test)]

@@ -29,6 +29,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context;
 use checker::{Budget, RunOutcome, Verdict};
+use history::text::count;
 use history::{History, Nanos, RunEvent, RunInfo, RunPaths, UpgradeInfo, read_history};
 use targets::system::System;
 use tokio::sync::watch;
@@ -122,7 +123,8 @@ fn with(plan: Plan, store: &Path, progress: Progress) -> anyhow::Result<Outcome>
     };
     let record = Record::new(&plan, &facts)?;
     store::write_json(&open.paths.run(), &record)?;
-    progress.line("Starting", &format!("{} ({} nodes, seed {})", open.run_id, plan.nodes, plan.seed));
+    progress
+        .line("Starting", &format!("{} ({}, seed {})", open.run_id, count(plan.nodes, "node"), plan.seed));
     if let Some(load) = addresses::load(&plan) {
         progress.line("Loading", &load);
     }

@@ -41,8 +41,8 @@ pub(crate) const COMMAND: Description = Description {
 
 /// The time limit of a command.
 const LIMIT: Duration = Duration::from_secs(60);
-/// How much of a command's output is quoted, in characters.
-const QUOTED_CHARACTERS: usize = 300;
+/// How much of a command's output is quoted.
+const QUOTED_WORDS: usize = 50;
 
 /// A fault that the user defined.
 #[derive(Debug)]
@@ -146,9 +146,7 @@ impl Command {
 
 /// The last characters of a command's output, in one line.
 pub(super) fn tail(output: &Path) -> String {
-    let printed = std::fs::read(output).unwrap_or_default();
-    let text = String::from_utf8_lossy(&printed);
-    let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    let skipped = words.chars().count().saturating_sub(QUOTED_CHARACTERS);
-    words.chars().skip(skipped).collect()
+    let text = std::fs::File::open(output).ok().as_ref().and_then(history::text::tail).unwrap_or_default();
+    let words: Vec<&str> = text.split_whitespace().collect();
+    words[words.len().saturating_sub(QUOTED_WORDS)..].join(" ")
 }

@@ -10,6 +10,7 @@ use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use history::text::shortened;
 use history::{FaultPhase, NodeId, ScheduledFault};
 use regex_lite::Regex;
 use tokio::time::Instant;
@@ -95,7 +96,7 @@ impl Record {
         let node = std::slice::from_ref(&node);
         let scope = Scope::of_nodes(&self.request(scheduled, &scheduled.selector), cluster, node, node);
         self.allowed(&scope)?;
-        let line: String = line.chars().take(QUOTED_CHARACTERS).collect();
+        let line = shortened(&line, QUOTED_CHARACTERS);
         Ok(Ready { at_line: format!(" at the line {line:?}"), ..Ready::new(scope, fault, begin + duration) })
     }
 }

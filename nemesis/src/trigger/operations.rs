@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Instant;
 
+use history::text::count;
 use history::{NodeId, Process};
 
 /// The operations that clients are performing. Clones share them. While no trigger waits, nothing is stored.
@@ -127,7 +128,7 @@ impl Drop for OpenOperation {
 
 /// `2 writes ended ok`; `None` if none did.
 pub(super) fn ended_ok(writes: usize) -> Option<String> {
-    (writes > 0).then(|| format!("{writes} write{} ended ok", if writes == 1 { "" } else { "s" }))
+    (writes > 0).then(|| format!("{} ended ok", count(writes, "write")))
 }
 
 #[cfg(test)]

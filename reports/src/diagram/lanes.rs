@@ -11,7 +11,7 @@ use crate::evidence::Evidence;
 use crate::load::Run;
 use crate::surroundings::Surroundings;
 use crate::svg::{Anchor, Svg, bold_width, text_width};
-use crate::text::{clip_label, count, plural, seconds};
+use crate::text::{grouped, plural, seconds, shortened};
 
 const LEFT: f64 = 10.0;
 /// The room behind the last operation, for its label and for operations without an end.
@@ -90,7 +90,7 @@ fn title(operations: &[&Operation], first: Nanos, last: Nanos) -> String {
         .key
         .as_deref()
         .filter(|key| operations.iter().all(|operation| operation.key.as_deref() == Some(*key)));
-    let of_key = key.map_or_else(String::new, |key| format!(" on {}", clip_label(key, 40)));
+    let of_key = key.map_or_else(String::new, |key| format!(" on {}", shortened(key, 40)));
     let at = |time: Nanos| if time.line().is_some() { time.to_string() } else { seconds(time, 3) };
     format!("All {}{of_key} from {} to {}", plural(operations.len(), "operation"), at(first), at(last))
 }
@@ -100,7 +100,7 @@ fn caption(around: &Surroundings) -> String {
         0 => String::new(),
         pending => format!(
             " {} earlier operations have an unknown outcome, and may have taken effect here.",
-            count(pending as u64)
+            grouped(pending as u64)
         ),
     };
     format!(
@@ -114,7 +114,7 @@ fn leaders(run: &Run, first: Nanos, last: Nanos) -> Vec<Led> {
     let mut leaders: Vec<Led> = Vec::new();
     for event in &run.events {
         let RunEvent::Leader { time, node, .. } = event else { continue };
-        let name = node.as_ref().map(|node| clip_label(&node.0, 12));
+        let name = node.as_ref().map(|node| shortened(&node.0, 12));
         if *time <= first {
             leaders = vec![(first, name)];
         } else if *time <= last {

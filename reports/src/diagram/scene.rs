@@ -8,7 +8,7 @@ use crate::evidence::Evidence;
 use crate::faults;
 use crate::load::outcome_word;
 use crate::svg::{Anchor, Svg, bold_width, text_width};
-use crate::text::{at, clip, clip_label, decimals, seconds, stamp};
+use crate::text::{at, clip, decimals, seconds, shortened, stamp};
 
 const TOP: f64 = 26.0;
 const BAR: f64 = 16.0;
@@ -90,7 +90,7 @@ impl<'a> Scene<'a> {
         let mut rows: Vec<Row<'a>> = Vec::new();
         for operation in operations {
             let at = rows.iter().position(|row| row.process == operation.process).unwrap_or_else(|| {
-                let node = operation.node.as_ref().map_or_else(String::new, |node| clip_label(&node.0, 8));
+                let node = operation.node.as_ref().map_or_else(String::new, |node| shortened(&node.0, 8));
                 rows.push(Row { process: operation.process, node, bars: Vec::new(), levels: 1 });
                 rows.len() - 1
             });
@@ -175,7 +175,7 @@ impl<'a> Scene<'a> {
             svg.open_tooltip(&format!("{}, {} to {}", clip(&fault.label(), 120), at(from), at(to)));
             let height = self.height() - TOP - BOTTOM + 8.0;
             svg.rect(x, TOP - 8.0, (to_x - x).max(2.0), height, &format!("fault fault-{style}"));
-            let label = clip_label(&fault.label(), 28);
+            let label = shortened(&fault.label(), 28);
             let label_x = x.min(self.layout.width - text_width(&label) - 4.0);
             if label_x >= free_from {
                 svg.text(label_x + 2.0, TOP - 12.0, Anchor::Start, "fault-label", &label);

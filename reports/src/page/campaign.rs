@@ -12,7 +12,7 @@ use super::{Page, about};
 use crate::campaign::group;
 use crate::campaign::matrix::{Field, Matrix};
 use crate::campaign::{Known, Row, Status, Summary, headline, last_pass, trend};
-use crate::text::{clip, count, plural, printable, span, versioned, wall};
+use crate::text::{clip, grouped, plural, printable, span, versioned, wall};
 
 /// The style sheet, in addition to that of all pages.
 const STYLE: &str = include_str!("../../templates/campaign.css");
@@ -154,7 +154,7 @@ fn detection(summary: &Summary) -> Vec<DetectionRow> {
         let median = f64::midpoint(times[last / 2], times[times.len() / 2]);
         DetectionRow {
             kind: clip(kind, 100),
-            runs: count(times.len() as u64),
+            runs: grouped(times.len() as u64),
             times: [times[0], median, times[last]].map(seconds),
         }
     };
@@ -173,7 +173,7 @@ fn extremes(summary: &Summary) -> Vec<(&'static str, &'static str, Vec<Extreme>)
     let first = slowest.iter().take(MAX_EXTREMES);
     let slowest: Vec<_> = first.map(|(row, result)| extreme(row, seconds(result.seconds))).collect();
     let first = thinnest.iter().take(MAX_EXTREMES);
-    let thinnest: Vec<_> = first.map(|(row, result)| extreme(row, count(result.figures.ok))).collect();
+    let thinnest: Vec<_> = first.map(|(row, result)| extreme(row, grouped(result.figures.ok))).collect();
     let tables =
         [("Slowest runs", "Time", slowest), ("Passed runs with the fewest operations", "ok", thinnest)];
     tables.into_iter().filter(|(_, _, rows)| !rows.is_empty()).collect()

@@ -11,7 +11,7 @@ use crate::load::Run;
 use crate::logs::names;
 use crate::metrics::Metrics;
 use crate::summary::nemesis_words;
-use crate::text::{bytes, clip, count, span, versioned, wall};
+use crate::text::{bytes, clip, grouped, span, versioned, wall};
 
 /// How many files are listed.
 const MAX_FILES: usize = 300;
@@ -79,7 +79,8 @@ fn workload(info: &RunInfo) -> String {
 
 /// The operations by outcome. Many that failed look like a failure of the run, so they are explained if it passed.
 fn operations(run: &Run, counts: Counts) -> String {
-    let all = format!("{} ok, {} fail, {} info", count(counts.ok), count(counts.fail), count(counts.info));
+    let all =
+        format!("{} ok, {} fail, {} info", grouped(counts.ok), grouped(counts.fail), grouped(counts.info));
     let is_striking = run.verdict.outcome == RunOutcome::Valid && counts.fail > counts.all() / STRIKING;
     let meaning = "fail: refused, without effect; normal during faults and where followers refuse requests";
     if is_striking { format!("{all}. {meaning}") } else { all }

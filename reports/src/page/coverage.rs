@@ -7,7 +7,7 @@ use checker::Verdict;
 use crate::faults::fault_name;
 use crate::load::{Run, is_inside, rank};
 use crate::summary::check_word;
-use crate::text::{bytes, clip, count, span};
+use crate::text::{bytes, clip, grouped, span};
 
 /// How many functions are shown.
 const MAX_FUNCTIONS: usize = 40;
@@ -62,7 +62,7 @@ pub(super) fn functions(run: &Run) -> (Vec<FunctionRow>, usize) {
 }
 
 fn row(function: &str, cells: [u64; 6]) -> FunctionRow {
-    let with_sum = |cells: &[u64]| cells.iter().copied().chain([cells.iter().sum()]).map(count).collect();
+    let with_sum = |cells: &[u64]| cells.iter().copied().chain([cells.iter().sum()]).map(grouped).collect();
     FunctionRow {
         function: clip(function, 60),
         counts: with_sum(&cells[..3]),
@@ -76,7 +76,7 @@ pub(super) fn tallies(run: &Run) -> Vec<TallyRow> {
         let cells = [tally.planned, tally.skipped, tally.injected, tally.evidenced, tally.effective];
         TallyRow {
             kind: clip(fault_name(&tally.kind), 60),
-            counts: cells.map(count).to_vec(),
+            counts: cells.map(grouped).to_vec(),
             remark: if tally.evidenced < tally.injected {
                 "not all verified"
             } else if tally.injected > 0 && tally.effective == 0 {
@@ -101,7 +101,7 @@ pub(super) fn checks(verdict: &Verdict) -> Vec<CheckRow> {
     let row = |check: &checker::CheckResult| CheckRow {
         name: clip(&check.name, 60),
         outcome: check_word(check.outcome),
-        examined: count(check.examined),
+        examined: grouped(check.examined),
         time: known(check.duration_ms, span(history::Nanos::from_millis(check.duration_ms.min(1 << 40)))),
         memory: known(check.peak_memory_bytes, bytes(check.peak_memory_bytes)),
         note: check.note.as_deref().map_or_else(String::new, |note| clip(note, 600)),

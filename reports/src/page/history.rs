@@ -7,7 +7,7 @@ use checker::{RunOutcome, Verdict};
 use super::context::Fact;
 use super::{MAX_FULL_ANOMALIES, Page, WHY_UNKNOWN, Why, anomaly, missing, present};
 use crate::proof::Proof;
-use crate::text::{clip, count, printable};
+use crate::text::{clip, grouped, printable};
 
 /// How a single history was checked.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -75,7 +75,12 @@ fn facts(verdict: &Verdict, info: &HistoryInfo) -> Vec<Fact> {
         Fact::new("Claim", format!("{}, {}", info.claim, info.claimed_by)),
         Fact::new(
             "Operations",
-            format!("{} ok, {} fail, {} info", count(counts.ok), count(counts.fail), count(counts.info)),
+            format!(
+                "{} ok, {} fail, {} info",
+                grouped(counts.ok),
+                grouped(counts.fail),
+                grouped(counts.info)
+            ),
         ),
         Fact::new("Times", times),
     ]

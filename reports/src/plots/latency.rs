@@ -10,7 +10,7 @@ use crate::plots::{
     units,
 };
 use crate::series::{BucketQuantiles, Buckets, Point, Scatter, quantiles};
-use crate::text::{count, span};
+use crate::text::{grouped, span};
 
 const HEIGHT: f64 = 280.0;
 /// The quantiles as in the legend. The style sheet adds a dash pattern to each colour.
@@ -34,8 +34,8 @@ pub(super) fn raw_caption(scatter: &Scatter) -> String {
     let thinned = if drawn < scatter.total {
         format!(
             " The plot shows {} of {} operations: overlapping points are omitted, but never the slowest ones.",
-            count(drawn as u64),
-            count(scatter.total as u64)
+            grouped(drawn as u64),
+            grouped(scatter.total as u64)
         )
     } else {
         String::new()

@@ -12,7 +12,7 @@ use crate::load::Run;
 use crate::metrics::Metrics;
 use crate::plots::{Bars, FAULT_STYLES, Frame, LEFT, MIN_BAR, RIGHT, WIDTH, seconds_label};
 use crate::svg::{Anchor, Svg, text_width};
-use crate::text::{at, clip, clip_label, count, plural, span};
+use crate::text::{at, clip, grouped, plural, shortened, span};
 
 const ROW: f64 = 26.0;
 const TOP: f64 = 30.0;
@@ -61,7 +61,7 @@ pub(super) fn draw(frame: &Frame, run: &Run, metrics: &Metrics) -> Result<String
     for (index, row) in rows.iter().enumerate() {
         let y = TOP + index as f64 * ROW;
         svg.line(LEFT, y + ROW, WIDTH - RIGHT, y + ROW, "grid");
-        svg.text(LEFT - 8.0, y + 17.0, Anchor::End, "label", &clip_label(&row.name, NAME_CHARACTERS));
+        svg.text(LEFT - 8.0, y + 17.0, Anchor::End, "label", &shortened(&row.name, NAME_CHARACTERS));
         (row.draw)(&mut svg, y);
     }
     ticks(&mut svg, frame, height);
@@ -134,8 +134,7 @@ fn fault_bars<'a>(
             continue;
         }
         let name = fault_name(&fault.kind);
-        let label =
-            if name == fault.kind { clip_label(&fault.node_list(), 24) } else { clip_label(name, 40) };
+        let label = if name == fault.kind { shortened(&fault.node_list(), 24) } else { shortened(name, 40) };
         let tooltip = format!("{}, {} to {}", clip(&fault.label(), 120), at(from), at(to));
         bar(svg, x, y, &format!("fault fault-{style}"), &label, &tooltip);
     }
@@ -164,7 +163,7 @@ fn leaders(svg: &mut Svg, frame: &Frame, run: &Run, y: f64) {
                 let tooltip = format!("{node} is the leader, term {term}, from {from:.3} s");
                 let long = if *term > 0 { format!("{node} (term {term})") } else { node.clone() };
                 let label = if text_width(&long) + 8.0 < x.1 - x.0 { long } else { node.clone() };
-                bar(svg, x, y, "leads", &clip_label(&label, 30), &tooltip);
+                bar(svg, x, y, "leads", &shortened(&label, 30), &tooltip);
             }
             None => bar(svg, x, y, "leaderless", "none", &format!("no leader detected from {from:.3} s")),
         }
@@ -217,7 +216,7 @@ fn marks(frame: &Frame, run: &Run) -> Vec<Mark> {
         let first = operations.iter().map(|operation| operation.call).min()?;
         let end = decisive.ret.unwrap_or(decisive.call);
         let [from, at_x] = [first, end].map(|time| frame.x(time.as_secs_f64()));
-        let label = clip_label(&anomaly.id, 8);
+        let label = shortened(&anomaly.id, 8);
         let left = at_x - 2.0 * CROSS;
         let line = free_from.iter().position(|free| *free <= left).unwrap_or(MAX_LINES - 1);
         free_from[line] = at_x + 2.0 * CROSS + text_width(&label);
@@ -265,7 +264,7 @@ fn affected_writes(svg: &mut Svg, frame: &Frame, anomaly: &Anomaly, y: f64) {
         let x = frame.x(time.as_secs_f64());
         svg.line(x, y + 6.0, x, y + ROW - 6.0, "affected");
     }
-    let label = count(affected.number);
+    let label = grouped(affected.number);
     let x = frame.x(last.as_secs_f64()) + 6.0;
     let (x, anchor) =
         if x + text_width(&label) > WIDTH { (x - 12.0, Anchor::End) } else { (x, Anchor::Start) };
@@ -303,7 +302,7 @@ fn incidents(svg: &mut Svg, frame: &Frame, run: &Run, y: f64) {
         svg.open_tooltip(&format!("{}: {}", at(*time), clip(description, 200)));
         cross(svg, *x, y + ROW / 2.0, "incident");
         // Beside the cross, on the side where there is room.
-        let label = clip_label(description.split(':').next().unwrap_or(description), 60);
+        let label = shortened(description.split(':').next().unwrap_or(description), 60);
         let width = text_width(&label) + 3.0 * CROSS;
         let next = incidents.get(position + 1).map_or(WIDTH, |next| next.0 - CROSS);
         if x + width < next {
@@ -321,7 +320,7 @@ fn incidents(svg: &mut Svg, frame: &Frame, run: &Run, y: f64) {
 fn phases(svg: &mut Svg, frame: &Frame, run: &Run, height: f64) {
     let phase = |event: &RunEvent| match event {
         RunEvent::Phase { time, name } if time.as_secs_f64() >= frame.start_s => {
-            Some((frame.x(time.as_secs_f64()), clip_label(name, 16)))
+            Some((frame.x(time.as_secs_f64()), shortened(name, 16)))
         }
         _ => None,
     };

@@ -4,6 +4,7 @@
 
 use std::{fmt, io};
 
+use history::text::shortened;
 use serde_json::Value;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt};
 
@@ -62,7 +63,7 @@ impl fmt::Display for Reply {
             Self::Error(why) => write!(f, "(error) {why}"),
             Self::Integer(value) => write!(f, "(integer) {value}"),
             Self::Bulk(text) => {
-                write!(f, "{:?}", String::from_utf8_lossy(text).chars().take(SHOWN_CHARS).collect::<String>())
+                write!(f, "{:?}", shortened(&String::from_utf8_lossy(text), SHOWN_CHARS))
             }
             Self::Nil => f.write_str("(nil)"),
             Self::Array(parts) => write!(f, "(array of {})", parts.len()),
@@ -126,7 +127,7 @@ async fn bulk(input: &mut (impl AsyncBufRead + Unpin), length: i64) -> io::Resul
 
 fn malformed(line: &str) -> io::Error {
     const SHOWN_CHARS: usize = 80;
-    let shown: String = line.chars().take(SHOWN_CHARS).collect();
+    let shown = shortened(line, SHOWN_CHARS);
     io::Error::new(io::ErrorKind::InvalidData, format!("not a reply of Redis's protocol: `{shown}`"))
 }
 

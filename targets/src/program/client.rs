@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use history::NodeId;
+use history::text::quoted;
 use workloads::client::Pending;
 use workloads::{Client, Completion, Request, Transcript};
 
 use super::answer::{Answer, unknown};
 use super::call::{Call, line};
-use super::error::quoted;
 use super::exchange::{Operation, Unanswered, Waiting};
 use super::pool::{ClientNumber, RunningProgram};
 use super::{ClientPrograms, ProgramError};

@@ -1,17 +1,9 @@
 //! What can go wrong with a client program itself.
 
-use std::fs::{File, Metadata};
-use std::io::{Read, Seek, SeekFrom};
 use std::mem::discriminant;
-use std::path::Path;
 use std::time::Duration;
 
 use super::functions::Functions;
-
-/// How much of a line is quoted.
-const QUOTED_CHARS: usize = 120;
-/// How much of a log is searched for its last line.
-const TAIL_BYTES: u64 = 4 << 10;
 
 /// What is wrong with a client program, as opposed to the system that it uses.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -98,31 +90,6 @@ impl ProgramError {
     }
 }
 
-/// The beginning of a line, in quotes.
-pub(super) fn quoted(line: &[u8]) -> String {
-    // A character has at most four bytes.
-    let text = String::from_utf8_lossy(&line[..line.len().min(4 * QUOTED_CHARS)]);
-    let text = text.trim_end();
-    let printable = |c: char| if c.is_control() { char::REPLACEMENT_CHARACTER } else { c };
-    let start: String = text.chars().take(QUOTED_CHARS).map(printable).collect();
-    let more = if text.chars().nth(QUOTED_CHARS).is_some() { "…" } else { "" };
-    format!("`{start}{more}`")
-}
-
 fn all_functions() -> String {
     Functions::all().into_iter().collect::<Vec<_>>().join(", ")
-}
-
-/// The last line of a log in quotes, which usually says why a program exited.
-pub(super) fn last_message(log: &Path) -> String {
-    let last_line = || {
-        let mut file = File::open(log).ok()?;
-        let length = file.metadata().ok().filter(Metadata::is_file)?.len();
-        file.seek(SeekFrom::Start(length.saturating_sub(TAIL_BYTES))).ok()?;
-        let mut tail = Vec::new();
-        file.read_to_end(&mut tail).ok()?;
-        let tail = String::from_utf8_lossy(&tail).into_owned();
-        tail.lines().rev().find(|line| !line.trim().is_empty()).map(|line| quoted(line.as_bytes()))
-    };
-    last_line().unwrap_or_else(|| "missing".to_owned())
 }

@@ -13,12 +13,12 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
+use history::text::quoted;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{sleep_until, timeout};
 
 use super::answer::Answer;
-use super::error::quoted;
 use super::in_flight::InFlight;
 use super::pool::{ClientNumber, Problems};
 use super::process::{Program, START_LIMIT, arrived_line, parse, read_line};

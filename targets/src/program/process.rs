@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
+use history::text::{last_message, quoted};
 use serde::de::DeserializeOwned;
 use serde_json::error::Category;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
@@ -17,7 +18,6 @@ use tokio::time::timeout;
 
 use super::answer::Greeted;
 use super::call::{Greeting, VERSION, line};
-use super::error::{last_message, quoted};
 use super::{Offer, ProgramError};
 
 /// The time limit for a start: many interpreters start at once on a busy machine.
@@ -140,7 +140,8 @@ impl Program {
             Ok(Ok(status)) => status.to_string(),
             _ => "it closed its standard output".to_owned(),
         };
-        ProgramError::Exited { status, message: last_message(&self.log) }
+        let message = std::fs::File::open(&self.log).ok().as_ref().and_then(last_message);
+        ProgramError::Exited { status, message: message.unwrap_or_else(|| "missing".to_owned()) }
     }
 
     /// Closes its standard input and waits until it has exited.

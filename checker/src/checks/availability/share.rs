@@ -31,7 +31,8 @@ fn judge(least: f64, events: &[RunEvent], inspection: &mut Inspection<'_>) {
     let (successful, others): (Vec<usize>, Vec<usize>) =
         counted.partition(|at| operations.outcome(*at) == Outcome::Ok);
     let all = successful.len() + others.len();
-    let share = format!("{} of {} operations succeeded", grouped(successful.len()), grouped(all));
+    let share =
+        format!("{} of {} operations succeeded", grouped(successful.len() as u64), grouped(all as u64));
     if all > 0 && (successful.len() as f64 / all as f64) < least {
         let needed = if least < 1.0 { format!("{} %", least * 100.0) } else { "all".to_owned() };
         for at in others {

@@ -181,7 +181,7 @@ fn damage(text: Text<'_>, what: &str, affected: &Elements<'_>, one: &str, many: 
     let first = text.show(affected[0].0);
     match affected.len() {
         1 => format!("{what} {first} {one}"),
-        number => format!("{} {what}s {many}, the first of them {first}", grouped(number)),
+        number => format!("{} {what}s {many}, the first of them {first}", grouped(number as u64)),
     }
 }
 

@@ -27,7 +27,7 @@ pub(super) fn report_lost(
     for at in missing.iter().copied() {
         inspection.report("lost", at, |text| {
             let value = text.show(text.operations.input(at));
-            let (lost, all) = (grouped(missing.len() - maybe_removed), grouped(missing.len()));
+            let (lost, all) = (grouped((missing.len() - maybe_removed) as u64), grouped(missing.len() as u64));
             let damage = match (missing.len(), maybe_removed) {
                 (1, _) => format!("the acknowledged value {value} is lost"),
                 (_, 0) => format!("{all} acknowledged values are lost, the first of them {value}"),

@@ -1,5 +1,6 @@
 //! What the test prints.
 
+use history::text::shortened;
 use workloads::{Completion, Transcript};
 
 use super::bug::Bug;
@@ -73,10 +74,7 @@ fn lines(exchange: &Exchange) -> String {
 /// The beginning of a text, in one line.
 fn clipped(text: &str) -> String {
     let text = text.lines().map(str::trim).collect::<Vec<_>>().join(" ");
-    match text.char_indices().nth(SHOWN_CHARS) {
-        None => text,
-        Some((end, _)) => format!("{}…", &text[..end]),
-    }
+    shortened(&text, SHOWN_CHARS)
 }
 
 fn seconds(exchange: &Exchange) -> String {

@@ -131,11 +131,7 @@ pub(in crate::import) fn key_text(key: Value) -> String {
 /// Shortens a text for messages.
 pub(in crate::import) fn shortened(text: &str) -> String {
     const SHOWN_CHARACTERS: usize = 60;
-    let mut shown: String = text.chars().take(SHOWN_CHARACTERS).collect();
-    if shown.len() < text.len() {
-        shown.push('…');
-    }
-    shown
+    crate::text::shortened(text, SHOWN_CHARACTERS)
 }
 
 #[cfg(test)]

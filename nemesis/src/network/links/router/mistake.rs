@@ -3,9 +3,7 @@
 use std::fmt;
 
 use history::NodeId;
-
-/// How much of a line is quoted.
-const QUOTED_CHARS: usize = 160;
+use history::text::quoted;
 
 /// A line that a program must not write.
 #[derive(Debug)]
@@ -59,15 +57,6 @@ impl fmt::Display for MistakeKind {
     }
 }
 
-/// The beginning of a line.
-pub(super) fn quoted(line: &[u8]) -> String {
-    let text = String::from_utf8_lossy(line);
-    let mut chars =
-        text.trim_end().chars().map(|c| if c.is_control() { char::REPLACEMENT_CHARACTER } else { c });
-    let start: String = chars.by_ref().take(QUOTED_CHARS).collect();
-    format!("`{start}{}`", if chars.next().is_some() { "…" } else { "" })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -84,6 +73,6 @@ mod tests {
         let incomplete = of(r#"{"src": "n2", "body": {}}"#);
         assert!(incomplete.contains("incomplete (missing field `dest`): `{\"src\""), "{incomplete}");
         let long = of(&"é".repeat(1000));
-        assert_eq!(long.matches('é').count(), QUOTED_CHARS);
+        assert_eq!(long.matches('é').count(), 160);
     }
 }

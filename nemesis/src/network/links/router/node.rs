@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use history::NodeId;
+use history::text::quoted;
 use serde_json::{Map, Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::unix::pipe;
@@ -12,7 +13,7 @@ use tokio::sync::mpsc::{self, OwnedPermit, Receiver, UnboundedReceiver};
 use tokio::task::JoinSet;
 
 use super::line;
-use super::mistake::{Mistake, MistakeKind, quoted};
+use super::mistake::{Mistake, MistakeKind};
 use super::network::{Network, ROUTER, locked};
 use crate::guardian::Pipes;
 
