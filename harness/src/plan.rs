@@ -127,7 +127,7 @@ pub(crate) struct Plan {
 impl Plan {
     /// The isolation level of transactions, where the target has several.
     pub(crate) fn isolation(&self) -> Option<IsolationLevel> {
-        let levels = self.target.isolation_levels();
+        let levels = self.target.properties().isolation_levels;
         match &self.options.isolation {
             Some(name) => levels.iter().find(|level| level.name == name).copied(),
             None => levels.first().copied(),
@@ -139,7 +139,9 @@ impl Plan {
     pub(crate) fn claim(&self) -> &'static str {
         match (self.workload.claim(), self.isolation()) {
             (Some(Claim::Isolation(_)), Some(level)) => level.promises.name(),
-            (Some(Claim::Linearizable), _) => self.target.claim().unwrap_or(Claim::Linearizable).name(),
+            (Some(Claim::Linearizable), _) => {
+                self.target.properties().claim.unwrap_or(Claim::Linearizable).name()
+            }
             (Some(claim), _) => claim.name(),
             (None, _) => self.workload.name(),
         }
@@ -147,7 +149,7 @@ impl Plan {
 
     /// What connects the nodes.
     pub(crate) fn net(&self) -> Net {
-        if self.target.peering() == Peering::Messages {
+        if self.target.properties().peering == Peering::Messages {
             return Net::Router;
         }
         self.options.net.as_deref().copied().unwrap_or(Net::Links)

@@ -15,7 +15,6 @@ mod replica;
 mod watch;
 
 use std::net::SocketAddr;
-use std::path::Path;
 use std::time::Duration;
 
 use history::NodeId;
@@ -26,12 +25,11 @@ use workloads::{Client, Feature, Reads};
 use self::client::{EtcdClient, encode};
 use crate::http;
 use crate::target::{
-    LeadershipFuture, MembersFuture, Membership, OperationFuture, Operator, Peer, ReplicaFuture, StatusProbe,
+    LeadershipFuture, MembersFuture, Membership, OperationFuture, Operator, Peer, Properties, ReplicaFuture,
+    StatusProbe,
 };
 use crate::watch::Watcher;
-use crate::{
-    ClientOptions, Executable, IsolationLevel, Launch, Leadership, NodeCommand, Peering, Promise, Target,
-};
+use crate::{ClientOptions, Executable, IsolationLevel, Launch, Leadership, NodeCommand, Promise, Target};
 
 /// With the default heartbeat interval of 100 ms, short runs would spend most of their time in elections.
 const HEARTBEAT_MS: u64 = 50;
@@ -56,32 +54,37 @@ const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct Etcd;
 
 impl Target for Etcd {
-    fn name(&self) -> &'static str {
-        "etcd"
-    }
-
-    fn description(&self) -> &'static str {
-        "etcd 3.4 and later over its JSON gateway; linearizable (`--read-consistency local` = serializable reads)"
+    fn properties(&self) -> Properties<'_> {
+        Properties {
+            name: "etcd",
+            description: "etcd 3.4 and later over its JSON gateway; linearizable (`--read-consistency local` = serializable reads)",
+            election_timeout: Duration::from_millis(ELECTION_MS),
+            request_timeout: Duration::from_millis(1500),
+            operations: &["compact", "defragment", "snapshot"],
+            // No lists: Jepsen's client for etcd emulates them by reading, extending and writing back a text. No leader and members: a
+            // node reports the leader of a term before that term is durable, and member lists have no revisions.
+            offers: &[
+                Feature::Registers,
+                Feature::CompareAndSet,
+                Feature::Deletes,
+                Feature::Creates,
+                Feature::Set,
+                Feature::Transactions,
+                Feature::Guards,
+                Feature::Watches,
+                Feature::Leases,
+            ],
+            has_local_reads: true,
+            // When all members run a new minor version it becomes the version of the cluster, and older servers refuse to join.
+            downgrade_refusals: &[
+                "invalid downgrade; server version is lower than determined cluster version",
+            ],
+            ..Properties::USUAL
+        }
     }
 
     fn executable(&self) -> Executable {
         Executable::InPath { name: "etcd", package: "etcd-server", versions: None }
-    }
-
-    fn version_command(&self, executable: &Path) -> Option<Vec<String>> {
-        Some(vec![executable.display().to_string(), "--version".to_owned()])
-    }
-
-    fn peering(&self) -> Peering {
-        Peering::Advertised
-    }
-
-    fn election_timeout(&self) -> Duration {
-        Duration::from_millis(ELECTION_MS)
-    }
-
-    fn request_timeout(&self) -> Duration {
-        Duration::from_millis(1500)
     }
 
     fn command(&self, launch: &Launch) -> NodeCommand {
@@ -124,10 +127,6 @@ impl Target for Etcd {
         Ok(Box::new(EtcdStatus { http: http::client(STATUS_TIMEOUT)? }))
     }
 
-    fn operations(&self) -> &'static [&'static str] {
-        &["compact", "defragment", "snapshot"]
-    }
-
     fn operator(&self) -> Option<Result<Box<dyn Operator>, reqwest::Error>> {
         Some(http::client(OPERATION_TIMEOUT).map(|http| Box::new(EtcdOperator { http }) as Box<dyn Operator>))
     }
@@ -143,31 +142,6 @@ impl Target for Etcd {
         let text = "Key-value requests are strictly serializable, except for serializable reads, which may be stale. \
                     Watches deliver every change once and in order, back to the last compaction.";
         Some(Promise::documented(text, "https://etcd.io/docs/v3.5/learning/api_guarantees/"))
-    }
-
-    /// No lists: Jepsen's client for etcd emulates them by reading, extending and writing back a text. No leader and members: a
-    /// node reports the leader of a term before that term is durable, and member lists have no revisions.
-    fn offers(&self) -> &'static [Feature] {
-        &[
-            Feature::Registers,
-            Feature::CompareAndSet,
-            Feature::Deletes,
-            Feature::Creates,
-            Feature::Set,
-            Feature::Transactions,
-            Feature::Guards,
-            Feature::Watches,
-            Feature::Leases,
-        ]
-    }
-
-    fn supports_reads(&self, _reads: Reads) -> bool {
-        true
-    }
-
-    /// When all members run a new minor version it becomes the version of the cluster, and older servers refuse to join.
-    fn downgrade_refusals(&self) -> &'static [&'static str] {
-        &["invalid downgrade; server version is lower than determined cluster version"]
     }
 
     fn forbidden_log(&self) -> Vec<&str> {

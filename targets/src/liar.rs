@@ -4,12 +4,10 @@
 //! node has the data, and the others forward the requests of clients to it. It keeps nothing on disk, so faults that end
 //! processes do not work with it.
 
-use std::path::Path;
-use std::time::Duration;
-
-use workloads::{Client, Feature, Reads};
+use workloads::{Client, Feature};
 
 use crate::raft::Raft;
+use crate::target::Properties;
 use crate::target::StatusProbe;
 use crate::{ClientOptions, Executable, Launch, NodeCommand, Peering, Target};
 
@@ -18,33 +16,31 @@ use crate::{ClientOptions, Executable, Launch, NodeCommand, Peering, Target};
 pub struct Liar;
 
 impl Target for Liar {
-    fn name(&self) -> &'static str {
-        "liar"
-    }
-
-    fn description(&self) -> &'static str {
-        "a server that answers wrongly on purpose (--node-arg=--lie=stale-read), to test workloads; linearizable without that option"
+    fn properties(&self) -> Properties<'_> {
+        Properties {
+            name: "liar",
+            description: "a server that answers wrongly on purpose (--node-arg=--lie=stale-read), to test workloads; linearizable without that option",
+            peering: Peering::PerSource,
+            // It has no elections. This determines the duration of faults, which is that of the Raft server.
+            election_timeout: Raft.election_timeout(),
+            request_timeout: Raft.request_timeout(),
+            offers: &[
+                Feature::Registers,
+                Feature::CompareAndSet,
+                Feature::Set,
+                Feature::Transactions,
+                Feature::Lists,
+                Feature::Guards,
+                Feature::Watches,
+                Feature::NumberedWrites,
+                Feature::Members,
+            ],
+            ..Properties::USUAL
+        }
     }
 
     fn executable(&self) -> Executable {
         Executable::This
-    }
-
-    fn version_command(&self, _executable: &Path) -> Option<Vec<String>> {
-        None
-    }
-
-    fn peering(&self) -> Peering {
-        Peering::PerSource
-    }
-
-    /// It has no elections. This determines the duration of faults, which is that of the Raft server.
-    fn election_timeout(&self) -> Duration {
-        Raft.election_timeout()
-    }
-
-    fn request_timeout(&self) -> Duration {
-        Raft.request_timeout()
     }
 
     fn command(&self, launch: &Launch) -> NodeCommand {
@@ -63,24 +59,6 @@ impl Target for Liar {
 
     fn status_probe(&self) -> Result<Box<dyn StatusProbe>, reqwest::Error> {
         Raft.status_probe()
-    }
-
-    fn offers(&self) -> &'static [Feature] {
-        &[
-            Feature::Registers,
-            Feature::CompareAndSet,
-            Feature::Set,
-            Feature::Transactions,
-            Feature::Lists,
-            Feature::Guards,
-            Feature::Watches,
-            Feature::NumberedWrites,
-            Feature::Members,
-        ]
-    }
-
-    fn supports_reads(&self, reads: Reads) -> bool {
-        reads == Reads::Linearizable
     }
 
     fn forbidden_log(&self) -> Vec<&str> {

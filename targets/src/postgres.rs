@@ -16,20 +16,17 @@ mod operator;
 mod outcome;
 
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use checker::Isolation;
 use tokio::sync::Mutex;
-use workloads::{Client, Feature, Reads};
+use workloads::{Client, Feature};
 
 use self::client::{PostgresClient, connect};
 use self::operator::{OPERATIONS, PostgresOperator};
-use crate::target::{LeadershipFuture, Operator, ReplicaFuture, StatusProbe};
-use crate::{
-    ClientOptions, Executable, IsolationLevel, Launch, Leadership, NodeCommand, Peering, Promise, Target,
-};
+use crate::target::{LeadershipFuture, Operator, Properties, ReplicaFuture, StatusProbe};
+use crate::{ClientOptions, Executable, IsolationLevel, Launch, Leadership, NodeCommand, Promise, Target};
 
 /// The levels of PostgreSQL. Its `read-uncommitted` is the same as `read-committed`.
 const LEVELS: [IsolationLevel; 3] = [
@@ -51,45 +48,35 @@ const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 pub struct Postgres;
 
 impl Target for Postgres {
-    fn name(&self) -> &'static str {
-        "postgres"
-    }
-
-    fn description(&self) -> &'static str {
-        "PostgreSQL, one server (`apt-get install postgresql`); `--isolation` serializable, repeatable-read or read-committed"
+    fn properties(&self) -> Properties<'_> {
+        Properties {
+            name: "postgres",
+            description: "PostgreSQL, one server (`apt-get install postgresql`); `--isolation` serializable, repeatable-read or read-committed",
+            launcher: Some(LAUNCHER),
+            refuses_root: true,
+            // A single server has no elections. This determines the duration of faults.
+            election_timeout: Duration::from_millis(500),
+            request_timeout: Duration::from_millis(1500),
+            operations: OPERATIONS,
+            offers: &[
+                Feature::Registers,
+                Feature::CompareAndSet,
+                Feature::Deletes,
+                Feature::Creates,
+                Feature::Set,
+                Feature::Transactions,
+                Feature::Lists,
+                Feature::Guards,
+            ],
+            isolation_levels: &LEVELS,
+            default_nodes: 1,
+            compares_replicas: false,
+            ..Properties::USUAL
+        }
     }
 
     fn executable(&self) -> Executable {
         Executable::InPath { name: "postgres", package: "postgresql", versions: Some("/usr/lib/postgresql") }
-    }
-
-    fn version_command(&self, executable: &Path) -> Option<Vec<String>> {
-        Some(vec![executable.display().to_string(), "--version".to_owned()])
-    }
-
-    fn launcher(&self) -> Option<&'static str> {
-        Some(LAUNCHER)
-    }
-
-    fn refuses_root(&self) -> bool {
-        true
-    }
-
-    fn is_replicated(&self) -> bool {
-        false
-    }
-
-    fn peering(&self) -> Peering {
-        Peering::Advertised
-    }
-
-    /// A single server has no elections. This determines the duration of faults.
-    fn election_timeout(&self) -> Duration {
-        Duration::from_millis(500)
-    }
-
-    fn request_timeout(&self) -> Duration {
-        Duration::from_millis(1500)
     }
 
     fn command(&self, launch: &Launch) -> NodeCommand {
@@ -125,10 +112,6 @@ impl Target for Postgres {
         Ok(Box::new(PostgresStatus::default()))
     }
 
-    fn operations(&self) -> &'static [&'static str] {
-        OPERATIONS
-    }
-
     fn operator(&self) -> Option<Result<Box<dyn Operator>, reqwest::Error>> {
         Some(Ok(Box::new(PostgresOperator)))
     }
@@ -144,27 +127,6 @@ impl Target for Postgres {
             _ => "Read committed: a query sees only what was committed before it began.",
         };
         Some(Promise::documented(text, "https://www.postgresql.org/docs/current/transaction-iso.html"))
-    }
-
-    fn offers(&self) -> &'static [Feature] {
-        &[
-            Feature::Registers,
-            Feature::CompareAndSet,
-            Feature::Deletes,
-            Feature::Creates,
-            Feature::Set,
-            Feature::Transactions,
-            Feature::Lists,
-            Feature::Guards,
-        ]
-    }
-
-    fn isolation_levels(&self) -> &'static [IsolationLevel] {
-        &LEVELS
-    }
-
-    fn supports_reads(&self, reads: Reads) -> bool {
-        reads == Reads::Linearizable
     }
 
     /// A damaged page of a free space map is not forbidden: the server rebuilds it and logs "zeroing out page". PostgreSQL 18

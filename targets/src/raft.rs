@@ -12,19 +12,19 @@ mod watch;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::path::Path;
 use std::time::Duration;
 
 use history::{Framing, NodeId};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use workloads::{Client, Feature, Reads};
+use workloads::{Client, Feature};
 
 use self::client::RaftClient;
 use self::operator::RaftOperator;
 use crate::http;
 use crate::target::{
-    CheckFuture, LeadershipFuture, Membership, Operator, ReplicaFuture, StatusProbe, UncommittedFuture,
+    CheckFuture, LeadershipFuture, Membership, Operator, Properties, ReplicaFuture, StatusProbe,
+    UncommittedFuture,
 };
 use crate::watch::Watcher;
 use crate::{
@@ -46,38 +46,40 @@ const NODE_NAME_BYTES: usize = 16;
 pub struct Raft;
 
 impl Target for Raft {
-    fn name(&self) -> &'static str {
-        "raft"
-    }
-
-    fn description(&self) -> &'static str {
-        "shakedown's own Raft server (`shakedown node`); linearizable"
+    fn properties(&self) -> Properties<'_> {
+        Properties {
+            name: "raft",
+            description: "shakedown's own Raft server (`shakedown node`); linearizable",
+            peering: Peering::PerSource,
+            // The handshake has magic, version, cluster, two names and checksum. Each message follows its length and checksum.
+            framing: Some(Framing {
+                preamble_bytes: 4 + 4 + 8 + 2 * NODE_NAME_BYTES + 4,
+                header_bytes: 4 + 4,
+            }),
+            // Timeouts are random between 150 and 300 ms, and the shortest one starts the election.
+            election_timeout: Duration::from_millis(200),
+            request_timeout: Duration::from_secs(1),
+            survives_wrong_bytes: true,
+            offers: &[
+                Feature::Registers,
+                Feature::CompareAndSet,
+                Feature::Deletes,
+                Feature::Creates,
+                Feature::Set,
+                Feature::Transactions,
+                Feature::Lists,
+                Feature::Guards,
+                Feature::Watches,
+                Feature::NumberedWrites,
+                Feature::Members,
+            ],
+            has_local_reads: true,
+            ..Properties::USUAL
+        }
     }
 
     fn executable(&self) -> Executable {
         Executable::This
-    }
-
-    fn version_command(&self, _executable: &Path) -> Option<Vec<String>> {
-        None
-    }
-
-    fn peering(&self) -> Peering {
-        Peering::PerSource
-    }
-
-    fn framing(&self) -> Option<Framing> {
-        // The handshake has magic, version, cluster, two names and checksum. Each message follows its length and checksum.
-        Some(Framing { preamble_bytes: 4 + 4 + 8 + 2 * NODE_NAME_BYTES + 4, header_bytes: 4 + 4 })
-    }
-
-    fn election_timeout(&self) -> Duration {
-        // Timeouts are random between 150 and 300 ms, and the shortest one starts the election.
-        Duration::from_millis(200)
-    }
-
-    fn request_timeout(&self) -> Duration {
-        Duration::from_secs(1)
     }
 
     fn command(&self, launch: &Launch) -> NodeCommand {
@@ -128,33 +130,9 @@ impl Target for Raft {
         )
     }
 
-    fn survives_wrong_bytes(&self) -> bool {
-        true
-    }
-
     fn promise(&self, _isolation: Option<IsolationLevel>) -> Option<Promise> {
         let text = "Requests are linearizable, except for reads with `consistency=local`, which may be stale (docs/raft-server.md).";
         Some(Promise { text: text.to_owned(), source: None })
-    }
-
-    fn offers(&self) -> &'static [Feature] {
-        &[
-            Feature::Registers,
-            Feature::CompareAndSet,
-            Feature::Deletes,
-            Feature::Creates,
-            Feature::Set,
-            Feature::Transactions,
-            Feature::Lists,
-            Feature::Guards,
-            Feature::Watches,
-            Feature::NumberedWrites,
-            Feature::Members,
-        ]
-    }
-
-    fn supports_reads(&self, _reads: Reads) -> bool {
-        true
     }
 
     fn forbidden_log(&self) -> Vec<&str> {

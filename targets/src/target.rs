@@ -206,7 +206,7 @@ pub trait Operator: Send + Sync {
     /// Requests a leadership transfer from the node with the client address `leader`. It does not wait for the new leader.
     fn transfer(&self, leader: SocketAddr, to: &Peer) -> OperationFuture;
 
-    /// Performs one of the [`Target::operations`] on the node with the client address `node`.
+    /// Performs one of the [`Properties::operations`] on the node with the client address `node`.
     fn operate(&self, operation: &str, node: SocketAddr) -> OperationFuture;
 }
 
@@ -243,13 +243,85 @@ pub trait Membership: Send + Sync {
     }
 }
 
+/// What is known about a target before a run.
+#[derive(Debug, Clone, Copy)]
+pub struct Properties<'a> {
+    /// The name on the command line and in reports.
+    pub name: &'a str,
+    /// One line for `list targets`.
+    pub description: &'a str,
+    /// A shell script that starts the program, for systems that need more than arguments. `$0` is the path of the program, and
+    /// `$@` has the arguments of [`Target::command`].
+    pub launcher: Option<&'static str>,
+    /// Whether the program refuses to run as root.
+    pub refuses_root: bool,
+    /// The nodes of a cluster by default; 1 if it cannot have more.
+    pub default_nodes: usize,
+    /// How a node knows the addresses of its peers.
+    pub peering: Peering,
+    /// The format of messages between nodes; `None` when single messages cannot be distinguished.
+    pub framing: Option<Framing>,
+    /// The time limit for the start of a node.
+    pub start_timeout: Duration,
+    /// The election timeout of the nodes. Fault durations scale with it.
+    pub election_timeout: Duration,
+    /// How long a client waits for a response.
+    pub request_timeout: Duration,
+    /// The names of its administrative operations, other than leadership transfer.
+    pub operations: &'static [&'static str],
+    /// Whether the data of replicas can be compared.
+    pub compares_replicas: bool,
+    /// Whether nodes report which of them leads.
+    pub reports_leader: bool,
+    /// The consistency of single operations, if it is weaker than that of the workloads.
+    pub claim: Option<Claim>,
+    /// Whether a node detects corrupted data on its disk and continues to run. If not, its exit after such a fault is expected.
+    pub survives_wrong_bytes: bool,
+    /// The features that the system supports natively.
+    pub offers: &'a [Feature],
+    /// The isolation levels of its transactions, the default first. Empty when the level is fixed.
+    pub isolation_levels: &'a [IsolationLevel],
+    /// Whether a node can answer reads from its own data, which may be stale.
+    pub has_local_reads: bool,
+    /// Log messages of a node whose version is too old for data, or for a cluster, that a newer version has used. An exit with
+    /// one of these messages is expected when an upgrade is reverted.
+    pub downgrade_refusals: &'static [&'static str],
+}
+
+impl Properties<'static> {
+    /// What most targets have in common.
+    pub(crate) const USUAL: Self = Self {
+        name: "",
+        description: "",
+        launcher: None,
+        refuses_root: false,
+        default_nodes: 5,
+        peering: Peering::Advertised,
+        framing: None,
+        start_timeout: Duration::from_secs(30),
+        election_timeout: Duration::from_secs(1),
+        request_timeout: Duration::from_secs(1),
+        operations: &[],
+        compares_replicas: true,
+        reports_leader: true,
+        claim: None,
+        survives_wrong_bytes: false,
+        offers: &[],
+        isolation_levels: &[],
+        has_local_reads: false,
+        downgrade_refusals: &[],
+    };
+}
+
 /// A system under test. One file implements it per system.
 pub trait Target: Send + Sync {
-    /// The name on the command line and in reports.
-    fn name(&self) -> &str;
+    /// Everything about it that does not depend on a run.
+    fn properties(&self) -> Properties<'_>;
 
-    /// One line for `list targets`.
-    fn description(&self) -> &str;
+    /// See [`Properties::name`].
+    fn name(&self) -> &str {
+        self.properties().name
+    }
 
     /// The system, if a file of the user describes it.
     fn system(&self) -> Option<&System> {
@@ -260,47 +332,30 @@ pub trait Target: Send + Sync {
     fn executable(&self) -> Executable;
 
     /// The command line that prints the version; `None` for shakedown's own executable.
-    fn version_command(&self, executable: &Path) -> Option<Vec<String>>;
-
-    /// A shell script that starts the program, for systems that need more than arguments. `$0` is the path of the program, and
-    /// `$@` has the arguments of [`Self::command`].
-    fn launcher(&self) -> Option<&'static str> {
-        None
-    }
-
-    /// Whether the program refuses to run as root.
-    fn refuses_root(&self) -> bool {
-        false
+    fn version_command(&self, executable: &Path) -> Option<Vec<String>> {
+        (self.executable() != Executable::This)
+            .then(|| vec![executable.display().to_string(), "--version".to_owned()])
     }
 
     /// Whether a cluster can have more than one node.
     fn is_replicated(&self) -> bool {
-        true
+        self.properties().default_nodes > 1
     }
 
-    /// The nodes of a cluster by default.
-    fn default_nodes(&self) -> usize {
-        if self.is_replicated() { 5 } else { 1 }
-    }
-
-    /// How a node knows the addresses of its peers.
-    fn peering(&self) -> Peering;
-
-    /// The format of messages between nodes; `None` when single messages cannot be distinguished.
-    fn framing(&self) -> Option<Framing> {
-        None
-    }
-
-    /// The time limit for the start of a node.
+    /// See [`Properties::start_timeout`].
     fn start_timeout(&self) -> Duration {
-        Duration::from_secs(30)
+        self.properties().start_timeout
     }
 
-    /// The election timeout of the nodes. Fault durations scale with it.
-    fn election_timeout(&self) -> Duration;
+    /// See [`Properties::election_timeout`].
+    fn election_timeout(&self) -> Duration {
+        self.properties().election_timeout
+    }
 
-    /// How long a client waits for a response.
-    fn request_timeout(&self) -> Duration;
+    /// See [`Properties::request_timeout`].
+    fn request_timeout(&self) -> Duration {
+        self.properties().request_timeout
+    }
 
     /// How long the system may be unavailable: while faults leave a majority, and after they were healed. The limits include a
     /// request timeout, because a client that waits for a lost response sends no other request.
@@ -324,11 +379,6 @@ pub trait Target: Send + Sync {
     /// When the client cannot be created.
     fn status_probe(&self) -> Result<Box<dyn StatusProbe>, reqwest::Error>;
 
-    /// The names of its administrative operations, other than leadership transfer.
-    fn operations(&self) -> &'static [&'static str] {
-        &[]
-    }
-
     /// Creates a client for administrative operations; `None` when there are none.
     ///
     /// # Errors
@@ -345,33 +395,15 @@ pub trait Target: Send + Sync {
         None
     }
 
-    /// Whether the data of replicas can be compared.
-    fn compares_replicas(&self) -> bool {
-        self.is_replicated()
-    }
-
-    /// Whether nodes report which of them leads.
-    fn reports_leader(&self) -> bool {
-        true
-    }
-
-    /// The consistency of single operations, if it is weaker than that of the workloads.
-    fn claim(&self) -> Option<Claim> {
-        None
-    }
-
     /// What the system promises, with transactions at this level; `None` if that is unknown.
     fn promise(&self, _isolation: Option<IsolationLevel>) -> Option<Promise> {
         None
     }
 
-    /// Whether a node detects corrupted data on its disk and continues to run. If not, its exit after such a fault is expected.
-    fn survives_wrong_bytes(&self) -> bool {
-        false
+    /// See [`Properties::offers`].
+    fn offers(&self) -> &[Feature] {
+        self.properties().offers
     }
-
-    /// The features that the system supports natively.
-    fn offers(&self) -> &[Feature];
 
     /// The features that a workload needs and the system does not support.
     fn lacks(&self, workload: &dyn Workload) -> Vec<Feature> {
@@ -381,25 +413,11 @@ pub trait Target: Send + Sync {
         workload.needs().iter().copied().filter(|feature| !self.offers().contains(feature)).collect()
     }
 
-    /// The isolation levels of its transactions, the default first. Empty when the level is fixed.
-    fn isolation_levels(&self) -> &[IsolationLevel] {
-        &[]
-    }
-
     /// What it offers, without transactions if they are not strictly serializable.
     fn strict_features(&self) -> Vec<Feature> {
-        let is_strict = self.isolation_levels().is_empty();
+        let is_strict = self.properties().isolation_levels.is_empty();
         let is_kept = |feature: &&Feature| is_strict || !Feature::OF_TRANSACTIONS.contains(feature);
         self.offers().iter().filter(is_kept).copied().collect()
-    }
-
-    /// Whether the system supports reads of this consistency.
-    fn supports_reads(&self, reads: Reads) -> bool;
-
-    /// Log messages of a node whose version is too old for data, or for a cluster, that a newer version has used. An exit with
-    /// one of these messages is expected when an upgrade is reverted.
-    fn downgrade_refusals(&self) -> &'static [&'static str] {
-        &[]
     }
 
     /// Texts that must not occur in a node's log, such as the beginnings of panics and failed assertions.

@@ -111,7 +111,7 @@ fn look_for(target: &dyn Target, can_hide_root: bool) -> (Result<String, String>
         }
     };
     match found {
-        Some(_) if target.refuses_root() && !can_hide_root => {
+        Some(_) if target.properties().refuses_root && !can_hide_root => {
             let reason = "it refuses to run as root, which cannot be hidden from it without user namespaces";
             (Err(reason.into()), "run shakedown as an ordinary user, or allow user namespaces".into())
         }

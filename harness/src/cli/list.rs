@@ -78,7 +78,7 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
 pub(super) type Rows = Vec<(String, String)>;
 
 pub(super) fn targets() -> Rows {
-    let own = targets::all().into_iter().map(|t| (t.name().into(), t.description().into()));
+    let own = targets::all().into_iter().map(|t| (t.name().into(), t.properties().description.into()));
     own.chain(Shipped::all().iter().map(|s| (s.name.into(), s.description()))).collect()
 }
 

@@ -48,7 +48,7 @@ fn plan(target: Named<dyn Target>, net: Option<Verbatim<Net>>) -> Plan {
     Plan {
         workload: "register".parse().expect("invariant: there is such a workload"),
         nemesis: Vec::new(),
-        nodes: target.default_nodes(),
+        nodes: target.properties().default_nodes,
         concurrency: 1,
         rate: 0.0,
         time_limit_ms: 0,

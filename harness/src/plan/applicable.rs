@@ -6,7 +6,7 @@ use nemesis::{Kind, Nemesis};
 use targets::system::System;
 use targets::{Executable, Target};
 use workloads::availability::Availability;
-use workloads::{Feature, Promised, Workload};
+use workloads::{Feature, Promised, Reads, Workload};
 
 use super::{Net, Plan, Verbatim};
 use crate::exit::usage;
@@ -130,7 +130,7 @@ fn replicas(plan: &Plan) -> anyhow::Result<()> {
     if plan.nodes < 2 {
         return Err(usage(format!("--workload {name}: it compares replicas, so it needs at least 2 nodes")));
     }
-    if !plan.target.compares_replicas() {
+    if !plan.target.properties().compares_replicas {
         let target = plan.target.name();
         return Err(usage(format!("--workload {name}: the replicas of `{target}` cannot be compared")));
     }
@@ -160,7 +160,8 @@ fn clients(plan: &Plan) -> anyhow::Result<()> {
 fn isolation(plan: &Plan) -> anyhow::Result<()> {
     let Some(name) = plan.options.isolation.as_deref() else { return Ok(()) };
     let target = plan.target.name();
-    let levels: Vec<&str> = plan.target.isolation_levels().iter().map(|level| level.name).collect();
+    let levels: Vec<&str> =
+        plan.target.properties().isolation_levels.iter().map(|level| level.name).collect();
     if levels.contains(&name) {
         return Ok(());
     }
@@ -175,7 +176,7 @@ fn isolation(plan: &Plan) -> anyhow::Result<()> {
 /// Kinds of reads that the target does not offer.
 fn reads(plan: &Plan) -> anyhow::Result<()> {
     let reads = &plan.options.read_consistency;
-    if plan.target.supports_reads(**reads) {
+    if **reads == Reads::Linearizable || plan.target.properties().has_local_reads {
         return Ok(());
     }
     Err(usage(format!("--read-consistency {reads}: the target `{}` has no such reads", plan.target.name())))
@@ -263,7 +264,7 @@ fn disk(plan: &Plan) -> anyhow::Result<()> {
 /// The fault and the executable come together, where nodes execute it without a launcher.
 fn upgrade(plan: &Plan) -> anyhow::Result<()> {
     match (plan.has_faults(|kind| kind == Kind::Upgrade), &plan.upgrade_to) {
-        (true, _) if plan.target.launcher().is_some() => {
+        (true, _) if plan.target.properties().launcher.is_some() => {
             let target = plan.target.name();
             Err(usage(format!("--nemesis upgrade: a build of `{target}` cannot replace another")))
         }
@@ -302,7 +303,7 @@ fn described(plan: &Plan) -> anyhow::Result<()> {
             "--nemesis {kind}: the run has to know when a node has caught up; add `applied` to [status] in {file}"
         )));
     }
-    match plan.target.claim() {
+    match plan.target.properties().claim {
         Some(claim) if !is_judged(&*plan.target, &*plan.workload) => Err(usage(format!(
             "--workload {}: it cannot be checked for `{claim}`, the claim of {file}",
             plan.workload.name()
@@ -313,7 +314,7 @@ fn described(plan: &Plan) -> anyhow::Result<()> {
 
 /// Whether a workload can be checked for what the target claims.
 pub(super) fn is_judged(target: &dyn Target, workload: &dyn Workload) -> bool {
-    target.claim().is_none_or(|claim| {
+    target.properties().claim.is_none_or(|claim| {
         workload.claim() != Some(Claim::Linearizable)
             || claim == Claim::Linearizable
             || workload.model().is_some_and(|model| claim.supports(model))
@@ -323,10 +324,12 @@ pub(super) fn is_judged(target: &dyn Target, workload: &dyn Workload) -> bool {
 /// Faults of single messages, where the target does not say where a message begins.
 fn framing(plan: &Plan) -> anyhow::Result<()> {
     match plan.nemesis.iter().find(|nemesis| nemesis.kind().needs_framing()) {
-        Some(nemesis) if plan.target.framing().is_none() && plan.net() != Net::Router => Err(usage(format!(
-            "--nemesis {nemesis}: the message framing of the target `{}` is unknown; use latency, reset or black-hole instead",
-            plan.target.name()
-        ))),
+        Some(nemesis) if plan.target.properties().framing.is_none() && plan.net() != Net::Router => {
+            Err(usage(format!(
+                "--nemesis {nemesis}: the message framing of the target `{}` is unknown; use latency, reset or black-hole instead",
+                plan.target.name()
+            )))
+        }
         _ => Ok(()),
     }
 }
@@ -345,7 +348,7 @@ fn messages(plan: &Plan) -> anyhow::Result<()> {
 
 /// Operations that the target does not offer.
 fn operation(target: &dyn Target, nemesis: &Nemesis) -> anyhow::Result<()> {
-    let (name, offered) = (target.name(), target.operations());
+    let (name, offered) = (target.name(), target.properties().operations);
     let has_none = target.operator().is_none();
     let reason = match (nemesis.kind(), nemesis.argument()) {
         (Kind::Membership, _) if target.membership().is_none() => "offers no membership changes".to_owned(),

@@ -302,7 +302,7 @@ impl TargetDefaults {
     fn of(target: &dyn Target) -> Self {
         if target.is_replicated() {
             let most_nodes = if is_program(target) { ROUTED_NODE_LIMIT } else { NODE_LIMIT };
-            return Self { nodes: target.default_nodes(), most_nodes, concurrency: "3n" };
+            return Self { nodes: target.properties().default_nodes, most_nodes, concurrency: "3n" };
         }
         Self { nodes: 1, most_nodes: 1, concurrency: "15n" }
     }

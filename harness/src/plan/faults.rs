@@ -74,7 +74,8 @@ pub(super) fn every_fault(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
         }
         None => Kind::ALL.into_iter().filter(|kind| kind.is_survived()).map(Nemesis::from).collect(),
     };
-    let operations = plan.target.operations().iter().map(|name| format!("{}:{name}", Kind::Operation));
+    let operations =
+        plan.target.properties().operations.iter().map(|name| format!("{}:{name}", Kind::Operation));
     candidates.extend(parse_nemeses(&operations.collect::<Vec<_>>())?);
     if candidates.contains(&Kind::Power.into()) {
         candidates.extend(parse_nemeses(&[AT_PROMISE.to_owned()])?);
@@ -91,7 +92,11 @@ pub(super) fn every_fault(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
 pub(super) fn add_late_acknowledgements(plan: &mut Plan) -> anyhow::Result<()> {
     let has_steps =
         [Kind::Latency, Kind::Partition].iter().all(|kind| plan.nemesis.contains(&(*kind).into()));
-    if has_steps && has_room(plan, LONG_LOAD_UNITS) && plan.nodes > 2 && plan.target.reports_leader() {
+    if has_steps
+        && has_room(plan, LONG_LOAD_UNITS)
+        && plan.nodes > 2
+        && plan.target.properties().reports_leader
+    {
         plan.nemesis.extend(parse_nemeses(&[LATE_ACKNOWLEDGEMENTS.to_owned()])?);
     }
     Ok(())
@@ -104,5 +109,5 @@ fn has_room(plan: &Plan, units: u32) -> bool {
 
 /// Whether the target is a program that speaks Maelstrom's protocol.
 pub(super) fn is_program(target: &dyn Target) -> bool {
-    target.peering() == Peering::Messages
+    target.properties().peering == Peering::Messages
 }

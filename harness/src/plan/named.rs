@@ -120,7 +120,7 @@ impl Named<dyn Workload> {
     pub(crate) fn of_target(target: &dyn Target, name: &str) -> Result<Self, String> {
         let mut all = own_workload::all_of(target);
         let in_maelstrom = MAELSTROM.iter().find(|(alias, _)| *alias == name).map(|(_, own)| *own);
-        let meant = match target.peering() {
+        let meant = match target.properties().peering {
             Peering::Messages => [in_maelstrom, Some(name)],
             _ => [Some(name), in_maelstrom],
         };

@@ -77,7 +77,7 @@ impl Plan {
             time_limit: self.time_limit(),
             election_timeout: self.target.election_timeout(),
             nodes: self.nodes,
-            has_leader: self.target.reports_leader(),
+            has_leader: self.target.properties().reports_leader,
             // As in Maelstrom, whose programs may have to answer every request.
             cuts_clients: self.net() != Net::Router,
             timing: self.fault_timing(),

@@ -157,7 +157,7 @@ async fn without_faults(plan: &Plan, cluster: &RunCluster, output: &Output<'_>) 
 
 /// Prints who leads, and why a set is not offered.
 async fn further(plan: &Plan, cluster: &RunCluster, output: &Output<'_>) {
-    if plan.target.reports_leader() {
+    if plan.target.properties().reports_leader {
         let leader = cluster.find_leader().await.map(|node| node.0);
         output.line("leader", &leader.unwrap_or_else(|why| format!("no node says that it leads\n{why}")));
     }

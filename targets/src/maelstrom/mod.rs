@@ -19,12 +19,12 @@ use std::time::Duration;
 use checker::Isolation;
 use history::NodeId;
 use serde_json::{Map, Value, json};
-use workloads::{Client, Feature, Reads};
+use workloads::{Client, Feature};
 
 use self::client::MaelstromClient;
 use self::topology::Topology;
 use crate::search::is_executable;
-use crate::target::{LeadershipFuture, ReplicaFuture, StatusProbe};
+use crate::target::{LeadershipFuture, Properties, ReplicaFuture, StatusProbe};
 use crate::{ClientOptions, Executable, IsolationLevel, Launch, NodeCommand, Peering, Target};
 
 /// What transactions may promise: every level, the strongest first.
@@ -70,12 +70,28 @@ impl Maelstrom {
 }
 
 impl Target for Maelstrom {
-    fn name(&self) -> &'static str {
-        "maelstrom"
-    }
-
-    fn description(&self) -> &'static str {
-        "your program that speaks Maelstrom's protocol over standard input and output; write its path, such as ./echo.py"
+    fn properties(&self) -> Properties<'_> {
+        Properties {
+            name: "maelstrom",
+            description: "your program that speaks Maelstrom's protocol over standard input and output; write its path, such as ./echo.py",
+            peering: Peering::Messages,
+            start_timeout: Duration::from_secs(10),
+            // Programs have no common timeout. Faults last up to six times as long, and some programs repeat lost messages each second only.
+            election_timeout: Duration::from_secs(1),
+            request_timeout: Duration::from_secs(5),
+            compares_replicas: false,
+            reports_leader: false,
+            offers: &[
+                Feature::Messages,
+                Feature::Registers,
+                Feature::CompareAndSet,
+                Feature::Logs,
+                Feature::Transactions,
+                Feature::Lists,
+            ],
+            isolation_levels: &LEVELS,
+            ..Properties::USUAL
+        }
     }
 
     fn executable(&self) -> Executable {
@@ -84,23 +100,6 @@ impl Target for Maelstrom {
 
     fn version_command(&self, _executable: &Path) -> Option<Vec<String>> {
         Some(Vec::new())
-    }
-
-    fn peering(&self) -> Peering {
-        Peering::Messages
-    }
-
-    fn start_timeout(&self) -> Duration {
-        Duration::from_secs(10)
-    }
-
-    /// Programs have no common timeout. Faults last up to six times as long, and some programs repeat lost messages each second only.
-    fn election_timeout(&self) -> Duration {
-        Duration::from_secs(1)
-    }
-
-    fn request_timeout(&self) -> Duration {
-        Duration::from_secs(5)
     }
 
     /// Interpreters and their packages are found by the environment of the user.
@@ -117,33 +116,6 @@ impl Target for Maelstrom {
 
     fn status_probe(&self) -> Result<Box<dyn StatusProbe>, reqwest::Error> {
         Ok(Box::new(NoStatus))
-    }
-
-    fn compares_replicas(&self) -> bool {
-        false
-    }
-
-    fn reports_leader(&self) -> bool {
-        false
-    }
-
-    fn offers(&self) -> &[Feature] {
-        &[
-            Feature::Messages,
-            Feature::Registers,
-            Feature::CompareAndSet,
-            Feature::Logs,
-            Feature::Transactions,
-            Feature::Lists,
-        ]
-    }
-
-    fn isolation_levels(&self) -> &[IsolationLevel] {
-        &LEVELS
-    }
-
-    fn supports_reads(&self, reads: Reads) -> bool {
-        reads == Reads::Linearizable
     }
 
     fn forbidden_log(&self) -> Vec<&str> {

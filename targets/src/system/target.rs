@@ -6,10 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::Duration;
 
-use checker::Claim;
 use history::NodeId;
 use toml::Spanned;
-use workloads::{Feature, Reads};
 
 use super::file::{Client, Ready, StopSignal, Words, Wrong};
 use super::members::Commands;
@@ -17,9 +15,9 @@ use super::status::SystemStatus;
 use super::template::{Template, Values};
 use super::{Ports, System};
 use crate::program::{Offer, ProgramCommand, ProgramError, greeting};
-use crate::target::{Membership, StatusProbe};
+use crate::target::{Membership, Properties, StatusProbe};
 use crate::template::RUN;
-use crate::{ClientOptions, Executable, IsolationLevel, Launch, NodeCommand, Peering, Promise, Target};
+use crate::{ClientOptions, Executable, IsolationLevel, Launch, NodeCommand, Promise, Target};
 
 /// How long a client program may take to start and to say what it offers.
 const GREETING_LIMIT: Duration = Duration::from_secs(30);
@@ -210,12 +208,22 @@ pub(super) fn index(node: &NodeId) -> &str {
 }
 
 impl Target for System {
-    fn name(&self) -> &str {
-        self.description.name.get_ref()
-    }
-
-    fn description(&self) -> &str {
-        &self.description.description
+    fn properties(&self) -> Properties<'_> {
+        Properties {
+            name: self.description.name.get_ref(),
+            description: &self.description.description,
+            refuses_root: self.description.refuses_root,
+            default_nodes: self.description.nodes.count(),
+            start_timeout: self.description.start_timeout,
+            election_timeout: self.description.election_timeout,
+            request_timeout: self.description.request_timeout,
+            compares_replicas: false,
+            reports_leader: self.description.status.is_some() || self.offer.functions.has("leader"),
+            claim: self.description.claim,
+            offers: &self.features,
+            isolation_levels: &self.isolation,
+            ..Properties::USUAL
+        }
     }
 
     fn system(&self) -> Option<&System> {
@@ -241,34 +249,6 @@ impl Target for System {
             };
         }
         Some(words)
-    }
-
-    fn refuses_root(&self) -> bool {
-        self.description.refuses_root
-    }
-
-    fn is_replicated(&self) -> bool {
-        self.description.nodes.count() > 1
-    }
-
-    fn default_nodes(&self) -> usize {
-        self.description.nodes.count()
-    }
-
-    fn peering(&self) -> Peering {
-        Peering::Advertised
-    }
-
-    fn start_timeout(&self) -> Duration {
-        self.description.start_timeout
-    }
-
-    fn election_timeout(&self) -> Duration {
-        self.description.election_timeout
-    }
-
-    fn request_timeout(&self) -> Duration {
-        self.description.request_timeout
     }
 
     fn command(&self, launch: &Launch) -> NodeCommand {
@@ -300,36 +280,12 @@ impl Target for System {
         Some(Ok(Box::new(Commands::new(self))))
     }
 
-    fn compares_replicas(&self) -> bool {
-        false
-    }
-
-    fn reports_leader(&self) -> bool {
-        self.description.status.is_some() || self.offer.functions.has("leader")
-    }
-
-    fn claim(&self) -> Option<Claim> {
-        self.description.claim
-    }
-
     fn promise(&self, _isolation: Option<IsolationLevel>) -> Option<Promise> {
         let (own, setting) = (&self.description, self.setting());
         let text = setting.and_then(|setting| setting.promise.as_ref()).or(own.promise.as_ref())?;
         let source =
             setting.and_then(|setting| setting.promise_source.as_ref()).or(own.promise_source.as_ref());
         Some(Promise { text: text.clone(), source: source.map(|source| source.0.clone()) })
-    }
-
-    fn offers(&self) -> &[Feature] {
-        &self.features
-    }
-
-    fn isolation_levels(&self) -> &[IsolationLevel] {
-        &self.isolation
-    }
-
-    fn supports_reads(&self, reads: Reads) -> bool {
-        reads == Reads::Linearizable
     }
 
     fn forbidden_log(&self) -> Vec<&str> {

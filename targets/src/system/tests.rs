@@ -351,7 +351,7 @@ timeout = "5s"
 fn nodes_that_run_already_have_addresses_and_faults_of_the_user() {
     let (dir, system) = read(RUNNING);
     let system = system.unwrap();
-    assert_eq!((system.default_nodes(), system.executable()), (2, Executable::Running));
+    assert_eq!((system.properties().default_nodes, system.executable()), (2, Executable::Running));
     assert_eq!(system.default_faults(), Some(vec!["custom:restart".to_owned()]));
     let address = "127.0.0.1:8001".parse().unwrap();
     let commands = system.fault_commands("restart", &NodeId::numbered(1), address).unwrap();

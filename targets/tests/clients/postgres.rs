@@ -81,7 +81,7 @@ impl Server {
         let mut command = self.command(Path::new("/bin/sh"));
         command
             .arg("-c")
-            .arg(self.target.launcher().expect("it has one"))
+            .arg(self.target.properties().launcher.expect("it has one"))
             .arg(self.binaries.join("postgres"));
         command.args(started.args).args(extra).envs(started.env).stdout(Stdio::null()).stderr(log);
         self.process = Some(command.spawn().expect("a shell"));

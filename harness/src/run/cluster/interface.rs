@@ -138,7 +138,7 @@ impl Cluster for RunCluster {
     }
 
     fn survives_wrong_bytes(&self) -> bool {
-        self.target.survives_wrong_bytes()
+        self.target.properties().survives_wrong_bytes
     }
 
     async fn is_whole(&self, node: &NodeId) -> bool {

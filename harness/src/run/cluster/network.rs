@@ -60,7 +60,7 @@ impl Network {
             Self { listens, endpoints: BTreeMap::new(), direct: BTreeMap::new(), peers: BTreeMap::new() };
         match ports {
             Some(ports) => network.open_fixed(ports, links, block).await?,
-            None => network.open_free(target.peering(), links, block).await?,
+            None => network.open_free(target.properties().peering, links, block).await?,
         }
         Ok(network)
     }

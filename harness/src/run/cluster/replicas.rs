@@ -18,7 +18,8 @@ const BEHIND_PERIOD: Duration = Duration::from_millis(200);
 impl RunCluster {
     /// Whether nodes report how much of the log they have applied.
     fn reports_progress(&self) -> bool {
-        self.target.compares_replicas() || self.target.system().is_some_and(System::reports_progress)
+        self.target.properties().compares_replicas
+            || self.target.system().is_some_and(System::reports_progress)
     }
 
     /// The replica of the leader before a write that was acknowledged while it led. All voting members must get there: an index
@@ -57,7 +58,7 @@ impl RunCluster {
                 let replica = self.probe.replica(self.direct[*node]).await;
                 replicas.extend(replica.map(|replica| ((*node).clone(), replica)));
             }
-            let is_level = if self.target.compares_replicas() {
+            let is_level = if self.target.properties().compares_replicas {
                 let all_equal = replicas.windows(2).all(|pair| pair[0].1.applied == pair[1].1.applied);
                 all_equal && replicas.len() == voters.len()
             } else {

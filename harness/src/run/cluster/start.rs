@@ -46,7 +46,8 @@ impl RunCluster {
         let processes = Processes::start(guardian(paths)?, sink.clone())?;
         let program = Program::of(&*target, binaries);
         let executable = open(&processes, &program.executable).await?;
-        let upgrade = upgrade(&processes, executable, binaries, target.downgrade_refusals()).await?;
+        let upgrade =
+            upgrade(&processes, executable, binaries, target.properties().downgrade_refusals).await?;
         let addresses = AddressBlock::claim()?;
         let links = links(plan, &processes, paths, sink).await?;
         let nodes = plan.node_ids();
@@ -113,7 +114,7 @@ impl RunCluster {
                 stdout: directory.join("stdout.log"),
                 stderr: directory.join("stderr.log"),
                 directory,
-                account: self.target.refuses_root().then_some(Account::Disguised),
+                account: self.target.properties().refuses_root.then_some(Account::Disguised),
                 clock: None,
                 is_outlived: false,
                 is_piped: self.links.are_routed(),
@@ -184,7 +185,7 @@ async fn links(
             .context("cannot set up the switch (--net switch; see `shakedown doctor`)")?,
     };
     if plan.has_faults(Kind::needs_framing)
-        && let Some(framing) = plan.target.framing()
+        && let Some(framing) = plan.target.properties().framing
     {
         links.set_framing(framing).await.context("cannot set up links")?;
     }
@@ -295,11 +296,11 @@ impl Program {
     /// The program of all nodes.
     pub(super) fn of(target: &dyn Target, binaries: &Binaries) -> Self {
         let path = &binaries.target;
-        if let Some(script) = target.launcher() {
+        if let Some(script) = target.properties().launcher {
             let words = ["sh", "-c", script, &path.to_string_lossy()].map(str::to_owned).to_vec();
             return Self { executable: SHELL.into(), words };
         }
-        if target.system().is_some() || target.peering() == Peering::Messages {
+        if target.system().is_some() || target.properties().peering == Peering::Messages {
             return Self::of_description(path);
         }
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
