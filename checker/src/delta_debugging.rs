@@ -9,7 +9,7 @@ use std::ops::Range;
 ///
 /// `parts` is the number of parts of an input. `without` returns the input without a range of its parts if that still fails, and may
 /// leave out more. With its first error the reduction ends; the result is the smallest input so far.
-pub(crate) fn reduce<T, E>(
+pub fn reduce<T, E>(
     mut input: T,
     parts: impl Fn(&T) -> usize,
     mut without: impl FnMut(&T, Range<usize>) -> Result<Option<T>, E>,

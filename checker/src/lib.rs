@@ -67,7 +67,9 @@ pub mod always {
 mod checks;
 mod consistency;
 mod cycles;
-mod delta_debugging;
+// For `rerun --shrink`; not part of the public API.
+#[doc(hidden)]
+pub mod delta_debugging;
 mod meter;
 mod monotonicity;
 #[cfg(test)]

@@ -1,12 +1,13 @@
 //! Makes the plan of a run with a violation smaller while the violation persists: shorter, with fewer faults, keys and clients.
 //!
 //! Each change is tried separately and kept if the violation still appears; then everything is tried again, until nothing more
-//! can be removed or the limit is reached. Faults are removed in chunks of decreasing size (delta debugging, Zeller and
-//! Hildebrandt 2002, complements only, because a failure may need several faults together). Violations may appear by chance, so
-//! the caller decides how many attempts each probe takes.
+//! can be removed or the limit is reached. Faults are removed by delta debugging. Violations may appear by chance, so the
+//! caller decides how many attempts each probe takes.
 
+use std::ops::Range;
 use std::time::Duration;
 
+use checker::delta_debugging::reduce;
 use history::Nanos;
 use history::text::count;
 
@@ -110,22 +111,16 @@ impl<T: FnMut(&Plan) -> anyhow::Result<Probe>> Search<T> {
         }
     }
 
+    /// Many violations need no fault at all, so that is tried first.
     fn faults(&mut self) -> anyhow::Result<()> {
-        let mut chunk = self.plan.schedule.len();
-        while chunk > 0 && !self.over {
-            let mut at = 0;
-            while at < self.plan.schedule.len() {
-                let mut candidate = self.plan.clone();
-                let end = (at + chunk).min(candidate.schedule.len());
-                candidate.schedule.drain(at..end);
-                candidate.forget_unused_nemeses();
-                if !self.accepts(candidate)? {
-                    at = end;
-                }
-            }
-            chunk = (chunk / 2).min(self.plan.schedule.len());
-        }
-        Ok(())
+        self.accepts(without_faults(&self.plan, 0..self.plan.schedule.len()))?;
+        let mut result = Ok(());
+        let faults = |plan: &Plan| plan.schedule.len();
+        reduce(self.plan.clone(), faults, |plan, range| {
+            let is_accepted = self.accepts(without_faults(plan, range)).map_err(|error| result = Err(error));
+            is_accepted.map(|is_accepted| is_accepted.then(|| self.plan.clone()))
+        });
+        result
     }
 
     /// Uses only the key of the anomaly.
@@ -150,6 +145,13 @@ impl<T: FnMut(&Plan) -> anyhow::Result<Probe>> Search<T> {
     fn accepts_clients(&mut self, concurrency: u32) -> anyhow::Result<bool> {
         Ok(concurrency > 0 && self.accepts(Plan { concurrency, ..self.plan.clone() })?)
     }
+}
+
+fn without_faults(plan: &Plan, range: Range<usize>) -> Plan {
+    let mut smaller = plan.clone();
+    smaller.schedule.drain(range);
+    smaller.forget_unused_nemeses();
+    smaller
 }
 
 /// The plan with a shorter load, without faults that would start after it.
