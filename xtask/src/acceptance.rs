@@ -8,7 +8,7 @@ use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, ensure};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -106,14 +106,13 @@ impl Acceptance {
 
     /// The jobs that continuous integration has time for: what changes often break.
     pub(crate) fn sample(&self) -> anyhow::Result<Vec<Job<'_>>> {
-        let mut jobs: Vec<Job<'_>> = vec![Box::new(|| self.main_runs())];
-        for (mutant, seed) in detection::sample(&self.root)? {
-            jobs.push(Box::new(move || self.detects(&mutant, seed)));
-        }
-        jobs.push(Box::new(|| self.selftest("--only B6 --seconds 20")));
-        jobs.push(Box::new(|| systems::sample(&self.root, &self.shakedown, &self.store())));
-        jobs.push(self.campaign("workloads"));
-        Ok(jobs)
+        Ok(vec![
+            Box::new(|| detection::sample(&self.root, &self.mutants, &self.store())),
+            Box::new(|| self.main_runs()),
+            Box::new(|| systems::sample(&self.root, &self.shakedown, &self.store())),
+            self.campaign("workloads"),
+            Box::new(|| self.selftest("--only B6 --seconds 20")),
+        ])
     }
 
     /// A new store.
@@ -165,22 +164,6 @@ impl Acceptance {
             println!("   SKIPPED: faults of disks, see `shakedown doctor`");
         }
         Ok(found)
-    }
-
-    /// The default run detects the mutant. A run may miss it by chance, but not several in a row.
-    fn detects(&self, mutant: &str, seed: u64) -> anyhow::Result<()> {
-        for seed in seed..seed + detection::ATTEMPTS {
-            let line = format!("run --mutant {mutant} --seed {seed} --expect violation");
-            let mut command = Command::new(&self.mutants);
-            command.args(line.split(' ')).arg("--out").arg(self.store());
-            let output = bounded::output(&mut command, LIMIT)?;
-            if output.status.success() {
-                println!("   mutant {mutant}: detected with seed {seed}");
-                return Ok(());
-            }
-            println!("   mutant {mutant}: MISSED by `shakedown {line}`");
-        }
-        bail!("mutant {mutant} was missed with {} seeds in a row", detection::ATTEMPTS)
     }
 
     fn selftest(&self, arguments: &str) -> anyhow::Result<()> {

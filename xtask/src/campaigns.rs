@@ -1,5 +1,6 @@
 //! The campaigns of this repository, `xtask/campaigns/NAME.toml`, and their results.
 
+use std::fs;
 use std::path::Path;
 use std::process::Command;
 
@@ -30,6 +31,11 @@ pub(crate) struct Ended {
 }
 
 impl Row {
+    /// The label of its block, or its target.
+    pub(crate) fn label(&self) -> &str {
+        self.cell.split('/').next().unwrap_or_default()
+    }
+
     pub(crate) fn has_passed(&self) -> bool {
         self.status == "passed"
     }
@@ -51,12 +57,28 @@ pub(crate) fn run(
     Ok(rows)
 }
 
+/// Runs the campaign with this `campaign.toml` below `work`, in place of the last one there.
+pub(crate) fn rows_of_text(
+    shakedown: &Path,
+    text: &str,
+    more: &[&str],
+    work: &Path,
+) -> anyhow::Result<Vec<Row>> {
+    let (file, folder) = (work.join("campaign.toml"), work.join("campaign"));
+    if folder.exists() {
+        fs::remove_dir_all(&folder)?;
+    }
+    fs::create_dir_all(work)?;
+    fs::write(&file, text)?;
+    rows(shakedown, &file, more, &folder)
+}
+
 /// Runs the campaign of a file, however it ends.
-pub(crate) fn rows(shakedown: &Path, file: &Path, more: &[&str], folder: &Path) -> anyhow::Result<Vec<Row>> {
+fn rows(shakedown: &Path, file: &Path, more: &[&str], folder: &Path) -> anyhow::Result<Vec<Row>> {
     let mut command = Command::new(shakedown);
     command.args(["campaign", "--config"]).arg(file).args(more).arg("--out").arg(folder);
     let status = command.current_dir(crate::root()).status().context("cannot start shakedown")?;
     let summary = folder.join("summary.json");
-    let text = std::fs::read(&summary).with_context(|| format!("{status}: no {}", summary.display()))?;
+    let text = fs::read(&summary).with_context(|| format!("{status}: no {}", summary.display()))?;
     Ok(serde_json::from_slice::<Summary>(&text)?.runs)
 }

@@ -4,15 +4,17 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use serde::Deserialize;
+
+use crate::campaigns;
 
 /// The number of mutants in a sample.
 const MUTANTS: usize = 6;
 /// With how many seeds a mutant must have been detected.
 const SEEDS: usize = 10;
 /// How many seeds may miss a mutant before it counts as not detected any more.
-pub(crate) const ATTEMPTS: u64 = 3;
+const ATTEMPTS: u64 = 3;
 
 /// The part of `bench/detection.json` that matters here.
 #[derive(Debug, Deserialize)]
@@ -27,19 +29,30 @@ struct Scored {
     outcome: String,
 }
 
-/// Mutants, each with its first seed.
-pub(crate) fn sample(root: &Path) -> anyhow::Result<Vec<(String, u64)>> {
+/// A campaign of default runs detects the mutants of the day. A run may miss one by chance, but not several in a row.
+pub(crate) fn sample(root: &Path, with_mutants: &Path, work: &Path) -> anyhow::Result<()> {
     const DAY_SECONDS: u64 = 24 * 3600;
     let file = root.join("bench/detection.json");
     let text = std::fs::read(&file).with_context(|| file.display().to_string())?;
     let score: Score = serde_json::from_slice(&text).with_context(|| file.display().to_string())?;
     let day = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs() / DAY_SECONDS;
-    let sample = of_day(score, day);
-    ensure!(!sample.is_empty(), "{}: no mutant was detected with {SEEDS} seeds", file.display());
-    Ok(sample)
+    let mut missed = of_day(score, day);
+    ensure!(!missed.is_empty(), "{}: no mutant was detected with {SEEDS} seeds", file.display());
+    let block =
+        |id: &String| format!("[[cells]]\nlabel = '{id}'\nexpect = 'violation'\noptions.mutant = '{id}'\n");
+    for seed in day * ATTEMPTS..(day + 1) * ATTEMPTS {
+        let (plan, seed) = (missed.iter().map(block).collect::<String>(), seed.to_string());
+        let rows =
+            campaigns::rows_of_text(with_mutants, &plan, &["--jobs=1", "--seed", &seed], &work.join(&seed))?;
+        missed.retain(|id| !rows.iter().any(|row| row.label() == id && row.has_passed()));
+        if missed.is_empty() {
+            return Ok(());
+        }
+    }
+    bail!("missed with {ATTEMPTS} seeds in a row: the mutants {}", missed.join(", "))
 }
 
-fn of_day(score: Score, day: u64) -> Vec<(String, u64)> {
+fn of_day(score: Score, day: u64) -> Vec<String> {
     let mut results: BTreeMap<String, Vec<bool>> = BTreeMap::new();
     // A random run is a default run without some of its faults.
     for run in score.runs.into_iter().filter(|run| ["default", "random"].contains(&&*run.effort)) {
@@ -49,8 +62,7 @@ fn of_day(score: Score, day: u64) -> Vec<(String, u64)> {
     results.retain(|_, detected| detected.len() >= SEEDS && detected.iter().all(|&detected| detected));
     let reliable: Vec<String> = results.into_keys().collect();
     let first = usize::try_from(day).unwrap_or_default() * MUTANTS;
-    let chosen = (first..first + MUTANTS.min(reliable.len())).map(|i| reliable[i % reliable.len()].clone());
-    chosen.map(|mutant| (mutant, day * ATTEMPTS)).collect()
+    (first..first + MUTANTS.min(reliable.len())).map(|i| reliable[i % reliable.len()].clone()).collect()
 }
 
 #[cfg(test)]
@@ -71,11 +83,11 @@ mod tests {
         };
         let days: Vec<_> = (20_000..20_004).map(|day| of_day(Score { runs: runs() }, day)).collect();
         assert!(days.iter().all(|sample| sample.len() == MUTANTS));
-        let mut all: Vec<&str> = days.iter().flatten().map(|(mutant, _)| mutant.as_str()).collect();
+        let mut all: Vec<&str> = days.iter().flatten().map(String::as_str).collect();
         all.sort_unstable();
         all.dedup();
         assert_eq!(all.len(), 20);
         assert!(all.iter().all(|mutant| mutant.starts_with('A')));
-        assert_eq!(of_day(Score { runs: Vec::new() }, 7), []);
+        assert!(of_day(Score { runs: Vec::new() }, 7).is_empty());
     }
 }

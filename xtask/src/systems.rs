@@ -212,13 +212,7 @@ fn carry_out(
             plan += &format!("options.setting = {}\n", json!(setting));
         }
     }
-    let (file, folder) = (work.join("systems.toml"), work.join("campaign"));
-    if folder.exists() {
-        fs::remove_dir_all(&folder)?;
-    }
-    fs::create_dir_all(work)?;
-    fs::write(&file, plan)?;
-    campaigns::rows(shakedown, &file, more, &folder)
+    campaigns::rows_of_text(shakedown, &plan, more, work)
 }
 
 fn passed(rows: &[Row]) -> anyhow::Result<()> {
@@ -237,7 +231,7 @@ fn today() -> anyhow::Result<String> {
 fn record(root: &Path, cells: &[Cell<'_>], rows: &[Row]) -> anyhow::Result<()> {
     let (mut all, date) = (results(root)?, today()?);
     for &(system, setting) in cells {
-        for row in rows.iter().filter(|row| row.cell.split('/').next() == Some(&label((system, setting)))) {
+        for row in rows.iter().filter(|row| row.label() == label((system, setting))) {
             // A run that failed by itself says nothing about the system.
             let Some(run) = row.result.as_ref().filter(|run| run.outcome != "infrastructure") else {
                 continue;
