@@ -80,29 +80,14 @@ pub(crate) fn expected(expect: &Expect, verdict: &Verdict) -> (u8, Option<String
 
 #[cfg(test)]
 mod tests {
-    use checker::{Anomaly, Counts, Coverage};
+    use checker::{Anomaly, Counts};
 
     use super::*;
 
     fn verdict(outcome: RunOutcome, kind: &str) -> Verdict {
         let anomaly = Anomaly { id: "A1".into(), kind: kind.into(), ..Anomaly::default() };
-        Verdict {
-            schema: 1,
-            run_id: String::new(),
-            plan_id: String::new(),
-            outcome,
-            reason: String::new(),
-            target: String::new(),
-            workload: String::new(),
-            nemesis: vec![],
-            seed: 0,
-            operations: Counts::default(),
-            checks: vec![],
-            anomalies: if outcome == RunOutcome::Violation { vec![anomaly] } else { vec![] },
-            faults: vec![],
-            coverage: Coverage::default(),
-            repro: String::new(),
-        }
+        let anomalies = if outcome == RunOutcome::Violation { vec![anomaly] } else { vec![] };
+        Verdict { outcome, anomalies, ..checker::decide_counted(None, Counts::default(), Vec::new()) }
     }
 
     #[test]

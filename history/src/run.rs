@@ -33,7 +33,7 @@ pub struct UpgradeInfo {
 }
 
 /// The content of `run.json`: the plan, versions and environment of a run.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct RunInfo {
     /// The version of the file's format.
     pub schema: u32,

@@ -47,38 +47,18 @@ pub(crate) fn compare(info: &RunInfo, verdict: &Verdict) -> Option<Expectation> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use checker::{Anomaly, Counts, Coverage, RunOutcome};
-    use serde_json::json;
+    use checker::{Anomaly, Counts, RunOutcome};
 
     fn info(expect: &str) -> RunInfo {
-        serde_json::from_value(json!({
-            "schema": 1, "run_id": "", "plan_id": "", "target": "", "target_version": "", "target_binary": "",
-            "target_digest": "", "suite_digest": "", "suite_version": "", "workload": "", "claim": "",
-            "read_consistency": "", "nemesis": [], "nodes": [], "seed": 1, "concurrency": 1, "rate": 0.0,
-            "time_limit_ms": 1, "expect": expect, "started_wall_ms": 0, "repro": "", "schedule": [],
-            "environment": {},
-        }))
-        .unwrap()
+        RunInfo { expect: expect.into(), ..RunInfo::default() }
     }
 
     fn verdict(outcome: RunOutcome, kind: &str) -> Verdict {
         let anomaly = Anomaly { id: "A1".into(), kind: kind.into(), ..Anomaly::default() };
         Verdict {
-            schema: 1,
-            run_id: String::new(),
-            plan_id: String::new(),
             outcome,
-            reason: String::new(),
-            target: String::new(),
-            workload: String::new(),
-            nemesis: Vec::new(),
-            seed: 1,
-            operations: Counts::default(),
-            checks: Vec::new(),
             anomalies: vec![anomaly],
-            faults: Vec::new(),
-            coverage: Coverage::default(),
-            repro: String::new(),
+            ..checker::decide_counted(None, Counts::default(), Vec::new())
         }
     }
 

@@ -73,3 +73,29 @@ fn register_has_a_violation_only_on_request() {
         assert_eq!(judged.status.code(), i32::try_from(code).ok(), "{}", said(&judged));
     }
 }
+
+#[test]
+fn simulated_databases_with_bugs_violate_their_claims() {
+    let dir = tempfile::tempdir().unwrap();
+    for model in ["list-append", "rw-register"] {
+        for (isolation, code) in [
+            ("strict-serializable", 0),
+            ("strong-session-serializable", 0),
+            ("serializable", 0),
+            ("strong-snapshot-isolation", 0),
+            ("strong-session-snapshot-isolation", 0),
+            ("snapshot-isolation", 0),
+            ("causal", 0),
+            ("read-committed", 0),
+            ("lost-update", 1),
+            ("stale-replica", 1),
+        ] {
+            let made =
+                format!("generate --model {model} --isolation {isolation} --operations 4000 --out h.jsonl");
+            let output = typed(dir.path(), &made);
+            assert_eq!(output.status.code(), Some(0), "{model} {isolation}: {}", said(&output));
+            let output = shakedown(dir.path(), &["check", "h.jsonl"]);
+            assert_eq!(output.status.code(), Some(code), "{model} {isolation}: {}", said(&output));
+        }
+    }
+}

@@ -17,5 +17,4 @@ mod new_system;
 mod pages;
 mod secrets;
 mod shrink;
-mod transactions;
 mod transcripts;

@@ -11,7 +11,6 @@ use checker::{Budget, RunOutcome, Verdict, decide};
 use history::operation::Pairing;
 use history::{Clock, Event, History, Nanos, NodeId, Process, RunEvent, RunInfo};
 use liar::{Anomaly, Injection};
-use serde_json::json;
 use targets::ClientOptions;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
@@ -152,13 +151,7 @@ fn only_reads(workload: &dyn Workload, templates: &[Template]) -> Vec<Template> 
 }
 
 fn check(workload: &dyn Workload, history: &History, load_seconds: f64) -> Verdict {
-    let info: RunInfo = serde_json::from_value(json!({
-        "schema": 1, "run_id": "", "plan_id": "", "target": "liar", "target_version": "", "target_binary": "",
-        "target_digest": "", "suite_digest": "", "suite_version": "", "workload": workload.name(), "claim": "",
-        "read_consistency": "", "nemesis": [], "nodes": ["n1"], "seed": 1, "concurrency": WORKERS, "rate": 0.0,
-        "time_limit_ms": 0, "expect": "valid", "started_wall_ms": 0, "repro": "", "schedule": [], "environment": {},
-    }))
-    .unwrap();
+    let info = RunInfo { nodes: vec![NodeId::numbered(1)], concurrency: WORKERS, ..RunInfo::default() };
     let time = Nanos::default();
     let replica =
         |node| RunEvent::Replica { time, node: NodeId::numbered(node), applied: 0, digest: String::new() };

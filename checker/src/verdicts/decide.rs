@@ -249,12 +249,9 @@ mod tests {
     use super::*;
 
     fn info() -> RunInfo {
-        let text = r#"{"schema": 1, "run_id": "r", "plan_id": "p", "target": "raft", "target_version": "",
-            "target_binary": "", "target_digest": "", "suite_digest": "", "suite_version": "", "workload": "register",
-            "claim": "linearizable", "read_consistency": "linearizable", "nemesis": ["kill", "transfer"],
-            "nodes": ["n1", "n2", "n3"], "seed": 1, "concurrency": 3, "rate": 10.0, "time_limit_ms": 30000,
-            "expect": "valid", "started_wall_ms": 1, "repro": "", "schedule": [], "environment": {}}"#;
-        serde_json::from_str(text).unwrap()
+        let (nemesis, nodes) =
+            (vec!["kill".into(), "transfer".into()], (1..=3).map(NodeId::numbered).collect());
+        RunInfo { nemesis, nodes, concurrency: 3, rate: 10.0, time_limit_ms: 30_000, ..RunInfo::default() }
     }
 
     fn phase(millis: u64, name: &str) -> RunEvent {

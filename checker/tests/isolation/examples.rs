@@ -70,6 +70,21 @@ fn hidden_violations_of_registers_are_allowed_by_the_models_that_they_name() {
     judge_examples("hidden");
 }
 
+#[test]
+fn published_examples_show_their_anomalies() {
+    let files = examples("published");
+    assert!(files.len() >= 20, "the examples are there");
+    for file in files {
+        let text = std::fs::read_to_string(&file).unwrap();
+        let expected = text.lines().find_map(|line| line.strip_prefix("; Anomaly: ")).unwrap();
+        let history = read_history_as(&file, None).unwrap().0;
+        let (name, _, datatype, _) = read(&file);
+        let found = judge(datatype, "strict-serializable", &history).anomalies;
+        let is_shown = found.iter().any(|anomaly| anomaly.kind == expected);
+        assert!(is_shown || expected == "none" && found.is_empty(), "{name}: {found:?}");
+    }
+}
+
 fn judge_examples(folder: &str) {
     let mut wrong = String::new();
     for (name, named, datatype, transactions) in examples(folder).iter().map(|file| read(file)) {

@@ -209,14 +209,7 @@ mod tests {
         fn gauge(&self, least: u64) -> Gauge {
             let required =
                 Requirements { functions: vec![("read", least), ("write", 1)], ..Requirements::default() };
-            let info = serde_json::json!({
-                "schema": 1, "run_id": "", "plan_id": "", "target": "", "target_version": "", "target_binary": "",
-                "target_digest": "", "suite_digest": "", "suite_version": "", "workload": "", "claim": "",
-                "read_consistency": "", "nemesis": [], "nodes": [], "seed": 1, "concurrency": 1, "rate": 0.0,
-                "time_limit_ms": 1, "expect": "valid", "started_wall_ms": 0, "repro": "", "schedule": [],
-                "environment": {},
-            });
-            Gauge::new(serde_json::from_value(info).unwrap(), RunPaths::new(self.dir.path()), required)
+            Gauge::new(RunInfo::default(), RunPaths::new(self.dir.path()), required)
         }
     }
 

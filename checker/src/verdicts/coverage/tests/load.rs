@@ -1,7 +1,7 @@
 //! What is measured of a load: coverage with its advice, and the rate that clients could have reached.
 
 use history::{FaultPhase, Nanos, Operations, Outcome, RunEvent, RunInfo};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::coverage::possible_rate;
 use crate::rows::{Rows, fault};
@@ -12,14 +12,9 @@ const LOAD_MS: u64 = 10_000;
 const HEALED_MS: u64 = 5_000;
 
 pub(super) fn info(nemesis: &[&str], rate: f64) -> RunInfo {
-    serde_json::from_value(json!({
-        "schema": 1, "run_id": "", "plan_id": "", "target": "", "target_version": "", "target_binary": "",
-        "target_digest": "", "suite_digest": "", "suite_version": "", "workload": "", "claim": "",
-        "read_consistency": "", "nemesis": nemesis, "nodes": ["n1"], "seed": 1, "concurrency": 3, "rate": rate,
-        "time_limit_ms": LOAD_MS, "expect": "valid", "started_wall_ms": 1, "repro": "", "schedule": [],
-        "environment": {},
-    }))
-    .unwrap()
+    let (nemesis, nodes) =
+        (nemesis.iter().map(|name| (*name).to_owned()).collect(), vec![history::NodeId::numbered(1)]);
+    RunInfo { nemesis, nodes, concurrency: 3, rate, time_limit_ms: LOAD_MS, ..RunInfo::default() }
 }
 
 fn faults(kind: &str, phases: &[(u64, FaultPhase)]) -> Vec<RunEvent> {
