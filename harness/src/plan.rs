@@ -42,7 +42,7 @@ use crate::spelling;
 use crate::store::read_json;
 use crate::store::system_files::SystemFiles;
 pub(crate) use applicable::SHARED_SET;
-pub(crate) use events::events;
+pub(crate) use events::{events, guardian};
 pub(crate) use named::{Listed, Named};
 pub(crate) use names::{parse_nemeses, separated};
 pub(crate) use options::Options;

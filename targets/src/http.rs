@@ -3,9 +3,13 @@
 use std::time::Duration;
 
 use history::text::shortened;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
 use reqwest::header::HeaderMap;
 use reqwest::{Client, RequestBuilder};
 use workloads::outcome::Exchange;
+
+/// What a URL has to encode: everything but the unreserved characters of RFC 3986.
+pub const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// The longest wait for a connection on loopback.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);

@@ -108,14 +108,9 @@ pub(crate) fn claimed_by(reading: &Reading, reader: &EventReader) -> &'static st
     }
 }
 
-/// A name as it is typed in a shell.
-pub(crate) fn quoted(name: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-+,:@%/".contains(c);
-    if !name.is_empty() && !name.starts_with('-') && name.chars().all(is_plain) {
-        return name.to_owned();
-    }
-    let name = if name.starts_with('-') { format!("./{name}") } else { name.to_owned() };
-    format!("'{}'", name.replace('\'', r"'\''"))
+/// The name of a file as it is typed in a shell.
+fn quoted(name: &str) -> String {
+    crate::plan::quoted(&if name.starts_with('-') { format!("./{name}") } else { name.to_owned() })
 }
 
 #[cfg(test)]
@@ -126,6 +121,6 @@ mod tests {
     fn names_with_special_characters_are_quoted() {
         assert_eq!(quoted("history.edn.gz"), "history.edn.gz");
         assert_eq!(quoted("my history; it's"), r"'my history; it'\''s'");
-        assert_eq!(quoted("-x"), "'./-x'");
+        assert_eq!(quoted("-x"), "./-x");
     }
 }

@@ -9,7 +9,7 @@ use super::{Net, Plan, applicable};
 use crate::exit::{self, Failure};
 
 /// The guardian, to test a mechanism of this machine with it.
-pub(super) fn guardian() -> anyhow::Result<Command> {
+pub(crate) fn guardian() -> anyhow::Result<Command> {
     let own = std::env::current_exe().context("cannot find this executable")?;
     let mut guardian = Command::new(own);
     guardian.arg("guardian");

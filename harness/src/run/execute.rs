@@ -334,13 +334,12 @@ impl Run<'_> {
             None => RunEvent::NotRecovered { time: clock.now(), limit: limit.into() },
         };
         self.recorder.run_event(event).await;
+        let halted = halt(stop, |stop| stop == Stop::Broken, std::future::pending());
+        let history = self.open.paths.history_plain();
         if load.workload.properties().is_eventual {
             self.progress.now("Waiting", "until every node has everything");
-            let (ended, halted) = halt(stop, |stop| stop == Stop::Broken, std::future::pending());
-            let (history, services) = (self.open.paths.history_plain(), cluster.links.has_used_services());
-            let converged = convergence::wait(load, &self.plan.node_ids(), &history, services, halted).await;
-            ended.abort();
-            converged?;
+            let services = cluster.links.has_used_services();
+            convergence::wait(load, &self.plan.node_ids(), &history, services, halted.clone()).await?;
         }
         self.recorder.phase("final-reads").await;
         self.progress.now("Reading", "final reads through every node");
@@ -348,21 +347,11 @@ impl Run<'_> {
         // A process that has ended would let every attempt fail.
         let nodes = (0..).zip(self.plan.node_ids()).filter(|(_, node)| cluster.processes.is_running(node));
         if load.workload.properties().is_emptied {
-            let (ended, halted) = halt(stop, |stop| stop == Stop::Broken, std::future::pending());
-            let history = self.open.paths.history_plain();
-            let emptied = empty_queues(load, nodes, &history, limit, halted, templates).await;
-            ended.abort();
-            return emptied;
+            return empty_queues(load, nodes, &history, limit, halted, templates).await;
         }
         let mut readers = JoinSet::new();
         for (number, node) in nodes {
-            let (ended, halted) = halt(stop, |stop| stop == Stop::Broken, std::future::pending());
-            let reads = load.clone().final_reads(templates.clone(), number, node, halted);
-            readers.spawn(async move {
-                let result = reads.await;
-                ended.abort();
-                result
-            });
+            readers.spawn(load.clone().final_reads(templates.clone(), number, node, halted.clone()));
         }
         while let Some(joined) = readers.join_next().await {
             joined.context("a final reader panicked")??;
@@ -411,7 +400,7 @@ pub(super) async fn workers(
     stop: &Arc<watch::Sender<Stop>>,
     over: impl Future<Output = ()> + Send + 'static,
 ) -> anyhow::Result<u64> {
-    let (ended, halted) = halt(stop, |stop| stop != Stop::No, over);
+    let halted = halt(stop, |stop| stop != Stop::No, over);
     let mut running = JoinSet::new();
     for worker in 0..load.workers {
         running.spawn(load.clone().work(worker, halted.clone()));
@@ -420,7 +409,6 @@ pub(super) async fn workers(
     while let Some(joined) = running.join_next().await {
         used = used.max(joined.context("a worker panicked")??);
     }
-    ended.abort();
     Ok(used)
 }
 
@@ -429,18 +417,19 @@ fn halt(
     stop: &Arc<watch::Sender<Stop>>,
     matters: impl Fn(Stop) -> bool + Send + Sync + 'static,
     over: impl Future<Output = ()> + Send + 'static,
-) -> (tokio::task::JoinHandle<()>, watch::Receiver<bool>) {
+) -> watch::Receiver<bool> {
     let (halt, halted) = watch::channel(false);
     let mut stopped = stop.subscribe();
-    let task = tokio::spawn(async move {
+    tokio::spawn(async move {
         tokio::select! {
             _ = stopped.wait_for(|stop| matters(*stop)) => {}
             () = over => {}
+            () = halt.closed() => return,
         }
         halt.send_replace(true);
         halt.closed().await;
     });
-    (task, halted)
+    halted
 }
 
 async fn end_when_interrupted(mut interrupted: watch::Receiver<bool>, stop: Arc<watch::Sender<Stop>>) {

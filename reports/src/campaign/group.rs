@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use checker::RunOutcome;
 use checker::run_health::NOT_STARTED;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::past::{Failure, UNEXPECTED_PASS, by_cell};
 use super::{Build, Row, Status, Summary};
@@ -159,12 +160,6 @@ pub(crate) fn repro(row: &Row) -> String {
 /// The report of a run relative to `index.html`, as a URL.
 pub(crate) fn report_url(row: &Row) -> Option<String> {
     let directory = row.result.as_ref()?.directory.as_ref()?;
-    let mut url = String::new();
-    for byte in directory.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'/' => url.push(byte.into()),
-            _ => url += &format!("%{byte:02X}"),
-        }
-    }
-    Some(url + "/report.html")
+    const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'/');
+    Some(format!("{}/report.html", utf8_percent_encode(directory, ENCODED)))
 }

@@ -4,7 +4,9 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::time::Duration;
 
 use anyhow::Context;
+use percent_encoding::percent_encode;
 use serde_json::{Value, json};
+use targets::http::RESERVED;
 use tokio::time::timeout;
 
 use super::nodes::{Answer, Kind, Nodes, accepted, refused, word};
@@ -62,7 +64,7 @@ fn described(key: &str, answer: &Answer) -> Value {
             ("list", serde_json::from_slice(&answer.body).unwrap_or_default())
         }
         Ok(text) => ("value", Value::from(text)),
-        Err(_) => ("value_percent_encoded", encode_bytes(&answer.body).into()),
+        Err(_) => ("value_percent_encoded", percent_encode(&answer.body, RESERVED).to_string().into()),
     };
     json!({
         "key": key,
@@ -191,19 +193,7 @@ fn not_as_expected(message: String) -> anyhow::Error {
 }
 
 fn encode(text: &str) -> String {
-    encode_bytes(text.as_bytes())
-}
-
-/// Percent-encodes everything but the unreserved characters of RFC 3986.
-fn encode_bytes(bytes: &[u8]) -> String {
-    let mut encoded = String::with_capacity(bytes.len());
-    for &byte in bytes {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => encoded.push(byte.into()),
-            _ => encoded.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    encoded
+    percent_encode(text.as_bytes(), RESERVED).to_string()
 }
 
 #[cfg(test)]

@@ -1,7 +1,5 @@
 //! Each function once, without faults.
 
-use std::time::{Duration, Instant};
-
 use serde_json::{Value, json};
 use targets::Target;
 use targets::program::Functions;
@@ -12,11 +10,6 @@ use super::bug::Bug;
 use super::output::Output;
 use super::tested::{Exchange, Tested};
 use crate::plan::own_workload;
-
-/// The time limit for a function to answer as expected: elections take time, and reads may be stale.
-const LIMIT: Duration = Duration::from_secs(5);
-/// The pause between two attempts.
-const PAUSE: Duration = Duration::from_millis(50);
 
 /// Calls each function, and prints the exchanges; returns the number of wrong answers.
 pub(super) async fn call_all(
@@ -39,20 +32,13 @@ pub(super) async fn call_all(
 
 /// Calls a function until it answers as expected, as long as it has no effect before.
 async fn answered(request: &Request, expected: &Expected, tested: &mut Tested) -> anyhow::Result<Exchange> {
-    let deadline = Instant::now() + LIMIT;
-    loop {
-        let exchange = tested.invoke(request).await?;
-        let had_no_effect = match &exchange.completion {
-            // A compare-and-set that did not match, or an empty queue.
-            Completion::Ok(answer) => request.is_read() || *answer == false || answer.is_null(),
-            Completion::Fail(_) => true,
-            Completion::Info(_) => false,
-        };
-        if expected.is_met_by(&exchange) || !had_no_effect || Instant::now() > deadline {
-            return Ok(exchange);
-        }
-        tokio::time::sleep(PAUSE).await;
-    }
+    let had_no_effect = |exchange: &Exchange| match &exchange.completion {
+        // A compare-and-set that did not match, or an empty queue.
+        Completion::Ok(answer) => request.is_read() || *answer == false || answer.is_null(),
+        Completion::Fail(_) => true,
+        Completion::Info(_) => false,
+    };
+    tested.repeat(request, |exchange| expected.is_met_by(exchange) || !had_no_effect(exchange)).await
 }
 
 /// A request, and the answer that it must have.

@@ -1,9 +1,7 @@
 //! Whether a client keeps to the data of its run: another run must not see what it wrote. Only a cluster that ran already is used
 //! by several runs.
 
-use std::time::{Duration, Instant};
-
-use workloads::{Completion, Feature, Request};
+use workloads::{Completion, Feature};
 
 use super::bug::Bug;
 use super::object::Object;
@@ -12,10 +10,6 @@ use super::tested::{Exchange, Tested};
 
 /// The value that another run must not see.
 const VALUE: i64 = 7;
-/// The time limit for an answer: elections take time.
-const LIMIT: Duration = Duration::from_secs(5);
-/// The pause between two attempts.
-const PAUSE: Duration = Duration::from_millis(50);
 
 /// Writes to each kind of object, and lets a client of another run read the same one; returns the number of bugs.
 pub(super) async fn test(
@@ -27,10 +21,10 @@ pub(super) async fn test(
     let mut bugs = 0;
     for object in Object::all_of(offered) {
         let key = object.key(VALUE);
-        let written = answered(tested, &object.write(&key, VALUE)).await?;
+        let written = tested.repeat(&object.write(&key, VALUE), Exchange::is_ok).await?;
         // A register may be copied late. What is taken out of a queue could not be seen by the other run.
         let seen = if object.is_taken() { None } else { Some(shown(tested, object, &key).await?) };
-        let read = answered(other, &object.read(&key)).await?;
+        let read = other.repeat(&object.read(&key), Exchange::is_ok).await?;
         let word = format!("Other {}", object.name());
         match &read.completion {
             _ if !written.is_ok() || seen == Some(false) => {
@@ -49,29 +43,8 @@ pub(super) async fn test(
     Ok(bugs)
 }
 
-/// Repeats a request until it succeeds.
-async fn answered(client: &mut Tested, request: &Request) -> anyhow::Result<Exchange> {
-    let deadline = Instant::now() + LIMIT;
-    loop {
-        let exchange = client.invoke(request).await?;
-        if exchange.is_ok() || Instant::now() > deadline {
-            return Ok(exchange);
-        }
-        tokio::time::sleep(PAUSE).await;
-    }
-}
-
 /// Waits until a client reads the value; returns whether it did.
 async fn shown(client: &mut Tested, object: Object, key: &str) -> anyhow::Result<bool> {
-    let deadline = Instant::now() + LIMIT;
-    loop {
-        let exchange = client.invoke(&object.read(key)).await?;
-        if matches!(&exchange.completion, Completion::Ok(answer) if object.values(answer).contains(&VALUE)) {
-            return Ok(true);
-        }
-        if Instant::now() > deadline {
-            return Ok(false);
-        }
-        tokio::time::sleep(PAUSE).await;
-    }
+    let has_value = |exchange: &Exchange| matches!(&exchange.completion, Completion::Ok(answer) if object.values(answer).contains(&VALUE));
+    Ok(has_value(&client.repeat(&object.read(key), has_value).await?))
 }

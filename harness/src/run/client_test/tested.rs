@@ -6,6 +6,9 @@ use workloads::{Client, Completion, Request, Transcript};
 
 use crate::run::cluster::connector::Connector;
 
+/// How long a request is repeated: elections take time, and reads may be stale.
+const REPEAT_LIMIT: Duration = Duration::from_secs(5);
+
 /// An operation of the tested client, from the request to its outcome.
 #[derive(Debug, Clone)]
 pub(super) struct Exchange {
@@ -53,6 +56,22 @@ impl Tested {
             self.client = self.connector.client()?;
         }
         Ok(Exchange { function: request.function(), completion, transcript, took, problem })
+    }
+
+    /// Repeats a request until its exchange `is_done`, or for too long; returns the last exchange.
+    pub(super) async fn repeat(
+        &mut self,
+        request: &Request,
+        is_done: impl Fn(&Exchange) -> bool,
+    ) -> anyhow::Result<Exchange> {
+        let deadline = Instant::now() + REPEAT_LIMIT;
+        loop {
+            let exchange = self.invoke(request).await?;
+            if is_done(&exchange) || Instant::now() > deadline {
+                return Ok(exchange);
+            }
+            tokio::time::sleep(super::PAUSE).await;
+        }
     }
 
     /// The time in which it has to answer.

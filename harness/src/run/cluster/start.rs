@@ -5,7 +5,6 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,6 +24,7 @@ use super::RunCluster;
 use super::network::{AddressBlock, Listens, Network};
 use super::ready::{ReadyLogs, own_requests};
 use crate::plan::binary::Binaries;
+use crate::plan::guardian;
 use crate::plan::{Net, Options, Plan};
 
 /// The environment variable that identifies all processes of a run.
@@ -43,7 +43,9 @@ impl RunCluster {
         sink: &EventSink,
     ) -> anyhow::Result<Arc<Self>> {
         let target = plan.target.shared();
-        let processes = Processes::start(guardian(paths)?, sink.clone())?;
+        let mut guardian = guardian()?;
+        guardian.env(RUN_VARIABLE, &paths.dir);
+        let processes = Processes::start(guardian, sink.clone())?;
         let program = Program::of(&*target, binaries);
         let executable = open(&processes, &program.executable).await?;
         let upgrade =
@@ -161,12 +163,6 @@ impl RunCluster {
             usual.into_iter().chain(more).chain([own(RUN_VARIABLE, dir())]).collect();
         all.into_iter().collect()
     }
-}
-
-fn guardian(paths: &RunPaths) -> anyhow::Result<Command> {
-    let mut guardian = Command::new(std::env::current_exe().context("cannot find this executable")?);
-    guardian.arg("guardian").env(RUN_VARIABLE, &paths.dir);
-    Ok(guardian)
 }
 
 async fn links(

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::utf8_percent_encode;
 use reqwest::header::{CONTENT_LENGTH, CONTENT_TYPE, TRANSFER_ENCODING};
 use reqwest::{Method, RequestBuilder};
 use serde::Deserialize;
@@ -15,13 +15,12 @@ use super::super::function::Function;
 use super::super::table::Call;
 use super::super::values::Values;
 use super::value::Place;
+use crate::http::RESERVED;
 use crate::http::{Answer, unreadable};
 use crate::template::Template;
 
 /// The statuses of success unless the table names others. 202 is none of them: the operation may not have taken effect yet.
 const SUCCESS: [u16; 3] = [200, 201, 204];
-/// What is encoded in values within a path or query: all but the unreserved characters of RFC 3986.
-const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
