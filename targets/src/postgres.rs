@@ -12,7 +12,6 @@
 //! Start reading at `client`.
 
 mod client;
-mod operator;
 mod outcome;
 
 use std::net::SocketAddr;
@@ -24,8 +23,9 @@ use tokio::sync::Mutex;
 use workloads::{Client, Feature};
 
 use self::client::{PostgresClient, connect};
-use self::operator::{OPERATIONS, PostgresOperator};
-use crate::target::{LeadershipFuture, Operator, Properties, ReplicaFuture, StatusProbe};
+use crate::target::{
+    LeadershipFuture, OperationFuture, Operator, Peer, Properties, ReplicaFuture, StatusProbe,
+};
 use crate::{ClientOptions, Executable, IsolationLevel, Launch, Leadership, NodeCommand, Promise, Target};
 
 /// The levels of PostgreSQL. Its `read-uncommitted` is the same as `read-committed`.
@@ -42,6 +42,9 @@ const MAX_CONNECTIONS: u32 = 1100;
 const DEADLOCK_TIMEOUT_MS: u32 = 20;
 /// Timeout on loopback. Each new session starts a process of the server.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
+const OPERATIONS: &[&str] = &[STATEMENTS[0].0, STATEMENTS[1].0, STATEMENTS[2].0];
+/// New indexes wait for all transactions that are older.
+const TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The target `postgres`.
 #[derive(Debug, Clone, Copy)]
@@ -175,4 +178,34 @@ async fn answers(open: &Mutex<Option<tokio_postgres::Client>>, address: SocketAd
     session.batch_execute("").await.ok()?;
     *open = Some(session);
     Some(())
+}
+
+/// `reindex` builds new indexes beside the writes of clients. Each statement is its own transaction, or several.
+const STATEMENTS: [(&str, &str); 3] = [
+    ("checkpoint", "checkpoint"),
+    ("reindex", "reindex database concurrently postgres"),
+    ("vacuum", "vacuum"),
+];
+
+struct PostgresOperator;
+
+impl Operator for PostgresOperator {
+    fn transfer(&self, _leader: SocketAddr, _to: &Peer) -> OperationFuture {
+        Box::pin(std::future::ready(Err("there is only one server".to_owned())))
+    }
+
+    fn operate(&self, operation: &str, node: SocketAddr) -> OperationFuture {
+        let statement =
+            STATEMENTS.iter().find(|(name, _)| *name == operation).map(|(_, statement)| *statement);
+        Box::pin(async move {
+            let statement = statement.ok_or("PostgreSQL has no such operation")?;
+            let done = async {
+                let session = connect(node).await.map_err(|error| format!("{error:?}"))?;
+                session.batch_execute(statement).await.map_err(|error| error.to_string())
+            };
+            let late = |_| format!("not within {} s", TIMEOUT.as_secs());
+            tokio::time::timeout(TIMEOUT, done).await.map_err(late)??;
+            Ok(format!("executed `{statement}`"))
+        })
+    }
 }

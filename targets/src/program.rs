@@ -11,7 +11,6 @@
 
 mod answer;
 mod call;
-mod client;
 mod error;
 mod exchange;
 mod functions;

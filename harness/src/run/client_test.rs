@@ -8,7 +8,6 @@
 mod bug;
 mod fault;
 mod functions;
-mod link;
 mod object;
 mod observers;
 mod output;

@@ -4,7 +4,6 @@
 //! not say about an answer is decided by [`workloads::outcome`].
 
 mod call;
-mod value;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

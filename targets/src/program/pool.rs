@@ -1,4 +1,4 @@
-//! The client programs of a run.
+//! The client programs of a run, and the clients whose operations go through them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -6,11 +6,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use history::NodeId;
+use history::text::quoted;
 use tokio::sync::{mpsc, watch};
-use workloads::Client;
+use workloads::client::Pending;
+use workloads::{Client, Completion, Request, Transcript};
 
-use super::client::ProgramClient;
-use super::exchange::{Exchange, Operation};
+use super::answer::{Answer, unknown};
+use super::call::{Call, line};
+use super::exchange::{Exchange, Operation, Unanswered, Waiting};
 use super::{Offer, ProgramCommand, ProgramError};
 
 /// The running client programs of a run, started before the load and kept between clients: one for each worker, or one for each
@@ -227,4 +230,83 @@ impl Problems {
 /// Every change is a single step, so a panic elsewhere leaves the value consistent.
 pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+struct ProgramClient {
+    programs: ClientPrograms,
+    home: NodeId,
+    /// The program, and the number of this client. `None` before the first operation, while one is in progress, and after one that
+    /// was given up: its answer may still come.
+    program: Option<(RunningProgram, Arc<ClientNumber>)>,
+    /// The last line that was sent.
+    sent: Vec<u8>,
+    /// The answer to it.
+    received: Vec<u8>,
+}
+
+impl ProgramClient {
+    fn new(programs: ClientPrograms, home: NodeId) -> Self {
+        Self { programs, home, program: None, sent: Vec::new(), received: Vec::new() }
+    }
+
+    /// Whether the node leads; `None` when the program did not answer.
+    async fn leads(&mut self) -> Option<bool> {
+        self.call(Call::LEADER).await.ok()?.leads()
+    }
+
+    /// Sends a call and waits for its answer.
+    async fn call(&mut self, call: Call<'_>) -> Result<Answer, Unanswered> {
+        let (program, number) = self.program.take().unwrap_or_else(|| {
+            let program = self.programs.take(&self.home);
+            let number = program.number();
+            (program, number)
+        });
+        let id = program.next_id();
+        let client = self.programs.are_concurrent().then_some(number.number);
+        self.received.clear();
+        self.sent = line(&Call { id, client, ..call });
+        let (waiting, answer) = Waiting::new(number.clone());
+        program.send(Operation { id, line: self.sent.clone(), waiting });
+        // Without a task the channel for the answer is closed too.
+        let answered = answer.await.unwrap_or_else(|_| Err(Unanswered::ended()));
+        self.program = Some((program, number));
+        let (answer, line) = answered?;
+        self.received = line;
+        Ok(answer)
+    }
+
+    async fn perform(&mut self, request: &Request) -> Completion {
+        let texts = self.programs.have_texts();
+        let call = Call::new(request, texts);
+        let function = call.function;
+        match self.call(call).await {
+            Ok(answer) => answer.completion(request, texts).unwrap_or_else(|reason| {
+                let error = ProgramError::Invalid { function, line: quoted(&self.received), reason };
+                let reason = error.to_string();
+                self.programs.remember(error);
+                unknown(request, reason)
+            }),
+            Err(Unanswered::NotSent(reason)) => Completion::Fail(reason),
+            Err(Unanswered::Unknown(reason)) => unknown(request, reason),
+        }
+    }
+}
+
+impl Client for ProgramClient {
+    fn invoke<'a>(&'a mut self, request: &'a Request) -> Pending<'a> {
+        Box::pin(self.perform(request))
+    }
+
+    fn transcript(&self, _request: &Request) -> Transcript {
+        let text = |line: &[u8]| String::from_utf8_lossy(line).trim_end().to_owned();
+        Transcript { sent: text(&self.sent), received: text(&self.received) }
+    }
+}
+
+impl Drop for ProgramClient {
+    fn drop(&mut self) {
+        if let Some((program, _)) = self.program.take() {
+            self.programs.put_back(&self.home, program);
+        }
+    }
 }

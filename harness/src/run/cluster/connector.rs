@@ -15,7 +15,7 @@ use workloads::{Client, Reads};
 
 use super::RunCluster;
 use super::network::Side;
-use super::start::programs;
+use super::programs;
 
 /// Creates the clients of one node, one after the other. They use a client program of their own, if the target has such programs.
 pub(crate) struct Connector {

@@ -20,7 +20,7 @@ use workloads::outcome::UNREADABLE;
 use workloads::template::Observed;
 use workloads::{Client, Completion, Feature, Invocation, Reads, Request, Step, Transcript, Workload};
 
-use super::start::Program;
+use super::Program;
 use super::{OWN_KEY, RunCluster, WRITE_PAUSE};
 use crate::plan::binary;
 use crate::plan::{Net, Plan};

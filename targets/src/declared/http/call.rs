@@ -2,6 +2,8 @@
 
 use std::net::SocketAddr;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use percent_encoding::utf8_percent_encode;
 use reqwest::header::{CONTENT_LENGTH, CONTENT_TYPE, TRANSFER_ENCODING};
 use reqwest::{Method, RequestBuilder};
@@ -14,9 +16,8 @@ use super::super::answers::Answers;
 use super::super::function::Function;
 use super::super::table::Call;
 use super::super::values::Values;
-use super::value::Place;
-use crate::http::RESERVED;
-use crate::http::{Answer, unreadable};
+use crate::http::{Answer, RESERVED, unreadable};
+use crate::sized;
 use crate::template::Template;
 
 /// The statuses of success unless the table names others. 202 is none of them: the operation may not have taken effect yet.
@@ -199,6 +200,81 @@ impl HttpCall {
 fn has_known_end(answer: &Answer) -> bool {
     answer.status == 204
         || [CONTENT_LENGTH, TRANSFER_ENCODING].iter().any(|name| answer.headers.contains_key(name))
+}
+
+/// Where an answer has its value: `body`, or a JSON pointer such as `/data/value`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Deserialize)]
+#[serde(try_from = "String")]
+struct Place {
+    /// `None` for the whole body.
+    pointer: Option<String>,
+    /// The place within each item of a list, after `/*`.
+    item: String,
+    /// Whether a missing place means an absent key. Written as `?` at the end.
+    is_optional: bool,
+}
+
+impl TryFrom<String> for Place {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        if text == "body" {
+            return Ok(Self::default());
+        }
+        if !text.starts_with('/') {
+            return Err(format!(
+                "`{text}` is neither `body` nor a place in a JSON answer, such as `/data/value`"
+            ));
+        }
+        let (path, is_optional) = text.strip_suffix('?').map_or((text.as_str(), false), |path| (path, true));
+        let (pointer, item) = path.split_once("/*").unwrap_or((path, ""));
+        Ok(Self { pointer: Some(pointer.to_owned()), item: item.to_owned(), is_optional })
+    }
+}
+
+impl Place {
+    /// The value of a key, `null` if it is absent; `None` if there is no integer.
+    fn integer(&self, body: &[u8]) -> Option<Value> {
+        integer(&self.find(body)?)
+    }
+
+    /// The elements of a set; `None` if they are not integers.
+    fn elements(&self, body: &[u8]) -> Option<Value> {
+        match self.find(body)? {
+            Value::Array(items) => {
+                let element = |item: &Value| integer(item.pointer(&self.item)?).filter(Value::is_i64);
+                items.iter().map(element).collect()
+            }
+            // An empty list in Go.
+            Value::Null => Some(Value::Array(Vec::new())),
+            _ => None,
+        }
+    }
+
+    /// What is there: any JSON, or a text.
+    fn find(&self, body: &[u8]) -> Option<Value> {
+        let text = std::str::from_utf8(body).ok()?.trim();
+        let json = serde_json::from_str::<Value>(text);
+        let Some(pointer) = &self.pointer else {
+            return Some(json.unwrap_or_else(|_| text.into()));
+        };
+        let json = json.ok()?;
+        json.pointer(pointer).cloned().or(self.is_optional.then_some(Value::Null))
+    }
+}
+
+/// An integer, also as a text and in base64. Base64 of digits begins with a letter, so that no text has two meanings.
+fn integer(value: &Value) -> Option<Value> {
+    match value {
+        Value::Null => Some(Value::Null),
+        Value::Number(_) => value.as_i64().map(Value::from),
+        Value::String(text) if text.is_empty() => Some(Value::Null),
+        Value::String(text) => {
+            let decoded = || sized::number(&String::from_utf8(BASE64.decode(text).ok()?).ok()?);
+            sized::number(text).or_else(decoded).map(Value::from)
+        }
+        _ => None,
+    }
 }
 
 #[cfg(test)]
