@@ -141,7 +141,7 @@ struct Question {
 type Content = (Question, Option<ValueId>);
 
 /// The states that the results so far leave possible, by number, ascending. So models with several possible results need no other search.
-type Possible = Vec<u32>;
+type StateSet = Vec<u32>;
 
 /// Each possible result and the state after it. A result that is not in the history has no id.
 type Answer = Arc<[(Option<ValueId>, u32)]>;
@@ -257,7 +257,7 @@ impl<'a, M: CustomModel> CustomObject<'a, M> {
             let order: Vec<_> = as_returned(&calls).into_iter().map(|call| (call.op, call.ret)).collect();
             (self.initial(), order.into_iter())
         };
-        let mut open: Vec<(Possible, IntoIter<Content>)> = by_key.into_values().map(in_order).collect();
+        let mut open: Vec<(StateSet, IntoIter<Content>)> = by_key.into_values().map(in_order).collect();
         while !open.is_empty() {
             meter.check_time()?;
             let questions =
@@ -280,7 +280,7 @@ impl<'a, M: CustomModel> CustomObject<'a, M> {
 }
 
 impl<M: CustomModel> Object for CustomObject<'_, M> {
-    type State = Possible;
+    type State = StateSet;
     type Op = Question;
     type Ret = ValueId;
 
@@ -288,18 +288,18 @@ impl<M: CustomModel> Object for CustomObject<'_, M> {
         self.model.is_remote()
     }
 
-    fn heap_bytes(&self, states: &Possible) -> usize {
+    fn heap_bytes(&self, states: &StateSet) -> usize {
         let known = self.known();
         let own = states.iter().map(|state| self.model.heap_bytes(known.states.get(*state)));
         own.sum::<usize>() + size_of_val(states.as_slice())
     }
 
-    fn initial(&self) -> Possible {
+    fn initial(&self) -> StateSet {
         vec![0]
     }
 
-    fn step(&self, states: &Possible, question: &Question, result: Option<&ValueId>) -> Option<Possible> {
-        let mut after: Possible = Vec::with_capacity(1);
+    fn step(&self, states: &StateSet, question: &Question, result: Option<&ValueId>) -> Option<StateSet> {
+        let mut after: StateSet = Vec::with_capacity(1);
         for state in states {
             let answer = self.answer(*state, *question);
             let fits = answer.iter().filter(|(of, _)| result.is_none_or(|result| *of == Some(*result)));
@@ -367,7 +367,7 @@ impl<M: CustomModel> Object for CustomObject<'_, M> {
         self.model.noun()
     }
 
-    fn show_states(&self, states: &[Possible]) -> String {
+    fn show_states(&self, states: &[StateSet]) -> String {
         let known = self.known();
         let mut all: Vec<u32> = states.iter().flatten().copied().collect();
         all.sort_unstable();

@@ -4,16 +4,16 @@
 //! [`io::ErrorKind::UnexpectedEof`] at the end, and the file is *truncated*. A damaged gzip file and an unsupported encoding are
 //! [`io::ErrorKind::InvalidData`]. UTF-16 is only detected with a byte order mark.
 
-mod beside;
 mod encoding;
 mod gzip;
+mod read_ahead;
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
 use crate::file::ReadError;
-use beside::Beside;
+use read_ahead::ReadAhead;
 
 /// The first bytes of a gzip file.
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
@@ -47,7 +47,7 @@ fn open(path: &Path) -> io::Result<Box<dyn BufRead>> {
     let mut file = BufReader::new(File::open(path)?);
     let start = file.fill_buf()?;
     if start.starts_with(&GZIP_MAGIC) || start == &GZIP_MAGIC[..1] {
-        let mut unpacked = BufReader::new(Beside::start(gzip::Members::new(file))?);
+        let mut unpacked = BufReader::new(ReadAhead::start(gzip::Members::new(file))?);
         // A damaged file is reported with its line when it is read.
         refuse_other(unpacked.fill_buf().unwrap_or_default())?;
         return encoding::utf8(unpacked);

@@ -15,7 +15,7 @@ use history::NodeId;
 
 use crate::guardian::OpenExecutable;
 use crate::process::procfs::Image;
-use crate::trigger::tap::Sight;
+use crate::trigger::tap::Observation;
 use crate::{CustomFault, Links, Processes};
 
 /// Another executable for the nodes, which accepts the same arguments.
@@ -116,7 +116,7 @@ pub(crate) async fn operate(
     operation: &Operation,
     node: &NodeId,
 ) -> Result<String, RequestError> {
-    cluster.links().tap().show(|| Sight::Asked(node));
+    cluster.links().tap().show(|| Observation::Asked(node));
     cluster.operate(operation, node).await
 }
 

@@ -36,7 +36,7 @@ const IDLER: &str = "sleep";
 
 type Failure = Box<dyn Error + Send + Sync>;
 /// What a test observed, or why the mechanism does not work.
-type Tried = Result<String, Failure>;
+type ProbeResult = Result<String, Failure>;
 
 /// The result for one mechanism.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -179,7 +179,7 @@ async fn examine_processes(guardian: Command) -> Vec<Probe> {
     let (guardian, mut events, node) = match started {
         Ok(started) => started,
         Err(reason) => {
-            let nothing = || Tried::Err("not tried, because the guardian does not work".into());
+            let nothing = || ProbeResult::Err("not tried, because the guardian does not work".into());
             return vec![GUARDIAN.found(Err(reason)), PAUSE.found(nothing()), PARENT_DEATH.found(nothing())];
         }
     };
@@ -188,7 +188,7 @@ async fn examine_processes(guardian: Command) -> Vec<Probe> {
     let parent_death = parent_death(&guardian, node).await;
     // The event stream ends when the guardian and everything below it have exited.
     while !matches!(events.recv().await, Some(GuardianEvent::Died { .. }) | None) {}
-    vec![GUARDIAN.found(Tried::Ok(seen)), PAUSE.found(pause), PARENT_DEATH.found(parent_death)]
+    vec![GUARDIAN.found(ProbeResult::Ok(seen)), PAUSE.found(pause), PARENT_DEATH.found(parent_death)]
 }
 
 async fn start_listed(guardian: &Guardian) -> Result<Identity, Failure> {
@@ -218,7 +218,7 @@ fn find_program(name: &str) -> Result<PathBuf, Failure> {
     found.ok_or_else(|| format!("there is no {name} in PATH to try with").into())
 }
 
-async fn pause(guardian: &Guardian, node: Identity) -> Tried {
+async fn pause(guardian: &Guardian, node: Identity) -> ProbeResult {
     guardian.signal(&idler(), NodeSignal::Stop).await?;
     let count = || TaskCount::of(&[node].into());
     if until(LIMIT, || count().all_stopped()).await {
@@ -229,7 +229,7 @@ async fn pause(guardian: &Guardian, node: Identity) -> Tried {
 }
 
 /// Kills the guardian above a stopped node, which must exit too.
-async fn parent_death(guardian: &Guardian, node: Identity) -> Tried {
+async fn parent_death(guardian: &Guardian, node: Identity) -> ProbeResult {
     let above = procfs::identity(guardian.pid()).ok_or("the guardian exited unexpectedly")?;
     above.signal(Signal::KILL);
     if until(LIMIT, || !node.exists()).await {
@@ -239,13 +239,13 @@ async fn parent_death(guardian: &Guardian, node: Identity) -> Tried {
     }
 }
 
-fn loopback() -> Tried {
+fn loopback() -> ProbeResult {
     let bound = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
     let address = bound.map_err(|error| format!("cannot bind 127.0.0.1: {error}"))?;
     Ok(format!("bound {address}"))
 }
 
-fn sock_diag() -> Tried {
+fn sock_diag() -> ProbeResult {
     match finds_own_connection().map_err(|error| format!("cannot ask the kernel for a socket: {error}"))? {
         true => Ok("found the process behind a connection".into()),
         false => Err("the process behind an open connection is not found".into()),
@@ -261,7 +261,7 @@ fn finds_own_connection() -> io::Result<bool> {
 }
 
 /// Sets the clock of a process back by a day and reads the time in it.
-async fn clock(guardian: Command) -> Tried {
+async fn clock(guardian: Command) -> ProbeResult {
     let directory = tempfile::tempdir()?;
     let processes = processes(guardian)?;
     let clock = NodeClock::create(&directory.path().join("clock"))?;
@@ -292,7 +292,7 @@ pub fn switch(guardian: Command) -> Answer<'static, Result<String, String>> {
     Box::pin(async { tried.await.map_err(|reason: Failure| reason.to_string()) })
 }
 
-async fn try_switch(processes: &Arc<Processes>) -> Tried {
+async fn try_switch(processes: &Arc<Processes>) -> ProbeResult {
     let nodes = [1, 2].map(NodeId::numbered);
     let links = Links::switched(processes, &nodes, 0).await?;
     let link = Link::new(&nodes[0], &nodes[1]);
@@ -315,7 +315,7 @@ pub fn disks(guardian: Command) -> Answer<'static, Result<String, String>> {
     Box::pin(async { try_disk(guardian).await.map_err(|reason| reason.to_string()) })
 }
 
-async fn try_disk(guardian: Command) -> Tried {
+async fn try_disk(guardian: Command) -> ProbeResult {
     let directory = tempfile::tempdir()?;
     let (data, backing) = (directory.path().join("data"), directory.path().join("disk"));
     fs::create_dir(&data)?;
@@ -341,7 +341,7 @@ async fn try_disk(guardian: Command) -> Tried {
 }
 
 /// Starts a process in a user namespace as a run does, because a container can forbid that without any visible setting.
-async fn user_namespaces(guardian: Command) -> Tried {
+async fn user_namespaces(guardian: Command) -> ProbeResult {
     let (guardian, _events) = Guardian::start(guardian)?;
     let started = start_idler(&guardian, Some(Account::Namespaced)).await;
     guardian.shutdown().await?;

@@ -22,7 +22,7 @@ pub(crate) const HEAL_LIMIT: Duration = Duration::from_secs(15);
 /// The time limit for a restarted node to answer.
 pub(crate) const READY_LIMIT: Duration = Duration::from_secs(30);
 /// The interval at which conditions are polled.
-pub(crate) const LOOK_INTERVAL: Duration = Duration::from_millis(5);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Why a fault could not be applied, verified or healed.
 #[derive(Debug, thiserror::Error)]
@@ -269,7 +269,7 @@ impl Activity {
 pub(crate) async fn until(limit: Duration, shows: impl Fn() -> bool) -> bool {
     let looks = async {
         while !shows() {
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
     tokio::time::timeout(limit, looks).await.is_ok()
@@ -283,7 +283,7 @@ where
     let deadline = Instant::now() + limit;
     loop {
         match attempt().await {
-            Err(_) if Instant::now() < deadline => tokio::time::sleep(LOOK_INTERVAL).await,
+            Err(_) if Instant::now() < deadline => tokio::time::sleep(POLL_INTERVAL).await,
             result => return result,
         }
     }

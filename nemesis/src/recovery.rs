@@ -19,7 +19,7 @@ pub async fn heal_everything(cluster: &dyn Cluster, sink: &EventSink) -> Vec<Str
     let mut going = Vec::new();
     // All nodes are started before the first is waited for, because a node may need the others to answer.
     for node in cluster.processes().members() {
-        match set_going(cluster, &node).await {
+        match start_or_resume(cluster, &node).await {
             Ok(()) => going.push(node),
             Err(error) => unhealed.push(record(sink, error).await),
         }
@@ -75,7 +75,7 @@ async fn add_again(
     Ok(())
 }
 
-async fn set_going(cluster: &dyn Cluster, node: &NodeId) -> Result<(), FaultError> {
+async fn start_or_resume(cluster: &dyn Cluster, node: &NodeId) -> Result<(), FaultError> {
     let processes = cluster.processes();
     if processes.is_external(node) {
         return Ok(());

@@ -12,7 +12,7 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use cluster::{Ground, guardian_command, has_role};
+use cluster::{TestHost, guardian_command, has_role};
 use common::{eventually, n, within};
 use nemesis::guardian::{ExitStatus, SpawnCommand};
 use nemesis::{Disk, Promises, doctor};
@@ -45,7 +45,7 @@ fn writer_process() {
 
 /// A node with a simulated disk.
 struct Scene {
-    ground: Ground,
+    host: TestHost,
     mount_point: PathBuf,
     backing: PathBuf,
 }
@@ -57,17 +57,16 @@ impl Scene {
             println!("SKIPPED: no simulated disks here: {reason}");
             return None;
         }
-        let ground = Ground::new().await;
-        let (mount_point, backing) =
-            (ground.directory.path().join("data"), ground.directory.path().join("disk"));
+        let host = TestHost::new().await;
+        let (mount_point, backing) = (host.directory.path().join("data"), host.directory.path().join("disk"));
         fs::create_dir(&mount_point).unwrap();
         fs::create_dir(&backing).unwrap();
-        Some(Self { ground, mount_point, backing })
+        Some(Self { host, mount_point, backing })
     }
 
     fn add_disk(&self, promises: Promises) {
         let disk = Disk::new(self.mount_point.clone(), self.backing.clone(), promises);
-        self.ground.processes.set_disk(&n(1), disk);
+        self.host.processes.set_disk(&n(1), disk);
     }
 
     async fn with_writer() -> Option<Self> {
@@ -78,7 +77,7 @@ impl Scene {
             (cluster::ROLE, "writer".to_owned()),
             ("DIRECTORY", scene.mount_point.to_str().unwrap().to_owned()),
         ];
-        scene.ground.add_with(&n(1), own.to_str().unwrap(), &arguments, &variables).await.unwrap();
+        scene.host.add_with(&n(1), own.to_str().unwrap(), &arguments, &variables).await.unwrap();
         scene.add_disk(Promises::Ordered);
         Some(scene)
     }
@@ -86,21 +85,21 @@ impl Scene {
     async fn with_shell(promises: Promises, script: &str) -> Option<Self> {
         let scene = Self::new().await?;
         let script = format!("set -e; cd {}; {script}", scene.mount_point.display());
-        scene.ground.add_shell(&n(1), &script).await.unwrap();
+        scene.host.add_shell(&n(1), &script).await.unwrap();
         scene.add_disk(promises);
         Some(scene)
     }
 
     fn log(&self) -> String {
-        fs::read_to_string(self.ground.log(&n(1))).unwrap_or_default()
+        fs::read_to_string(self.host.log(&n(1))).unwrap_or_default()
     }
 
     /// Starts the node and waits until it reports its writes.
     async fn start_until(&self, word: &str) {
         let before = self.log().matches(word).count();
-        self.ground.processes.launch(&n(1)).await.unwrap();
+        self.host.processes.launch(&n(1)).await.unwrap();
         let says_so = || {
-            assert!(self.ground.processes.identity(&n(1)).is_some(), "it ended: {}", self.log());
+            assert!(self.host.processes.identity(&n(1)).is_some(), "it ended: {}", self.log());
             self.log().matches(word).count() > before
         };
         eventually(word, says_so).await;
@@ -108,7 +107,7 @@ impl Scene {
 
     /// Kills the node and fails the power of its disk; returns the losses.
     async fn fail_power(&self, seed: u64) -> nemesis::disk::Loss {
-        let processes = &self.ground.processes;
+        let processes = &self.host.processes;
         let identity = processes.kill_powerless(&n(1)).await.unwrap();
         within(processes.ended(&n(1), identity)).await.unwrap();
         processes.cut_power(&n(1), seed).await.unwrap().unwrap()
@@ -150,7 +149,7 @@ async fn disk_saves_again_after_a_power_failure() {
     scene.start_until("written").await;
     scene.fail_power(1).await;
     let script = format!("echo probe > {0}; sync {0}", scene.mount_point.join("probe").display());
-    let processes = &scene.ground.processes;
+    let processes = &scene.host.processes;
     let shell = processes.open("/bin/sh".as_ref()).await.unwrap();
     let command = SpawnCommand::new(shell, ["sh", "-c", &script].map(str::to_owned).to_vec());
     let ended = processes.execute(&n(2), command, common::LIMIT).await.unwrap();
@@ -161,7 +160,7 @@ async fn disk_saves_again_after_a_power_failure() {
 async fn killed_process_loses_nothing() {
     let Some(scene) = Scene::with_writer().await else { return };
     scene.start_until("written").await;
-    let processes = &scene.ground.processes;
+    let processes = &scene.host.processes;
     let identity = processes.kill(&n(1)).await.unwrap();
     within(processes.ended(&n(1), identity)).await.unwrap();
     assert!(scene.read("unsaved").ends_with("unsaved 1999\n"));
@@ -268,12 +267,12 @@ async fn disk_is_invisible_to_other_processes() {
     scene.start_until("ready").await;
     let mounts = |pid: &str| fs::read_to_string(Path::new("/proc").join(pid).join("mountinfo")).unwrap();
     let name = scene.mount_point.to_str().unwrap();
-    let node = scene.ground.processes.identity(&n(1)).unwrap().pid.to_string();
+    let node = scene.host.processes.identity(&n(1)).unwrap().pid.to_string();
     assert!(mounts(&node).contains(name));
     assert!(!mounts("self").contains(name));
     assert_eq!(fs::read_dir(&scene.mount_point).unwrap().count(), 0);
     assert_eq!(scene.read("file"), "inside\n");
-    scene.ground.processes.shutdown().await.unwrap();
+    scene.host.processes.shutdown().await.unwrap();
     assert_eq!(
         fs::read_to_string(scene.mount_point.join("file")).unwrap(),
         "inside\n",
@@ -296,7 +295,7 @@ async fn with_helper(script: &str) -> Option<Scene> {
     }
     let scene = Scene::with_shell(Promises::Ordered, script).await?;
     let disk = Disk::new(scene.mount_point.clone(), scene.backing.clone(), Promises::Ordered);
-    scene.ground.processes.set_disk(&n(1), disk.mounted_by_helper());
+    scene.host.processes.set_disk(&n(1), disk.mounted_by_helper());
     Some(scene)
 }
 
@@ -310,7 +309,7 @@ async fn disk_that_the_helper_mounted_loses_power_and_is_unmounted_at_the_end() 
     let loss = scene.fail_power(1).await;
     assert_eq!(loss.pages + loss.kept, 1, "{loss}");
     scene.start_until("ready").await;
-    scene.ground.processes.shutdown().await.unwrap();
+    scene.host.processes.shutdown().await.unwrap();
     assert!(!is_mounted(&scene.mount_point));
     assert_eq!(fs::read_to_string(scene.mount_point.join("saved")).unwrap(), "saved\n");
 }
@@ -319,7 +318,7 @@ async fn disk_that_the_helper_mounted_loses_power_and_is_unmounted_at_the_end() 
 async fn disk_that_the_helper_mounted_is_unmounted_when_the_guardian_is_killed() {
     let Some(scene) = with_helper(HELPED).await else { return };
     scene.start_until("ready").await;
-    let guardian = nemesis::procfs::identity(scene.ground.processes.guardian_pid()).unwrap();
+    let guardian = nemesis::procfs::identity(scene.host.processes.guardian_pid()).unwrap();
     assert!(guardian.signal(rustix::process::Signal::KILL));
     eventually("it is not mounted", || !is_mounted(&scene.mount_point)).await;
 }

@@ -12,7 +12,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 use std::time::Duration;
 
-use cluster::{Ground, MARK, has_role, role_command};
+use cluster::{MARK, TestHost, has_role, role_command};
 use common::{eventually, n, within};
 use history::RunEvent;
 use nemesis::guardian::ExitStatus;
@@ -28,12 +28,12 @@ const REPORT: &str = "SHAKEDOWN_TEST_REPORT";
 
 /// Waits until the tree of `n1` has this many processes, and this many of them sleep: then no shell is about to start a
 /// child or to exit.
-async fn grown(ground: &Ground, processes: usize, sleepers: usize) {
+async fn grown(host: &TestHost, processes: usize, sleepers: usize) {
     let sleeps = |process: &&Identity| {
         fs::read(format!("/proc/{}/cmdline", process.pid)).is_ok_and(|line| line.starts_with(b"sleep\0"))
     };
     eventually("the tree has grown", || {
-        let tree = ground.processes.tree(&n(1));
+        let tree = host.processes.tree(&n(1));
         (tree.len(), tree.iter().filter(sleeps).count()) == (processes, sleepers)
     })
     .await;
@@ -41,97 +41,96 @@ async fn grown(ground: &Ground, processes: usize, sleepers: usize) {
 
 #[tokio::test]
 async fn start_and_crash_are_recorded_in_order() {
-    let mut ground = Ground::new().await;
-    let identity = ground.start_shell(&n(1), "echo out; exit 3").await;
-    let started = ground.next_event(|_| true).await;
+    let mut host = TestHost::new().await;
+    let identity = host.start_shell(&n(1), "echo out; exit 3").await;
+    let started = host.next_event(|_| true).await;
     assert!(matches!(started, RunEvent::Started { generation: 0, pid, .. } if pid == identity.pid));
-    assert_eq!(ground.exit().await, ("exit status 3".to_owned(), false));
-    assert_eq!(fs::read_to_string(ground.log(&n(1))).unwrap(), "out\n");
+    assert_eq!(host.exit().await, ("exit status 3".to_owned(), false));
+    assert_eq!(fs::read_to_string(host.log(&n(1))).unwrap(), "out\n");
 }
 
 #[tokio::test]
 async fn kill_ends_the_whole_process_tree_and_is_expected() {
-    let mut ground = Ground::new().await;
-    let identity = ground.start_shell(&n(1), MESSY).await;
-    grown(&ground, 3, 3).await;
-    let tree = ground.processes.tree(&n(1));
-    ground.processes.kill(&n(1)).await.unwrap();
-    assert_eq!(ground.processes.ended(&n(1), identity).await.unwrap(), ExitStatus::KILLED);
+    let mut host = TestHost::new().await;
+    let identity = host.start_shell(&n(1), MESSY).await;
+    grown(&host, 3, 3).await;
+    let tree = host.processes.tree(&n(1));
+    host.processes.kill(&n(1)).await.unwrap();
+    assert_eq!(host.processes.ended(&n(1), identity).await.unwrap(), ExitStatus::KILLED);
     assert!(tree.iter().all(|process| !process.exists()));
-    assert_eq!(ground.exit().await, ("signal 9".to_owned(), true));
+    assert_eq!(host.exit().await, ("signal 9".to_owned(), true));
 
-    let next = ground.processes.launch(&n(1)).await.unwrap();
+    let next = host.processes.launch(&n(1)).await.unwrap();
     assert_ne!(next, identity);
-    let started = ground.next_event(|event| matches!(event, RunEvent::Started { .. })).await;
+    let started = host.next_event(|event| matches!(event, RunEvent::Started { .. })).await;
     assert!(matches!(started, RunEvent::Started { generation: 1, .. }));
 }
 
 #[tokio::test]
 async fn exit_of_a_node_ends_its_process_tree() {
-    let mut ground = Ground::new().await;
+    let mut host = TestHost::new().await;
     // Each child keeps only one sign of its node: the session, the limit, or the environment.
     let children = "env -i prlimit --locks=9: sleep 7711 & (env -i setsid sleep 7712 &) ; \
                     (prlimit --locks=9: setsid sleep 7713 &)";
-    ground.add_shell(&n(1), &format!("{children} ; read line < fifo; kill -9 $$")).await.unwrap();
-    let fifo = ground.directory.path().join("fifo");
+    host.add_shell(&n(1), &format!("{children} ; read line < fifo; kill -9 $$")).await.unwrap();
+    let fifo = host.directory.path().join("fifo");
     assert!(std::process::Command::new("mkfifo").arg(&fifo).status().unwrap().success());
-    ground.processes.launch(&n(1)).await.unwrap();
-    grown(&ground, 4, 3).await;
-    let tree = ground.processes.tree(&n(1));
+    host.processes.launch(&n(1)).await.unwrap();
+    grown(&host, 4, 3).await;
+    let tree = host.processes.tree(&n(1));
     tokio::task::spawn_blocking(|| fs::write(fifo, "go\n")).await.unwrap().unwrap();
-    assert_eq!(ground.exit().await, ("signal 9".to_owned(), false), "it was not requested");
+    assert_eq!(host.exit().await, ("signal 9".to_owned(), false), "it was not requested");
     assert!(tree.iter().all(|process| !process.exists()));
 }
 
 #[tokio::test]
 async fn pause_stops_all_tasks_of_the_tree_until_resume() {
-    let ground = Ground::new().await;
-    ground.start_shell(&n(1), MESSY).await;
-    grown(&ground, 3, 3).await;
-    let count = || TaskCount::of(&ground.processes.tree(&n(1)));
-    assert_eq!(ground.processes.pause(&n(1)).await.unwrap(), 3);
+    let host = TestHost::new().await;
+    host.start_shell(&n(1), MESSY).await;
+    grown(&host, 3, 3).await;
+    let count = || TaskCount::of(&host.processes.tree(&n(1)));
+    assert_eq!(host.processes.pause(&n(1)).await.unwrap(), 3);
     eventually("all tasks are stopped", || count().all_stopped() && count().stopped == 3).await;
-    assert_eq!(ground.processes.resume(&n(1)).await.unwrap(), 3);
+    assert_eq!(host.processes.resume(&n(1)).await.unwrap(), 3);
     eventually("all tasks run", || count().none_stopped()).await;
 }
 
 /// Its child may start to run only after it has stopped itself.
 #[tokio::test]
 async fn pause_stops_concurrently_forked_children() {
-    let ground = Ground::new().await;
-    ground.start_shell(&n(1), "while :; do (while :; do :; done) & kill -9 $!; wait; done").await;
+    let host = TestHost::new().await;
+    host.start_shell(&n(1), "while :; do (while :; do :; done) & kill -9 $!; wait; done").await;
     for _ in 0..500 {
-        ground.processes.pause(&n(1)).await.unwrap();
-        eventually("all tasks are stopped", || TaskCount::of(&ground.processes.tree(&n(1))).all_stopped())
+        host.processes.pause(&n(1)).await.unwrap();
+        eventually("all tasks are stopped", || TaskCount::of(&host.processes.tree(&n(1))).all_stopped())
             .await;
-        ground.processes.resume(&n(1)).await.unwrap();
+        host.processes.resume(&n(1)).await.unwrap();
     }
 }
 
 #[tokio::test]
 async fn failed_start_is_an_error_with_the_reason() {
-    let ground = Ground::new().await;
-    let missing = ground.processes.open("/nonexistent/server".as_ref()).await.unwrap_err();
+    let host = TestHost::new().await;
+    let missing = host.processes.open("/nonexistent/server".as_ref()).await.unwrap_err();
     assert!(missing.to_string().contains("/nonexistent/server: No such file"), "{missing}");
-    let unspeakable =
-        ground.processes.open(OsStr::from_bytes(b"/caf\xe9/server").as_ref()).await.unwrap_err();
+    let unspeakable = host.processes.open(OsStr::from_bytes(b"/caf\xe9/server").as_ref()).await.unwrap_err();
     assert!(unspeakable.to_string().contains("UTF-8"), "{unspeakable}");
 
-    let data = ground.directory.path().join("not-a-program");
+    let data = host.directory.path().join("not-a-program");
     fs::write(&data, "data").unwrap();
-    ground.add(&n(1), data.to_str().unwrap(), &["x"]).await.unwrap();
-    let refused = ground.processes.launch(&n(1)).await.unwrap_err();
+    host.add(&n(1), data.to_str().unwrap(), &["x"]).await.unwrap();
+    let refused = host.processes.launch(&n(1)).await.unwrap_err();
     assert!(refused.to_string().contains("cannot execute the program"), "{refused}");
 
-    ground.start_shell(&n(2), "exec sleep 7713").await;
-    let twice = ground.processes.launch(&n(2)).await.unwrap_err();
+    host.start_shell(&n(2), "exec sleep 7713").await;
+    let twice = host.processes.launch(&n(2)).await.unwrap_err();
     assert!(twice.to_string().contains("n2 is running already"), "{twice}");
 }
 
 #[tokio::test]
 async fn replaced_script_does_not_change_a_restarted_node() {
-    let mut ground = Ground::new().await;
-    let script = ground.directory.path().join("server.sh");
+    let mut host = TestHost::new().await;
+    let script = host.directory.path().join("server.sh");
     let install = |text: &str| {
         let fresh = script.with_extension("new");
         fs::write(&fresh, text).unwrap();
@@ -139,20 +138,20 @@ async fn replaced_script_does_not_change_a_restarted_node() {
         fs::rename(&fresh, &script).unwrap();
     };
     install("#!/bin/sh\necho old $1\n");
-    ground.add(&n(1), script.to_str().unwrap(), &["server", "argument"]).await.unwrap();
+    host.add(&n(1), script.to_str().unwrap(), &["server", "argument"]).await.unwrap();
     install("#!/bin/sh\necho new $1\n");
-    ground.processes.launch(&n(1)).await.unwrap();
-    ground.exit().await;
-    assert_eq!(fs::read_to_string(ground.log(&n(1))).unwrap(), "old argument\n");
+    host.processes.launch(&n(1)).await.unwrap();
+    host.exit().await;
+    assert_eq!(fs::read_to_string(host.log(&n(1))).unwrap(), "old argument\n");
 }
 
 #[tokio::test]
 async fn node_inherits_no_environment_or_descriptors() {
-    let mut ground = Ground::new().await;
+    let mut host = TestHost::new().await;
     let script = "ls /proc/self/fd | wc -l; readlink /proc/self/fd/0; grep -E 'Sig(Blk|Ign)' /proc/self/status; env | grep -v ^_= | sort | sed 's/=.*//' | grep -v PWD";
-    ground.start_shell(&n(1), script).await;
-    ground.exit().await;
-    let log = fs::read_to_string(ground.log(&n(1))).unwrap();
+    host.start_shell(&n(1), script).await;
+    host.exit().await;
+    let log = fs::read_to_string(host.log(&n(1))).unwrap();
     let lines: Vec<&str> = log.lines().collect();
     // `ls` adds the directory that it reads.
     assert_eq!(lines[..2], ["4", "/dev/null"], "{log}");
@@ -162,17 +161,17 @@ async fn node_inherits_no_environment_or_descriptors() {
 
 #[tokio::test]
 async fn shutdown_ends_paused_nodes_as_expected_exits() {
-    let mut ground = Ground::new().await;
+    let mut host = TestHost::new().await;
     for i in 1..=2 {
-        ground.start_shell(&n(i), MESSY).await;
+        host.start_shell(&n(i), MESSY).await;
     }
-    ground.processes.pause(&n(2)).await.unwrap();
-    let trees: Vec<Identity> = [n(1), n(2)].iter().flat_map(|node| ground.processes.tree(node)).collect();
-    ground.processes.shutdown().await.unwrap();
-    ground.processes.shutdown().await.unwrap();
+    host.processes.pause(&n(2)).await.unwrap();
+    let trees: Vec<Identity> = [n(1), n(2)].iter().flat_map(|node| host.processes.tree(node)).collect();
+    host.processes.shutdown().await.unwrap();
+    host.processes.shutdown().await.unwrap();
     assert!(trees.iter().all(|process| !process.exists()));
     for _ in 1..=2 {
-        assert_eq!(ground.exit().await, ("signal 9".to_owned(), true));
+        assert_eq!(host.exit().await, ("signal 9".to_owned(), true));
     }
 }
 
@@ -186,21 +185,21 @@ fn orchestrator_process() {
 }
 
 async fn orchestrate() {
-    let mut ground = Ground::new().await;
-    let mut events = std::mem::replace(&mut ground.events, mpsc::channel(1).1);
+    let mut host = TestHost::new().await;
+    let mut events = std::mem::replace(&mut host.events, mpsc::channel(1).1);
     // This fails when the guardian is killed, which may happen in any step.
-    let work = tokio::spawn(async move { start_and_stop_for_ever(&ground).await });
+    let work = tokio::spawn(async move { start_and_stop_for_ever(&host).await });
     while !matches!(events.recv().await, Some(RunEvent::Infrastructure { .. })) {}
     fs::write(std::env::var(REPORT).unwrap(), "the guardian died").unwrap();
     let _ = work.await;
     std::future::pending().await
 }
 
-async fn start_and_stop_for_ever(ground: &Ground) -> Result<(), Box<dyn Error + Send + Sync>> {
+async fn start_and_stop_for_ever(host: &TestHost) -> Result<(), Box<dyn Error + Send + Sync>> {
     for i in 1..=3 {
-        ground.add_shell(&n(i), MESSY).await?;
+        host.add_shell(&n(i), MESSY).await?;
     }
-    let processes = &ground.processes;
+    let processes = &host.processes;
     processes.launch(&n(3)).await?;
     loop {
         let running = [processes.launch(&n(1)).await?, processes.launch(&n(2)).await?];
@@ -274,8 +273,8 @@ async fn killed_guardian_leaves_no_process_and_is_noticed() {
 
 #[tokio::test]
 async fn other_guardians_survive_the_end_of_one() {
-    let mut dying = Ground::new().await;
-    let other = Ground::new().await;
+    let mut dying = TestHost::new().await;
+    let other = TestHost::new().await;
     let survivor = other.start_shell(&n(1), MESSY).await;
     let guardian = procfs::identity(dying.processes.guardian_pid()).unwrap();
     assert!(guardian.signal(Signal::KILL));

@@ -10,7 +10,7 @@ use std::fs;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use cluster::Ground;
+use cluster::TestHost;
 use common::{eventually, n, within};
 use history::RunEvent;
 use nemesis::guardian::SpawnCommand;
@@ -39,7 +39,7 @@ done
 
 /// Two nodes that have started.
 struct Scene {
-    ground: Ground,
+    host: TestHost,
     links: Links,
     ports: [SocketAddr; 2],
 }
@@ -50,7 +50,7 @@ impl Scene {
     }
 
     async fn of(program: &str) -> Self {
-        let ground = Ground::new().await;
+        let host = TestHost::new().await;
         let nodes = [n(1), n(2)];
         let double: Service = Box::new(|_, body| {
             let number = body.get("number")?.as_i64()?;
@@ -62,26 +62,26 @@ impl Scene {
             latency: Latency::default(),
             services,
             greetings: BTreeMap::new(),
-            journal: ground.directory.path().join("messages.jsonl"),
+            journal: host.directory.path().join("messages.jsonl"),
         };
-        let links = Links::routed(&ground.processes, &nodes, messaging, ground.sink.clone()).await.unwrap();
-        let executable = ground.processes.open("/bin/sh".as_ref()).await.unwrap();
+        let links = Links::routed(&host.processes, &nodes, messaging, host.sink.clone()).await.unwrap();
+        let executable = host.processes.open("/bin/sh".as_ref()).await.unwrap();
         let mut ports = Vec::new();
         for node in &nodes {
             let words = ["sh", "-c", program, "program", &node.0].map(str::to_owned).to_vec();
             let command = SpawnCommand {
                 environment: vec![("PATH".to_owned(), std::env::var("PATH").unwrap())],
-                stderr: ground.log(node),
+                stderr: host.log(node),
                 is_piped: true,
                 ..SpawnCommand::new(executable, words)
             };
-            ground.processes.add(node.clone(), command);
+            host.processes.add(node.clone(), command);
             let port = free_port();
             links.listen_messages(port, node).await.unwrap();
             ports.push(port);
-            ground.processes.launch(node).await.unwrap();
+            host.processes.launch(node).await.unwrap();
         }
-        let scene = Self { ground, links, ports: [ports[0], ports[1]] };
+        let scene = Self { host, links, ports: [ports[0], ports[1]] };
         for node in [1, 2] {
             scene.has_started(node).await;
         }
@@ -110,7 +110,7 @@ impl Scene {
     }
 
     fn has_heard(&self, node: usize, word: &str) -> bool {
-        fs::read_to_string(self.ground.log(&n(node))).unwrap_or_default().contains(word)
+        fs::read_to_string(self.host.log(&n(node))).unwrap_or_default().contains(word)
     }
 
     async fn hears(&self, node: usize, word: &str) {
@@ -158,12 +158,12 @@ async fn probes_show_the_rules_of_a_link() {
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_node_refuses_clients_and_is_greeted_again() {
     let scene = Scene::new().await;
-    let process = scene.ground.processes.kill(&n(2)).await.unwrap();
-    scene.ground.processes.ended(&n(2), process).await.unwrap();
+    let process = scene.host.processes.kill(&n(2)).await.unwrap();
+    scene.host.processes.ended(&n(2), process).await.unwrap();
     eventually("the end is noticed", || scene.links.has_started(&n(2)) == Some(false)).await;
     assert_eq!(scene.say(2, "{}").await["body"]["code"], 1);
     scene.send("n2", "early").await;
-    scene.ground.processes.launch(&n(2)).await.unwrap();
+    scene.host.processes.launch(&n(2)).await.unwrap();
     scene.has_started(2).await;
     scene.send("n2", "late").await;
     scene.hears(2, "late").await;
@@ -201,7 +201,7 @@ async fn each_mistake_of_a_program_is_reported_once() {
     }
     let mut mistakes = Vec::new();
     for _ in 0..3 {
-        match scene.ground.next_event(|event| matches!(event, RunEvent::Protocol { .. })).await {
+        match scene.host.next_event(|event| matches!(event, RunEvent::Protocol { .. })).await {
             RunEvent::Protocol { detail, .. } => mistakes.push(detail),
             other => panic!("{other:?}"),
         }

@@ -13,7 +13,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use cluster::{Ground, ROLE, guardian_command, has_role, role_command};
+use cluster::{ROLE, TestHost, guardian_command, has_role, role_command};
 use common::{eventually, n, within};
 use nemesis::links::{ANY_PORT, FaultId, Noise, Rate, Rule, SeriesProbe};
 use nemesis::{Disk, Endpoint, Link, Links, Promises, doctor};
@@ -80,7 +80,7 @@ fn hear(mut stream: TcpStream) {
 
 /// Two nodes with a switch.
 struct Scene {
-    ground: Ground,
+    host: TestHost,
     links: Links,
 }
 
@@ -91,26 +91,26 @@ impl Scene {
             println!("SKIPPED: no network namespaces here: {reason}");
             return None;
         }
-        let ground = Ground::new().await;
-        let links = Links::switched(&ground.processes, &[n(1), n(2)], 7).await.unwrap();
+        let host = TestHost::new().await;
+        let links = Links::switched(&host.processes, &[n(1), n(2)], 7).await.unwrap();
         for i in [1, 2] {
-            add_talker(&ground, &links, i).await;
+            add_talker(&host, &links, i).await;
         }
-        Some(Self { ground, links })
+        Some(Self { host, links })
     }
 
     /// The same with running nodes.
     async fn talking() -> Option<Self> {
         let scene = Self::new().await?;
         for i in [1, 2] {
-            scene.ground.processes.launch(&n(i)).await.unwrap();
+            scene.host.processes.launch(&n(i)).await.unwrap();
         }
         scene.talks_on().await;
         Some(scene)
     }
 
     fn log(&self, i: usize) -> String {
-        fs::read_to_string(self.ground.log(&n(i))).unwrap_or_default()
+        fs::read_to_string(self.host.log(&n(i))).unwrap_or_default()
     }
 
     fn blocks(&self, i: usize) -> usize {
@@ -125,12 +125,12 @@ impl Scene {
     }
 }
 
-async fn add_talker(ground: &Ground, links: &Links, i: usize) {
+async fn add_talker(host: &TestHost, links: &Links, i: usize) {
     let at = |i: usize| SocketAddr::from((links.address(&n(i)).unwrap(), PORT)).to_string();
     let own = std::env::current_exe().unwrap();
     let arguments = ["talker", "talker_process", "--exact", "--nocapture"];
     let variables = [(ROLE, "talker".to_owned()), ("LISTEN", at(i)), ("PEER", at(3 - i))];
-    ground.add_with(&n(i), own.to_str().unwrap(), &arguments, &variables).await.unwrap();
+    host.add_with(&n(i), own.to_str().unwrap(), &arguments, &variables).await.unwrap();
 }
 
 fn forth() -> Link {
@@ -152,9 +152,9 @@ async fn nodes_reach_each_other_only_through_the_switch() {
     // A packet is counted after it has arrived.
     let carried = |link: Link| scene.links.stats()[&link].bytes_out > BLOCK_BYTES as u64;
     eventually("both directions are counted", || carried(forth()) && carried(forth().reversed())).await;
-    let pid = scene.ground.processes.identity(&n(1)).unwrap().pid;
+    let pid = scene.host.processes.identity(&n(1)).unwrap().pid;
     assert_eq!(interfaces(&pid.to_string()), ["lo", "eth0"]);
-    let elsewhere = [interfaces("self"), interfaces(&scene.ground.processes.guardian_pid().to_string())];
+    let elsewhere = [interfaces("self"), interfaces(&scene.host.processes.guardian_pid().to_string())];
     assert!(elsewhere.iter().flatten().all(|name| !name.starts_with("host")), "the machine sees no cable");
 }
 
@@ -192,7 +192,7 @@ async fn whether_a_node_listens_costs_little_processor_time() {
     const MOST: Duration = Duration::from_millis(1);
     let Some(scene) = Scene::new().await else { return };
     let is_listening = |i| scene.links.is_listening((scene.links.address(&n(i)).unwrap(), PORT).into());
-    scene.ground.processes.launch(&n(1)).await.unwrap();
+    scene.host.processes.launch(&n(1)).await.unwrap();
     eventually("n1 listens", || is_listening(1)).await;
     let before = processor_time();
     assert!((0..LOOKS).all(|_| !is_listening(2)));
@@ -273,14 +273,14 @@ async fn disks_work_with_a_switch() {
         return println!("SKIPPED: no simulated disks here: {reason}");
     }
     let Some(scene) = Scene::new().await else { return };
-    let directory = scene.ground.directory.path();
+    let directory = scene.host.directory.path();
     let (data, backing) = (directory.join("data"), directory.join("disk"));
     fs::create_dir(&data).unwrap();
     fs::create_dir(&backing).unwrap();
-    scene.ground.add_shell(&n(3), "echo inside > data/file; cat /proc/net/dev; sleep 3600").await.unwrap();
-    scene.ground.processes.set_disk(&n(3), Disk::new(data, backing.clone(), Promises::Ordered));
+    scene.host.add_shell(&n(3), "echo inside > data/file; cat /proc/net/dev; sleep 3600").await.unwrap();
+    scene.host.processes.set_disk(&n(3), Disk::new(data, backing.clone(), Promises::Ordered));
     for i in 1..=3 {
-        scene.ground.processes.launch(&n(i)).await.unwrap();
+        scene.host.processes.launch(&n(i)).await.unwrap();
     }
     scene.talks_on().await;
     let written = || fs::read_to_string(backing.join("file")).unwrap_or_default();
@@ -292,10 +292,10 @@ async fn disks_work_with_a_switch() {
 fn orchestrator_process() {
     if has_role("orchestrator") {
         tokio::runtime::Runtime::new().unwrap().block_on(async {
-            let ground = Ground::new().await;
-            let _links = Links::switched(&ground.processes, &[n(1)], 0).await.unwrap();
-            ground.add_shell(&n(1), "sleep 7711 & (setsid sleep 7712 &) ; exec sleep 7713").await.unwrap();
-            let identity = ground.processes.launch(&n(1)).await.unwrap();
+            let host = TestHost::new().await;
+            let _links = Links::switched(&host.processes, &[n(1)], 0).await.unwrap();
+            host.add_shell(&n(1), "sleep 7711 & (setsid sleep 7712 &) ; exec sleep 7713").await.unwrap();
+            let identity = host.processes.launch(&n(1)).await.unwrap();
             fs::write(std::env::var("REPORT").unwrap(), identity.pid.to_string()).unwrap();
             std::future::pending::<()>().await
         });

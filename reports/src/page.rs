@@ -65,7 +65,7 @@ struct Page<'a> {
     repro: &'a str,
     /// The ids and names of the sections.
     sections: Vec<(&'static str, &'static str)>,
-    why: Option<Why>,
+    why: Option<NoResult>,
     problems: &'a [String],
     anomalies: Vec<AnomalyView>,
     short_anomalies: Vec<ShortAnomaly>,
@@ -110,7 +110,7 @@ struct RunPage<'a> {
 }
 
 /// Why a run has no result, and what to do.
-struct Why {
+struct NoResult {
     title: &'static str,
     reasons: Vec<String>,
     next: String,
@@ -293,7 +293,7 @@ fn tails(run: &Run) -> Vec<&Log> {
 /// The title of the section that explains the outcome `unknown`.
 const WHY_UNKNOWN: &str = "Why the outcome is unknown";
 
-fn why(run: &Run, errors: &Errors) -> Option<Why> {
+fn why(run: &Run, errors: &Errors) -> Option<NoResult> {
     let (title, mut reasons, next) = match run.verdict.outcome {
         RunOutcome::Valid | RunOutcome::Violation => return None,
         RunOutcome::Unknown => {
@@ -314,7 +314,7 @@ fn why(run: &Run, errors: &Errors) -> Option<Why> {
         }
     };
     reasons.truncate(MAX_REASONS);
-    Some(Why { title, reasons, next })
+    Some(NoResult { title, reasons, next })
 }
 
 /// What the verdict advises after the missing requirement.

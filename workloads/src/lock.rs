@@ -62,7 +62,7 @@ fn release(key: String, holder: i64) -> Template {
         reads: vec![key.clone()],
         key: Some(key),
         argument: json!(holder),
-        decide: let_go,
+        decide: release_if_held,
     }
     .into()
 }
@@ -84,7 +84,7 @@ fn take(update: &Update, found: &[Option<i64>]) -> Decision {
     Decision::Change(steps, Observation::Known(json!(token_before + 1)))
 }
 
-fn let_go(update: &Update, found: &[Option<i64>]) -> Decision {
+fn release_if_held(update: &Update, found: &[Option<i64>]) -> Decision {
     if found[0] != Some(own_number(update)) {
         return Decision::Refuse("not held: it was not acquired");
     }

@@ -19,7 +19,7 @@ use crate::{Budget, CheckError, Finding};
 type Message = (NameId, ValueId);
 
 /// A message that was delivered later than one that its publisher had sent after it. All are positions of operations.
-struct Late {
+struct LateDelivery {
     published: usize,
     delivered: usize,
     /// The later message.
@@ -60,13 +60,13 @@ fn judge(inspection: &mut Inspection<'_>) -> Result<Option<String>, Limit> {
         first.filter_map(|(message, all)| Some((all[0], *published.get(message)?))).collect();
     first.sort_unstable();
     let mut newest: FxHashMap<(NameId, Process, Process), (usize, usize)> = FxHashMap::default();
-    let mut late: BTreeMap<NameId, Vec<Late>> = BTreeMap::new();
+    let mut late: BTreeMap<NameId, Vec<LateDelivery>> = BTreeMap::new();
     for (delivered, published) in first {
         let key = operations.key(delivered);
         let [publisher, consumer] = [published, delivered].map(|at| operations.process(at));
         let newest = newest.entry((key, publisher, consumer)).or_insert((published, delivered));
         if published < newest.0 {
-            late.entry(key).or_default().push(Late { published, delivered, overtaking: *newest });
+            late.entry(key).or_default().push(LateDelivery { published, delivered, overtaking: *newest });
         } else {
             *newest = (published, delivered);
         }
@@ -76,8 +76,8 @@ fn judge(inspection: &mut Inspection<'_>) -> Result<Option<String>, Limit> {
     Ok(None)
 }
 
-fn report(late: &Late, inspection: &mut Inspection<'_>) {
-    let Late { published, delivered, overtaking: (published_after, delivered_before) } = *late;
+fn report(late: &LateDelivery, inspection: &mut Inspection<'_>) {
+    let LateDelivery { published, delivered, overtaking: (published_after, delivered_before) } = *late;
     inspection.report("wrong-order", delivered, |text| {
         let [early, later] = [published, published_after].map(|at| text.show(text.operations.input(at)));
         let sentence = format!(

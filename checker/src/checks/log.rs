@@ -68,7 +68,7 @@ fn judge(trace: &Trace, inspection: &mut Inspection<'_>) -> Result<Option<String
     inspection.room_for::<(Send, PerValue, Numbered)>(trace.sends.len())?;
     // The steps of consumers, the version order, and a copy of it in another order.
     inspection.room_for::<(Step, Entry, Entry)>(trace.sends.len() + trace.consumers.len())?;
-    let version_order = VersionOrder::new(believable(trace, inspection));
+    let version_order = VersionOrder::new(explained_entries(trace, inspection));
     inspection.room_for::<()>(0)?;
     // Lost messages come first: their offsets are often used again, and other anomalies are a consequence of that.
     let doubt = missing::from_final_polls(trace, &version_order, inspection);
@@ -85,7 +85,7 @@ fn judge(trace: &Trace, inspection: &mut Inspection<'_>) -> Result<Option<String
 
 /// The entries of the log: acknowledged offsets, and delivered messages that can have been sent. Other messages
 /// are reported.
-fn believable(trace: &Trace, inspection: &mut Inspection<'_>) -> Vec<Entry> {
+fn explained_entries(trace: &Trace, inspection: &mut Inspection<'_>) -> Vec<Entry> {
     let (operations, text) = (inspection.operations(), inspection.text);
     let mut entries: Vec<Entry> = trace.sends.iter().filter_map(Send::entry).collect();
     for polled in trace.polled() {

@@ -161,7 +161,7 @@ const FUNCTIONS: &str = "`write`, `delete`, `read` and `watch`";
 fn judge(trace: &Trace, inspection: &mut Inspection<'_>) -> Result<Option<String>, Limit> {
     inspection.room_for::<(Entry, PerValue, Numbered)>(trace.writes.len())?;
     inspection.room_for::<[Entry; 2]>(trace.writes.len() + trace.events.len())?;
-    let version_order = VersionOrder::new(believable(trace, inspection));
+    let version_order = VersionOrder::new(explained_entries(trace, inspection));
     inspection.room_for::<()>(0)?;
     revisions(&version_order, inspection);
     order_of_writes(trace, inspection);
@@ -187,7 +187,7 @@ fn doubt(trace: &Trace, version_order: &VersionOrder, text: Text<'_>) -> Option<
 }
 
 /// Acknowledged revisions, and delivered changes that can have been written. Other changes are reported.
-fn believable(trace: &Trace, inspection: &mut Inspection<'_>) -> Vec<Entry> {
+fn explained_entries(trace: &Trace, inspection: &mut Inspection<'_>) -> Vec<Entry> {
     let mut entries = trace.writes.clone();
     for event in &trace.events {
         let Some(unwritten) = trace.unwritten(inspection.text, event) else {

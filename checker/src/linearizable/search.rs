@@ -57,12 +57,12 @@ struct Search<'a, B> {
     branches: Vec<Branch<B>>,
     visited: Antichain<B>,
     successors: Successors<B>,
-    spent: Spent<'a>,
+    spent: SearchCost<'a>,
     /// The latest event that was reached.
     furthest: usize,
 }
 
-struct Spent<'a> {
+struct SearchCost<'a> {
     meter: &'a mut Meter,
     steps: u64,
     /// The steps that the meter has already counted.
@@ -76,7 +76,7 @@ impl<'a, B: Bits> Search<'a, B> {
         let window = Window::new(problem, rules);
         let branches = vec![Branch { at: 0, configuration: window.start(start), reach: 1 }];
         let visited = Antichain::with_capacity(problem.events.len() / 2);
-        let spent = Spent { meter, steps: 0, counted: 0, next_check: 0, limit };
+        let spent = SearchCost { meter, steps: 0, counted: 0, next_check: 0, limit };
         Self { window, branches, visited, successors: Successors::default(), spent, furthest: 0 }
     }
 

@@ -66,22 +66,22 @@ enum Visibility {
 
 /// The order that must agree with the order of the transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Respects {
+enum RequiredOrder {
     Nothing,
     Sessions,
     Time,
 }
 
 /// The models with atomic visibility, and their conditions.
-const ATOMIC: [(&str, Visibility, Respects); 8] = [
-    ("read-atomic", Visibility::Sources, Respects::Nothing),
-    ("causal", Visibility::Causes, Respects::Sessions),
-    ("snapshot-isolation", Visibility::Snapshot, Respects::Nothing),
-    ("strong-session-snapshot-isolation", Visibility::Snapshot, Respects::Sessions),
-    ("strong-snapshot-isolation", Visibility::Snapshot, Respects::Time),
-    ("serializable", Visibility::Everything, Respects::Nothing),
-    ("strong-session-serializable", Visibility::Everything, Respects::Sessions),
-    ("strict-serializable", Visibility::Everything, Respects::Time),
+const ATOMIC: [(&str, Visibility, RequiredOrder); 8] = [
+    ("read-atomic", Visibility::Sources, RequiredOrder::Nothing),
+    ("causal", Visibility::Causes, RequiredOrder::Sessions),
+    ("snapshot-isolation", Visibility::Snapshot, RequiredOrder::Nothing),
+    ("strong-session-snapshot-isolation", Visibility::Snapshot, RequiredOrder::Sessions),
+    ("strong-snapshot-isolation", Visibility::Snapshot, RequiredOrder::Time),
+    ("serializable", Visibility::Everything, RequiredOrder::Nothing),
+    ("strong-session-serializable", Visibility::Everything, RequiredOrder::Sessions),
+    ("strict-serializable", Visibility::Everything, RequiredOrder::Time),
 ];
 
 /// The names of all models, weaker ones first where they can be compared.
@@ -252,7 +252,7 @@ impl<'a> Order<'a> {
     }
 
     /// Whether each transaction reads the latest visible version when it sees all that the model requires.
-    fn is_atomic(&self, sources: &[Vec<Source>], visibility: Visibility, respects: Respects) -> bool {
+    fn is_atomic(&self, sources: &[Vec<Source>], visibility: Visibility, respects: RequiredOrder) -> bool {
         let mut seen: Vec<u32> = Vec::new();
         sources.iter().enumerate().all(|(place, sources)| {
             let required = self.must_see(place, visibility, respects);
@@ -281,7 +281,7 @@ impl<'a> Order<'a> {
     }
 
     /// The transactions that must be visible independent of the reads, as bits. Later ones among them make the order impossible.
-    fn must_see(&self, place: usize, visibility: Visibility, respects: Respects) -> u32 {
+    fn must_see(&self, place: usize, visibility: Visibility, respects: RequiredOrder) -> u32 {
         let transaction = self.transactions[place];
         let writes = |other: &Transaction, key: u8| {
             other.steps.iter().any(|(other, step)| *other == key && matches!(step, Step::Write(_)))
@@ -294,10 +294,10 @@ impl<'a> Order<'a> {
             let is_of_session = other.process == transaction.process && other.call < transaction.call;
             let is_acknowledged = other.committed.is_some() && other.ret < transaction.call;
             let is_ordered = match respects {
-                Respects::Nothing => false,
-                Respects::Sessions => is_of_session,
+                RequiredOrder::Nothing => false,
+                RequiredOrder::Sessions => is_of_session,
                 // Equal timestamps are concurrent, except within one process.
-                Respects::Time => is_of_session || is_acknowledged,
+                RequiredOrder::Time => is_of_session || is_acknowledged,
             };
             let is_required = match visibility {
                 Visibility::Sources | Visibility::Causes => false,

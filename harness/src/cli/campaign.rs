@@ -31,9 +31,9 @@ pub(super) struct Args {
     #[command(subcommand)]
     command: Option<Command>,
     #[command(flatten)]
-    what: What,
+    what: PlanOptions,
     #[command(flatten)]
-    how: How,
+    how: RunOptions,
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -50,7 +50,7 @@ enum Command {
 
 /// What to run.
 #[derive(Debug, clap::Args)]
-struct What {
+struct PlanOptions {
     /// A file that describes the campaign, in place of the options for targets, workloads, faults and nodes
     #[arg(long, value_name = "FILE", conflicts_with_all = ["target", "workload", "nemesis", "nodes"])]
     config: Option<PathBuf>,
@@ -93,7 +93,7 @@ struct What {
 
 /// How to run it.
 #[derive(Debug, clap::Args)]
-struct How {
+struct RunOptions {
     /// Start no run that would not end within this time, such as 1h
     #[arg(long, value_parser = duration, value_name = "TIME")]
     budget: Option<Duration>,
@@ -108,7 +108,7 @@ struct How {
 #[derive(Debug, clap::Args)]
 struct PlanArgs {
     #[command(flatten)]
-    what: What,
+    what: PlanOptions,
     /// The file to write
     #[arg(long, default_value = "plan.jsonl", value_name = "FILE")]
     out: PathBuf,
@@ -123,7 +123,7 @@ struct RunArgs {
     #[arg(long, value_name = "I/N")]
     shard: Option<Shard>,
     #[command(flatten)]
-    how: How,
+    how: RunOptions,
 }
 
 #[derive(Debug, clap::Args)]
@@ -180,7 +180,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
 }
 
 /// Plans, runs and merges.
-fn all(what: &What, how: &How) -> anyhow::Result<u8> {
+fn all(what: &PlanOptions, how: &RunOptions) -> anyhow::Result<u8> {
     let mut inputs = inputs(what)?;
     let new = CampaignPlan::new(&inputs);
     let folder = how.out.clone().unwrap_or_else(|| place(&new));
@@ -253,7 +253,12 @@ fn submit(args: SubmitArgs) -> anyhow::Result<u8> {
     }
 }
 
-fn run_and_merge(plan: CampaignPlan, folder: &Path, how: &How, shard: Option<Shard>) -> anyhow::Result<u8> {
+fn run_and_merge(
+    plan: CampaignPlan,
+    folder: &Path,
+    how: &RunOptions,
+    shard: Option<Shard>,
+) -> anyhow::Result<u8> {
     // A job scheduler that has lost a machine starts the task elsewhere, while the old one may still run.
     let directory = Directory::open(folder, plan, shard.is_some())?;
     let jobs = jobs(how.jobs);
@@ -285,7 +290,7 @@ fn of_shard(summary: &Summary, plan: &PlanHeader, shard: Shard) -> Summary {
 }
 
 /// The inputs of the plan, without earlier campaigns.
-fn inputs(what: &What) -> anyhow::Result<Inputs> {
+fn inputs(what: &PlanOptions) -> anyhow::Result<Inputs> {
     let mut campaign = match &what.config {
         Some(path) => Campaign::read(path)?,
         None => Campaign { cells: vec![block(what)], ..Campaign::default() },
@@ -311,7 +316,7 @@ fn inputs(what: &What) -> anyhow::Result<Inputs> {
     })
 }
 
-fn block(what: &What) -> Block {
+fn block(what: &PlanOptions) -> Block {
     Block {
         target: Names::Many(separated(&what.target)),
         workload: Names::Many(separated(&what.workload)),
@@ -329,7 +334,7 @@ fn name(cells: &Cells) -> String {
     names.join("+")
 }
 
-fn add_previous(inputs: &mut Inputs, what: &What, own: &Path) -> anyhow::Result<()> {
+fn add_previous(inputs: &mut Inputs, what: &PlanOptions, own: &Path) -> anyhow::Result<()> {
     let found = match &what.previous {
         // The first campaign of a job has none yet.
         Some(path) if !path.exists() => {

@@ -32,7 +32,7 @@ pub(super) struct Args {
 
 /// What happens to a line.
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum Way {
+enum LineAction {
     /// It is a command that can run.
     Run,
     /// It needs the rights of root.
@@ -43,7 +43,7 @@ enum Way {
     ByHand,
 }
 
-impl Way {
+impl LineAction {
     fn word(self) -> &'static str {
         match self {
             Self::Run => "to run:",
@@ -55,19 +55,19 @@ impl Way {
 }
 
 /// What happens to each line.
-fn ways(lines: &str, is_root: bool, has: impl Fn(&str) -> bool) -> Vec<(Way, &str)> {
-    let mut ways: Vec<(Way, &str)> = Vec::new();
+fn ways(lines: &str, is_root: bool, has: impl Fn(&str) -> bool) -> Vec<(LineAction, &str)> {
+    let mut ways: Vec<(LineAction, &str)> = Vec::new();
     for line in lines.lines() {
         let program = line.split_whitespace().next().unwrap_or_default();
-        let follows_root = ways.last().is_some_and(|(way, _)| *way == Way::AsRoot);
+        let follows_root = ways.last().is_some_and(|(way, _)| *way == LineAction::AsRoot);
         let way = if ADVICE.iter().any(|advice| line.starts_with(advice)) {
-            Way::ByHand
+            LineAction::ByHand
         } else if !is_root && OF_ROOT.contains(&program) {
-            Way::AsRoot
+            LineAction::AsRoot
         } else if follows_root && !has(program) {
-            Way::Later
+            LineAction::Later
         } else {
-            Way::Run
+            LineAction::Run
         };
         ways.push((way, line));
     }
@@ -97,7 +97,7 @@ pub(super) fn install(
     // Each line is whole, so that it can be copied.
     ways.iter().for_each(|(way, line)| println!("{:>12} {line}", way.word()));
     let commands: Vec<&str> =
-        ways.iter().filter(|(way, _)| *way == Way::Run).map(|(_, line)| *line).collect();
+        ways.iter().filter(|(way, _)| *way == LineAction::Run).map(|(_, line)| *line).collect();
     if commands.is_empty() || !(is_wanted || ask()?) {
         return Ok(exit::INFRASTRUCTURE);
     }
@@ -152,7 +152,10 @@ mod tests {
         let lines = "apt-get install -y maven\nmvn -q -f pom.xml\ncd /\nget it from its maker, …";
         let found =
             |is_root| ways(lines, is_root, |_| false).into_iter().map(|(way, _)| way).collect::<Vec<_>>();
-        assert_eq!(found(true), [Way::Run, Way::Run, Way::Run, Way::ByHand]);
-        assert_eq!(found(false), [Way::AsRoot, Way::Later, Way::Run, Way::ByHand]);
+        assert_eq!(found(true), [LineAction::Run, LineAction::Run, LineAction::Run, LineAction::ByHand]);
+        assert_eq!(
+            found(false),
+            [LineAction::AsRoot, LineAction::Later, LineAction::Run, LineAction::ByHand]
+        );
     }
 }

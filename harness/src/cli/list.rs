@@ -20,14 +20,14 @@ use crate::{exit, print};
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     /// What to list
-    what: What,
+    what: Category,
     /// With `workloads`: only those that this target supports, which can be the path of a file that describes your own system.
     /// With `settings`: the system that has them
     target: Option<Named<dyn Target>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-enum What {
+enum Category {
     Targets,
     Workloads,
     Nemeses,
@@ -39,9 +39,9 @@ enum What {
 
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let rows = match args.what {
-        What::Settings => settings(args.target.as_deref())?,
+        Category::Settings => settings(args.target.as_deref())?,
         _ if args.target.is_some() => {
-            let target = args.target.as_deref().filter(|_| args.what == What::Workloads);
+            let target = args.target.as_deref().filter(|_| args.what == Category::Workloads);
             let target =
                 target.ok_or_else(|| usage("only `list workloads` and `list settings` take a target"))?;
             if let Some(missing) = target.system().and_then(System::missing_for_client) {
@@ -49,11 +49,11 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
             }
             supported(target)
         }
-        What::Targets => targets(),
-        What::Workloads => workloads(),
-        What::Models => models(),
-        What::Claims => claims(),
-        What::Nemeses => Kind::ALL
+        Category::Targets => targets(),
+        Category::Workloads => workloads(),
+        Category::Models => models(),
+        Category::Claims => claims(),
+        Category::Nemeses => Kind::ALL
             .iter()
             .map(|kind| (kind.usage(), format!("{} (needs: {})", kind.summary(), kind.needs())))
             .chain(events())

@@ -16,7 +16,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use workloads::Workload;
 
-use self::score::{Effort, Wanted};
+use self::score::{Effort, Measurement};
 use self::table::{Table, Variant};
 use super::usage;
 use crate::campaign::cells::PlannedCell;
@@ -94,7 +94,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
     let seeds = args.seed..args.seed.saturating_add(args.seeds);
     if let Some(file) = &args.score {
         let processors = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
-        return score::measure(&Wanted {
+        return score::measure(&Measurement {
             file,
             page: args.page.as_deref(),
             efforts: &args.effort,

@@ -139,8 +139,8 @@ pub(super) fn detect(path: &Path, history: &History, claim: Option<Claim>) -> an
     let mut guess = ModelGuess::default();
     // Some histories contain reads only at the end.
     let operations = &history.operations;
-    let end = operations.len().saturating_sub(LOOKED_AT).max(LOOKED_AT);
-    let examined = (0..operations.len().min(LOOKED_AT)).chain(end..operations.len());
+    let end = operations.len().saturating_sub(SAMPLE_OPERATIONS).max(SAMPLE_OPERATIONS);
+    let examined = (0..operations.len().min(SAMPLE_OPERATIONS)).chain(end..operations.len());
     examined.for_each(|at| guess.observe_operation(operations, at));
     match guess.model() {
         Some(model) => Criterion::named(crate::spelling::model(model).map_err(anyhow::Error::msg)?, claim),
@@ -180,7 +180,7 @@ pub(crate) fn model_to_follow(
 }
 
 /// The operations from which the model is detected, at the beginning and at the end.
-const LOOKED_AT: usize = 10_000;
+const SAMPLE_OPERATIONS: usize = 10_000;
 
 /// The names of models as `shakedown list models` has them.
 fn names(models: &[&'static str]) -> Vec<&'static str> {

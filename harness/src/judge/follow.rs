@@ -100,26 +100,26 @@ impl Follow<'_> {
         is_over: impl FnMut() -> bool + Send + 'static,
         show: &mut dyn FnMut(&Progress),
     ) -> anyhow::Result<Followed> {
-        let news = read_in_background(self.path.to_owned(), is_over)?;
+        let events = read_in_background(self.path.to_owned(), is_over)?;
         let mut followed = Followed::default();
         let mut timer = FullCheckTimer::default();
         let mut next_tick = Instant::now() + TICK;
         loop {
-            match news.recv_timeout(next_tick.saturating_duration_since(Instant::now())) {
-                Ok(News::Header(header)) => {
+            match events.recv_timeout(next_tick.saturating_duration_since(Instant::now())) {
+                Ok(ReaderEvent::Header(header)) => {
                     let model = (self.model)(header.as_ref())?;
                     followed.stream = model.and_then(|model| Stream::new(model, self.budget));
                     followed.header = header;
                 }
-                Ok(News::Event(event, line)) => {
+                Ok(ReaderEvent::Event(event, line)) => {
                     timer.events += 1;
                     timer.completed += u64::from(event.kind != history::EventKind::Invoke);
                     if let Some(stream) = &mut followed.stream {
                         stream.push(event).with_context(|| format!("{}:{line}", self.path.display()))?;
                     }
                 }
-                Ok(News::End(truncation)) => followed.truncation = truncation,
-                Ok(News::Failed(error)) => return Err(error.into()),
+                Ok(ReaderEvent::End(truncation)) => followed.truncation = truncation,
+                Ok(ReaderEvent::Failed(error)) => return Err(error.into()),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => break,
             }
@@ -187,7 +187,7 @@ impl FullCheckTimer {
 }
 
 /// An item from the reader.
-enum News {
+enum ReaderEvent {
     Header(Option<Header>),
     /// An event, and its line.
     Event(Event, u64),
@@ -199,12 +199,12 @@ enum News {
 fn read_in_background(
     path: PathBuf,
     is_over: impl FnMut() -> bool + Send + 'static,
-) -> anyhow::Result<Receiver<News>> {
+) -> anyhow::Result<Receiver<ReaderEvent>> {
     let (send, receive) = sync_channel(QUEUE_EVENTS);
     let read = move || {
         if let Err(error) = read_all(&path, is_over, &send) {
             // Without a receiver the check has ended.
-            let _ = send.send(News::Failed(error));
+            let _ = send.send(ReaderEvent::Failed(error));
         }
     };
     std::thread::Builder::new()
@@ -217,7 +217,7 @@ fn read_in_background(
 fn read_all(
     path: &Path,
     mut is_over: impl FnMut() -> bool + 'static,
-    send: &SyncSender<News>,
+    send: &SyncSender<ReaderEvent>,
 ) -> Result<(), ReadError> {
     let wait = move || {
         let goes_on = !is_over();
@@ -228,14 +228,14 @@ fn read_all(
     };
     let mut reader = HistoryReader::follow(path, wait)?;
     let mut timeline = Timeline::of_header(reader.header(), Order::Lines);
-    let mut is_heard = send.send(News::Header(reader.header().cloned())).is_ok();
+    let mut is_heard = send.send(ReaderEvent::Header(reader.header().cloned())).is_ok();
     while is_heard {
         let Some(mut event) = reader.next_event()? else { break };
         timeline.place(&mut event, reader.line());
-        is_heard = send.send(News::Event(event, reader.line())).is_ok();
+        is_heard = send.send(ReaderEvent::Event(event, reader.line())).is_ok();
     }
     if is_heard {
-        let _ = send.send(News::End(reader.truncation().cloned()));
+        let _ = send.send(ReaderEvent::End(reader.truncation().cloned()));
     }
     Ok(())
 }

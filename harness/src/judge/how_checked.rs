@@ -79,7 +79,7 @@ impl CheckReport {
     /// The verdict as JSON: that of a run, and for a history without a run also the operations of the proof.
     pub(crate) fn to_json(&self) -> serde_json::Result<String> {
         let how_checked = self.how_checked.as_ref().filter(|_| !self.verdict.anomalies.is_empty());
-        serde_json::to_string_pretty(&Shown {
+        serde_json::to_string_pretty(&JsonReport {
             verdict: &self.verdict,
             depends: self.depends.as_ref(),
             proof: how_checked.map(HowChecked::proof),
@@ -88,7 +88,7 @@ impl CheckReport {
 }
 
 #[derive(Serialize)]
-struct Shown<'a> {
+struct JsonReport<'a> {
     #[serde(flatten)]
     verdict: &'a Verdict,
     #[serde(skip_serializing_if = "Option::is_none")]

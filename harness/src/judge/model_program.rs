@@ -36,7 +36,9 @@ pub(crate) fn judge(program: &Program, history: &History, budget: &Budget) -> Re
     let model = match ModelProgram::start(program) {
         Ok(model) => model,
         // Nothing is checked without operations, and the finding has the name of the check.
-        Err(reason) => return Ok(undecided(linearizable_as(&Nothing, &History::default(), budget)?, reason)),
+        Err(reason) => {
+            return Ok(undecided(linearizable_as(&EmptyModel, &History::default(), budget)?, reason));
+        }
     };
     let finding = linearizable_as(&model, history, budget)?;
     let doubt = match model.failure.get() {
@@ -50,9 +52,9 @@ pub(crate) fn judge(program: &Program, history: &History, budget: &Budget) -> Re
 }
 
 /// A model that is asked nothing.
-struct Nothing;
+struct EmptyModel;
 
-impl CustomModel for Nothing {
+impl CustomModel for EmptyModel {
     type State = ();
 
     fn initial(&self) {}
@@ -72,14 +74,14 @@ struct ModelProgram {
     initial: State,
     /// What it calls an object.
     object: &'static str,
-    desk: Mutex<Desk>,
+    queue: Mutex<QuestionQueue>,
     /// When questions were answered.
     answered: Condvar,
     failure: OnceLock<String>,
 }
 
 /// Where threads leave their questions. One of them asks for all, because each exchange with the process takes time.
-struct Desk {
+struct QuestionQueue {
     /// `None` while a thread uses it.
     process: Option<Process>,
     waiting: Vec<(String, Place)>,
@@ -96,7 +98,11 @@ impl ModelProgram {
         Ok(Self {
             initial: greeting.initial.to_string().into(),
             object: interned(&greeting.object),
-            desk: Mutex::new(Desk { process: Some(process), waiting: Vec::new(), sample: Vec::new() }),
+            queue: Mutex::new(QuestionQueue {
+                process: Some(process),
+                waiting: Vec::new(),
+                sample: Vec::new(),
+            }),
             answered: Condvar::new(),
             failure: OnceLock::new(),
         })
@@ -105,21 +111,21 @@ impl ModelProgram {
     /// Asks questions. After a failure there are no results.
     fn ask(&self, questions: Vec<String>) -> Vec<Answer> {
         let places: Vec<Place> = questions.iter().map(|_| Place::default()).collect();
-        let mut desk = self.desk();
-        desk.waiting.extend(questions.into_iter().zip(places.iter().cloned()));
+        let mut queue = self.queue();
+        queue.waiting.extend(questions.into_iter().zip(places.iter().cloned()));
         loop {
             if let Some(answers) = places.iter().map(|place| place.get().cloned()).collect() {
                 return answers;
             }
-            let Some(mut process) = desk.process.take() else {
-                desk = self.answered.wait(desk).unwrap_or_else(PoisonError::into_inner);
+            let Some(mut process) = queue.process.take() else {
+                queue = self.answered.wait(queue).unwrap_or_else(PoisonError::into_inner);
                 continue;
             };
-            let (asked, open): (Vec<String>, Vec<Place>) = mem::take(&mut desk.waiting).into_iter().unzip();
-            drop(desk);
+            let (asked, open): (Vec<String>, Vec<Place>) = mem::take(&mut queue.waiting).into_iter().unzip();
+            drop(queue);
             let answers = self.ask_process(&mut process, &asked);
-            desk = self.desk();
-            desk.process = Some(process);
+            queue = self.queue();
+            queue.process = Some(process);
             for (place, answer) in open.iter().zip(answers) {
                 place.get_or_init(|| answer);
             }
@@ -136,7 +142,7 @@ impl ModelProgram {
             Ok(answers) => {
                 let numbered = (asked..).zip(questions.iter().zip(&answers));
                 let chosen = numbered.filter(|(id, _)| id.is_multiple_of(SAMPLED));
-                self.desk()
+                self.queue()
                     .sample
                     .extend(chosen.map(|(_, (question, answer))| (question.clone(), answer.clone())));
                 answers
@@ -149,8 +155,8 @@ impl ModelProgram {
     }
 
     /// Its operations are whole.
-    fn desk(&self) -> MutexGuard<'_, Desk> {
-        self.desk.lock().unwrap_or_else(PoisonError::into_inner)
+    fn queue(&self) -> MutexGuard<'_, QuestionQueue> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Asks a fresh process the sample again, and about every key that is violated. Returns what it does differently.
@@ -165,7 +171,7 @@ impl ModelProgram {
             Ok(other) => other,
             Err(reason) => return Ok(Some(reason)),
         };
-        let (questions, answers): (Vec<String>, Vec<Answer>) = self.desk().sample.drain(..).unzip();
+        let (questions, answers): (Vec<String>, Vec<Answer>) = self.queue().sample.drain(..).unzip();
         let repeated = other.ask(questions.clone());
         let differs = questions.iter().zip(answers.iter().zip(&repeated)).find(|(_, (one, two))| one != two);
         if let Some((question, _)) = differs.filter(|_| other.failure.get().is_none()) {

@@ -26,11 +26,11 @@ use targets::system::System;
 use tokio::sync::{mpsc, watch};
 
 use self::bug::Bug;
-use self::fault::{Fault, Shown, Testbed};
+use self::fault::{Fault, Testbed, WriteResult};
 use self::object::Object;
 use self::observers::Observers;
 use self::output::Output;
-use self::tested::Tested;
+use self::tested::TestedClient;
 use super::cluster::RunCluster;
 use crate::plan::binary::Binaries;
 use crate::plan::{Plan, SHARED_SET, quoted, typed};
@@ -105,14 +105,14 @@ async fn test(plan: &Plan, cluster: &RunCluster, output: &Output<'_>) -> anyhow:
     cluster.initialize(deadline).await.map_err(hide_secrets)?;
     let mut observers = Observers::start(cluster, &plan.node_ids(), object).await?;
     let home = writable(cluster, &mut observers, object, deadline).await.map_err(hide_secrets)?;
-    let mut tested = Tested::new(cluster.linked(&home).await?)?;
+    let mut tested = TestedClient::new(cluster.linked(&home).await?)?;
     let mut wrong = functions::call_all(offered, &mut tested, output).await?;
     if let Some(system) = plan.target.system() {
         wrong += own_functions::call_all(system, &mut tested, output).await?;
     }
     if plan.target.system().is_some_and(|system| system.addresses().is_some()) {
         let another = plan.target.for_new_run().shared();
-        let mut other = Tested::new(cluster.of_another_run(&home, &another).await?)?;
+        let mut other = TestedClient::new(cluster.of_another_run(&home, &another).await?)?;
         wrong += separation::test(offered, &mut tested, &mut other, output).await?;
     }
     further(plan, cluster, output).await;
@@ -146,7 +146,7 @@ async fn without_faults(plan: &Plan, cluster: &RunCluster, output: &Output<'_>) 
             break;
         }
     }
-    let mut tested = Tested::new(cluster.linked(home).await?)?;
+    let mut tested = TestedClient::new(cluster.linked(home).await?)?;
     let bugs = own_functions::call_all(system, &mut tested, output).await?;
     further(plan, cluster, output).await;
     output.line("Not tested", "faults: they need `read` and `write`, which show what an operation did");
@@ -252,25 +252,25 @@ async fn under(
     let (mut once, mut reason) = (Vec::new(), String::new());
     for _ in 0..ATTEMPTS {
         match testbed.write_under(fault).await? {
-            Shown::Correct(exchange) if once.is_empty() => {
+            WriteResult::Correct(exchange) if once.is_empty() => {
                 output.answer(fault.name(), &exchange);
                 return Ok(true);
             }
-            Shown::Correct(_) => {}
-            Shown::Bug { bug, .. } if bugs.contains(&bug) => {
+            WriteResult::Correct(_) => {}
+            WriteResult::Bug { bug, .. } if bugs.contains(&bug) => {
                 output.line(fault.name(), &format!("the same BUG: the client {}", bug.summary()));
                 return Ok(true);
             }
-            Shown::Bug { bug, exchange, seen } if once.contains(&bug) => {
+            WriteResult::Bug { bug, exchange, seen } if once.contains(&bug) => {
                 output.bug(fault.name(), bug, &exchange, &seen);
                 bugs.push(bug);
                 return Ok(true);
             }
-            Shown::Bug { bug, .. } => {
+            WriteResult::Bug { bug, .. } => {
                 reason = format!("the client {}, but not again", bug.summary());
                 once.push(bug);
             }
-            Shown::Nothing(why) => reason = why,
+            WriteResult::Nothing(why) => reason = why,
         }
     }
     output.line(fault.name(), &format!("not tested: {reason}"));

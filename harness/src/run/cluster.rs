@@ -33,7 +33,7 @@ use targets::{
 use tokio::sync::watch;
 use workloads::{Client, Request};
 
-use self::network::{AddressBlock, Listens, Network};
+use self::network::{AddressBlock, ListenAddresses, Network};
 use self::ready::{ReadyLogs, own_requests};
 use super::logs;
 use crate::plan::binary::Binaries;
@@ -431,7 +431,7 @@ fn messaging(plan: &Plan, paths: &RunPaths) -> Messaging {
 /// The start parameters of each node.
 fn launches(plan: &Plan, network: &Network, paths: &RunPaths) -> BTreeMap<NodeId, Launch> {
     let loses_power = plan.needs_disks();
-    let launch = |(node, listens): (&NodeId, &Listens)| {
+    let launch = |(node, listens): (&NodeId, &ListenAddresses)| {
         let launch = Launch {
             node: node.clone(),
             data: paths.node(node).join("data"),

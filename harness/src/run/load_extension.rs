@@ -30,7 +30,7 @@ const FIRST_EVENTS: usize = 200_000;
 
 /// The end of a load that may be extended.
 pub(super) struct Extension {
-    gauge: Gauge,
+    meter: CoverageMeter,
     progress: Progress,
     end: Instant,
     limit: Duration,
@@ -47,7 +47,7 @@ impl Extension {
         goes_on: watch::Sender<Option<Missing>>,
     ) -> Self {
         Self {
-            gauge: Gauge::new(info.clone(), paths.clone(), of_the_load(plan)),
+            meter: CoverageMeter::new(info.clone(), paths.clone(), of_the_load(plan)),
             progress: progress.clone(),
             end: Instant::now() + plan.load_time(),
             limit: plan.extension(),
@@ -57,14 +57,14 @@ impl Extension {
 
     /// Waits for the end of the load.
     pub(super) async fn over(self) {
-        let (mut gauge, latest) = (self.gauge, self.end + self.limit);
+        let (mut meter, latest) = (self.meter, self.end + self.limit);
         if self.limit < PERIOD {
             return sleep_until(self.end).await;
         }
         sleep_until(self.end.checked_sub(AHEAD).unwrap_or(self.end)).await;
         while Instant::now() < latest {
             let start = Instant::now();
-            let measured = tokio::task::spawn_blocking(move || (gauge.measure(), gauge)).await;
+            let measured = tokio::task::spawn_blocking(move || (meter.measure(), meter)).await;
             let pause = PERIOD.max(PERIOD_SHARE * start.elapsed());
             sleep_until(self.end).await;
             // A file that cannot be read ends the extension; the check after the run reports it.
@@ -74,7 +74,7 @@ impl Extension {
                 self.progress.line("Extending", &announcement(missing, self.limit));
                 self.goes_on.send_replace(Some(missing_faults(&measured)));
             }
-            gauge = read;
+            meter = read;
             sleep_until((Instant::now() + pause).min(latest)).await;
         }
     }
@@ -106,7 +106,7 @@ fn missing_faults(measured: &[Measured]) -> Missing {
 }
 
 /// Measures the coverage of a running load.
-struct Gauge {
+struct CoverageMeter {
     info: RunInfo,
     paths: RunPaths,
     required: Requirements,
@@ -116,7 +116,7 @@ struct Gauge {
     pairing: Pairing,
 }
 
-impl Gauge {
+impl CoverageMeter {
     fn new(info: RunInfo, paths: RunPaths, required: Requirements) -> Self {
         Self { info, paths, required, history: None, line: Vec::new(), pairing: Pairing::default() }
     }
@@ -206,30 +206,30 @@ mod tests {
             text
         }
 
-        fn gauge(&self, least: u64) -> Gauge {
+        fn meter(&self, least: u64) -> CoverageMeter {
             let required =
                 Requirements { functions: vec![("read", least), ("write", 1)], ..Requirements::default() };
-            Gauge::new(RunInfo::default(), RunPaths::new(self.dir.path()), required)
+            CoverageMeter::new(RunInfo::default(), RunPaths::new(self.dir.path()), required)
         }
     }
 
-    fn found(gauge: &mut Gauge) -> Vec<u64> {
-        gauge.measure().unwrap().iter().map(|one| one.found).collect()
+    fn found(meter: &mut CoverageMeter) -> Vec<u64> {
+        meter.measure().unwrap().iter().map(|one| one.found).collect()
     }
 
     #[test]
     fn measurement_continues_where_the_last_one_ended() {
         let mut recording = Recording::start();
-        let mut gauge = recording.gauge(3);
+        let mut meter = recording.meter(3);
         let reads = recording.operations("read", 2);
         let (written, rest) = reads.split_at(reads.len() - 9);
         recording.write(written);
-        assert_eq!(found(&mut gauge), [1, 0]);
+        assert_eq!(found(&mut meter), [1, 0]);
         recording.write(rest);
-        assert_eq!(found(&mut gauge), [2, 0]);
+        assert_eq!(found(&mut meter), [2, 0]);
         let more = recording.operations("read", 1) + &recording.operations("write", 1);
         recording.write(&more);
-        assert_eq!(found(&mut gauge), [3, 1]);
+        assert_eq!(found(&mut meter), [3, 1]);
     }
 
     #[test]
@@ -237,7 +237,7 @@ mod tests {
         let mut recording = Recording::start();
         let text = recording.operations("read", FIRST_EVENTS) + &recording.operations("write", 1);
         recording.write(&text);
-        assert_eq!(found(&mut recording.gauge(1)), [FIRST_EVENTS as u64, 1]);
+        assert_eq!(found(&mut recording.meter(1)), [FIRST_EVENTS as u64, 1]);
     }
 
     #[tokio::test]
@@ -247,7 +247,7 @@ mod tests {
         recording.write(&text);
         let (goes_on, mut extended) = watch::channel(None);
         let extension = Extension {
-            gauge: recording.gauge(20),
+            meter: recording.meter(20),
             progress: Progress::silent(),
             end: Instant::now(),
             limit: Duration::from_secs(3600),

@@ -51,6 +51,6 @@ pub struct ClockFile {
 /// Always.
 #[cfg(not(target_arch = "x86_64"))]
 pub(crate) fn substitute(pid: rustix::process::Pid, _clock: &ClockFile) -> Result<(), String> {
-    trace::let_go(pid).map_err(|error| format!("cannot be continued: {error}"))?;
+    trace::detach(pid).map_err(|error| format!("cannot be continued: {error}"))?;
     Err("clocks can be changed on x86-64 only".to_owned())
 }

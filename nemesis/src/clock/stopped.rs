@@ -8,7 +8,7 @@ use std::ptr;
 use libc::{c_int, c_long, user_regs_struct};
 use rustix::process::Pid;
 
-use super::trace::{Stop, let_go, next_stop, request, resume};
+use super::trace::{Stop, detach, next_stop, request, resume};
 
 /// A stopped process with its registers, until it continues.
 pub(crate) struct Stopped {
@@ -80,9 +80,9 @@ impl Stopped {
     }
 
     /// Lets the process run its program, and stops following it.
-    pub(crate) fn let_go(self) -> io::Result<()> {
+    pub(crate) fn detach(self) -> io::Result<()> {
         set_registers(self.pid, &self.registers)?;
-        let_go(self.pid)?;
+        detach(self.pid)?;
         for signal in self.held {
             // SAFETY: it sends a signal to a child that was not waited for.
             let _ = unsafe { libc::kill(self.pid.as_raw_pid(), signal) };

@@ -38,7 +38,7 @@ const PAGE: u64 = PAGE_BYTES as u64;
 pub(crate) fn substitute(pid: Pid, clock: &ClockFile) -> Result<(), String> {
     let mut process = Stopped::after_exec(pid).map_err(|e| format!("cannot be followed: {e}"))?;
     let substituted = substitute_stopped(pid, &mut process, clock);
-    process.let_go().map_err(|e| format!("cannot be continued: {e}"))?;
+    process.detach().map_err(|e| format!("cannot be continued: {e}"))?;
     substituted
 }
 

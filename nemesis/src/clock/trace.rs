@@ -67,7 +67,7 @@ pub(crate) fn pass(pid: Pid, stop: Stop) -> io::Result<()> {
 }
 
 /// Stops following a stopped process.
-pub(crate) fn let_go(pid: Pid) -> io::Result<()> {
+pub(crate) fn detach(pid: Pid) -> io::Result<()> {
     resume(libc::PTRACE_DETACH as _, pid, 0)
 }
 

@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep};
 use crate::Cluster;
 use crate::clock::{Area, Movement, NodeClock, Skew, probe};
 use crate::fault::{
-    EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, LOOK_INTERVAL, Request, Scope, Skip, any_left, list,
+    EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, POLL_INTERVAL, Request, Scope, Skip, any_left, list,
 };
 use crate::faults::description::{Description, Need, resolve};
 use crate::rng::SeededRng;
@@ -62,14 +62,14 @@ const MONOTONIC_JUMP_SECONDS: (f64, f64) = (0.01, 600.0);
 pub(crate) struct WrongClock {
     area: Area,
     victims: Victims,
-    clocks: Vec<Moved>,
+    clocks: Vec<ChangedClock>,
     /// Distinguishes the probes of this fault from those of others.
     name: String,
 }
 
 /// A clock and its change.
 #[derive(Debug)]
-struct Moved {
+struct ChangedClock {
     node: NodeId,
     clock: Arc<NodeClock>,
     movement: Movement,
@@ -96,12 +96,12 @@ impl Fault for WrongClock {
         };
         let victims = Victims::choose(request, cluster, eligible).await?;
         let mut rng = SeededRng::new(!request.seed);
-        let clocks: Vec<Moved> = victims
+        let clocks: Vec<ChangedClock> = victims
             .nodes
             .iter()
             .filter_map(|node| {
                 let clock = processes.clock(node)?;
-                Some(Moved {
+                Some(ChangedClock {
                     node: node.clone(),
                     _claim: clock.claim(area)?,
                     wrong_readings_before: clock.wrong_readings(area),
@@ -185,7 +185,7 @@ impl WrongClock {
     async fn is_seen(
         &self,
         cluster: &dyn Cluster,
-        moved: &Moved,
+        moved: &ChangedClock,
         limit: Duration,
     ) -> Result<bool, FaultError> {
         let (processes, node) = (cluster.processes(), &moved.node);
@@ -200,13 +200,13 @@ impl WrongClock {
                     let unseen = FaultError::NotVerified(self.unseen(node));
                     return if processes.is_paused(node) { Ok(false) } else { Err(unseen) };
                 }
-                sleep(LOOK_INTERVAL).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
         let requests = async {
             loop {
                 cluster.read(node).await;
-                sleep(LOOK_INTERVAL).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
         tokio::select! {
@@ -215,7 +215,12 @@ impl WrongClock {
         }
     }
 
-    async fn probe(&self, cluster: &dyn Cluster, moved: &Moved, step: &str) -> Result<String, FaultError> {
+    async fn probe(
+        &self,
+        cluster: &dyn Cluster,
+        moved: &ChangedClock,
+        step: &str,
+    ) -> Result<String, FaultError> {
         let name = NodeId(format!("{}-{}-{step}", self.name, moved.node));
         let off = probe::send(cluster.processes(), &name, &moved.clock, self.area, &moved.skew).await?;
         Ok(format!("{} (a probe with its clock is off by {off})", moved.node))

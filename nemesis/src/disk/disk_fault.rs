@@ -19,7 +19,7 @@ use regex_lite::Regex;
 
 use crate::disk::{Disk, Failure, Files, Operation, PROBE_FILE, probes};
 use crate::fault::{
-    EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, LOOK_INTERVAL, Request, Scope, Skip, list,
+    EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, POLL_INTERVAL, Request, Scope, Skip, list,
 };
 use crate::faults::description::{Argument, Description, Need, resolve};
 use crate::links::FaultId;
@@ -132,7 +132,7 @@ impl Fault for DiskFault {
                             "a probe on the disk of {node} {probe:?}"
                         )));
                     }
-                    _ => tokio::time::sleep(LOOK_INTERVAL).await,
+                    _ => tokio::time::sleep(POLL_INTERVAL).await,
                 }
             };
             evidence.push(observed);
@@ -182,7 +182,7 @@ impl Fault for DiskFault {
                 if Instant::now() > deadline {
                     return Err(FaultError::NotVerified(format!("the disk of {node} still fails: {error}")));
                 }
-                tokio::time::sleep(LOOK_INTERVAL).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
         Ok(format!("probes pass; {answering}"))

@@ -14,7 +14,7 @@ use regex_lite::Regex;
 use super::corruption::Corruption;
 use crate::links::FaultId;
 use crate::rng::SeededRng;
-use crate::trigger::tap::{Sight, Tap};
+use crate::trigger::tap::{Observation, Tap};
 
 /// The range of the duration of an fsync without a fault, as on a usual solid-state disk, so that a power failure finds
 /// unsaved data. Drawn log-uniformly.
@@ -205,14 +205,14 @@ impl Failures {
     /// An fsync begins.
     pub(super) fn syncs(&self) {
         if let Some((tap, node)) = self.shown.get() {
-            tap.show(|| Sight::Sync(node));
+            tap.show(|| Observation::Sync(node));
         }
     }
 
     /// The name or the length of a file has changed. Waits while a trigger holds the disk.
     pub(super) fn renames(&self) {
         let Some((tap, node)) = self.shown.get() else { return };
-        tap.show(|| Sight::Names(node));
+        tap.show(|| Observation::Names(node));
         let mut state = self.lock();
         while state.pace == Pace::Held || state.pace == Pace::Usual && state.freezes > 0 {
             state = self.hurried.wait(state).unwrap_or_else(PoisonError::into_inner);

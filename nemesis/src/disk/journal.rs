@@ -42,7 +42,7 @@ impl Place {
 
 /// The previous state of a removed name.
 #[derive(Debug)]
-enum Trashed {
+enum RemovedName {
     /// A file, kept in the trash directory.
     File { number: u64, inode: u64 },
     /// An empty directory.
@@ -52,8 +52,8 @@ enum Trashed {
 #[derive(Debug)]
 enum Change {
     Made(Place),
-    Removed(Place, Trashed),
-    Renamed { from: Place, to: Place, replaced: Option<Trashed>, flags: RenameFlags },
+    Removed(Place, RemovedName),
+    Renamed { from: Place, to: Place, replaced: Option<RemovedName>, flags: RenameFlags },
     Truncated(Arc<Inode>, Truncation),
 }
 
@@ -211,25 +211,25 @@ impl Journal {
     }
 
     /// Links a removed file into the trash directory.
-    fn move_to_trash(&self, place: &Place) -> io::Result<Option<Trashed>> {
+    fn move_to_trash(&self, place: &Place) -> io::Result<Option<RemovedName>> {
         let Ok(stat) = statat(&*place.directory, &place.name, AtFlags::SYMLINK_NOFOLLOW) else {
             return Ok(None);
         };
         if rustix::fs::FileType::from_raw_mode(stat.st_mode).is_dir() {
-            return Ok(Some(Trashed::Directory(Mode::from_raw_mode(stat.st_mode))));
+            return Ok(Some(RemovedName::Directory(Mode::from_raw_mode(stat.st_mode))));
         }
         let mut state = self.lock();
         let number = state.next_grave;
         state.next_grave += 1;
         linkat(&*place.directory, &place.name, CWD, self.trash_path(number), AtFlags::empty())?;
         *state.trash.entry(stat.st_ino).or_default() += 1;
-        Ok(Some(Trashed::File { number, inode: stat.st_ino }))
+        Ok(Some(RemovedName::File { number, inode: stat.st_ino }))
     }
 
-    fn restore(&self, trashed: Trashed, place: &Place) -> io::Result<()> {
+    fn restore(&self, trashed: RemovedName, place: &Place) -> io::Result<()> {
         match trashed {
-            Trashed::Directory(mode) => mkdirat(&*place.directory, &place.name, mode)?,
-            Trashed::File { number, .. } => {
+            RemovedName::Directory(mode) => mkdirat(&*place.directory, &place.name, mode)?,
+            RemovedName::File { number, .. } => {
                 let flags = RenameFlags::NOREPLACE;
                 renameat_with(CWD, self.trash_path(number), &*place.directory, &place.name, flags)?;
             }
@@ -238,8 +238,8 @@ impl Journal {
     }
 
     /// Deletes a file from the trash directory, after its removal was saved.
-    fn discard(&self, trashed: &Trashed) {
-        let Trashed::File { number, inode } = trashed else { return };
+    fn discard(&self, trashed: &RemovedName) {
+        let RemovedName::File { number, inode } = trashed else { return };
         // A remaining file is removed with the trash directory.
         let _ = fs::remove_file(self.trash_path(*number));
         let mut state = self.lock();

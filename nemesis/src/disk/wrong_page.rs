@@ -25,7 +25,7 @@ use history::NodeId;
 use regex_lite::Regex;
 
 use crate::disk::{Corruption, Disk, Failure, Form, probes};
-use crate::fault::{EVIDENCE_LIMIT, Fault, FaultError, LOOK_INTERVAL, Request, Scope, Skip, retry};
+use crate::fault::{EVIDENCE_LIMIT, Fault, FaultError, POLL_INTERVAL, Request, Scope, Skip, retry};
 use crate::faults::description::{Argument, Description, Need, Removes, resolve};
 use crate::links::FaultId;
 use crate::process::kill::End;
@@ -134,7 +134,7 @@ impl Fault for WrongPage {
                     "{corruption}, but a probe on {node} reads the correct page"
                 )));
             }
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         };
         self.read_before = self.disk.failures().hits(self.id);
         if !cluster.survives_wrong_bytes() {

@@ -317,7 +317,7 @@ impl Server {
         let following = owner.and_then(|(_, node)| node.following.as_ref());
         let began = match following {
             Some(following) => following.began(pid),
-            None => trace::let_go(pid).map(|()| Followed::No).map_err(|error| error.to_string()),
+            None => trace::detach(pid).map(|()| Followed::No).map_err(|error| error.to_string()),
         };
         if began != Ok(Followed::Yes) {
             self.followed.remove(&raw);

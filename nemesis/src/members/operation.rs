@@ -12,7 +12,7 @@ use history::NodeId;
 use tokio::time::Instant;
 
 use crate::cluster::operate;
-use crate::fault::{Fault, FaultError, LOOK_INTERVAL, Request, Scope, Skip};
+use crate::fault::{Fault, FaultError, POLL_INTERVAL, Request, Scope, Skip};
 use crate::faults::description::{Argument, Description, Need, resolve};
 use crate::rng::SeededRng;
 use crate::selection::victims::chosen;
@@ -77,7 +77,7 @@ impl Fault for Operate {
                 Err(reason) if Instant::now() > deadline => {
                     return Err(FaultError::NotApplicable(reason));
                 }
-                Err(_) => tokio::time::sleep(LOOK_INTERVAL).await,
+                Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
             }
         }
         Ok(())
@@ -112,7 +112,7 @@ impl Operate {
             if let Some(now) = cluster.leader().await.filter(|now| *now != leader) {
                 return Ok(format!("{asked}; {now} leads after {leader}"));
             }
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Err(format!("{asked}, but {leader} leads still"))
     }

@@ -14,7 +14,7 @@ use history::NodeId;
 use tokio::time::Instant;
 
 use crate::cluster::operate;
-use crate::fault::{EVIDENCE_LIMIT, FaultError, LOOK_INTERVAL, READY_LIMIT, list, retry};
+use crate::fault::{EVIDENCE_LIMIT, FaultError, POLL_INTERVAL, READY_LIMIT, list, retry};
 use crate::members::data_directory::Contents;
 use crate::process::place::Place;
 use crate::process::restart::bring_up;
@@ -196,7 +196,7 @@ where
             return Err(error);
         }
         last = Some(error);
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -255,7 +255,7 @@ async fn join(cluster: &dyn Cluster, node: &NodeId) -> Result<(), FaultError> {
             Err(FaultError::NotReady { .. })
                 if cluster.processes().identity(node).is_none() && Instant::now() < deadline =>
             {
-                tokio::time::sleep(LOOK_INTERVAL).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
             result => return result.map(|_| ()),
         }

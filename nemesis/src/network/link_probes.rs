@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::fault::{EVIDENCE_LIMIT, FaultError, HEAL_LIMIT, LOOK_INTERVAL, list};
+use crate::fault::{EVIDENCE_LIMIT, FaultError, HEAL_LIMIT, POLL_INTERVAL, list};
 use crate::links::{ProbeEnds, SeriesProbe};
 use crate::{Link, Links};
 
@@ -201,7 +201,7 @@ pub(crate) async fn wait_while(
             if Instant::now() > deadline {
                 return Err(FaultError::NotVerified(format!("a probe over {link} {failure}")));
             }
-            sleep(LOOK_INTERVAL).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
     Ok(open)

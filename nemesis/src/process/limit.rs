@@ -64,7 +64,7 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(1);
 
 /// The limited resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Means {
+enum LimitKind {
     Memory,
     Descriptors,
 }
@@ -73,7 +73,7 @@ enum Means {
 #[derive(Debug)]
 pub(crate) struct Limit {
     victims: Victims,
-    means: Means,
+    means: LimitKind,
     /// The remaining amount: bytes, or descriptors.
     room: u64,
     /// The main processes at the start of the fault.
@@ -93,8 +93,8 @@ impl Fault for Limit {
         let victims = Victims::choose(request, cluster, |node| processes.is_active(node)).await?;
         let mut rng = SeededRng::new(!request.seed);
         let (means, room) = match request.kind {
-            Kind::MemoryLimit => (Means::Memory, rng.log_even(ROOM_BYTES.0, ROOM_BYTES.1) as u64),
-            _ => (Means::Descriptors, rng.below(ROOM_DESCRIPTORS) as u64),
+            Kind::MemoryLimit => (LimitKind::Memory, rng.log_even(ROOM_BYTES.0, ROOM_BYTES.1) as u64),
+            _ => (LimitKind::Descriptors, rng.below(ROOM_DESCRIPTORS) as u64),
         };
         let scope = Scope::of_nodes(request, cluster, &victims.nodes, &victims.nodes)
             .with(format_args!("{} left", means.amount(room)));
@@ -135,7 +135,7 @@ impl Fault for Limit {
             }
         }
         let shows = || self.unanswered() > 0 || !cluster.processes().ended_of(&self.processes).is_empty();
-        if self.means == Means::Descriptors && !until(EVIDENCE_LIMIT, shows).await {
+        if self.means == LimitKind::Descriptors && !until(EVIDENCE_LIMIT, shows).await {
             let what = format!("all of {} connections were accepted", self.connections.len());
             return Err(FaultError::NotVerified(what));
         }
@@ -147,7 +147,7 @@ impl Fault for Limit {
         let all = self.connections.len();
         match (self.means, &ended[..]) {
             (_, [_, ..]) => Some(format!("{} ended", list(ended))),
-            (Means::Descriptors, []) if unanswered > 0 => {
+            (LimitKind::Descriptors, []) if unanswered > 0 => {
                 Some(format!("{unanswered} of {all} connections were not accepted"))
             }
             _ => None,
@@ -209,8 +209,8 @@ impl Limit {
     /// Connects to the nodes, so that they need more than they have.
     async fn use_up(&mut self, cluster: &dyn Cluster) {
         let count = match self.means {
-            Means::Memory => MEMORY_CONNECTIONS / self.victims.nodes.len() as u64,
-            Means::Descriptors => self.room + MORE_CONNECTIONS,
+            LimitKind::Memory => MEMORY_CONNECTIONS / self.victims.nodes.len() as u64,
+            LimitKind::Descriptors => self.room + MORE_CONNECTIONS,
         };
         for node in self.victims.nodes.iter().filter_map(|node| cluster.address(node)) {
             for _ in 0..count {
@@ -231,7 +231,7 @@ impl Limit {
     }
 }
 
-impl Means {
+impl LimitKind {
     fn resource(self) -> Resource {
         match self {
             Self::Memory => Resource::Data,
@@ -325,11 +325,11 @@ mod tests {
     #[test]
     fn own_limits_and_uses_are_read() {
         let own = std::process::id().cast_signed();
-        for means in [Means::Memory, Means::Descriptors] {
+        for means in [LimitKind::Memory, LimitKind::Descriptors] {
             let limit = rustix::process::getrlimit(means.resource());
             assert_eq!(means.limit(own), Some(limit));
         }
-        assert!(Means::Memory.used(own, 0).unwrap() > 100_000);
-        assert!(Means::Descriptors.used(own, 0).unwrap() > 2);
+        assert!(LimitKind::Memory.used(own, 0).unwrap() > 100_000);
+        assert!(LimitKind::Descriptors.used(own, 0).unwrap() > 2);
     }
 }

@@ -78,9 +78,9 @@ impl Registry {
 
     /// Attributes connections from `address`, which belongs to the harness, to another endpoint until the loan is
     /// dropped. Probes travel in the name of a node this way.
-    pub(crate) fn lend(&self, address: SocketAddr, endpoint: Endpoint) -> Loan {
+    pub(crate) fn lend(&self, address: SocketAddr, endpoint: Endpoint) -> BorrowedAddress {
         self.write().lent.insert(address, endpoint);
-        Loan { registry: self.clone(), address }
+        BorrowedAddress { registry: self.clone(), address }
     }
 
     /// The endpoint in whose name a connection of the harness travels.
@@ -104,12 +104,12 @@ impl Registry {
 
 /// An address of the harness that is attributed to another endpoint.
 #[derive(Debug)]
-pub(crate) struct Loan {
+pub(crate) struct BorrowedAddress {
     registry: Registry,
     address: SocketAddr,
 }
 
-impl Drop for Loan {
+impl Drop for BorrowedAddress {
     fn drop(&mut self) {
         self.registry.write().lent.remove(&self.address);
     }

@@ -10,7 +10,7 @@ use history::{NodeId, RunEvent, ScheduledFault};
 use tokio::time::Instant;
 
 use super::record::{LOAD_IS_OVER, Ready, Record, WAIT_SHARE};
-use crate::fault::{Fault, FaultError, LINKS_PREFIX, LOOK_INTERVAL, NODES_PREFIX, Scope, Skip, list};
+use crate::fault::{Fault, FaultError, LINKS_PREFIX, NODES_PREFIX, POLL_INTERVAL, Scope, Skip, list};
 use crate::network::grudges;
 use crate::rng::SeededRng;
 use crate::schedule::{DESTINATION, SOURCE, chosen};
@@ -35,7 +35,7 @@ impl Record {
         if searches {
             // The search for an unsaved write is short, so it begins when the system acknowledges writes.
             while !trap.has_seen() && !self.runner.is_stopped() && begin.elapsed() < wait {
-                self.runner.stopped_before(Instant::now() + LOOK_INTERVAL).await;
+                self.runner.stopped_before(Instant::now() + POLL_INTERVAL).await;
             }
             wait += self.runner.cluster.election_timeout();
         }
@@ -98,7 +98,7 @@ impl Record {
         match self.choose(scheduled, &scheduled.selector).await {
             Ok((scope, _fault)) => Ok((scope.nodes, chosen(&scope.detail).to_owned())),
             Err(skip) => {
-                self.runner.stopped_before(Instant::now() + LOOK_INTERVAL).await;
+                self.runner.stopped_before(Instant::now() + POLL_INTERVAL).await;
                 Err(skip)
             }
         }

@@ -19,7 +19,7 @@ use super::record::{LOAD_IS_OVER, Ready, Record, WAIT_SHARE};
 use crate::fault::{NODES_PREFIX, Scope, Skip};
 
 /// The interval at which the output is read.
-const LOOK_INTERVAL: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// The maximum length of a line, in bytes; longer lines are ignored.
 const LINE_LIMIT_BYTES: u64 = 256 << 10;
 /// How much of a line is quoted, in characters.
@@ -85,7 +85,7 @@ impl Record {
             if let Some(found) = look() {
                 break found;
             }
-            let next = latest.min(Instant::now() + LOOK_INTERVAL);
+            let next = latest.min(Instant::now() + POLL_INTERVAL);
             if self.runner.stopped_before(next).await || next == latest {
                 return Err(Skip(format!("no line that matches {pattern} came in time")));
             }

@@ -11,9 +11,9 @@
 //! The runner makes no verdict: it records events, and the tally counts how far the faults of each kind came.
 
 mod catch;
+mod early_heal;
 mod lines;
 mod record;
-mod relief;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -27,9 +27,9 @@ use tokio::time::{Instant, timeout_at};
 use crate::links::audit::PeriodicAudit;
 use crate::recovery::heal_everything;
 use crate::{Answer, Cluster, EventSink, Kind, Nemesis};
+use early_heal::EarlyHeal;
+pub use early_heal::{Rules, Served};
 use record::Record;
-use relief::Relief;
-pub use relief::{Rules, Served};
 
 const LIVES: &str = "invariant: a fault neither panics nor is aborted";
 
@@ -114,7 +114,7 @@ async fn carry_out(
         stop,
         rules,
         injection: Arc::default(),
-        relief: Arc::default(),
+        early_heal: Arc::default(),
         summary: Arc::default(),
     };
     let begin = Instant::now();
@@ -149,7 +149,7 @@ struct Runner {
     rules: Rules,
     /// Held by the fault that is being resolved, injected and verified.
     injection: Arc<AsyncMutex<()>>,
-    relief: Arc<Relief>,
+    early_heal: Arc<EarlyHeal>,
     summary: Arc<Mutex<Summary>>,
 }
 

@@ -6,7 +6,7 @@ use history::{FaultPhase, NodeId, RunEvent, ScheduledFault};
 use tokio::sync::{MutexGuard, watch};
 use tokio::time::Instant;
 
-use super::relief::Relievable;
+use super::early_heal::HealableFault;
 use super::{Runner, Tally};
 use crate::fault::{Activity, Fault, FaultError, Request, Scope, Skip};
 use crate::links::FaultId;
@@ -68,7 +68,7 @@ impl Record {
             let reason = format!("{}, {}: {LOAD_IS_OVER}", self.nemesis, scope.detail);
             return self.step(FaultPhase::Skipped, &[], reason).await;
         }
-        let relievable = (!self.is_script()).then(|| self.runner.relief.begin());
+        let healable = (!self.is_script()).then(|| self.runner.early_heal.begin());
         self.injected(&scope).await;
         let (verified, caught) = self.inject(fault, trap).await;
         drop(injection);
@@ -76,7 +76,7 @@ impl Record {
         let changed = match verified {
             Ok(evidence) => {
                 self.step(FaultPhase::Verified, &scope.nodes, evidence + &at_line).await;
-                self.keep_active(fault, until, &scope, leader.as_ref(), relievable.as_ref()).await
+                self.keep_active(fault, until, &scope, leader.as_ref(), healable.as_ref()).await
             }
             Err(error) if error.is_lost_precondition() => {
                 self.held(caught, &scope).await;
@@ -115,7 +115,7 @@ impl Record {
     pub(super) async fn injection(&self) -> MutexGuard<'_, ()> {
         let injection = self.runner.injection.lock().await;
         if let Some(served) = &self.runner.rules.served {
-            self.runner.relief.bring(served, &*self.runner.cluster, &self.runner.sink).await;
+            self.runner.early_heal.bring(served, &*self.runner.cluster, &self.runner.sink).await;
         }
         injection
     }
@@ -138,13 +138,13 @@ impl Record {
         until: Instant,
         scope: &Scope,
         leader: Option<&NodeId>,
-        relievable: Option<&Relievable<'_>>,
+        healable: Option<&HealableFault<'_>>,
     ) -> bool {
         let (over, activity) = Activity::new();
         let (activity, mut steps) = activity.with_steps();
         let (acting, done) = watch::channel(false);
         let wait = async {
-            let is_over = || *done.borrow() || relievable.is_some_and(Relievable::is_over);
+            let is_over = || *done.borrow() || healable.is_some_and(HealableFault::is_over);
             let changed = self.leader_changes(until, is_over, scope, leader).await;
             over.send_replace(true);
             changed

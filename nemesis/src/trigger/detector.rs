@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use history::NodeId;
 
 use super::operations::Operation;
-use super::tap::{Burst, Sight};
+use super::tap::{Burst, Observation};
 use super::traffic::{Bulk, Calls, Hub};
 use super::unsaved::Unsaved;
 use super::{Event, OpenOperations};
@@ -73,19 +73,19 @@ impl Detector {
     }
 
     /// Whether this is the event.
-    pub(super) fn sees(&mut self, sight: &Sight<'_>) -> bool {
+    pub(super) fn sees(&mut self, sight: &Observation<'_>) -> bool {
         match (self, sight) {
-            (Self::Acked(answers), Sight::Bytes(burst)) => answers.end_write(burst),
-            (Self::Hub(hub), Sight::Bytes(burst)) => hub.moves(burst),
-            (Self::Answer(calls), Sight::Bytes(burst)) => calls.are_answered(burst),
-            (Self::Bulk(bulk), Sight::Bytes(burst)) => bulk.begins(burst),
-            (Self::Back(down), Sight::Bytes(Burst { link, .. })) => {
+            (Self::Acked(answers), Observation::Bytes(burst)) => answers.end_write(burst),
+            (Self::Hub(hub), Observation::Bytes(burst)) => hub.moves(burst),
+            (Self::Answer(calls), Observation::Bytes(burst)) => calls.are_answered(burst),
+            (Self::Bulk(bulk), Observation::Bytes(burst)) => bulk.begins(burst),
+            (Self::Back(down), Observation::Bytes(Burst { link, .. })) => {
                 link.destination == Endpoint::Clients
                     && link.source.node().is_some_and(|node| down.remove(node))
             }
-            (Self::Sync, Sight::Sync(_))
-            | (Self::Names, Sight::Names(_))
-            | (Self::Asked, Sight::Asked(_)) => true,
+            (Self::Sync, Observation::Sync(_))
+            | (Self::Names, Observation::Names(_))
+            | (Self::Asked, Observation::Asked(_)) => true,
             _ => false,
         }
     }
@@ -194,8 +194,8 @@ mod tests {
         Detector::new(event, Setting { election_timeout, begun: Instant::now(), majority: 2, operations })
     }
 
-    fn bytes(link: &Link, connection: u64) -> Sight<'_> {
-        Sight::Bytes(Burst { link, connection, bytes: 9, at: Instant::now(), is_first: false })
+    fn bytes(link: &Link, connection: u64) -> Observation<'_> {
+        Observation::Bytes(Burst { link, connection, bytes: 9, at: Instant::now(), is_first: false })
     }
 
     #[test]

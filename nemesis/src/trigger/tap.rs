@@ -15,7 +15,7 @@ use crate::links::FaultId;
 
 /// Something that the system, or shakedown, is doing.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Sight<'a> {
+pub(crate) enum Observation<'a> {
     /// A link has received bytes.
     Bytes(Burst<'a>),
     /// A node waits for an fsync.
@@ -39,7 +39,7 @@ pub(crate) struct Burst<'a> {
 }
 
 /// Sees everything. It must be fast, because the system waits.
-pub(crate) type Observer = dyn Fn(&Sight<'_>) + Send + Sync;
+pub(crate) type Observer = dyn Fn(&Observation<'_>) + Send + Sync;
 
 /// The observers of a cluster.
 #[derive(Default)]
@@ -68,7 +68,7 @@ impl Tap {
     }
 
     /// Calls the observers, if there are any.
-    pub(crate) fn show<'a>(&self, sight: impl FnOnce() -> Sight<'a>) {
+    pub(crate) fn show<'a>(&self, sight: impl FnOnce() -> Observation<'a>) {
         if !self.is_open.load(Ordering::Relaxed) {
             return;
         }
@@ -97,6 +97,6 @@ impl Tapped {
     pub(crate) fn received(&mut self, bytes: usize) {
         let is_first = !std::mem::replace(&mut self.has_received, true);
         let (link, connection) = (&self.link, self.connection);
-        self.tap.show(|| Sight::Bytes(Burst { link, connection, bytes, at: Instant::now(), is_first }));
+        self.tap.show(|| Observation::Bytes(Burst { link, connection, bytes, at: Instant::now(), is_first }));
     }
 }

@@ -235,7 +235,7 @@ impl Bulk {
 mod tests {
     use super::*;
     use crate::trigger::detector::Detector;
-    use crate::trigger::tap::Sight;
+    use crate::trigger::tap::Observation;
     use crate::{Event, Link, OpenOperations};
 
     /// Messages between nodes at times in milliseconds, and the nodes whose messages were events.
@@ -258,7 +258,13 @@ mod tests {
         fn send(&mut self, time: u64, [from, to]: [usize; 2], bytes: usize) {
             let link = Link::new(NodeId::numbered(from), NodeId::numbered(to));
             let (at, is_first) = (self.begin + Duration::from_millis(time), self.is_first);
-            if self.detector.sees(&Sight::Bytes(Burst { link: &link, connection: 0, bytes, at, is_first })) {
+            if self.detector.sees(&Observation::Bytes(Burst {
+                link: &link,
+                connection: 0,
+                bytes,
+                at,
+                is_first,
+            })) {
                 self.events.push((time, from));
             }
         }

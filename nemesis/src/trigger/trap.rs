@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use super::detector::{Detector, Setting};
 use super::operations::{Operation, ended_ok};
-use super::tap::{Burst, Sight};
+use super::tap::{Burst, Observation};
 use super::unsaved::Unsaved;
 use super::{Event, Trigger};
 use crate::disk::Disk;
@@ -117,7 +117,7 @@ impl Trap {
         let state = Mutex::new(State { detector, seen: 0, aim: None, held: None });
         let shared = Arc::new(Shared { id, links, trigger, disks, state, holds: watch::Sender::new(false) });
         let seen_by = Arc::clone(&shared);
-        shared.links.tap().open(id, Arc::new(move |sight: &Sight<'_>| seen_by.sees(sight)));
+        shared.links.tap().open(id, Arc::new(move |sight: &Observation<'_>| seen_by.sees(sight)));
         Self(shared)
     }
 
@@ -207,7 +207,7 @@ impl Drop for Trap {
 }
 
 impl Shared {
-    fn sees(&self, sight: &Sight<'_>) {
+    fn sees(&self, sight: &Observation<'_>) {
         let mut state = self.lock();
         if !state.detector.sees(sight) {
             return;
@@ -216,7 +216,7 @@ impl Shared {
         let Some(place) = Place::of(sight).filter(|_| state.seen >= self.trigger.number) else { return };
         let Some(powerless) = state.aim.take() else { return };
         state.held = Some(self.hold(place, &powerless, state.seen));
-        if let Sight::Bytes(Burst { link, .. }) = sight {
+        if let Observation::Bytes(Burst { link, .. }) = sight {
             self.links.impose(self.id, link, Rule::HOLD);
         }
         self.holds.send_replace(true);
@@ -250,12 +250,12 @@ impl Shared {
 
 impl Place {
     /// `None` for messages of clients.
-    fn of(sight: &Sight<'_>) -> Option<Self> {
+    fn of(sight: &Observation<'_>) -> Option<Self> {
         Some(match sight {
-            Sight::Bytes(Burst { link: Link { source, destination }, .. }) => {
+            Observation::Bytes(Burst { link: Link { source, destination }, .. }) => {
                 Self { node: source.node()?.clone(), to: Some(destination.clone()) }
             }
-            Sight::Sync(node) | Sight::Names(node) | Sight::Asked(node) => {
+            Observation::Sync(node) | Observation::Names(node) | Observation::Asked(node) => {
                 Self { node: (*node).clone(), to: None }
             }
         })

@@ -15,7 +15,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use cluster::{Ground, ROLE, guardian_command, has_role};
+use cluster::{ROLE, TestHost, guardian_command, has_role};
 use common::{eventually, holds, n};
 use nemesis::guardian::{Account, SpawnCommand};
 use nemesis::procfs::TaskCount;
@@ -48,27 +48,27 @@ fn reader_process() {
 
 /// A node, its clocks, and its output.
 struct Watched {
-    ground: Ground,
+    host: TestHost,
     clock: Arc<NodeClock>,
 }
 
 impl Watched {
     /// Starts a program with simulated clocks.
-    async fn start(ground: Ground, program: &str, arguments: &[&str], role: &str) -> Self {
+    async fn start(host: TestHost, program: &str, arguments: &[&str], role: &str) -> Self {
         let variables = [(ROLE, role.to_owned())];
-        ground.add_with(&n(1), program, arguments, &variables).await.unwrap();
-        let clock = ground.processes.give_clock(&n(1), &ground.directory.path().join("clock")).unwrap();
-        let watched = Self { ground, clock };
-        watched.ground.processes.launch(&n(1)).await.unwrap();
+        host.add_with(&n(1), program, arguments, &variables).await.unwrap();
+        let clock = host.processes.give_clock(&n(1), &host.directory.path().join("clock")).unwrap();
+        let watched = Self { host, clock };
+        watched.host.processes.launch(&n(1)).await.unwrap();
         watched
     }
 
     async fn reader() -> Self {
-        Self::start(Ground::new().await, &own(), &READER, "reader").await
+        Self::start(TestHost::new().await, &own(), &READER, "reader").await
     }
 
     fn log(&self) -> String {
-        fs::read_to_string(self.ground.log(&n(1))).unwrap_or_default()
+        fs::read_to_string(self.host.log(&n(1))).unwrap_or_default()
     }
 
     fn rounds(&self) -> Option<u64> {
@@ -81,7 +81,7 @@ impl Watched {
         // The round after the last complete one may be half over.
         let another = || self.rounds().is_some_and(|round| round >= now + 2);
         if !holds(another).await {
-            panic!("no other round: {:#?}, {}", self.ground.processes.tree(&n(1)), self.log());
+            panic!("no other round: {:#?}, {}", self.host.processes.tree(&n(1)), self.log());
         }
         let wrong = Round::last(&self.log()).unwrap().wrong(|area| self.clock.skew(area));
         assert_eq!(wrong, None);
@@ -177,7 +177,7 @@ async fn strobe_shows_both_times() {
 /// jump. A mixture of the base of one drift and the rate of another would be wrong by half an hour.
 #[tokio::test]
 async fn clock_changes_are_atomic() {
-    let watched = Watched::start(Ground::new().await, &own(), &READER, "watcher").await;
+    let watched = Watched::start(TestHost::new().await, &own(), &READER, "watcher").await;
     eventually("it reads", || watched.log().contains("batch")).await;
     let clock = watched.clock.clone();
     let flips = tokio::task::spawn_blocking(move || {
@@ -199,28 +199,28 @@ async fn clock_changes_are_atomic() {
 #[tokio::test]
 async fn processes_of_c_have_the_clock_of_their_node() {
     for options in [&["-O1"][..], &["-O1", "-static"]] {
-        let ground = Ground::new().await;
-        let Some(program) = programs::c(ground.directory.path(), options) else { return };
-        let watched = Watched::start(ground, program.to_str().unwrap(), &["clock"], "").await;
+        let host = TestHost::new().await;
+        let Some(program) = programs::c(host.directory.path(), options) else { return };
+        let watched = Watched::start(host, program.to_str().unwrap(), &["clock"], "").await;
         watched.is_moved().await;
     }
 }
 
 #[tokio::test]
 async fn static_go_program_has_the_clock_of_its_node() {
-    let ground = Ground::new().await;
-    let Some(program) = programs::go(ground.directory.path()) else { return };
-    Watched::start(ground, program.to_str().unwrap(), &["clock"], "").await.is_moved().await;
+    let host = TestHost::new().await;
+    let Some(program) = programs::go(host.directory.path()) else { return };
+    Watched::start(host, program.to_str().unwrap(), &["clock"], "").await.is_moved().await;
 }
 
 #[tokio::test]
 async fn java_behind_a_launch_script_has_the_clock_of_its_node() {
-    let ground = Ground::new().await;
-    let Some(source) = programs::java(ground.directory.path()) else { return };
+    let host = TestHost::new().await;
+    let Some(source) = programs::java(host.directory.path()) else { return };
     let script =
         format!("cd $(dirname $0)\nOPTIONS=$(echo -Xint | cat)\nexec java $OPTIONS {}", source.display());
-    let script = script_in(ground.directory.path(), "launch.sh", &script);
-    Watched::start(ground, &script, &["launch.sh"], "").await.is_moved().await;
+    let script = script_in(host.directory.path(), "launch.sh", &script);
+    Watched::start(host, &script, &["launch.sh"], "").await.is_moved().await;
 }
 
 /// An executable shell script.
@@ -238,8 +238,8 @@ fn reader_command() -> String {
 
 #[tokio::test]
 async fn launch_scripts_are_followed_to_the_server() {
-    let ground = Ground::new().await;
-    let inner = script_in(ground.directory.path(), "inner.sh", &format!("date; exec {}", reader_command()));
+    let host = TestHost::new().await;
+    let inner = script_in(host.directory.path(), "inner.sh", &format!("date; exec {}", reader_command()));
     for launch in [
         format!("exec {inner}"),
         format!("exec env -u NOTHING nice setsid --wait {inner}"),
@@ -247,35 +247,36 @@ async fn launch_scripts_are_followed_to_the_server() {
         format!("(sh -c '(exec {inner})'); true"),
         format!("sh -c '{inner} & true'; while :; do sleep 0.01; done"),
     ] {
-        let watched = Watched::start(Ground::new().await, "/bin/sh", &["sh", "-c", &launch], "reader").await;
+        let watched =
+            Watched::start(TestHost::new().await, "/bin/sh", &["sh", "-c", &launch], "reader").await;
         watched.reads(Area::Wall).await;
         watched.clock.change(Area::Wall, Movement::Jump { by_ns: DAY });
         watched.reads(Area::Wall).await;
-        watched.ground.processes.kill(&n(1)).await.unwrap();
+        watched.host.processes.kill(&n(1)).await.unwrap();
     }
 }
 
 #[tokio::test]
 async fn script_without_a_server_is_a_normal_node() {
     let watched = Watched::start(
-        Ground::new().await,
+        TestHost::new().await,
         "/bin/sh",
         &["sh", "-c", "trap 'exit 0' TERM; while :; do sleep 0.01; done"],
         "",
     )
     .await;
-    let identity = watched.ground.processes.identity(&n(1)).unwrap();
-    eventually("it has a child", || watched.ground.processes.tree(&n(1)).len() == 2).await;
-    watched.ground.processes.terminate(&n(1)).await.unwrap();
-    let ended = watched.ground.processes.ended(&n(1), identity).await.unwrap();
+    let identity = watched.host.processes.identity(&n(1)).unwrap();
+    eventually("it has a child", || watched.host.processes.tree(&n(1)).len() == 2).await;
+    watched.host.processes.terminate(&n(1)).await.unwrap();
+    let ended = watched.host.processes.ended(&n(1), identity).await.unwrap();
     assert!(ended.is_orderly(), "{ended}");
 }
 
 #[tokio::test]
 async fn process_tree_with_a_traced_shell_can_be_paused() {
     let launch = format!("sleep 7711 & {} & wait", reader_command());
-    let watched = Watched::start(Ground::new().await, "/bin/sh", &["sh", "-c", &launch], "reader").await;
-    let processes = watched.ground.processes.clone();
+    let watched = Watched::start(TestHost::new().await, "/bin/sh", &["sh", "-c", &launch], "reader").await;
+    let processes = watched.host.processes.clone();
     let count = || TaskCount::of(&processes.tree(&n(1)));
     watched.reads(Area::Wall).await;
     for _ in 0..20 {
@@ -298,10 +299,10 @@ async fn restarted_node_has_the_same_clock() {
     watched.reads(Area::Wall).await;
     watched.clock.change(Area::Wall, Movement::Jump { by_ns: -DAY });
     watched.reads(Area::Wall).await;
-    let processes = &watched.ground.processes;
+    let processes = &watched.host.processes;
     let identity = processes.kill(&n(1)).await.unwrap();
     processes.ended(&n(1), identity).await.unwrap();
-    fs::remove_file(watched.ground.log(&n(1))).unwrap();
+    fs::remove_file(watched.host.log(&n(1))).unwrap();
     assert!(watched.clock.is_seen(Area::Wall));
     processes.launch(&n(1)).await.unwrap();
     eventually("the new process asks for the time", || watched.rounds().is_some()).await;
@@ -313,10 +314,10 @@ async fn restarted_node_has_the_same_clock() {
 async fn restarted_node_must_read_its_clock_again() {
     let watched = Watched::reader().await;
     watched.reads(Area::Wall).await;
-    let processes = &watched.ground.processes;
+    let processes = &watched.host.processes;
     let identity = processes.kill(&n(1)).await.unwrap();
     processes.ended(&n(1), identity).await.unwrap();
-    fs::write(watched.ground.directory.path().join(QUIET), "").unwrap();
+    fs::write(watched.host.directory.path().join(QUIET), "").unwrap();
     processes.launch(&n(1)).await.unwrap();
     eventually("it has begun", || watched.log().ends_with(QUIET)).await;
     assert!(!watched.clock.is_seen(Area::Wall));
@@ -324,27 +325,27 @@ async fn restarted_node_must_read_its_clock_again() {
 
 #[tokio::test]
 async fn node_without_a_simulated_clock_keeps_the_vdso() {
-    let ground = Ground::new().await;
-    let identity = ground.start_shell(&n(1), "exec sleep 7711").await;
+    let host = TestHost::new().await;
+    let identity = host.start_shell(&n(1), "exec sleep 7711").await;
     let maps = || fs::read_to_string(format!("/proc/{}/maps", identity.pid)).unwrap();
     eventually("it runs", || maps().contains("sleep")).await;
     assert!(!maps().contains("/clock"), "{}", maps());
-    assert!(ground.processes.clock(&n(1)).is_none());
+    assert!(host.processes.clock(&n(1)).is_none());
 }
 
 #[tokio::test]
 async fn unusable_clock_file_is_a_start_error() {
-    let ground = Ground::new().await;
-    ground.add(&n(1), &own(), &["x"]).await.unwrap();
-    let path = ground.directory.path().join("clock");
-    ground.processes.give_clock(&n(1), &path).unwrap();
+    let host = TestHost::new().await;
+    host.add(&n(1), &own(), &["x"]).await.unwrap();
+    let path = host.directory.path().join("clock");
+    host.processes.give_clock(&n(1), &path).unwrap();
     fs::remove_file(&path).unwrap();
-    let refused = ground.processes.launch(&n(1)).await.unwrap_err().to_string();
+    let refused = host.processes.launch(&n(1)).await.unwrap_err().to_string();
     assert!(refused.contains("clock: No such file"), "{refused}");
     fs::create_dir(&path).unwrap();
-    let refused = ground.processes.launch(&n(1)).await.unwrap_err().to_string();
+    let refused = host.processes.launch(&n(1)).await.unwrap_err().to_string();
     assert!(refused.contains("clock: Is a directory"), "{refused}");
-    assert_eq!(ground.processes.identity(&n(1)), None);
+    assert_eq!(host.processes.identity(&n(1)), None);
 }
 
 /// The account `nobody`.
@@ -361,17 +362,17 @@ async fn clocks_work_without_privileges() {
     command.args(["--reuid=65534", "--regid=65534", "--clear-groups", "--inh-caps=-all"]);
     command.arg(own.get_program()).args(own.get_args());
     command.envs(own.get_envs().filter_map(|(name, value)| Some((name, value?))));
-    let ground = Ground::with(command).await;
-    fs::set_permissions(ground.directory.path(), fs::Permissions::from_mode(0o777)).unwrap();
-    let program = ground.directory.path().join("reader");
+    let host = TestHost::with(command).await;
+    fs::set_permissions(host.directory.path(), fs::Permissions::from_mode(0o777)).unwrap();
+    let program = host.directory.path().join("reader");
     fs::copy(std::env::current_exe().unwrap(), &program).unwrap();
     let variables = [(ROLE, "reader".to_owned())];
-    ground.add_with(&n(1), program.to_str().unwrap(), &READER, &variables).await.unwrap();
-    let path = ground.directory.path().join("clock");
-    let clock = ground.processes.give_clock(&n(1), &path).unwrap();
+    host.add_with(&n(1), program.to_str().unwrap(), &READER, &variables).await.unwrap();
+    let path = host.directory.path().join("clock");
+    let clock = host.processes.give_clock(&n(1), &path).unwrap();
     chown(&path, Some(UNPRIVILEGED), Some(UNPRIVILEGED)).unwrap();
-    let watched = Watched { ground, clock };
-    let identity = watched.ground.processes.launch(&n(1)).await.unwrap();
+    let watched = Watched { host, clock };
+    let identity = watched.host.processes.launch(&n(1)).await.unwrap();
     let status = fs::read_to_string(format!("/proc/{}/status", identity.pid)).unwrap();
     assert!(
         status.contains("Uid:\t65534\t65534") && status.contains("CapEff:\t0000000000000000"),
@@ -388,22 +389,22 @@ async fn node_of_another_account_can_have_a_wrong_clock() {
         eprintln!("skipped: only root can start nodes of another account");
         return;
     }
-    let ground = Ground::new().await;
-    fs::set_permissions(ground.directory.path(), fs::Permissions::from_mode(0o755)).unwrap();
-    let program = ground.directory.path().join("reader");
+    let host = TestHost::new().await;
+    fs::set_permissions(host.directory.path(), fs::Permissions::from_mode(0o755)).unwrap();
+    let program = host.directory.path().join("reader");
     fs::copy(std::env::current_exe().unwrap(), &program).unwrap();
-    let executable = ground.processes.open(&program).await.unwrap();
+    let executable = host.processes.open(&program).await.unwrap();
     let command = SpawnCommand {
         environment: vec![(ROLE.to_owned(), "reader".to_owned())],
-        stdout: ground.log(&n(1)),
-        stderr: ground.log(&n(1)),
+        stdout: host.log(&n(1)),
+        stderr: host.log(&n(1)),
         account: Some(Account::Other { uid: UNPRIVILEGED, gid: UNPRIVILEGED }),
         ..SpawnCommand::new(executable, READER.map(str::to_owned).to_vec())
     };
-    ground.processes.add(n(1), command);
-    let clock = ground.processes.give_clock(&n(1), &ground.directory.path().join("clock")).unwrap();
-    ground.processes.launch(&n(1)).await.unwrap();
-    let watched = Watched { ground, clock };
+    host.processes.add(n(1), command);
+    let clock = host.processes.give_clock(&n(1), &host.directory.path().join("clock")).unwrap();
+    host.processes.launch(&n(1)).await.unwrap();
+    let watched = Watched { host, clock };
     watched.clock.change(Area::Wall, Movement::Jump { by_ns: DAY });
     watched.reads(Area::Wall).await;
 }

@@ -52,14 +52,14 @@ pub(crate) fn has_role(role: &str) -> bool {
 }
 
 /// A guardian, a directory for logs, and the recorded events.
-pub(crate) struct Ground {
+pub(crate) struct TestHost {
     pub(crate) processes: Arc<Processes>,
     pub(crate) events: mpsc::Receiver<RunEvent>,
     pub(crate) sink: EventSink,
     pub(crate) directory: TempDir,
 }
 
-impl Ground {
+impl TestHost {
     pub(crate) async fn new() -> Self {
         Self::with(guardian_command()).await
     }

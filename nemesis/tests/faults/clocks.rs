@@ -41,7 +41,7 @@ async fn clock_is_changed_again_only_after_a_verified_heal() {
 async fn with_idle_leader() -> Scene {
     let scene = Scene::not_started().await;
     // A node without peers has nothing to do.
-    scene.ground.add_beating(&n(1), scene.cluster.upstreams[&n(1)], &[]).await;
+    scene.host.add_beating(&n(1), scene.cluster.upstreams[&n(1)], &[]).await;
     let processes = scene.cluster.processes.clone();
     processes.give_clock(&n(1), &scene.cluster.directory.join("clock")).unwrap();
     for i in 1..=NODES {
@@ -73,7 +73,7 @@ async fn clock_fault_fails_when_the_node_never_reads_the_time() {
 async fn node_without_a_simulated_clock_is_left_alone() {
     let mut scene = Scene::not_started().await;
     for i in 1..=NODES {
-        scene.ground.add_beating(&n(i), scene.cluster.upstreams[&n(i)], &[]).await;
+        scene.host.add_beating(&n(i), scene.cluster.upstreams[&n(i)], &[]).await;
     }
     // The old clocks do not affect processes that are started without them.
     let (_, events) = scene.run_whole(&[at_once(Kind::Clock, "leader")]).await;

@@ -84,7 +84,7 @@ async fn exit_because_of_a_disk_error_is_tolerated() {
         let Some(mut scene) = Scene::with_disks().await else { return };
         let (_, events) = scene.run_whole(&[fault(Duration::ZERO, A_LONG_WHILE, kind, "leader")]).await;
         assert!(exits(&events).contains(&("n1", "exit status 74", true)), "{kind}: {events:#?}");
-        let log = scene.ground.log(&n(1));
+        let log = scene.host.log(&n(1));
         assert!(!scene.cluster.processes.tolerated_log_parts(&log).is_empty());
     }
 }
@@ -134,7 +134,7 @@ async fn node_starts_with_damaged_data() {
         let Some(mut scene) = Scene::with_disks().await else { return };
         scene.run_one(fault(SOME_RECORDS, A_WHILE, Kind::Damage, selector)).await;
         scene.flows().await;
-        let left = std::fs::read_dir(scene.ground.directory.path()).unwrap();
+        let left = std::fs::read_dir(scene.host.directory.path()).unwrap();
         let names = left.map(|entry| entry.unwrap().file_name().into_string().unwrap());
         let copies: Vec<String> =
             names.filter(|name| name.ends_with(".kept") || name.ends_with(".old")).collect();
@@ -151,12 +151,12 @@ async fn data_is_restored_when_a_node_cannot_start_with_the_damage() {
     let victim = scene.cluster.processes.identity(&n(1)).unwrap();
     assert!(victim.signal(rustix::process::Signal::KILL));
     within(scene.cluster.processes.ended(&n(1), victim)).await.unwrap();
-    let kept = scene.ground.directory.path().join("n1.kept/file");
+    let kept = scene.host.directory.path().join("n1.kept/file");
     let kept = std::fs::metadata(kept).unwrap().len();
     scene.end(handle).await;
     let healed = scene.phase(0, FaultPhase::Healed).await;
     assert!(healed.starts_with("its data was restored; "), "{healed}");
-    let file = std::fs::metadata(scene.ground.directory.path().join("1.disk/file")).unwrap();
+    let file = std::fs::metadata(scene.host.directory.path().join("1.disk/file")).unwrap();
     assert!(file.len() >= kept / RECORD_BYTES as u64 * RECORD_BYTES as u64);
 }
 

@@ -43,7 +43,7 @@ async fn exit_under_a_memory_limit_is_tolerated_and_the_node_restarted() {
     let events = scene.run_one(fault(Duration::ZERO, A_LONG_WHILE, Kind::MemoryLimit, "leader")).await;
     assert!(matches!(exits(&events)[..], [("n1", _, true)]), "{events:#?}");
     assert_ne!(scene.cluster.processes.identity(&n(1)), main);
-    let log = scene.ground.log(&n(1));
+    let log = scene.host.log(&n(1));
     assert!(!scene.cluster.processes.tolerated_log_parts(&log).is_empty());
     scene.flows().await;
 }

@@ -18,7 +18,7 @@ fn kill_at(pattern: &str, selector: &str, duration: Duration) -> ScheduledFault 
 
 /// Writes lines to the output of a node repeatedly, until it is aborted.
 fn chatter(scene: &Scene, node: usize, line: &'static str) -> tokio::task::JoinHandle<()> {
-    let log = scene.ground.log(&n(node));
+    let log = scene.host.log(&n(node));
     tokio::spawn(async move {
         loop {
             let mut file = std::fs::OpenOptions::new().append(true).open(&log).unwrap();
@@ -51,7 +51,7 @@ async fn node_is_killed_at_the_matching_line_and_restarted() {
 async fn earlier_lines_and_lines_of_other_nodes_do_not_match() {
     let mut scene = Scene::new().await;
     let early = chatter(&scene, 1, "ready early");
-    let log = scene.ground.log(&n(1));
+    let log = scene.host.log(&n(1));
     crate::common::eventually("the early line is there", || {
         std::fs::read_to_string(&log).unwrap().contains("early")
     })
@@ -108,7 +108,7 @@ async fn kill_at_a_line_can_be_repeated_on_the_same_node() {
         .last()
         .is_none_or(|event| !matches!(event, history::RunEvent::Fault { phase: FaultPhase::Verified, .. }))
     {
-        events.push(within(scene.ground.events.recv()).await.unwrap());
+        events.push(within(scene.host.events.recv()).await.unwrap());
     }
     line.abort();
     scene.end(handle).await;

@@ -33,7 +33,7 @@ async fn request_to_an_idle_cluster_waits_and_no_answer_is_expected() {
     let node = links.listen_clients(ANY_PORT, &n(1), scene.cluster.upstreams[&n(1)]).await.unwrap();
     let mut client = tokio::net::TcpStream::connect(node).await.unwrap();
     let run = scene.run(&[fault(Duration::ZERO, FOR_EVER, Kind::Idle, "clients-all")]);
-    let injected = scene.ground.next_event(|event| matches!(event, RunEvent::Fault { .. })).await;
+    let injected = scene.host.next_event(|event| matches!(event, RunEvent::Fault { .. })).await;
     assert!(matches!(injected, RunEvent::Fault { leaves_quorum: Some(false), .. }), "{injected:?}");
     scene.phase(0, FaultPhase::Verified).await;
     client.write_all(&[crate::ASK]).await.unwrap();
@@ -66,7 +66,7 @@ async fn links_open_when_the_last_overlapping_partition_heals() {
 async fn connection_that_avoids_the_links_is_found() {
     let mut scene = Scene::not_started().await;
     let direct = [scene.cluster.upstreams[&n(2)]];
-    scene.ground.add_beating(&n(1), scene.cluster.upstreams[&n(1)], &direct).await;
+    scene.host.add_beating(&n(1), scene.cluster.upstreams[&n(1)], &direct).await;
     for i in [1, 2] {
         scene.cluster.processes.launch(&n(i)).await.unwrap();
     }

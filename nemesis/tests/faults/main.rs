@@ -284,9 +284,9 @@ async fn crash_is_unexpected_and_healed_at_the_end() {
     let mut scene = Scene::new().await;
     let victim = scene.cluster.processes.identity(&n(2)).unwrap();
     assert!(victim.signal(rustix::process::Signal::KILL));
-    assert_eq!(scene.ground.exit().await, ("signal 9".to_owned(), false));
-    assert_eq!(heal_everything(&*scene.cluster, &scene.ground.sink).await, [""; 0]);
-    assert_eq!(heal_everything(&*scene.cluster, &scene.ground.sink).await, [""; 0]);
+    assert_eq!(scene.host.exit().await, ("signal 9".to_owned(), false));
+    assert_eq!(heal_everything(&*scene.cluster, &scene.host.sink).await, [""; 0]);
+    assert_eq!(heal_everything(&*scene.cluster, &scene.host.sink).await, [""; 0]);
     assert!(scene.cluster.processes.is_active(&n(2)));
 }
 
@@ -294,7 +294,7 @@ async fn crash_is_unexpected_and_healed_at_the_end() {
 async fn last_heal_waits_for_all_nodes_at_the_same_time() {
     let scene = Scene::new().await;
     scene.cluster.system().meeting = Some(tokio::sync::Barrier::new(NODES).into());
-    assert_eq!(within(heal_everything(&*scene.cluster, &scene.ground.sink)).await, [""; 0]);
+    assert_eq!(within(heal_everything(&*scene.cluster, &scene.host.sink)).await, [""; 0]);
 }
 
 #[tokio::test]
@@ -303,7 +303,7 @@ async fn lost_guardian_is_not_reported_as_a_node_failure() {
     let (handle, _) = scene.begin(Kind::Kill, "leader").await;
     let guardian = nemesis::procfs::identity(scene.cluster.processes.guardian_pid()).unwrap();
     assert!(guardian.signal(rustix::process::Signal::KILL));
-    scene.ground.next_event(|event| matches!(event, RunEvent::Infrastructure { .. })).await;
+    scene.host.next_event(|event| matches!(event, RunEvent::Infrastructure { .. })).await;
     scene.stop.send_replace(true);
     assert_eq!(within(handle).await.unwrap().unhealed.len(), NODES);
     for event in scene.recorded() {

@@ -65,7 +65,7 @@ async fn end_without_changes(silent: bool, recovers: bool) -> (Vec<(FaultPhase, 
     }
     assert_eq!(handle.await.unwrap().unhealed, [""; 0], "the run goes on without the member");
     let (mut phases, mut last) = (Vec::new(), String::new());
-    while let Ok(event) = scene.ground.events.try_recv() {
+    while let Ok(event) = scene.host.events.try_recv() {
         if let RunEvent::Fault { phase, leaves_quorum, detail, .. } = event {
             phases.push((phase, leaves_quorum));
             last = detail;
@@ -155,7 +155,7 @@ async fn exit_of_a_removed_process_is_no_crash_but_later_ones_are() {
     assert!(exits(&events).iter().all(|(.., expected)| *expected), "{events:#?}");
     let process = scene.cluster.processes.identity(&n(1)).unwrap();
     assert!(process.signal(rustix::process::Signal::KILL));
-    assert_eq!(scene.ground.exit().await, ("signal 9".to_owned(), false));
+    assert_eq!(scene.host.exit().await, ("signal 9".to_owned(), false));
 }
 
 /// A run may end with a member that could not be added again.
@@ -164,7 +164,7 @@ async fn log_of_a_removed_process_is_tolerated_until_it_rejoins() {
     let mut scene = Scene::new().await;
     let (handle, _) = scene.begin(Kind::Membership, "remove leader").await;
     let [removed, other] =
-        [1, 2].map(|i| scene.cluster.processes.tolerated_log_parts(&scene.ground.log(&n(i))));
+        [1, 2].map(|i| scene.cluster.processes.tolerated_log_parts(&scene.host.log(&n(i))));
     assert!(matches!(&removed[..], [part] if part.end == u64::MAX), "{removed:?}");
     assert_eq!(other, []);
     scene.end(handle).await;
@@ -187,7 +187,7 @@ async fn wiped_node_restarts_with_empty_data() {
 #[tokio::test]
 async fn wipe_empties_a_simulated_disk() {
     let Some(mut scene) = Scene::with_disks().await else { return };
-    let backing = scene.ground.directory.path().join("1.disk");
+    let backing = scene.host.directory.path().join("1.disk");
     let written = || std::fs::metadata(backing.join("file")).map_or(0, |metadata| metadata.len());
     eventually("it has written something", || written() > 1000).await;
     let (handle, _) = scene.begin(Kind::Wipe, "leader").await;

@@ -46,7 +46,7 @@ async fn faults_that_overlap_in_any_order_leave_a_whole_cluster() {
 #[tokio::test]
 async fn faults_that_leave_no_service_are_healed_before_others_begin() {
     let first = [(Kind::Pause, "majority"), (Kind::Pause, "minority"), (Kind::Idle, "clients-all")];
-    for ((kind, selector), is_relieved) in first.into_iter().zip([true, false, false]) {
+    for ((kind, selector), is_healed_early) in first.into_iter().zip([true, false, false]) {
         let mut scene = Scene::new().await;
         let faults = [
             fault(Duration::ZERO, FOR_EVER, kind, selector),
@@ -57,10 +57,8 @@ async fn faults_that_leave_no_service_are_healed_before_others_begin() {
         let next = |event: &RunEvent| {
             matches!(event, RunEvent::Fault { phase: FaultPhase::Healed | FaultPhase::Injected, .. })
         };
-        let RunEvent::Fault { fault, phase, .. } = scene.ground.next_event(next).await else {
-            unreachable!()
-        };
-        let expected = if is_relieved { (0, FaultPhase::Healed) } else { (1, FaultPhase::Injected) };
+        let RunEvent::Fault { fault, phase, .. } = scene.host.next_event(next).await else { unreachable!() };
+        let expected = if is_healed_early { (0, FaultPhase::Healed) } else { (1, FaultPhase::Injected) };
         assert_eq!((fault, phase), expected, "{selector}");
         scene.end(handle).await;
     }

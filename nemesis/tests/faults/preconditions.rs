@@ -30,7 +30,7 @@ pub(crate) enum Change {
     EndsLoad(watch::Sender<bool>),
 }
 
-impl Beating {
+impl FakeCluster {
     pub(crate) async fn undergo(&self, change: Change) {
         match change {
             Change::Ends(nodes) => {

@@ -8,7 +8,7 @@ use nemesis::Kind;
 use nemesis::procfs::{Image, TaskCount, identity};
 use nemesis::runner::Summary;
 
-use crate::cluster::Ground;
+use crate::cluster::TestHost;
 use crate::common::{eventually, n, within};
 use crate::scene::*;
 
@@ -34,12 +34,12 @@ async fn terminated_node_exits_without_a_kill() {
 
 #[tokio::test]
 async fn error_during_shutdown_is_a_crash() {
-    let mut ground = Ground::new().await;
-    ground.start_shell(&n(1), "trap 'exit 7' TERM; echo ready; while :; do sleep 0.01; done").await;
-    let ready = || std::fs::read_to_string(ground.log(&n(1))).is_ok_and(|log| log.contains("ready"));
+    let mut host = TestHost::new().await;
+    host.start_shell(&n(1), "trap 'exit 7' TERM; echo ready; while :; do sleep 0.01; done").await;
+    let ready = || std::fs::read_to_string(host.log(&n(1))).is_ok_and(|log| log.contains("ready"));
     eventually("the node traps the signal", ready).await;
-    ground.processes.terminate(&n(1)).await.unwrap();
-    assert_eq!(ground.exit().await, ("exit status 7".to_owned(), false));
+    host.processes.terminate(&n(1)).await.unwrap();
+    assert_eq!(host.exit().await, ("exit status 7".to_owned(), false));
 }
 
 #[tokio::test]
@@ -95,7 +95,7 @@ async fn upgraded_nodes_run_the_new_executable_until_the_heal() {
     let other = scene.cluster.upgrade.clone().unwrap().image;
     let (handle, _) = scene.begin(Kind::Upgrade, "all").await;
     for _ in 1..NODES {
-        scene.ground.next_event(|event| matches!(event, RunEvent::Started { .. })).await;
+        scene.host.next_event(|event| matches!(event, RunEvent::Started { .. })).await;
     }
     eventually("every node executes it", || (1..=NODES).all(|i| image(&scene, i).is_ok_and(|i| i == other)))
         .await;
@@ -127,7 +127,7 @@ async fn node_keeps_the_new_version_when_the_downgrade_is_refused() {
     for i in 1..=NODES {
         let process = scene.cluster.processes.identity(&n(i)).expect("it runs");
         assert_eq!(Image::of_process(process.pid).unwrap(), other);
-        let log = scene.ground.log(&n(i));
+        let log = scene.host.log(&n(i));
         let text = std::fs::read_to_string(&log).unwrap();
         let at = text.find("fatal:").expect("it said so") as u64;
         assert!(scene.cluster.processes.tolerated_log_parts(&log).iter().any(|part| part.contains(&at)));
@@ -168,7 +168,7 @@ async fn background_processes_of_a_command_live_while_the_fault_is_active() {
     let kind = script(&scene, "case $1 in start) sleep 3600 & echo $! > pid;; end) kill $(cat pid);; esac");
     let handle = scene.run(&[ScheduledFault { kind, ..fault(Duration::ZERO, FOR_EVER, Kind::Kill, "one") }]);
     scene.phase(0, FaultPhase::Verified).await;
-    let pid = std::fs::read_to_string(scene.ground.directory.path().join("commands/pid")).unwrap();
+    let pid = std::fs::read_to_string(scene.host.directory.path().join("commands/pid")).unwrap();
     let process = identity(pid.trim().parse().unwrap()).expect("it runs still");
     // By now the process would have been killed.
     tokio::time::sleep(A_WHILE).await;
@@ -211,7 +211,7 @@ async fn starved_node_is_paused_part_of_the_time() {
         eventually("it runs", || count().none_stopped()).await;
     }
     scene.end(handle).await;
-    assert!(scene.ground.events.try_recv().is_ok(), "something was recorded");
+    assert!(scene.host.events.try_recv().is_ok(), "something was recorded");
     assert!(count().none_stopped());
 }
 

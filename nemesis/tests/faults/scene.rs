@@ -22,7 +22,7 @@ use nemesis::{
 use tokio::io::AsyncWriteExt;
 use tokio::sync::watch;
 
-use crate::cluster::{Ground, ROLE, guardian_command};
+use crate::cluster::{ROLE, TestHost, guardian_command};
 use crate::common::{LIMIT, n, within};
 use crate::preconditions::Change;
 use crate::{MESSAGE, PREAMBLE, READ};
@@ -43,7 +43,7 @@ pub(crate) const A_LONG_WHILE: Duration = Duration::from_secs(2);
 pub(crate) const FOR_EVER: Duration = Duration::from_secs(3600);
 
 /// The test double of a system under test: real processes and links, and a leader that the test appoints.
-pub(crate) struct Beating {
+pub(crate) struct FakeCluster {
     pub(crate) processes: Arc<Processes>,
     pub(crate) links: Links,
     pub(crate) upstreams: BTreeMap<NodeId, SocketAddr>,
@@ -89,7 +89,7 @@ pub(crate) struct Behaviour {
     pub(crate) election_timeout: Option<Duration>,
 }
 
-impl Beating {
+impl FakeCluster {
     pub(crate) fn system(&self) -> MutexGuard<'_, Behaviour> {
         self.behaviour.lock().unwrap()
     }
@@ -124,7 +124,7 @@ impl Beating {
 }
 
 #[async_trait]
-impl Cluster for Beating {
+impl Cluster for FakeCluster {
     fn processes(&self) -> &Processes {
         &self.processes
     }
@@ -261,8 +261,8 @@ impl Cluster for Beating {
 }
 
 pub(crate) struct Scene {
-    pub(crate) ground: Ground,
-    pub(crate) cluster: Arc<Beating>,
+    pub(crate) host: TestHost,
+    pub(crate) cluster: Arc<FakeCluster>,
     pub(crate) stop: watch::Sender<bool>,
 }
 
@@ -288,7 +288,7 @@ impl Scene {
         let scene = Self::not_started().await;
         for i in 1..=NODES {
             let (data, backing) =
-                (scene.cluster.data(&n(i)), scene.ground.directory.path().join(format!("{i}.disk")));
+                (scene.cluster.data(&n(i)), scene.host.directory.path().join(format!("{i}.disk")));
             std::fs::create_dir(&backing).unwrap();
             let disk = nemesis::Disk::new(data, backing, nemesis::Promises::Ordered);
             scene.cluster.processes.set_disk(&n(i), disk);
@@ -309,22 +309,22 @@ impl Scene {
             println!("SKIPPED: no network namespaces here: {reason}");
             return None;
         }
-        let ground = Ground::new().await;
+        let host = TestHost::new().await;
         let nodes: Vec<NodeId> = (1..=NODES).map(n).collect();
-        let links = Links::switched(&ground.processes, &nodes, 7).await.unwrap();
+        let links = Links::switched(&host.processes, &nodes, 7).await.unwrap();
         let real = |node| SocketAddr::from((links.address(node).unwrap(), SWITCHED_PORT));
         let mut upstreams = BTreeMap::new();
         for node in &nodes {
             let peers: Vec<SocketAddr> = nodes.iter().filter(|peer| *peer != node).map(real).collect();
-            ground.add_beating(node, real(node), &peers).await;
+            host.add_beating(node, real(node), &peers).await;
             upstreams.insert(node.clone(), links.listen_past(ANY_PORT, real(node)).await.unwrap());
         }
-        Some(Self::of(ground, links, upstreams).await.start().await)
+        Some(Self::of(host, links, upstreams).await.start().await)
     }
 
     pub(crate) async fn not_started() -> Self {
-        let ground = Ground::new().await;
-        let links = Links::new(ground.processes.registry().clone()).await.unwrap();
+        let host = TestHost::new().await;
+        let links = Links::new(host.processes.registry().clone()).await.unwrap();
         let header_bytes = MESSAGE.len() - 1;
         links.set_framing(Framing { preamble_bytes: PREAMBLE.len(), header_bytes }).await.unwrap();
         let scene = SCENES.fetch_add(1, Ordering::Relaxed);
@@ -339,25 +339,25 @@ impl Scene {
         for node in upstreams.keys() {
             let peers: Vec<SocketAddr> =
                 proxies.iter().filter(|(peer, _)| *peer != node).map(|(_, proxy)| *proxy).collect();
-            ground.add_beating(node, upstreams[node], &peers).await;
-            let clock = ground.directory.path().join(format!("{node}.clock"));
-            ground.processes.give_clock(node, &clock).unwrap();
+            host.add_beating(node, upstreams[node], &peers).await;
+            let clock = host.directory.path().join(format!("{node}.clock"));
+            host.processes.give_clock(node, &clock).unwrap();
         }
-        Self::of(ground, links, upstreams).await
+        Self::of(host, links, upstreams).await
     }
 
-    async fn of(ground: Ground, links: Links, upstreams: BTreeMap<NodeId, SocketAddr>) -> Self {
+    async fn of(host: TestHost, links: Links, upstreams: BTreeMap<NodeId, SocketAddr>) -> Self {
         let members = Some(upstreams.keys().cloned().collect());
-        let cluster = Beating {
-            processes: ground.processes.clone(),
+        let cluster = FakeCluster {
+            processes: host.processes.clone(),
             links,
             upstreams,
-            directory: ground.directory.path().to_owned(),
-            upgrade: Some(other_executable(&ground).await),
+            directory: host.directory.path().to_owned(),
+            upgrade: Some(other_executable(&host).await),
             election: tokio::sync::Mutex::default(),
             behaviour: Mutex::new(Behaviour { leader: Some(n(1)), members, ..Behaviour::default() }),
         };
-        Self { ground, cluster: Arc::new(cluster), stop: watch::Sender::new(false) }
+        Self { host, cluster: Arc::new(cluster), stop: watch::Sender::new(false) }
     }
 
     /// Waits until bytes flow over every link between nodes.
@@ -374,7 +374,7 @@ impl Scene {
             }
         };
         if tokio::time::timeout(LIMIT, flowing).await.is_err() {
-            let logs: Vec<_> = (1..=NODES).map(|i| std::fs::read_to_string(self.ground.log(&n(i)))).collect();
+            let logs: Vec<_> = (1..=NODES).map(|i| std::fs::read_to_string(self.host.log(&n(i)))).collect();
             panic!(
                 "bytes do not flow over all six links: {:#?}, {:#?}, {logs:#?}",
                 links(),
@@ -393,7 +393,7 @@ impl Scene {
         rules: impl Into<Rules>,
     ) -> tokio::task::JoinHandle<Summary> {
         let (faults, cluster) = (faults.to_vec(), self.cluster.clone());
-        let (sink, stop, rules) = (self.ground.sink.clone(), self.stop.subscribe(), rules.into());
+        let (sink, stop, rules) = (self.host.sink.clone(), self.stop.subscribe(), rules.into());
         tokio::spawn(async move { run(&faults, cluster, sink, stop, rules).await })
     }
 
@@ -417,7 +417,7 @@ impl Scene {
 
     /// The recorded events that no one has read.
     pub(crate) fn recorded(&mut self) -> Vec<RunEvent> {
-        std::iter::from_fn(|| self.ground.events.try_recv().ok()).collect()
+        std::iter::from_fn(|| self.host.events.try_recv().ok()).collect()
     }
 
     /// Starts a run with one fault that stays active; returns its evidence too.
@@ -441,18 +441,18 @@ impl Scene {
     /// Waits until a fault reaches a phase; returns its detail.
     pub(crate) async fn phase(&mut self, index: u32, wanted: FaultPhase) -> String {
         let is_it = |event: &RunEvent| matches!(event, RunEvent::Fault { fault, phase, .. } if (*fault, *phase) == (index, wanted));
-        match self.ground.next_event(is_it).await {
+        match self.host.next_event(is_it).await {
             RunEvent::Fault { detail, .. } => detail,
             other => panic!("{other:?}"),
         }
     }
 
     pub(crate) fn poison(&self) -> std::path::PathBuf {
-        self.ground.directory.path().join("poison")
+        self.host.directory.path().join("poison")
     }
 }
 
-impl Ground {
+impl TestHost {
     pub(crate) async fn add_beating(&self, node: &NodeId, listen: SocketAddr, peers: &[SocketAddr]) {
         let own = std::env::current_exe().unwrap();
         let peers = peers.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
@@ -485,11 +485,10 @@ fn data(directory: &Path, node: &NodeId) -> PathBuf {
 pub(crate) const REFUSAL: &str = "older than its data";
 
 /// A copy of the executable of the nodes.
-pub(crate) async fn other_executable(ground: &Ground) -> Upgrade {
-    let (own, path) = (std::env::current_exe().unwrap(), ground.directory.path().join("other"));
+pub(crate) async fn other_executable(host: &TestHost) -> Upgrade {
+    let (own, path) = (std::env::current_exe().unwrap(), host.directory.path().join("other"));
     std::fs::copy(&own, &path).unwrap();
-    let (from, to) =
-        (ground.processes.open(&own).await.unwrap(), ground.processes.open(&path).await.unwrap());
+    let (from, to) = (host.processes.open(&own).await.unwrap(), host.processes.open(&path).await.unwrap());
     Upgrade { from, to, image: Image::of_file(&path).unwrap(), path, refusals: &[REFUSAL] }
 }
 

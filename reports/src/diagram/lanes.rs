@@ -33,7 +33,7 @@ pub(crate) struct Lanes {
 }
 
 /// The time from which a node led, and its name; without a name there was no leader.
-type Led = (Nanos, Option<String>);
+type LeaderChange = (Nanos, Option<String>);
 
 /// Draws the surroundings; `None` if they have no more operations than the proof. A history without a run has no leaders and faults.
 pub(crate) fn draw(
@@ -110,8 +110,8 @@ fn caption(around: &Surroundings) -> String {
 }
 
 /// The leaders between two times, the first one from the beginning.
-fn leaders(run: &Run, first: Nanos, last: Nanos) -> Vec<Led> {
-    let mut leaders: Vec<Led> = Vec::new();
+fn leaders(run: &Run, first: Nanos, last: Nanos) -> Vec<LeaderChange> {
+    let mut leaders: Vec<LeaderChange> = Vec::new();
     for event in &run.events {
         let RunEvent::Leader { time, node, .. } = event else { continue };
         let name = node.as_ref().map(|node| shortened(&node.0, 12));
@@ -124,7 +124,7 @@ fn leaders(run: &Run, first: Nanos, last: Nanos) -> Vec<Led> {
     leaders
 }
 
-fn draw_leaders(svg: &mut Svg, axis: &Axis, leaders: &[Led], width: f64) {
+fn draw_leaders(svg: &mut Svg, axis: &Axis, leaders: &[LeaderChange], width: f64) {
     for (at, (from, name)) in leaders.iter().enumerate() {
         let to = leaders.get(at + 1).map_or(width - 12.0, |next| axis.at(next.0));
         let from = axis.at(*from);

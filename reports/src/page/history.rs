@@ -5,7 +5,7 @@ use askama::Template;
 use checker::{RunOutcome, Verdict};
 
 use super::context::Fact;
-use super::{MAX_FULL_ANOMALIES, Page, WHY_UNKNOWN, Why, anomaly, missing, present};
+use super::{MAX_FULL_ANOMALIES, NoResult, Page, WHY_UNKNOWN, anomaly, missing, present};
 use crate::proof::Proof;
 use crate::text::{clip, grouped, printable};
 
@@ -39,7 +39,7 @@ struct HistoryPage<'a> {
 
 /// The page of a history.
 pub(crate) fn render(verdict: &Verdict, info: &HistoryInfo, proof: &Proof) -> Result<String, askama::Error> {
-    let why = (verdict.outcome == RunOutcome::Unknown).then(|| Why {
+    let why = (verdict.outcome == RunOutcome::Unknown).then(|| NoResult {
         title: WHY_UNKNOWN,
         reasons: missing(verdict),
         next:

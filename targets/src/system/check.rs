@@ -4,7 +4,7 @@ use std::path::{Component, PathBuf};
 
 use toml::Spanned;
 
-use super::file::{Client, Description, Question, Ready, Words, Wrong};
+use super::file::{Client, Description, Question, Ready, TextError, Words};
 use super::template::{Template, Values};
 use super::{Ports, status};
 use crate::template::{RUN, Secrets, own_value, variable};
@@ -59,16 +59,16 @@ pub(super) fn check_characters(text: &str) -> Result<(), String> {
 }
 
 /// A path inside the directory of a node.
-pub(super) fn inner_path(name: &Spanned<String>) -> Result<PathBuf, Wrong> {
+pub(super) fn inner_path(name: &Spanned<String>) -> Result<PathBuf, TextError> {
     let path = PathBuf::from(name.get_ref());
     let is_inside = path.components().all(|part| matches!(part, Component::Normal(_)));
     if path.as_os_str().is_empty() || !is_inside {
-        return Err(Wrong::at(name.span(), "write a path inside the directory of the node"));
+        return Err(TextError::at(name.span(), "write a path inside the directory of the node"));
     }
     Ok(path)
 }
 
-pub(super) fn ports(description: &Description) -> Result<Ports, Wrong> {
+pub(super) fn ports(description: &Description) -> Result<Ports, TextError> {
     let of_url = |template: &Template| {
         let filled =
             template.fill(&Values::default().with("ip", "127.0.0.1").with("port", description.port()));
@@ -78,11 +78,12 @@ pub(super) fn ports(description: &Description) -> Result<Ports, Wrong> {
     if let Some(ready) = &description.ready
         && let Ready::Http(template) | Ready::Tcp(template) = ready.get_ref()
     {
-        status.push(of_url(template).map_err(|reason| Wrong::at(ready.span(), reason))?);
+        status.push(of_url(template).map_err(|reason| TextError::at(ready.span(), reason))?);
     }
     if let Some(Question::Url(template)) = description.status.as_ref().map(|status| &status.ask) {
         status.push(
-            of_url(template).map_err(|reason| Wrong { at: None, reason: format!("status.ask: {reason}") })?,
+            of_url(template)
+                .map_err(|reason| TextError { at: None, reason: format!("status.ask: {reason}") })?,
         );
     }
     let mut clients = vec![description.port()];
@@ -90,17 +91,17 @@ pub(super) fn ports(description: &Description) -> Result<Ports, Wrong> {
     status.retain(|port| !clients.contains(port));
     status.dedup();
     if clients.contains(&0) {
-        return Err(Wrong { at: None, reason: "port: must be between 1 and 65535".to_owned() });
+        return Err(TextError { at: None, reason: "port: must be between 1 and 65535".to_owned() });
     }
     Ok(Ports { clients, peers: description.peer_ports.clone(), status })
 }
 
 /// Checks that each placeholder has a value at its place, and reads the environment variables that are named.
-pub(super) fn placeholders(description: &Description) -> Result<Secrets, Wrong> {
+pub(super) fn placeholders(description: &Description) -> Result<Secrets, TextError> {
     let mut secrets = Secrets::default();
     let mut check = |template: &Spanned<Template>, allowed: &[&str]| {
         for name in template.get_ref().names() {
-            let wrong = |reason: String| Wrong::at(template.span(), reason);
+            let wrong = |reason: String| TextError::at(template.span(), reason);
             if let Some(variable) = variable(name) {
                 let value = std::env::var(variable)
                     .map_err(|_| wrong(format!("the environment variable {variable} is not set")))?;

@@ -356,24 +356,24 @@ fn collected<'de, A: SeqAccess<'de>>(mut words: A) -> Result<Words, A::Error> {
 
 /// An error at a place of the text.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Wrong {
+pub(super) struct TextError {
     pub(super) at: Option<Range<usize>>,
     pub(super) reason: String,
 }
 
-impl Wrong {
+impl TextError {
     pub(super) fn at(span: Range<usize>, reason: impl Into<String>) -> Self {
         Self { at: Some(span), reason: reason.into() }
     }
 }
 
 /// Reads the text of a file.
-pub(super) fn parse(text: &str) -> Result<Description, Wrong> {
+pub(super) fn parse(text: &str) -> Result<Description, TextError> {
     toml::from_str(text).map_err(|error: toml::de::Error| {
         // What is missing at the top has no place.
         let is_whole = |span: &Range<usize>| span.start == 0 && error.message().starts_with("missing field");
         let at = error.span().filter(|span| !is_whole(span));
-        Wrong { at, reason: suggested(error.message()) }
+        TextError { at, reason: suggested(error.message()) }
     })
 }
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use super::System;
-use super::file::{Description, Words, Wrong};
+use super::file::{Description, TextError, Words};
 use super::template::Values;
 use crate::program::Offer;
 use crate::search::find_in_path;
@@ -116,7 +116,7 @@ impl System {
     }
 
     /// What the client program offers; nothing if it has yet to be installed. It may be part of the server, or be built with it.
-    pub(super) fn installed_offer(&self, words: &Words) -> Result<Option<Offer>, Wrong> {
+    pub(super) fn installed_offer(&self, words: &Words) -> Result<Option<Offer>, TextError> {
         if self.lacks_packages() {
             return Ok(None);
         }

@@ -6,14 +6,14 @@ use glob::Pattern;
 use history::NodeId;
 
 use super::System;
-use super::file::{Description, Wrong};
+use super::file::{Description, TextError};
 use super::target::index;
 use super::template::{Template, Values};
 
 /// Checks that all patterns are valid and stay in the directories of the nodes: other files can have lines of earlier runs.
-pub(super) fn check(description: &Description) -> Result<(), Wrong> {
+pub(super) fn check(description: &Description) -> Result<(), TextError> {
     for log in &description.logs {
-        let wrong = |reason: String| Wrong::at(log.span(), reason);
+        let wrong = |reason: String| TextError::at(log.span(), reason);
         let values =
             of_node(Values::default(), &NodeId::numbered(1), Path::new("/dir"), Path::new("/dir/data"));
         let filled = log.get_ref().fill(&values);

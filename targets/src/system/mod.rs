@@ -32,7 +32,7 @@ use std::path::{Path, PathBuf};
 use toml::Spanned;
 use workloads::Feature;
 
-use self::file::{Client, Description, Question, Wrong};
+use self::file::{Client, Description, Question, TextError};
 use self::running::NO_RUN;
 use self::template::{Template, Values};
 use crate::program::Offer;
@@ -81,7 +81,7 @@ pub struct System {
 
 impl Secrets {
     /// Gives a client without code the values that it names: environment variables, and `own`.
-    fn fill_client(&mut self, client: &mut Client, own: &BTreeMap<String, String>) -> Result<(), Wrong> {
+    fn fill_client(&mut self, client: &mut Client, own: &BTreeMap<String, String>) -> Result<(), TextError> {
         let found = RefCell::new(Vec::new());
         let environment = |name: &str| {
             if name == RUN {
@@ -99,7 +99,7 @@ impl Secrets {
             Client::Redis(calls) => calls.set_variables(&environment),
             Client::Program(_) => Ok(()),
         }
-        .map_err(|reason| Wrong { at: None, reason: format!("client: {reason}") })?;
+        .map_err(|reason| TextError { at: None, reason: format!("client: {reason}") })?;
         self.0.extend(found.into_inner());
         Ok(())
     }
@@ -128,7 +128,7 @@ impl System {
         let text = limited(path).map_err(|reason| format!("{shown}: {reason}"))?;
         let here = path.canonicalize().ok().and_then(|path| Some(path.parent()?.to_owned()));
         let here = here.ok_or_else(|| format!("{shown}: has no folder"))?;
-        let wrong = |wrong: Wrong| match wrong.at {
+        let wrong = |wrong: TextError| match wrong.at {
             Some(span) => format!("{shown}:{}: {}", file::place(&text, &span), wrong.reason),
             None => format!("{shown}: {}", wrong.reason),
         };
@@ -144,23 +144,24 @@ impl System {
         place: String,
         supervisor: Option<PathBuf>,
         choice: Choice,
-    ) -> Result<Self, Wrong> {
+    ) -> Result<Self, TextError> {
         check_name(description.name.get_ref())
-            .map_err(|reason| Wrong::at(description.name.span(), reason))?;
+            .map_err(|reason| TextError::at(description.name.span(), reason))?;
         description.check_nodes()?;
         if description.command.get_ref().is_empty() && description.command.span() != (0..0) {
-            return Err(Wrong::at(description.command.span(), "name the program and its arguments"));
+            return Err(TextError::at(description.command.span(), "name the program and its arguments"));
         }
         let secrets = check::placeholders(&description)?;
         logs::check(&description)?;
         workload::check(&description)?;
         let ports = check::ports(&description)?;
         let files = description.files.iter().map(|(name, template)| {
-            let text = limited(&here.join(template.get_ref()))
-                .map_err(|reason| Wrong::at(template.span(), format!("{}: {reason}", template.get_ref())))?;
+            let text = limited(&here.join(template.get_ref())).map_err(|reason| {
+                TextError::at(template.span(), format!("{}: {reason}", template.get_ref()))
+            })?;
             Ok((check::inner_path(name)?, Template::of_file(text)))
         });
-        let files: BTreeMap<PathBuf, Template> = files.collect::<Result<_, Wrong>>()?;
+        let files: BTreeMap<PathBuf, Template> = files.collect::<Result<_, TextError>>()?;
         let isolation = description
             .isolation
             .map(|isolation| IsolationLevel { name: isolation.name(), promises: isolation });
@@ -180,7 +181,7 @@ impl System {
             choice,
             run: NO_RUN.to_owned(),
         };
-        system.check_settings().map_err(|reason| Wrong { at: None, reason })?;
+        system.check_settings().map_err(|reason| TextError { at: None, reason })?;
         let values = system.values();
         system.secrets.fill_client(&mut system.description.client, &values)?;
         match &system.description.client {

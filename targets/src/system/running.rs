@@ -14,7 +14,7 @@ use workloads::own::interned;
 use workloads::{Feature, Prefixed};
 
 use super::System;
-use super::file::{Client, Description, Ready, StopSignal, Words, Wrong, seconds, time};
+use super::file::{Client, Description, Ready, StopSignal, TextError, Words, seconds, time};
 use super::target::index;
 use crate::template::RUN;
 
@@ -127,8 +127,8 @@ impl Description {
     }
 
     /// Checks that it says either how nodes start or where they run, and that nothing contradicts that.
-    pub(super) fn check_nodes(&self) -> Result<(), Wrong> {
-        let wrong = |reason: String| Err(Wrong { at: None, reason });
+    pub(super) fn check_nodes(&self) -> Result<(), TextError> {
+        let wrong = |reason: String| Err(TextError { at: None, reason });
         if let Nodes::Started(_) = self.nodes {
             let missing = [("command", self.lacks_command()), ("port", self.port.is_none())];
             if let Some((key, _)) = missing.iter().find(|(_, is_missing)| *is_missing) {

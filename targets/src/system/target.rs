@@ -9,7 +9,7 @@ use std::time::Duration;
 use history::NodeId;
 use toml::Spanned;
 
-use super::file::{Client, Ready, StopSignal, Words, Wrong};
+use super::file::{Client, Ready, StopSignal, TextError, Words};
 use super::members::Commands;
 use super::status::SystemStatus;
 use super::template::{Template, Values};
@@ -173,13 +173,16 @@ impl System {
     }
 
     /// What the client program offers.
-    pub(super) fn greeted(&self, words: &Words) -> Result<Offer, Wrong> {
+    pub(super) fn greeted(&self, words: &Words) -> Result<Offer, TextError> {
         let Some(first) = words.first() else {
-            return Err(Wrong { at: None, reason: "client: name the program and its arguments".to_owned() });
+            return Err(TextError {
+                at: None,
+                reason: "client: name the program and its arguments".to_owned(),
+            });
         };
         let address = (std::net::Ipv4Addr::LOCALHOST, self.description.port()).into();
         let command = self.program(words, &NodeId::numbered(1), address, "", "/dev/null".into());
-        offered(&command).map_err(|error| Wrong::at(first.span(), error.to_string()))
+        offered(&command).map_err(|error| TextError::at(first.span(), error.to_string()))
     }
 
     /// The path of a program that may be given relative to the file.

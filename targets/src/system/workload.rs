@@ -8,7 +8,7 @@ use workloads::own::{Definition, JudgedBy};
 
 use super::System;
 use super::check::check_characters;
-use super::file::{Client, Description, OwnWorkload, Words, Wrong, suggested};
+use super::file::{Client, Description, OwnWorkload, TextError, Words, suggested};
 use super::template::Template;
 use crate::declared::Offered;
 use crate::program::ProgramError;
@@ -45,10 +45,10 @@ impl System {
     }
 
     /// Checks the workloads and the functions that the client offers, and adds those that workloads use to the features.
-    pub(super) fn check_workloads(&mut self) -> Result<(), Wrong> {
+    pub(super) fn check_workloads(&mut self) -> Result<(), TextError> {
         for (name, workload) in &self.description.workload {
             let definition = self.definition(name.get_ref(), workload);
-            definition.check().map_err(|reason| Wrong::at(name.span(), reason))?;
+            definition.check().map_err(|reason| TextError::at(name.span(), reason))?;
         }
         let functions: Vec<&'static str> =
             self.own_workloads().iter().flat_map(Definition::functions).collect();
@@ -57,7 +57,7 @@ impl System {
                 let offered = &self.offer.functions;
                 if let Some(unknown) = offered.unknown(&functions) {
                     let error = ProgramError::UnknownFunction(unknown.to_owned());
-                    return Err(Wrong::at(words[0].span(), error.to_string()));
+                    return Err(TextError::at(words[0].span(), error.to_string()));
                 }
                 functions.into_iter().filter(|name| offered.has(name)).collect()
             }
@@ -74,14 +74,14 @@ impl System {
         &self,
         table: &BTreeMap<&'static str, Offered>,
         functions: &[&'static str],
-    ) -> Result<Vec<&'static str>, Wrong> {
+    ) -> Result<Vec<&'static str>, TextError> {
         let known = crate::declared::function_names();
         if let Some((name, offered)) =
             table.iter().find(|(name, _)| !known.contains(name) && !functions.contains(name))
         {
             let all: String = known.iter().chain(functions).map(|name| format!(" `{name}`")).collect();
             let message = format!("unknown field `{name}`, expected one of{all}");
-            return Err(Wrong::at(offered.place.clone(), suggested(&message)));
+            return Err(TextError::at(offered.place.clone(), suggested(&message)));
         }
         for workload in self.own_workloads() {
             for operation in &workload.operations {
@@ -95,7 +95,7 @@ impl System {
                     let (request, operation) =
                         if *is_used { ("uses", "has none") } else { ("does not use", "has one") };
                     let name = &workload.name;
-                    return Err(Wrong::at(
+                    return Err(TextError::at(
                         offered.place.clone(),
                         format!(
                             "the request {request} {{{placeholder}}}, but the operation of the workload `{name}` {operation}"
@@ -109,10 +109,10 @@ impl System {
 }
 
 /// Checks the names of workloads, and the commands of their programs.
-pub(super) fn check(description: &Description) -> Result<(), Wrong> {
+pub(super) fn check(description: &Description) -> Result<(), TextError> {
     for (name, workload) in &description.workload {
-        let wrong = |reason: &str| Err(Wrong::at(name.span(), reason));
-        check_characters(name.get_ref()).map_err(|reason| Wrong::at(name.span(), reason))?;
+        let wrong = |reason: &str| Err(TextError::at(name.span(), reason));
+        check_characters(name.get_ref()).map_err(|reason| TextError::at(name.span(), reason))?;
         let words = match (&workload.model[..], &workload.check[..]) {
             ([], []) => return wrong("name the program that judges it with `model` or `check`"),
             (words, []) | ([], words) => words,
@@ -120,7 +120,7 @@ pub(super) fn check(description: &Description) -> Result<(), Wrong> {
         };
         let secret = |word: &&Spanned<Template>| word.get_ref().names().any(|name| variable(name).is_some());
         if let Some(word) = words.iter().find(secret) {
-            return Err(Wrong::at(
+            return Err(TextError::at(
                 word.span(),
                 "the program inherits all environment variables; read it there",
             ));

@@ -41,7 +41,7 @@ pub(super) struct Conflict<'a> {
 
 /// How urgent a change is at a gap, and until which revision; smaller is better. Requests that explain later answers
 /// come first, those with the earliest revision before others.
-pub(super) type Urgency = (u8, Revision);
+pub(super) type Priority = (u8, Revision);
 
 const NEEDED: u8 = 0;
 const POSSIBLE: u8 = 1;
@@ -71,7 +71,7 @@ impl Facts {
     }
 
     /// How well a change at a gap agrees with all answers; `None` if it contradicts one of them. `put` is the state after a put.
-    pub(super) fn urgency(&self, gap: Revision, before: Option<Slot>, put: Option<Slot>) -> Option<Urgency> {
+    pub(super) fn urgency(&self, gap: Revision, before: Option<Slot>, put: Option<Slot>) -> Option<Priority> {
         if let Some((modified, seen)) = self.seen.range(..=gap).next_back() {
             let is_value = |slot: Slot| seen.value.is_absent() || slot.value == seen.value;
             if *modified == gap && !put.is_some_and(is_value) || *modified < gap && seen.last >= gap {
@@ -82,7 +82,7 @@ impl Facts {
     }
 
     /// How a change at a gap agrees with the next answer about the key. `put` is the version after a put, or `None` for a deletion.
-    fn outlook(&self, gap: Revision, version: i64, put: Option<i64>) -> Urgency {
+    fn outlook(&self, gap: Revision, version: i64, put: Option<i64>) -> Priority {
         let later = &self.known[self.known.partition_point(|(revision, ..)| *revision <= gap)..];
         let puts = later.iter().take_while(|(_, is_put, _)| *is_put).count();
         let never = Revision::MAX;

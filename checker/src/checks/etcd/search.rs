@@ -6,7 +6,7 @@
 //! The search can also start at a revision at which the state of the store is unknown. This is a relaxation, so a short window that
 //! is impossible proves a violation, however many gaps precede it.
 
-use super::facts::Urgency;
+use super::facts::Priority;
 use super::request::{Action, Lease, Revision};
 use super::store::{Mismatch, Problem, Store};
 use super::timeline::Timeline;
@@ -44,7 +44,7 @@ pub(super) enum Outcome<'a> {
 }
 
 /// What created a revision whose request is not known.
-enum Maker<'a> {
+enum RevisionSource<'a> {
     /// The answered revocation of a lease, which may have had keys.
     Revoked(usize),
     /// A request of a group, and whether its conditions matched.
@@ -59,7 +59,7 @@ struct Choice<'a> {
     /// The group whose request fills the gap.
     group: Option<usize>,
     /// The makers that were not tried, the best one last.
-    options: Vec<Maker<'a>>,
+    options: Vec<RevisionSource<'a>>,
 }
 
 pub(super) struct Search<'t, 'a> {
@@ -155,11 +155,11 @@ impl<'t, 'a> Search<'t, 'a> {
                 self.choices.pop();
                 continue;
             };
-            if let Maker::Unknown(group, _) = maker {
+            if let RevisionSource::Unknown(group, _) = maker {
                 choice.group = Some(group);
                 self.used[group] += 1;
             }
-            let answered = if let Maker::Revoked(request) = maker { Some(request) } else { None };
+            let answered = if let RevisionSource::Revoked(request) = maker { Some(request) } else { None };
             let result = self.apply(&maker, gap).and_then(|_| self.compare(gap, answered));
             return Some((gap, result));
         }
@@ -187,55 +187,55 @@ impl<'t, 'a> Search<'t, 'a> {
     }
 
     /// Everything that can have created a revision, the best one last.
-    fn makers(&mut self, gap: Revision) -> Vec<Maker<'a>> {
+    fn makers(&mut self, gap: Revision) -> Vec<RevisionSource<'a>> {
         let (timeline, deadline) = (self.timeline, self.timeline.deadline(gap));
         let mut makers = Vec::new();
         for event in timeline.at(gap).iter().filter(|event| event.begin <= deadline) {
             if let Action::Revoke(_) = timeline.requests[event.request].action {
-                makers.push(Maker::Revoked(event.request));
+                makers.push(RevisionSource::Revoked(event.request));
             }
         }
         for group in timeline.candidates(gap) {
             let next = timeline.groups[*group].begins.get(self.used[*group]);
             if next.is_some_and(|begin| *begin <= deadline) {
-                makers.push(Maker::Unknown(*group, true));
+                makers.push(RevisionSource::Unknown(*group, true));
                 let request = &timeline.requests[timeline.groups[*group].request];
                 let is_conditional =
                     matches!(&request.action, Action::Txn(conditions, _) if !conditions.is_empty());
-                makers.extend(is_conditional.then_some(Maker::Unknown(*group, false)));
+                makers.extend(is_conditional.then_some(RevisionSource::Unknown(*group, false)));
             }
         }
         for (_, lease) in timeline.expiries.iter().take_while(|(earliest, _)| *earliest <= deadline) {
             self.expired(*lease, gap, &mut makers);
         }
-        let mut rated: Vec<(Urgency, Maker<'a>)> =
+        let mut rated: Vec<(Priority, RevisionSource<'a>)> =
             makers.into_iter().filter_map(|maker| Some((self.rate(&maker, gap)?, maker))).collect();
         rated.sort_by_key(|(urgency, _)| std::cmp::Reverse(*urgency));
         rated.into_iter().map(|(_, maker)| maker).collect()
     }
 
     /// Adds the expiry of a lease. Leases without a recorded id may have any of their keys.
-    fn expired(&mut self, lease: Lease, gap: Revision, makers: &mut Vec<Maker<'a>>) {
+    fn expired(&mut self, lease: Lease, gap: Revision, makers: &mut Vec<RevisionSource<'a>>) {
         let mut keys = if lease == Lease::Unknown { Vec::new() } else { self.store.attached(lease) };
         if lease != Lease::Unnamed {
-            makers.push(Maker::Expired(lease, keys));
+            makers.push(RevisionSource::Expired(lease, keys));
             return;
         }
-        keys.retain(|key| self.rate(&Maker::Expired(lease, vec![key]), gap).is_some());
+        keys.retain(|key| self.rate(&RevisionSource::Expired(lease, vec![key]), gap).is_some());
         if keys.len() > COMBINED_KEYS {
             self.is_exhaustive = false;
-            makers.push(Maker::Expired(lease, keys.clone()));
-            makers.extend(keys.into_iter().map(|key| Maker::Expired(lease, vec![key])));
+            makers.push(RevisionSource::Expired(lease, keys.clone()));
+            makers.extend(keys.into_iter().map(|key| RevisionSource::Expired(lease, vec![key])));
             return;
         }
         for chosen in 0..1_usize << keys.len() {
             let chosen = keys.iter().enumerate().filter(|(index, _)| chosen >> index & 1 == 1);
-            makers.push(Maker::Expired(lease, chosen.map(|(_, key)| *key).collect()));
+            makers.push(RevisionSource::Expired(lease, chosen.map(|(_, key)| *key).collect()));
         }
     }
 
     /// How urgent it is to use a maker; `None` if it cannot have created the revision.
-    fn rate(&mut self, maker: &Maker<'a>, gap: Revision) -> Option<Urgency> {
+    fn rate(&mut self, maker: &RevisionSource<'a>, gap: Revision) -> Option<Priority> {
         let mark = self.store.mark();
         let changed = self.apply(maker, gap);
         let mut urgency = Some((0, 0));
@@ -251,15 +251,15 @@ impl<'t, 'a> Search<'t, 'a> {
         urgency.filter(|_| is_possible && self.timeline.explains_reads(gap, &keys))
     }
 
-    fn apply(&mut self, maker: &Maker<'a>, gap: Revision) -> Result<Option<bool>, Mismatch<'a>> {
+    fn apply(&mut self, maker: &RevisionSource<'a>, gap: Revision) -> Result<Option<bool>, Mismatch<'a>> {
         let timeline = self.timeline;
         match maker {
-            Maker::Revoked(request) => self.store.execute(&timeline.requests[*request], true, gap),
-            Maker::Unknown(group, matched) => {
+            RevisionSource::Revoked(request) => self.store.execute(&timeline.requests[*request], true, gap),
+            RevisionSource::Unknown(group, matched) => {
                 let request = &timeline.requests[timeline.groups[*group].request];
                 self.store.execute(request, *matched, gap)
             }
-            Maker::Expired(lease, keys) => Ok(self.store.expire(*lease, keys, gap)),
+            RevisionSource::Expired(lease, keys) => Ok(self.store.expire(*lease, keys, gap)),
         }
     }
 }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::{Nanos, Operations, ValueId};
 use rustc_hash::FxHashMap;
 
-use super::facts::{Conflict, Facts, Seen, Urgency};
+use super::facts::{Conflict, Facts, Priority, Seen};
 use super::request::{Action, Answer, Found, Lease, Reply, Request, Revision, Scope, Step};
 use super::store::{Mismatch, Problem, Slot};
 
@@ -243,7 +243,7 @@ impl<'a> Timeline<'a> {
         gap: Revision,
         before: Option<Slot>,
         after: Option<Slot>,
-    ) -> Option<Urgency> {
+    ) -> Option<Priority> {
         let facts = self.keys.get(key)?;
         facts.urgency(gap, before.filter(|slot| slot.exists), after.filter(|slot| slot.exists))
     }

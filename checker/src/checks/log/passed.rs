@@ -64,7 +64,7 @@ pub(super) fn by_consumers(
 }
 
 /// A committed message that no poll returned.
-struct Gone {
+struct UnpolledMessage {
     send: Send,
     /// What shows that it was committed: its acknowledgement, or the poll of another message of its transaction.
     shown: Entry,
@@ -133,7 +133,7 @@ impl<'a> Search<'a> {
     }
 
     /// The message, if it was committed and no poll returned it.
-    fn unreturned(&self, send: Send) -> Option<Gone> {
+    fn unreturned(&self, send: Send) -> Option<UnpolledMessage> {
         if self.returned.contains(&(send.partition.0, send.value)) {
             return None;
         }
@@ -142,11 +142,11 @@ impl<'a> Search<'a> {
             Outcome::Info => *self.commits.get(&send.at)?,
             Outcome::Fail => return None,
         };
-        Some(Gone { send, shown })
+        Some(UnpolledMessage { send, shown })
     }
 
     /// The last entry that is certainly not behind a message, and the first one that is certainly not before it.
-    fn limits(&self, gone: &Gone) -> Option<(Option<Entry>, Entry)> {
+    fn limits(&self, gone: &UnpolledMessage) -> Option<(Option<Entry>, Entry)> {
         let Send { at, partition, value, .. } = gone.send;
         if let Some(entry) = gone.send.entry() {
             return Some((Some(entry), entry));
@@ -175,7 +175,7 @@ impl<'a> Search<'a> {
     }
 
     /// Whether a consumer certainly began before a message that it was not delivered.
-    fn has_begun_with_first(&self, run: &Run, gone: &Gone) -> bool {
+    fn has_begun_with_first(&self, run: &Run, gone: &UnpolledMessage) -> bool {
         let operations = self.text.operations;
         let is_older = operations.outcome(gone.send.at) == Outcome::Ok
             && self.first_consumer.is_some_and(|first| self.text.end(gone.send.at) < first);
@@ -192,7 +192,7 @@ impl<'a> Search<'a> {
         self.is_recorded && is_older && steps.any(is_of_transaction)
     }
 
-    fn describe(&self, text: Text<'_>, gone: &Gone, run: &Run) -> String {
+    fn describe(&self, text: Text<'_>, gone: &UnpolledMessage, run: &Run) -> String {
         let committed = committed(self.trace, gone.send, gone.shown, text);
         let (who, last) = (text.who(run.last.at), run.last.number);
         format!("{committed}, but no poll returned it, although {who} polled offset {last} behind it")

@@ -29,14 +29,14 @@ pub(super) struct Judge {
     entries: FxHashMap<(u64, u64), (u64, u64)>,
     committed: BTreeMap<u64, Committed>,
     applied: BTreeMap<u64, (String, String)>,
-    withdrawn: Vec<Withdrawn>,
+    withdrawn: Vec<ForgottenVote>,
     /// By term: the entries of earlier terms that followers acknowledged to its leader.
     matched: BTreeMap<u64, Vec<Matched>>,
     anomalies: Vec<Anomaly>,
 }
 
 /// Within a term a node forgot that it voted for itself.
-struct Withdrawn {
+struct ForgottenVote {
     term: u64,
     node: String,
     anomaly: Anomaly,
@@ -126,7 +126,9 @@ impl Judge {
             let what = format!("voted for {} in term {term}, then for {to}", before.unwrap_or_default());
             let anomaly = anomaly(node, "second-vote", &what);
             match vote {
-                None if before == Some(&name) => self.withdrawn.push(Withdrawn { term, node: name, anomaly }),
+                None if before == Some(&name) => {
+                    self.withdrawn.push(ForgottenVote { term, node: name, anomaly })
+                }
                 _ => self.report(anomaly),
             }
         }
@@ -148,7 +150,7 @@ impl Judge {
     /// A candidate that learns of another leader may forget its own vote: it did not elect a leader, and a
     /// second leader would need another node that voted for both.
     fn withdrawn_votes_did_not_count(&mut self) {
-        for Withdrawn { term, node, anomaly } in std::mem::take(&mut self.withdrawn) {
+        for ForgottenVote { term, node, anomaly } in std::mem::take(&mut self.withdrawn) {
             if self.leaders.get(&term).is_none_or(|leader| *leader == node) {
                 self.report(anomaly);
             }

@@ -36,12 +36,12 @@ impl Simulation {
         simulation
     }
 
-    fn operation(&mut self, (kind, fate, before, after): Draw) {
+    fn operation(&mut self, (kind, result, before, after): Draw) {
         self.pass(STEP);
         let step = self.rows.operations.len() as u64;
         let outcome =
-            [Outcome::Ok, Outcome::Ok, Outcome::Ok, Outcome::Info, Outcome::Fail][usize::from(fate) % 5];
-        let has_effect = outcome == Outcome::Ok || outcome == Outcome::Info && fate % 2 == 0;
+            [Outcome::Ok, Outcome::Ok, Outcome::Ok, Outcome::Info, Outcome::Fail][usize::from(result) % 5];
+        let has_effect = outcome == Outcome::Ok || outcome == Outcome::Info && result % 2 == 0;
         let (call, answer) = if kind % 2 == 0 {
             let message = step as i64;
             self.messages.extend(has_effect.then_some(message));

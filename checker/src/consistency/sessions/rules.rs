@@ -126,7 +126,7 @@ fn newest(trace: &Trace, before: Option<(WriteId, u32)>, next: (WriteId, u32)) -
 }
 
 /// The links of the pasts, by session and key.
-type Pasts = FxHashMap<(u32, u32), Vec<LinkId>>;
+type SessionLinks = FxHashMap<(u32, u32), Vec<LinkId>>;
 
 /// Claims that a write is not older than the earlier accesses of its session, and that sessions which saw the
 /// write read no older values of other keys.
@@ -136,7 +136,7 @@ fn others(
     meter: &mut Meter,
     accessed: impl Fn(&Access) -> Option<WriteId>,
 ) -> Result<(), Limit> {
-    let mut pasts = Pasts::default();
+    let mut pasts = SessionLinks::default();
     let mut sessions_of_key: Vec<Vec<u32>> = vec![Vec::new(); trace.keys.len()];
     for (session, accesses) in trace.sessions.iter().enumerate() {
         let session = session as u32;
@@ -166,7 +166,7 @@ fn others(
 
 struct Observations<'a> {
     trace: &'a Trace,
-    pasts: &'a Pasts,
+    pasts: &'a SessionLinks,
     /// The sessions with a past of a key.
     sessions_of_key: &'a [Vec<u32>],
 }

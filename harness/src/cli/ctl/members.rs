@@ -11,17 +11,17 @@ use crate::exit::Failure;
 
 /// A new member, and its peer address.
 #[derive(Clone, Debug)]
-pub(super) struct Newcomer {
+pub(super) struct NewMember {
     id: String,
     address: Option<SocketAddr>,
 }
 
-pub(super) fn newcomer(text: &str) -> Result<Newcomer, String> {
+pub(super) fn new_member(text: &str) -> Result<NewMember, String> {
     let Some((id, address)) = text.split_once('=') else {
-        return Ok(Newcomer { id: text.to_owned(), address: None });
+        return Ok(NewMember { id: text.to_owned(), address: None });
     };
     let parsed = address.parse().map_err(|_| format!("`{address}` is no address such as 127.0.0.1:7004"))?;
-    Ok(Newcomer { id: id.to_owned(), address: Some(parsed) })
+    Ok(NewMember { id: id.to_owned(), address: Some(parsed) })
 }
 
 #[derive(Debug, Deserialize)]
@@ -101,7 +101,7 @@ pub(super) async fn list(nodes: &Nodes, json: bool) -> anyhow::Result<u8> {
     Ok(exit::VALID)
 }
 
-pub(super) async fn add(nodes: &Nodes, new: &Newcomer, json: bool) -> anyhow::Result<u8> {
+pub(super) async fn add(nodes: &Nodes, new: &NewMember, json: bool) -> anyhow::Result<u8> {
     let answer = change_when_possible(nodes, &json!({ "add": { &new.id: new.address } })).await?;
     done(&answer, json, &format!("{} is a learner; `promote {}` makes it a voter", new.id, new.id))
 }
@@ -117,7 +117,7 @@ pub(super) async fn remove(nodes: &Nodes, id: &str, json: bool) -> anyhow::Resul
 }
 
 /// Continues an earlier attempt where it ended.
-pub(super) async fn replace(nodes: &Nodes, old: &str, new: &Newcomer, json: bool) -> anyhow::Result<u8> {
+pub(super) async fn replace(nodes: &Nodes, old: &str, new: &NewMember, json: bool) -> anyhow::Result<u8> {
     let before: Members = serde_json::from_value(members(nodes).await?)?;
     let said = format!("{} has replaced {old}, whose process can be stopped", new.id);
     if before.votes(&new.id) && !before.has(old) {
@@ -195,9 +195,9 @@ mod tests {
 
     #[test]
     fn new_member_may_have_an_address() {
-        let named = newcomer("n4=127.0.0.1:7004").expect("a newcomer");
+        let named = new_member("n4=127.0.0.1:7004").expect("a newcomer");
         assert_eq!((named.id.as_str(), named.address), ("n4", "127.0.0.1:7004".parse().ok()));
-        assert_eq!(newcomer("n4").expect("a newcomer").address, None);
-        assert!(newcomer("n4=here").is_err());
+        assert_eq!(new_member("n4").expect("a newcomer").address, None);
+        assert!(new_member("n4=here").is_err());
     }
 }

@@ -49,8 +49,8 @@ enum Command {
     /// Add a learner: a node that receives the log and does not vote
     Add {
         /// Its name, with its peer address unless all nodes know it: n4=127.0.0.1:7004
-        #[arg(value_name = "ID[=ADDR]", value_parser = members::newcomer)]
-        member: members::Newcomer,
+        #[arg(value_name = "ID[=ADDR]", value_parser = members::new_member)]
+        member: members::NewMember,
     },
     /// Make a learner a voter as soon as it has caught up
     Promote {
@@ -67,8 +67,8 @@ enum Command {
         /// The old member
         old: String,
         /// The new member
-        #[arg(value_name = "ID[=ADDR]", value_parser = members::newcomer)]
-        new: members::Newcomer,
+        #[arg(value_name = "ID[=ADDR]", value_parser = members::new_member)]
+        new: members::NewMember,
     },
     /// Transfer leadership to another node
     Transfer {

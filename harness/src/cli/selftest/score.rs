@@ -112,7 +112,7 @@ impl Score {
 }
 
 /// What to measure.
-pub(super) struct Wanted<'a> {
+pub(super) struct Measurement<'a> {
     pub(super) file: &'a Path,
     pub(super) page: Option<&'a Path>,
     pub(super) efforts: &'a [Effort],
@@ -126,7 +126,7 @@ pub(super) struct Wanted<'a> {
 }
 
 /// Makes the runs that are missing in the file, and writes the page.
-pub(super) fn measure(wanted: &Wanted<'_>) -> anyhow::Result<u8> {
+pub(super) fn measure(wanted: &Measurement<'_>) -> anyhow::Result<u8> {
     let environment = environment::describe();
     let mut score = if wanted.file.exists() {
         Score { environment, ..read_json(wanted.file)? }
@@ -164,7 +164,7 @@ struct Planned {
     seed: u64,
 }
 
-impl Wanted<'_> {
+impl Measurement<'_> {
     /// The runs that the file lacks. Directed runs are made for mutants that the other runs did not detect.
     fn missing(&self, score: &Score, efforts: &[Effort]) -> Vec<Planned> {
         let variants = || self.variants.iter().map(|variant| variant.mutant);
@@ -248,7 +248,7 @@ mod tests {
         let variant = |mutant, is_safe| Variant { mutant, title: "", is_safe };
         let variants = [variant(None, true), variant(Some("A1"), false), variant(Some("A2"), false)];
         let efforts = [Effort::Default, Effort::Directed];
-        let wanted = Wanted {
+        let wanted = Measurement {
             file: Path::new(""),
             page: None,
             efforts: &efforts,
@@ -286,7 +286,7 @@ mod tests {
         let (file, page) = (dir.path().join("score.json"), dir.path().join("page.md"));
         let shown = &["A1", "A2"].map(|id| Variant { mutant: Some(id), title: "", is_safe: false });
         let (file, variants, seeds) = (&file, &shown[..1], 1..2);
-        measure(&Wanted {
+        measure(&Measurement {
             file,
             page: Some(&page),
             efforts: &[],

@@ -13,7 +13,7 @@ use workloads::Completion;
 use super::bug::Bug;
 use super::object::Object;
 use super::observers::{Effects, Observers};
-use super::tested::{Exchange, Tested};
+use super::tested::{Exchange, TestedClient};
 use crate::run::cluster::RunCluster;
 
 /// Longer than any client waits.
@@ -72,7 +72,7 @@ impl Fault {
 }
 
 /// What one write under a fault showed.
-pub(super) enum Shown {
+pub(super) enum WriteResult {
     Correct(Exchange),
     Bug {
         bug: Bug,
@@ -97,7 +97,7 @@ pub(super) struct Testbed<'a> {
     cluster: &'a RunCluster,
     home: NodeId,
     object: Object,
-    tested: Tested,
+    tested: TestedClient,
     pub(super) observers: Observers,
     link: ClientLink,
     /// The last number that was used for a key or a value.
@@ -113,7 +113,7 @@ impl<'a> Testbed<'a> {
         cluster: &'a RunCluster,
         home: NodeId,
         object: Object,
-        tested: Tested,
+        tested: TestedClient,
         observers: Observers,
         last: i64,
     ) -> Self {
@@ -144,10 +144,10 @@ impl<'a> Testbed<'a> {
     }
 
     /// Writes under a fault. The client has just succeeded, so that it has a connection if it keeps any.
-    pub(super) async fn write_under(&mut self, fault: Fault) -> anyhow::Result<Shown> {
+    pub(super) async fn write_under(&mut self, fault: Fault) -> anyhow::Result<WriteResult> {
         if let Some(exchange) = self.recover().await? {
             let seen = format!("it did not succeed within {} s", RECOVERY_LIMIT.as_secs());
-            return Ok(Shown::Bug { bug: Bug::NotRecovered, exchange, seen });
+            return Ok(WriteResult::Bug { bug: Bug::NotRecovered, exchange, seen });
         }
         let shown = match fault {
             Fault::LostReply | Fault::Reset => self.lose_reply(fault == Fault::Reset).await?,
@@ -155,9 +155,9 @@ impl<'a> Testbed<'a> {
             Fault::Refused => self.refuse().await?,
         };
         Ok(match shown {
-            Shown::Correct(exchange @ Exchange { problem: Some(_), .. }) => {
+            WriteResult::Correct(exchange @ Exchange { problem: Some(_), .. }) => {
                 let seen = exchange.problem.clone().unwrap_or_default();
-                Shown::Bug { bug: Bug::Protocol, exchange, seen }
+                WriteResult::Bug { bug: Bug::Protocol, exchange, seen }
             }
             other => other,
         })
@@ -180,14 +180,14 @@ impl<'a> Testbed<'a> {
     }
 
     /// The write takes effect and its reply is lost. Another client overwrites the value before the tested one gives up.
-    async fn lose_reply(&mut self, is_reset: bool) -> anyhow::Result<Shown> {
+    async fn lose_reply(&mut self, is_reset: bool) -> anyhow::Result<WriteResult> {
         let (key, first, second) = (self.next(), self.next(), self.next());
         let key = self.object.key(key);
         let (exchange, lost) = self.write_without_reply(&key, first, second, is_reset).await?;
         let Some(lost) = lost else {
             // Perhaps the client connects for each operation.
             self.delay = self.tested.timeout() / DELAY_PART;
-            return Ok(Shown::Nothing("the reply could not be separated from the write".to_owned()));
+            return Ok(WriteResult::Nothing("the reply could not be separated from the write".to_owned()));
         };
         let effects = match lost {
             Lost::Overwritten if self.counts_effects => self.observers.effects(&key, first, second).await,
@@ -196,16 +196,16 @@ impl<'a> Testbed<'a> {
         let seen = format!("another client had read {first} before this answer");
         Ok(match exchange.completion {
             _ if effects == Effects::Two => {
-                Shown::Bug { bug: Bug::SentTwice, exchange, seen: self.seen_twice(first, second) }
+                WriteResult::Bug { bug: Bug::SentTwice, exchange, seen: self.seen_twice(first, second) }
             }
             _ if self.tested.is_too_late(&exchange) => {
-                Shown::Bug { bug: Bug::NoAnswer, exchange, seen: String::new() }
+                WriteResult::Bug { bug: Bug::NoAnswer, exchange, seen: String::new() }
             }
-            Completion::Fail(_) => Shown::Bug { bug: Bug::FailedButApplied, exchange, seen },
-            _ if self.counts_effects && effects == Effects::Unknown => {
-                Shown::Nothing("another client could not overwrite the value on all nodes in time".to_owned())
-            }
-            _ => Shown::Correct(exchange),
+            Completion::Fail(_) => WriteResult::Bug { bug: Bug::FailedButApplied, exchange, seen },
+            _ if self.counts_effects && effects == Effects::Unknown => WriteResult::Nothing(
+                "another client could not overwrite the value on all nodes in time".to_owned(),
+            ),
+            _ => WriteResult::Correct(exchange),
         })
     }
 
@@ -253,7 +253,7 @@ impl<'a> Testbed<'a> {
     }
 
     /// The request is held and then discarded, at once or after the client has given up.
-    async fn lose_request(&mut self, hangs: bool) -> anyhow::Result<Shown> {
+    async fn lose_request(&mut self, hangs: bool) -> anyhow::Result<WriteResult> {
         let (key, value) = (self.next(), self.next());
         let (key, limit) = (self.object.key(key), self.tested.timeout());
         let request = self.object.write(&key, value);
@@ -271,19 +271,19 @@ impl<'a> Testbed<'a> {
     }
 
     /// The client gets an address that refuses connections.
-    async fn refuse(&mut self) -> anyhow::Result<Shown> {
+    async fn refuse(&mut self) -> anyhow::Result<WriteResult> {
         let (key, value) = (self.next(), self.next());
         let key = self.object.key(key);
         let refusal = self.cluster.refusal(&self.home)?;
-        let mut refused = Tested::new(self.cluster.refused(&self.home, &refusal).await?)?;
+        let mut refused = TestedClient::new(self.cluster.refused(&self.home, &refusal).await?)?;
         let exchange = refused.invoke(&self.object.write(&key, value)).await?;
         self.compared(exchange, &key, value).await
     }
 
     /// Compares an answer with the effect of a write that did not arrive, unless the client sent it again.
-    async fn compared(&mut self, exchange: Exchange, key: &str, value: i64) -> anyhow::Result<Shown> {
+    async fn compared(&mut self, exchange: Exchange, key: &str, value: i64) -> anyhow::Result<WriteResult> {
         if self.tested.is_too_late(&exchange) {
-            return Ok(Shown::Bug { bug: Bug::NoAnswer, exchange, seen: String::new() });
+            return Ok(WriteResult::Bug { bug: Bug::NoAnswer, exchange, seen: String::new() });
         }
         let found = match exchange.completion {
             Completion::Ok(_) if !self.observers.see(key, value, VISIBLE_LIMIT).await => {
@@ -295,8 +295,8 @@ impl<'a> Testbed<'a> {
             _ => None,
         };
         Ok(match found {
-            Some((bug, seen)) => Shown::Bug { bug, exchange, seen },
-            None => Shown::Correct(exchange),
+            Some((bug, seen)) => WriteResult::Bug { bug, exchange, seen },
+            None => WriteResult::Correct(exchange),
         })
     }
 }

@@ -8,13 +8,13 @@ use workloads::{Completion, Feature, Guard, Request, Step};
 
 use super::bug::Bug;
 use super::output::Output;
-use super::tested::{Exchange, Tested};
+use super::tested::{Exchange, TestedClient};
 use crate::plan::own_workload;
 
 /// Calls each function, and prints the exchanges; returns the number of wrong answers.
 pub(super) async fn call_all(
     offered: &[Feature],
-    tested: &mut Tested,
+    tested: &mut TestedClient,
     output: &Output<'_>,
 ) -> anyhow::Result<usize> {
     let mut wrong = 0;
@@ -31,7 +31,11 @@ pub(super) async fn call_all(
 }
 
 /// Calls a function until it answers as expected, as long as it has no effect before.
-async fn answered(request: &Request, expected: &Expected, tested: &mut Tested) -> anyhow::Result<Exchange> {
+async fn answered(
+    request: &Request,
+    expected: &Expected,
+    tested: &mut TestedClient,
+) -> anyhow::Result<Exchange> {
     let had_no_effect = |exchange: &Exchange| match &exchange.completion {
         // A compare-and-set that did not match, or an empty queue.
         Completion::Ok(answer) => request.is_read() || *answer == false || answer.is_null(),

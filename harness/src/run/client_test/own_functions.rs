@@ -14,7 +14,7 @@ use workloads::{Completion, Invocation, Request, Workload};
 
 use super::bug::Bug;
 use super::output::Output;
-use super::tested::{Exchange, Tested};
+use super::tested::{Exchange, TestedClient};
 use crate::plan::own_workload;
 
 /// The operations of a workload that are tried, at least and at most.
@@ -27,7 +27,7 @@ const KEYS: &str = "k9000";
 /// Calls the functions of all workloads that the client supports, and prints the exchanges; returns the number of wrong answers.
 pub(super) async fn call_all(
     system: &System,
-    tested: &mut Tested,
+    tested: &mut TestedClient,
     output: &Output<'_>,
 ) -> anyhow::Result<usize> {
     let mut wrong = 0;
@@ -59,7 +59,7 @@ struct Called {
 }
 
 /// Performs operations on keys that begin with `prefix`.
-async fn call(workload: &dyn Workload, prefix: &str, tested: &mut Tested) -> anyhow::Result<Called> {
+async fn call(workload: &dyn Workload, prefix: &str, tested: &mut TestedClient) -> anyhow::Result<Called> {
     let (mut exchanges, mut observed) = (BTreeMap::<_, Exchange>::new(), Observed::default());
     let (clock, mut operations) = (Clock::start(), Vec::new());
     for i in 0..MOST {

@@ -6,7 +6,7 @@ use workloads::{Completion, Feature};
 use super::bug::Bug;
 use super::object::Object;
 use super::output::Output;
-use super::tested::{Exchange, Tested};
+use super::tested::{Exchange, TestedClient};
 
 /// The value that another run must not see.
 const VALUE: i64 = 7;
@@ -14,8 +14,8 @@ const VALUE: i64 = 7;
 /// Writes to each kind of object, and lets a client of another run read the same one; returns the number of bugs.
 pub(super) async fn test(
     offered: &[Feature],
-    tested: &mut Tested,
-    other: &mut Tested,
+    tested: &mut TestedClient,
+    other: &mut TestedClient,
     output: &Output<'_>,
 ) -> anyhow::Result<usize> {
     let mut bugs = 0;
@@ -44,7 +44,7 @@ pub(super) async fn test(
 }
 
 /// Waits until a client reads the value; returns whether it did.
-async fn shown(client: &mut Tested, object: Object, key: &str) -> anyhow::Result<bool> {
+async fn shown(client: &mut TestedClient, object: Object, key: &str) -> anyhow::Result<bool> {
     let has_value = |exchange: &Exchange| matches!(&exchange.completion, Completion::Ok(answer) if object.values(answer).contains(&VALUE));
     Ok(has_value(&client.repeat(&object.read(key), has_value).await?))
 }

@@ -36,12 +36,12 @@ impl Exchange {
 }
 
 /// A client as a worker of a run has it: another one follows after an operation that did not succeed.
-pub(super) struct Tested {
+pub(super) struct TestedClient {
     connector: Connector,
     client: Box<dyn Client>,
 }
 
-impl Tested {
+impl TestedClient {
     pub(super) fn new(connector: Connector) -> anyhow::Result<Self> {
         Ok(Self { client: connector.client()?, connector })
     }

@@ -34,7 +34,7 @@ type PeerAddresses = BTreeMap<NodeId, SocketAddr>;
 
 /// The addresses of a cluster.
 pub(super) struct Network {
-    pub(super) listens: BTreeMap<NodeId, Listens>,
+    pub(super) listens: BTreeMap<NodeId, ListenAddresses>,
     /// For clients, through the links.
     pub(super) endpoints: BTreeMap<NodeId, SocketAddr>,
     /// For the harness, which bypasses the links.
@@ -54,8 +54,10 @@ impl Network {
     ) -> anyhow::Result<Self> {
         let ports = target.system().map(System::ports);
         let address = |i, node| links.address(node).unwrap_or_else(|| block.node(i));
-        let listens: BTreeMap<NodeId, Listens> =
-            (0..).zip(nodes).map(|(i, node)| (node.clone(), Listens::at(address(i, node), ports))).collect();
+        let listens: BTreeMap<NodeId, ListenAddresses> = (0..)
+            .zip(nodes)
+            .map(|(i, node)| (node.clone(), ListenAddresses::at(address(i, node), ports)))
+            .collect();
         let mut network =
             Self { listens, endpoints: BTreeMap::new(), direct: BTreeMap::new(), peers: BTreeMap::new() };
         match ports {
@@ -75,8 +77,10 @@ impl Network {
             let found = found.min_by_key(SocketAddr::is_ipv6);
             all.insert(node.clone(), found.with_context(|| format!("{node}: {address} has no IP address"))?);
         }
-        let listens =
-            all.iter().map(|(node, at)| (node.clone(), Listens { clients: *at, peers: *at })).collect();
+        let listens = all
+            .iter()
+            .map(|(node, at)| (node.clone(), ListenAddresses { clients: *at, peers: *at }))
+            .collect();
         let mut network =
             Self { listens, endpoints: all.clone(), direct: all.clone(), peers: BTreeMap::new() };
         network.share(all);
@@ -167,7 +171,7 @@ impl Network {
 
 /// A link for each ordered pair of nodes.
 async fn pairs(
-    listens: &BTreeMap<NodeId, Listens>,
+    listens: &BTreeMap<NodeId, ListenAddresses>,
     links: &Links,
 ) -> anyhow::Result<BTreeMap<NodeId, PeerAddresses>> {
     let mut all = BTreeMap::new();
@@ -257,12 +261,12 @@ pub(crate) enum Side {
 
 /// The addresses on which a node listens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Listens {
+pub(crate) struct ListenAddresses {
     pub(crate) clients: SocketAddr,
     pub(crate) peers: SocketAddr,
 }
 
-impl Listens {
+impl ListenAddresses {
     /// Those of the node with this IP address.
     pub(crate) fn at(address: Ipv4Addr, ports: Option<&Ports>) -> Self {
         let fixed = ports.map(|ports| (ports.clients[0], *ports.peers.first().unwrap_or(&ports.clients[0])));

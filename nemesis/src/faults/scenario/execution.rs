@@ -8,7 +8,7 @@ use tokio::sync::OwnedMutexGuard;
 
 use super::script::{LinkChange, MemberChange, ProcessChange, Script, Side, Span, Step, Way};
 use crate::cluster::operate;
-use crate::fault::{Activity, FaultError, LOOK_INTERVAL, list};
+use crate::fault::{Activity, FaultError, POLL_INTERVAL, list};
 use crate::links::{FaultId, Rule};
 use crate::members::reconfiguration;
 use crate::network::affected_links::all_links;
@@ -452,7 +452,7 @@ impl Context<'_> {
 
     /// Waits for the next poll; an error with the reason for it when the time is over.
     async fn wait(self, reason: impl FnOnce() -> String) -> Result<(), FaultError> {
-        if self.activity.lasts(LOOK_INTERVAL).await {
+        if self.activity.lasts(POLL_INTERVAL).await {
             Ok(())
         } else {
             Err(FaultError::NotApplicable(format!("{}, and the time was over", reason())))

@@ -30,7 +30,7 @@ pub(super) fn frame(framing: Framing, message: &[u8]) -> Vec<u8> {
 
 /// A message that was taken out of the stream.
 #[derive(Debug)]
-struct Aside {
+struct HeldMessage {
     message: Vec<u8>,
     /// The latest time at which it is sent.
     due: Instant,
@@ -69,14 +69,14 @@ pub(super) struct Messages {
     /// The beginning of an incomplete message.
     begun: Vec<u8>,
     /// In the order in which they were taken out.
-    aside: VecDeque<Aside>,
+    aside: VecDeque<HeldMessage>,
     /// The framing does not match.
     unknown: bool,
 }
 
 /// The result of received bytes.
 #[derive(Debug, Default)]
-pub(super) struct Going {
+pub(super) struct Forwarded {
     /// The bytes to send.
     pub(super) bytes: Vec<u8>,
     /// The number of affected messages.
@@ -95,10 +95,10 @@ impl Messages {
     }
 
     /// Processes received bytes.
-    pub(super) fn take(&mut self, bytes: &[u8], odds: Odds, rng: &mut Pcg64) -> Going {
+    pub(super) fn take(&mut self, bytes: &[u8], odds: Odds, rng: &mut Pcg64) -> Forwarded {
         let (preamble, bytes) = bytes.split_at(self.preamble_left.min(bytes.len()));
         self.preamble_left -= preamble.len();
-        let mut going = Going { bytes: preamble.to_vec(), hit: 0 };
+        let mut going = Forwarded { bytes: preamble.to_vec(), hit: 0 };
         self.begun.extend(bytes);
         let begun = std::mem::take(&mut self.begun);
         let mut rest = &begun[..];
@@ -116,7 +116,7 @@ impl Messages {
 
     /// The messages that are due.
     pub(super) fn due(&mut self, now: Instant) -> Vec<u8> {
-        self.let_go(|aside| aside.due <= now)
+        self.release(|aside| aside.due <= now)
     }
 
     /// The time at which the next delayed message is due.
@@ -131,7 +131,7 @@ impl Messages {
 
     /// All remaining bytes at the end of the stream, with their times.
     pub(super) fn finish(&mut self) -> Vec<(Vec<u8>, Option<Instant>)> {
-        let mut left: Vec<Aside> = self.aside.drain(..).collect();
+        let mut left: Vec<HeldMessage> = self.aside.drain(..).collect();
         left.sort_by_key(|aside| aside.due);
         let messages = left.into_iter().map(|aside| (aside.message, Some(aside.due)));
         let begun = std::mem::take(&mut self.begun);
@@ -146,14 +146,14 @@ impl Messages {
         bytes.split_at_checked(whole).filter(|_| !self.unknown)
     }
 
-    fn meet(&mut self, message: &[u8], odds: Odds, rng: &mut Pcg64, going: &mut Going) {
+    fn meet(&mut self, message: &[u8], odds: Odds, rng: &mut Pcg64, going: &mut Forwarded) {
         let outcome = Outcome::draw(odds, rng);
         going.hit += usize::from(outcome != Outcome::Passes);
         match outcome {
             Outcome::Lost => {}
             Outcome::Swapped | Outcome::Late => {
                 let due = Instant::now() + odds.late_by.max(Duration::from_millis(1));
-                self.aside.push_back(Aside {
+                self.aside.push_back(HeldMessage {
                     message: message.to_vec(),
                     due,
                     swapped: outcome == Outcome::Swapped,
@@ -162,12 +162,12 @@ impl Messages {
             Outcome::Passes | Outcome::Repeated => {
                 let times = if outcome == Outcome::Repeated { 2 } else { 1 };
                 going.bytes.extend(message.repeat(times));
-                going.bytes.extend(self.let_go(|aside| aside.swapped));
+                going.bytes.extend(self.release(|aside| aside.swapped));
             }
         }
     }
 
-    fn let_go(&mut self, goes: impl Fn(&Aside) -> bool) -> Vec<u8> {
+    fn release(&mut self, goes: impl Fn(&HeldMessage) -> bool) -> Vec<u8> {
         if !self.aside.iter().any(&goes) {
             return Vec::new();
         }

@@ -23,7 +23,7 @@ use tokio::time::{Instant, timeout};
 use super::messages::frame;
 use super::series::{Arrival, END, LABEL_BYTES, OpenSeries, Series, SeriesProbe, read_label};
 use super::serve_each;
-use crate::process::registry::Loan;
+use crate::process::registry::BorrowedAddress;
 use crate::{Link, Registry};
 
 /// A number that no probe has.
@@ -80,7 +80,7 @@ struct ProbeConnection {
     /// The number of the next probe.
     next: usize,
     stream: TcpStream,
-    _loan: Loan,
+    _loan: BorrowedAddress,
 }
 
 /// The state of a probe connection whose near end is open.
@@ -207,7 +207,7 @@ async fn connect(
     link: &Link,
     proxy: SocketAddr,
     registry: &Registry,
-) -> io::Result<Option<(TcpStream, Loan)>> {
+) -> io::Result<Option<(TcpStream, BorrowedAddress)>> {
     let socket = TcpSocket::new_v4()?;
     socket.set_nodelay(true)?;
     socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;

@@ -43,7 +43,7 @@ struct Case {
 
 /// The order that counts beside sends and polls.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Beside {
+enum ExtraOrder {
     Nothing,
     Processes,
     Time,
@@ -115,7 +115,7 @@ impl Case {
     }
 
     /// Whether all events can have happened in some order.
-    fn has_order(&self, beside: Beside) -> bool {
+    fn has_order(&self, beside: ExtraOrder) -> bool {
         // For every event a bit set of its successors. A transaction has an event for its invocation, one for
         // each part, and one for its commit.
         let mut later = vec![0_u64; 64];
@@ -152,7 +152,8 @@ impl Case {
             let transaction = &self.transactions[one];
             for (other, (call, _)) in self.stamps.iter().enumerate() {
                 let is_next = one < other && transaction.process == self.transactions[other].process;
-                let is_later = beside >= Beside::Processes && is_next || beside == Beside::Time && end < call;
+                let is_later =
+                    beside >= ExtraOrder::Processes && is_next || beside == ExtraOrder::Time && end < call;
                 if transaction.outcome == Outcome::Ok && is_later {
                     order((one, commit), (other, begin));
                 }
@@ -200,7 +201,7 @@ proptest! {
     #[test]
     fn cycle_is_found_exactly_when_no_order_exists(transactions in transactions()) {
         let case = Case::new(transactions);
-        let impossible = [(Beside::Nothing, ""), (Beside::Processes, "-process"), (Beside::Time, "-realtime")];
+        let impossible = [(ExtraOrder::Nothing, ""), (ExtraOrder::Processes, "-process"), (ExtraOrder::Time, "-realtime")];
         let expected = impossible.into_iter().find(|(beside, _)| !case.has_order(*beside));
         let found = case.found().map(|anomaly| anomaly.kind);
         match (&found, expected) {

@@ -26,7 +26,7 @@ pub(super) enum Reason {
     /// There is no deadline.
     None,
     /// A value below it was removed.
-    Below(Span),
+    ValuesBelow(Span),
     /// A remove found nothing.
     Empty(Interval),
     /// The stack would be stuck with these values.
@@ -42,7 +42,7 @@ pub(super) fn of_unremoved(spans: &Spans<'_>, poller: &mut Poller<'_>) -> Result
     poller.check()?;
     sort_by_number(&mut removed, |at| span(&at).insert_end);
     let mut removed = removed.iter().map(span).peekable();
-    let mut below = Below::default();
+    let mut below = ValuesBelow::default();
     let empty_removes = EmptyRemoves::new(spans.empty_removes());
     let mut deadlines = Vec::with_capacity(unremoved.len());
     for at in unremoved {
@@ -58,7 +58,7 @@ pub(super) fn of_unremoved(spans: &Spans<'_>, poller: &mut Poller<'_>) -> Result
 }
 
 fn earlier(unremoved: u32, below: Option<&Span>, empty: Option<&Interval>) -> Deadline {
-    let below = below.map(|below| (below.remove_end, Reason::Below(*below)));
+    let below = below.map(|below| (below.remove_end, Reason::ValuesBelow(*below)));
     let empty = empty.map(|empty| (empty.end, Reason::Empty(*empty)));
     let first = below.into_iter().chain(empty).min_by_key(|(time, _)| *time);
     let (time, reason) = first.unwrap_or((u64::MAX, Reason::None));
@@ -77,7 +77,7 @@ pub(super) fn missed(spans: &Spans<'_>, deadlines: &[Deadline]) -> Option<Vec<u3
     for deadline in &deadlines[..=rank] {
         match &deadline.reason {
             Reason::None => {}
-            Reason::Below(below) => values.push(*below),
+            Reason::ValuesBelow(below) => values.push(*below),
             Reason::Empty(empty) => empty_removes.push(empty.id),
             Reason::Stuck(others) => values.extend(others),
         }
@@ -88,9 +88,9 @@ pub(super) fn missed(spans: &Spans<'_>, deadlines: &[Deadline]) -> Option<Vec<u3
 /// Values that are certainly below the next push, by the start of their pop. A value whose pop starts later
 /// than another's is kept only if its pop also ends later.
 #[derive(Default)]
-struct Below(BTreeMap<u64, Span>);
+struct ValuesBelow(BTreeMap<u64, Span>);
 
-impl Below {
+impl ValuesBelow {
     fn add(&mut self, span: &Span) {
         let later = self.0.range(span.remove_start..).next();
         if later.is_some_and(|(_, later)| later.remove_end <= span.remove_end) {
@@ -150,7 +150,7 @@ mod tests {
     #[test]
     fn first_value_to_leave_is_known() {
         let pops = [(5, 9), (3, 12), (7, 8), (2, 4), (7, 20), (4, 7), (10, 11), (1, 30)];
-        let mut below = Below::default();
+        let mut below = ValuesBelow::default();
         for count in 1..=pops.len() {
             below.add(&removed(pops[count - 1]));
             for time in 0..12 {

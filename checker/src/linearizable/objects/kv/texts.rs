@@ -22,20 +22,20 @@ pub(crate) enum Text {
 #[derive(Debug)]
 pub(super) struct Texts<'a> {
     /// Every observed or expected string, in byte order.
-    observed: Vec<Headed<'a>>,
+    observed: Vec<SortKey<'a>>,
     /// The state that each value leads to; `None` for values that are not strings.
     texts: Vec<Option<Text>>,
 }
 
 /// A string after its first bytes as a number; pairs compare like the strings alone.
-type Headed<'a> = (u64, &'a [u8]);
+type SortKey<'a> = (u64, &'a [u8]);
 
 impl<'a> Texts<'a> {
     /// The strings of a history in which some values are observed.
     pub(super) fn new(values: &'a Values, is_observed: &[bool]) -> Self {
         let strings = || (0..values.len()).map(|id| values.str(ValueId(id as u32)).map(str::as_bytes));
         let observed = strings().zip(is_observed).filter(|(_, is_observed)| **is_observed);
-        let mut observed: Vec<Headed<'_>> =
+        let mut observed: Vec<SortKey<'_>> =
             observed.filter_map(|(string, _)| string.map(|string| (head(string), string))).collect();
         observed.sort_unstable();
         let mut object = Self { observed, texts: Vec::new() };
@@ -45,7 +45,7 @@ impl<'a> Texts<'a> {
 
     /// The memory that it uses, in bytes.
     pub(super) fn bytes(&self) -> u64 {
-        (self.observed.capacity() * size_of::<Headed<'_>>()
+        (self.observed.capacity() * size_of::<SortKey<'_>>()
             + self.texts.capacity() * size_of::<Option<Text>>()) as u64
     }
 

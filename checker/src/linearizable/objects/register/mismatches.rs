@@ -33,7 +33,7 @@ pub(super) fn leave_out_fitting(calls: &mut Vec<RegisterCall>, start: ValueId) {
     if !calls.iter().any(is_mismatch) {
         return;
     }
-    let (sources, shown) = (sources(calls, start), Shown::of(calls));
+    let (sources, shown) = (sources(calls, start), SeenValues::of(calls));
     let fits = |call: &RegisterCall| {
         let Some(excluded) = expected(call) else { return false };
         let Some(source) = sources.get(&excluded) else { return true };
@@ -118,7 +118,7 @@ pub(super) fn has_result(call: &RegisterCall) -> bool {
 }
 
 /// The values that completed operations have seen or written.
-struct Shown(Vec<Latest>);
+struct SeenValues(Vec<Latest>);
 
 /// Of all operations up to one end, the latest start, and the latest of an operation with another value.
 #[derive(Clone, Copy)]
@@ -129,7 +129,7 @@ struct Latest {
     other: Option<Nanos>,
 }
 
-impl Shown {
+impl SeenValues {
     fn of(calls: &[RegisterCall]) -> Self {
         let shown = |call: &RegisterCall| Some((call.end()?, call.start, written(call).or(observes(call))?));
         let mut all: Vec<_> = calls.iter().filter(|call| has_result(call)).filter_map(shown).collect();

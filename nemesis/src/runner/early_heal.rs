@@ -49,22 +49,22 @@ impl Served {
 
 /// The faults that can be healed early.
 #[derive(Debug, Default)]
-pub(super) struct Relief {
+pub(super) struct EarlyHeal {
     active: watch::Sender<usize>,
     /// How often their healing was requested.
     requests: watch::Sender<u64>,
 }
 
 /// One of them, from its injection to the end of its healing.
-pub(super) struct Relievable<'a> {
-    relief: &'a Relief,
+pub(super) struct HealableFault<'a> {
+    early_heal: &'a EarlyHeal,
     requests: watch::Receiver<u64>,
 }
 
-impl Relief {
-    pub(super) fn begin(&self) -> Relievable<'_> {
+impl EarlyHeal {
+    pub(super) fn begin(&self) -> HealableFault<'_> {
         self.active.send_modify(|active| *active += 1);
-        Relievable { relief: self, requests: self.requests.subscribe() }
+        HealableFault { early_heal: self, requests: self.requests.subscribe() }
     }
 
     /// Heals the active faults if they leave no service. The caller keeps other faults from beginning meanwhile.
@@ -81,15 +81,15 @@ impl Relief {
     }
 }
 
-impl Relievable<'_> {
+impl HealableFault<'_> {
     /// Whether it has to be healed.
     pub(super) fn is_over(&self) -> bool {
         self.requests.has_changed().unwrap_or(false)
     }
 }
 
-impl Drop for Relievable<'_> {
+impl Drop for HealableFault<'_> {
     fn drop(&mut self) {
-        self.relief.active.send_modify(|active| *active -= 1);
+        self.early_heal.active.send_modify(|active| *active -= 1);
     }
 }

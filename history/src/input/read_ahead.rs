@@ -9,12 +9,12 @@ const PART_BYTES: usize = 64 << 10;
 const PARTS: usize = 8;
 
 /// What a thread reads. After an error, every read returns the same error.
-pub(super) struct Beside {
+pub(super) struct ReadAhead {
     parts: Receiver<io::Result<Vec<u8>>>,
     current: io::Cursor<Vec<u8>>,
 }
 
-impl Beside {
+impl ReadAhead {
     /// Starts the thread. It ends with the input, or when its text is no longer read.
     pub(super) fn start(mut input: impl Read + Send + 'static) -> io::Result<Self> {
         let (sender, parts) = sync_channel(PARTS);
@@ -33,7 +33,7 @@ impl Beside {
     }
 }
 
-impl Read for Beside {
+impl Read for ReadAhead {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.current.position() == self.current.get_ref().len() as u64 {
             let Ok(part) = self.parts.recv() else { return Ok(0) };
