@@ -72,6 +72,7 @@ impl LoadRate {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
     use history::{FaultPhase, Nanos, Operation, Operations, RunEvent};
 
     use super::*;
@@ -123,6 +124,6 @@ mod tests {
             assert_eq!(rate.kept_up, kept_up, "{what}: {rate:?}");
         }
         let warning = LoadRate::of(800.0, 114.2, Some(115.0)).warning().unwrap();
-        assert!(warning.contains("114 of 800 requested operations per second"), "{warning}");
+        expect!["the system reached only 114 of 800 requested operations per second, so latencies include the wait for a free client; use a lower --rate to measure latency"].assert_eq(&warning);
     }
 }

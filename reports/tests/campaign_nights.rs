@@ -1,6 +1,7 @@
 //! Campaigns of several nights: since when a failure is there, and what became of those that are gone.
 
 use checker::RunOutcome;
+use expect_test::expect;
 use jiff::ToSpan;
 use jiff::civil::{Date, date};
 use proptest::prelude::*;
@@ -95,8 +96,8 @@ fn failure_is_new_in_its_first_night_and_then_has_a_date() {
         let files = render(summary, "report").unwrap();
         [files.html, files.markdown, files.junit, annotations(summary)]
     };
-    assert!(headline(&all[1]).starts_with("3 runs: 1 cell fails, new since 2026-12-20. 2 failed, 1 passed"));
-    assert!(headline(&all[2]).starts_with("3 runs: 1 cell fails, none of them new. "));
+    expect!["3 runs: 1 cell fails, new since 2026-12-20. 2 failed, 1 passed"].assert_eq(&headline(&all[1]));
+    expect!["3 runs: 1 cell fails, none of them new. 3 failed"].assert_eq(&headline(&all[2]));
     for text in texts(&all[1]) {
         assert!(text.contains("new") && !text.contains("since 2026-12-21"), "{text}");
     }
@@ -115,13 +116,14 @@ fn failure_is_new_in_its_first_night_and_then_has_a_date() {
 fn fixed_failure_is_not_flaky_and_a_flaky_one_is_not_fixed() {
     let fixed = nights(&[tested(1, 3, 3), tested(2, 0, 6)]);
     assert_eq!(gone(&fixed[1]).unwrap().0, Gone::Fixed);
-    assert!(headline(&fixed[1]).contains("2 failures fixed"), "{}", headline(&fixed[1]));
+    expect!["6 runs: 2 failures fixed. 6 passed"].assert_eq(&headline(&fixed[1]));
     let flaky = nights(&[tested(1, 3, 3), tested(1, 0, 60)]);
     assert_eq!(gone(&flaky[1]).unwrap().0, Gone::Flaky);
     let not_seen = nights(&[tested(1, 2, 6), tested(2, 0, 6)]);
     let (state, words) = gone(&not_seen[1]).unwrap();
     assert_eq!(state, Gone::NotSeen);
-    assert!(words.starts_with("before: 2 of 6 runs;"), "{words}");
+    expect!["before: 2 of 6 runs; another build passed 6 runs; if 5 runs more pass, it counts as fixed"]
+        .assert_eq(&words);
     let options = night(Some(&flaky[0]), date(2026, 12, 21), "--nodes=5", tested(2, 0, 60));
     let (state, words) = gone(&options).unwrap();
     assert!(
@@ -138,7 +140,7 @@ fn failure_that_comes_back_after_it_was_fixed_is_new() {
         page(1).contains("id=\"fixed\"") && !page(2).contains("id=\"fixed\""),
         "it is news for one night"
     );
-    assert!(headline(&all[3]).contains("1 cell fails, new since 2026-12-22"), "{}", headline(&all[3]));
+    expect!["3 runs: 1 cell fails, new since 2026-12-22. 1 failed, 2 passed"].assert_eq(&headline(&all[3]));
     assert!(page(3).contains("counted as fixed since 2026-12-21"), "{}", page(3));
 }
 
@@ -184,7 +186,8 @@ fn summary_of_an_older_version_is_complete_and_can_be_continued() {
     header.past.add(old.plan.date, old.plan.commit(), &old.runs);
     let planned: Vec<PlannedRun> = old.runs.iter().map(|row| row.planned.clone()).collect();
     let again = Summary::of(&header, &planned, old.runs.iter().filter_map(|row| row.result.clone()));
-    assert!(headline(&again).contains("none of them new"), "{}", headline(&again));
+    expect!["4 runs: 1 cell fails, none of them new. 1 failed, 1 unknown, 2 passed"]
+        .assert_eq(&headline(&again));
     let page = render(&again, "").unwrap().html;
     assert!(page.contains("since 2026-12-20, 3 nights"), "{page}");
     let passed = old.runs.iter().filter_map(|row| row.result.clone()).filter(|result| result.run != 1);

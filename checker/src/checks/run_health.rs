@@ -283,6 +283,8 @@ fn anomaly(kind: &str, explanation: String) -> Anomaly {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
+
     use super::*;
     use crate::rows;
 
@@ -292,7 +294,8 @@ mod tests {
         let detail = "n2 printed a line that is no message: `got 17`".to_owned();
         let found = protocol(&[RunEvent::Protocol { time, node, detail }]).unwrap();
         assert_eq!(found.result.outcome, CheckOutcome::Violation);
-        assert!(found.anomalies[0].explanation.contains("`got 17` (at 1.2"), "{:?}", found.anomalies);
+        expect!["Node n2 printed a line that is no message: `got 17` (at 1.2 s)."]
+            .assert_eq(&found.anomalies[0].explanation);
         assert!(protocol(&[]).is_none());
     }
 
@@ -425,7 +428,7 @@ mod tests {
         let end = RunEvent::Phase { time: at(92), name: "end".into() };
         let events = [started(0, 1), started(0, 2), RunEvent::Recovered { time: at(90), after: at(1) }, end];
         let note = |events: &[RunEvent]| recovery(events).result.note.unwrap();
-        assert!(note(&events).contains("it is unknown whether all of them caught up"));
+        expect!["a read and then a write were answered 1000 ms after healing; the nodes report no index, so it is unknown whether all of them caught up"].assert_eq(&note(&events));
         assert!(!note(&[&events[..], &[replica_at(91, 1, 5, "")]].concat()).contains("unknown"));
         let single = [&events[..1], &events[2..]].concat();
         assert!(!note(&single).contains("unknown"));

@@ -206,6 +206,8 @@ fn sets(base: &[String], set: Option<&str>) -> Vec<Option<String>> {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
+
     use super::*;
 
     fn cells(text: &str) -> anyhow::Result<Cells> {
@@ -253,16 +255,19 @@ mod tests {
     fn impossible_combinations_are_left_out_but_not_names_without_any() {
         let found = cells("[[cells]]\nnemesis = ['kill', 'partition']\nnodes = [1, 3]").unwrap();
         assert_eq!(found.all.len(), 3);
-        assert!(found.left_out[0].contains("at least"), "{:?}", found.left_out);
+        expect!["raft  partition 1: --nemesis partition: this fault is impossible with --nodes 1; it needs at least 2 nodes"].assert_eq(&found.left_out[0]);
         let error = cells("[[cells]]\nnemesis = ['kill', 'partition']\nnodes = 1").unwrap_err();
-        assert!(error.to_string().contains("partition"), "{error}");
-        assert!(cells("[[cells]]\nworkload = 'regster'").unwrap_err().to_string().contains("`register`"));
+        expect!["--nemesis partition: this fault is impossible with --nodes 1; it needs at least 2 nodes"]
+            .assert_eq(&error.to_string());
+        expect!["--workload: unknown workload `regster`; did you mean `register`?"]
+            .assert_eq(&cells("[[cells]]\nworkload = 'regster'").unwrap_err().to_string());
     }
 
     #[test]
     fn cells_of_one_name_need_a_label() {
         let block = "[[cells]]\nnemesis = 'kill'\n";
-        assert!(cells(&block.repeat(2)).unwrap_err().to_string().contains("label"));
+        expect!["the cell raft/mixed/kill/5 is there twice; give one of its blocks a `label`"]
+            .assert_eq(&cells(&block.repeat(2)).unwrap_err().to_string());
         let found = cells(&format!("{block}{block}label = 'raft-fast'\noptions.rate = 10")).unwrap();
         assert_eq!(names(&found), ["raft/mixed/kill/5", "raft-fast/mixed/kill/5"]);
     }

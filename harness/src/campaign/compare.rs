@@ -252,6 +252,7 @@ fn t(free: usize) -> f64 {
 #[cfg(test)]
 mod tests {
     use checker::RunOutcome;
+    use expect_test::expect;
     use reports::campaign::{Cell, PlannedRun, RunResult};
 
     use super::*;
@@ -316,7 +317,8 @@ mod tests {
     fn difference_below_the_noise_decides_nothing() {
         let (before, after) = (rows(&[100.0, 200.0]), rows(&[70.0, 140.0]));
         let found = Comparison::of(&before, &after, &limits("throughput=10%"));
-        assert!(found.differences[0].remark.contains("noise is larger"), "{found:?}");
+        expect!["the noise is larger than the difference; past the limit of 10 %"]
+            .assert_eq(&found.differences[0].remark);
         assert_eq!(found.exit_code, 3);
         let single = Comparison::of(&rows(&[100.0]), &rows(&[50.0]), &limits("throughput=10%"));
         assert_eq!((single.differences[0].noise, single.exit_code), (None, 3));
@@ -330,7 +332,10 @@ mod tests {
         assert_eq!(found.new_failures, ["etcd/register/none/3: stale"]);
         assert_eq!(found.gone_failures, ["etcd/set/none/3: lost"]);
         assert_eq!(found.gone[0].state, "not seen this time");
-        assert!(found.gone[0].reason.contains("cannot be compared"), "{found:?}");
+        expect![
+            "before: 1 of 1 run; the builds cannot be compared: it is not known which builds were tested"
+        ]
+        .assert_eq(&found.gone[0].reason);
         assert_eq!(found.exit_code, 1);
         assert_eq!(Comparison::of(&before, &after, &limits("new-failures=1")).exit_code, 0);
     }

@@ -68,6 +68,8 @@ impl fmt::Display for Shard {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
+
     use super::*;
 
     fn assigned(of: Option<u32>, variables: &[(&str, u32)]) -> Result<String, String> {
@@ -86,9 +88,10 @@ mod tests {
         ];
         assert_eq!(assigned(None, &slurm), Ok("3/5".into()));
         assert_eq!(assigned(Some(8), &[("JOB_COMPLETION_INDEX", 0)]), Ok("1/8".into()));
-        assert!(assigned(None, &[("JOB_COMPLETION_INDEX", 0)]).unwrap_err().contains("auto/8"));
+        expect!["the number of shards is unknown; write it, such as auto/8"]
+            .assert_eq(&assigned(None, &[("JOB_COMPLETION_INDEX", 0)]).unwrap_err());
         assert_eq!(assigned(None, &[("CI_NODE_INDEX", 4), ("CI_NODE_TOTAL", 4)]), Ok("4/4".into()));
-        assert!(assigned(None, &[]).unwrap_err().contains("3/8"));
+        expect!["found no array of Slurm (SLURM_ARRAY_TASK_ID), no indexed job of Kubernetes (JOB_COMPLETION_INDEX) and no `parallel` of GitLab (CI_NODE_INDEX); write the number, such as 3/8"].assert_eq(&assigned(None, &[]).unwrap_err());
     }
 
     #[test]

@@ -143,6 +143,8 @@ fn interval(seconds: f64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
+
     use super::*;
 
     fn arguments(line: &str) -> String {
@@ -198,8 +200,9 @@ mod tests {
     #[test]
     fn missing_program_and_unknown_option_are_errors() {
         let error = translated(&["-w".to_owned(), "echo".to_owned()]).unwrap_err().to_string();
-        assert!(error.contains("--bin"), "{error}");
+        expect!["maelstrom test: name your program with --bin PATH"].assert_eq(&error);
         let misspelled = ["--bin", "./echo", "--nemsis", "partition"].map(str::to_owned);
-        assert!(translated(&misspelled).unwrap_err().to_string().contains("--nemsis"));
+        expect!["unexpected argument '--nemsis' found"]
+            .assert_eq(&translated(&misspelled).unwrap_err().to_string());
     }
 }

@@ -83,6 +83,7 @@ pub(super) fn natural(name: &str, value: &Value) -> Result<Option<u64>, String> 
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
     use serde_json::json;
 
     use super::*;
@@ -114,7 +115,8 @@ mod tests {
         ] {
             assert_eq!(places(&records), Ok(expected), "{records:?}");
         }
-        assert!(places(&[(Some(4), None), (None, None)]).unwrap_err().contains("index"));
+        expect!["the operation has no `index`, although the first one has"]
+            .assert_eq(&places(&[(Some(4), None), (None, None)]).unwrap_err());
     }
 
     #[test]

@@ -374,6 +374,7 @@ fn is_delimiter(byte: u8) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
     use serde_json::json;
 
     use super::*;
@@ -436,9 +437,12 @@ mod tests {
     fn nesting_is_limited() {
         let deep = |levels: usize| format!("{{:a {}{}}}", "[".repeat(levels), "]".repeat(levels));
         assert!(read(&deep(NESTING_LIMIT - 1)).is_ok());
-        assert!(read(&deep(NESTING_LIMIT)).unwrap_err().contains("nested deeper"));
-        assert!(read(&"#_".repeat(1_000_000)).unwrap_err().contains("nested deeper"));
-        assert!(read(&"#a ".repeat(1_000_000)).unwrap_err().contains("nested deeper"));
+        expect!["h.edn:1: forms are nested deeper than 128"]
+            .assert_eq(&read(&deep(NESTING_LIMIT)).unwrap_err());
+        expect!["h.edn:1: forms are nested deeper than 128"]
+            .assert_eq(&read(&"#_".repeat(1_000_000)).unwrap_err());
+        expect!["h.edn:1: forms are nested deeper than 128"]
+            .assert_eq(&read(&"#a ".repeat(1_000_000)).unwrap_err());
     }
 
     #[test]

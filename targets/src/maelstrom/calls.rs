@@ -113,6 +113,8 @@ pub(super) fn result_of_error(request: &Request, code: i64) -> Option<Value> {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
+
     use super::*;
 
     fn key() -> String {
@@ -197,7 +199,8 @@ mod tests {
         let empty = json!({"value": null});
         assert_eq!(result(&read(Shape::List), empty.as_object().unwrap()), Ok(json!([])));
         let positions = [("p1".to_owned(), 2)].into();
-        assert!(wrong(Request::Poll { positions }, json!({"msgs": {"p1": [2, 9]}})).contains("offset"));
+        expect!["`msgs` must be {key: [[offset, msg], …]}"]
+            .assert_eq(&wrong(Request::Poll { positions }, json!({"msgs": {"p1": [2, 9]}})));
         // A program that executes other steps than it was asked for.
         for other in [json!([["r", 12, [1]]]), json!([["r", 11, [1]], ["append", 3, 6]]), json!(5)] {
             wrong(Request::transaction(steps()), json!({"txn": other}));

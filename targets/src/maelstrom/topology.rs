@@ -62,6 +62,8 @@ impl FromStr for Topology {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
+
     use super::*;
 
     /// The neighbours of all nodes, as digits.
@@ -80,6 +82,7 @@ mod tests {
         assert_eq!(neighbours("tree3", 6), "123 045 0 0 1 1");
         assert_eq!(neighbours("total", 3), "12 02 01");
         assert_eq!((neighbours("grid", 1), neighbours("line", 1)), (String::new(), String::new()));
-        assert!("ring".parse::<Topology>().unwrap_err().contains("tree4"));
+        expect!["unknown topology `ring`; known are grid, line, total, tree, tree2, tree3, tree4"]
+            .assert_eq(&"ring".parse::<Topology>().unwrap_err());
     }
 }

@@ -235,6 +235,8 @@ impl StatusProbe for SystemStatus {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
+
     use super::*;
 
     #[test]
@@ -249,7 +251,8 @@ mod tests {
     #[test]
     fn address_of_a_url_needs_an_ip_address_and_a_port() {
         assert_eq!(address("http://127.0.0.1:80/health?x"), Ok("127.0.0.1:80".parse().unwrap()));
-        assert!(address("http://localhost/health").unwrap_err().contains("{ip}:PORT"));
+        expect!["`localhost` is no address with a port; write `{ip}:PORT`"]
+            .assert_eq(&address("http://localhost/health").unwrap_err());
     }
 
     #[tokio::test]
@@ -257,6 +260,7 @@ mod tests {
         let words = |words: &[&str]| words.iter().map(ToString::to_string).collect::<Vec<_>>();
         let here = std::path::Path::new("/");
         assert_eq!(run(&words(&["echo", "$HOME; 'a'"]), here, LIMIT).await, Ok("$HOME; 'a'".to_owned()));
-        assert!(run(&words(&["false"]), here, LIMIT).await.unwrap_err().contains("exit status: 1"));
+        expect!["false: exit status: 1:  "]
+            .assert_eq(&run(&words(&["false"]), here, LIMIT).await.unwrap_err());
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::net::SocketAddr;
 
+use expect_test::expect_file;
 use history::NodeId;
 use tempfile::TempDir;
 
@@ -111,7 +112,7 @@ fn setting_changes_values_and_options() {
     let expected = ["--nemesis", &scenario, "--workload=log", "--expect=violation", "mykv.toml", "--rate=9"];
     assert_eq!(chosen.with_options(&typed), expected);
     let misspelled = Choice { setting: Some("asinc".to_owned()), server: None };
-    assert!(system.with_choice(misspelled).unwrap_err().contains("did you mean `async`?"));
+    assert!(system.with_choice(misspelled).unwrap_err().ends_with("did you mean `async`?"));
 }
 
 #[test]
@@ -130,49 +131,49 @@ fn secret_is_no_part_of_the_line_that_installs_a_server() {
     assert!(system.unwrap().missing().unwrap().lines().ends_with("make CODE=$PATH"));
 }
 
+/// The messages about a description after each of some replacements.
+fn mistakes(text: &str, replacements: &[(&str, &str)]) -> String {
+    let message = |(right, wrong): &(&str, &str)| {
+        assert!(text.contains(right), "{right}");
+        let error = read(&text.replacen(right, wrong, 1)).1.map(drop).unwrap_err();
+        format!("{right:?} -> {wrong:?}\n    {error}\n")
+    };
+    replacements.iter().map(message).collect()
+}
+
 #[test]
 fn mistakes_are_reported_with_line_key_and_remedy() {
     let replaced = [
-        ("port    = 8001", "prot    = 8001", "mykv.toml:4: prot: unknown key `prot`; did you mean `port`?"),
-        ("port    = 8001", "port    = \"x\"", "mykv.toml:4: port: invalid type: string \"x\", expected u16"),
-        ("port    = 8001", "port 8001", "mykv.toml:4"),
-        ("port    = 8001\n", "", "mykv.toml: the key `port` is missing"),
-        ("{index}", "{indx}", "mykv.toml:3: command: unknown placeholder `{indx}`; did you mean `{index}`?"),
-        ("{others...}", "{value.a}", "mykv.toml:3: command: `{value.a}` needs the key `a` in [values]"),
-        ("{others...}", "{server}", "mykv.toml:3: command: `{server}` needs the key `server`"),
-        ("{peers}\"", "{peer.ip}\"", "mykv.toml:7: env: `{peer.ip}` has no value here"),
-        ("{peers}\"", "{env.NOT_SET}\"", "mykv.toml:7: env: the environment variable NOT_SET is not set"),
-        ("node.template", "missing", "mykv.toml:6: files: missing: No such file"),
-        ("conf/node", "../node", "mykv.toml:6: files: write a path inside the directory of the node"),
-        ("\"mykv\"", "\"etcd\"", "mykv.toml:2: name: `etcd` is a target of shakedown; choose another name"),
-        ("\"mykv\"", "\"my kv\"", "mykv.toml:2: name: `my kv` is no name"),
-        ("[client.http]", "[client.htp]", "unknown key `htp`; did you mean `http`?"),
-        ("{value}\"", "{valu}\"", "mykv.toml:11: write: "),
-        ("GET /{key}", "GET /{key}?{value.level}", "`{value.level}` needs the key `level` in [values]"),
+        ("port    = 8001", "prot    = 8001"),
+        ("port    = 8001", "port    = \"x\""),
+        ("port    = 8001", "port 8001"),
+        ("port    = 8001\n", ""),
+        ("{index}", "{indx}"),
+        ("{others...}", "{value.a}"),
+        ("{others...}", "{server}"),
+        ("{peers}\"", "{peer.ip}\""),
+        ("{peers}\"", "{env.NOT_SET}\""),
+        ("node.template", "missing"),
+        ("conf/node", "../node"),
+        ("\"mykv\"", "\"etcd\""),
+        ("\"mykv\"", "\"my kv\""),
+        ("[client.http]", "[client.htp]"),
+        ("{value}\"", "{valu}\""),
+        ("GET /{key}", "GET /{key}?{value.level}"),
     ];
     let added = [
-        ("ready = \"soon\"", "ready: write `http://{ip}:PORT/PATH`"),
-        ("ready = \"http://{ip}:{prot}\"", "ready: unknown placeholder `{prot}`; did you mean `{port}`?"),
-        ("claim = \"strong\"", "claim: unknown consistency model"),
-        ("start_timeout = \"soon\"", "start_timeout: "),
-        ("logs = [\"/var/log/*.log\"]", "logs: write a path that begins with `{dir}/` or `{data}/`"),
-        ("logs = [\"{dir}/../*.log\"]", "logs: write a path"),
-        ("logs = [\"{dir}/***\"]", "logs: "),
-        (
-            "promise_source = \"javascript:1\"",
-            "promise_source: `javascript:1` is no URL that begins with http",
-        ),
+        "ready = \"soon\"",
+        "ready = \"http://{ip}:{prot}\"",
+        "claim = \"strong\"",
+        "start_timeout = \"soon\"",
+        "logs = [\"/var/log/*.log\"]",
+        "logs = [\"{dir}/../*.log\"]",
+        "logs = [\"{dir}/***\"]",
+        "promise_source = \"javascript:1\"",
     ];
     let port = "port    = 8001\n";
-    let replaced = replaced.map(|(right, wrong, expected)| (right, wrong.to_owned(), expected.to_owned()));
-    let added =
-        added.map(|(line, expected)| (port, format!("{port}{line}\n"), format!("mykv.toml:5: {expected}")));
-    for (right, wrong, expected) in replaced.into_iter().chain(added) {
-        assert!(FILE.contains(right), "{right}");
-        let (_dir, system) = read(&FILE.replacen(right, &wrong, 1));
-        let error = system.map(|_| ()).unwrap_err();
-        assert!(error.contains(&expected), "{wrong}: {error}, expected {expected}");
-    }
+    let added = added.map(|line| mistakes(FILE, &[(port, &format!("{port}{line}\n"))]));
+    expect_file!["snapshots/mistakes.txt"].assert_eq(&(mistakes(FILE, &replaced) + &added.concat()));
 }
 
 #[test]
@@ -301,34 +302,17 @@ fn workloads_of_the_user_are_read_with_their_programs() {
 
 #[test]
 fn mistakes_in_workloads_are_reported_with_their_place() {
-    for (right, wrong, expected) in [
-        ("{python}", "{env.PATH}", "model: the program inherits all environment variables"),
-        ("{unique}", "{unqiue}", "operations: unknown placeholder `{unqiue}`"),
-        ("keys = 5", "keys = 5\ncheck = [\"x\"]", "workload.seats: it has a `model` and a `check`"),
-        (
-            "check = [\"./check.sh\"]\n",
-            "",
-            "workload.all: name the program that judges it with `model` or `check`",
-        ),
-        ("workload.seats", "workload.Seats", "workload.Seats: `Seats` is no name"),
-        ("reserve = ", "resrve = ", "resrve: unknown key `resrve`; did you mean `reserve`?"),
-        (
-            "POST /{key}/{value}",
-            "POST /{key}",
-            "reserve: the request does not use {value}, but the operation of the workload `seats` has one",
-        ),
-        (
-            "keys = 5\n",
-            "",
-            "reserve: the request uses {key}, but the operation of the workload `seats` has none",
-        ),
-    ] {
-        let text = with_workload();
-        assert!(text.contains(right), "{right}");
-        let (_dir, system) = read(&text.replacen(right, wrong, 1));
-        let error = system.map(|_| ()).unwrap_err();
-        assert!(error.contains(expected), "{wrong}: {error}, expected {expected}");
-    }
+    let replaced = [
+        ("{python}", "{env.PATH}"),
+        ("{unique}", "{unqiue}"),
+        ("keys = 5", "keys = 5\ncheck = [\"x\"]"),
+        ("check = [\"./check.sh\"]\n", ""),
+        ("workload.seats", "workload.Seats"),
+        ("reserve = ", "resrve = "),
+        ("POST /{key}/{value}", "POST /{key}"),
+        ("keys = 5\n", ""),
+    ];
+    expect_file!["snapshots/workloads.txt"].assert_eq(&mistakes(&with_workload(), &replaced));
 }
 
 /// A cluster that runs already, with a set.
@@ -387,22 +371,14 @@ fn own_function_without_a_key_is_offered_only_if_its_request_has_the_run() {
 
 #[test]
 fn keys_about_processes_are_mistakes_for_nodes_that_run_already() {
-    for (wrong, expected) in [
-        ("command = ['kv']", "command: has no meaning for nodes that run already"),
-        ("forbidden_log = ['panic']", "forbidden_log: has no meaning"),
-        ("ready = 'log: started'", "ready = \"log: …\": has no meaning"),
-    ] {
-        let error = read(&format!("{wrong}\n{RUNNING}")).1.map(|_| ()).unwrap_err();
-        assert!(error.contains(expected), "{error}");
-    }
-    for (right, wrong, expected) in [
-        ("localhost:8001", "localhost", "`localhost` is no address; write `HOST:PORT`"),
-        ("localhost:8001", "127.0.0.1:8002", "`127.0.0.1:8002` is there twice"),
-        ("fault.restart", "fault.all", "fault.all: use lower-case letters"),
-    ] {
-        let error = read(&RUNNING.replace(right, wrong)).1.map(|_| ()).unwrap_err();
-        assert!(error.contains(expected), "{error}");
-    }
-    let started = format!("{FILE}\n[fault.restart]\nstart = ['true']");
-    assert!(read(&started).1.map(|_| ()).unwrap_err().contains("only for a cluster that runs already"));
+    let replaced = [
+        ("", "command = ['kv']\n"),
+        ("", "forbidden_log = ['panic']\n"),
+        ("", "ready = 'log: started'\n"),
+        ("localhost:8001", "localhost"),
+        ("localhost:8001", "127.0.0.1:8002"),
+        ("fault.restart", "fault.all"),
+    ];
+    let started = mistakes(FILE, &[("[client.http]", "[fault.restart]\nstart = ['true']\n[client.http]")]);
+    expect_file!["snapshots/running.txt"].assert_eq(&(mistakes(RUNNING, &replaced) + &started));
 }

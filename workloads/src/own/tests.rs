@@ -1,5 +1,6 @@
 //! Workloads as a description has them, and the operations that they give.
 
+use expect_test::{expect, expect_file};
 use serde_json::{Value, json};
 
 use super::*;
@@ -122,26 +123,23 @@ fn recorded_definition_is_the_same() {
 
 #[test]
 fn mistakes_are_named() {
-    for (right, wrong, expected) in [
-        ("{unique}", "{uniqe}", "unknown placeholder `{uniqe}`; there are {unique}"),
-        ("{unique}", "{9..1}", "unknown placeholder `{9..1}`"),
-        ("{unique}", "{unique", "a brace is not closed in `{unique`"),
-        (
-            "{last.reserve}",
-            "{last.resrve}",
-            "the value of `release`: {last.resrve} needs an operation `resrve`",
-        ),
-        (r#""owner""#, r#""owner", "value": "{unique}""#, "the value of `owner`: with `final = true`"),
-        (r#""owner""#, r#""txn""#, "`txn` has a fixed meaning"),
-        (r#""owner""#, r#""the owner""#, "`the owner` is no name of a function"),
-        (r#""final""#, r#""last""#, "unknown field `last`"),
-        ("5", "0", "keys: between 1 and 1000"),
-    ] {
-        assert!(SEATS.contains(right), "{right}");
-        let error = definition(&SEATS.replacen(right, wrong, 1)).unwrap_err();
-        assert!(error.contains(expected), "{wrong}: {error}");
-    }
-    assert!(definition(r#"{"operations": []}"#).unwrap_err().contains("name at least one"));
+    let replaced = [
+        ("{unique}", "{uniqe}"),
+        ("{unique}", "{9..1}"),
+        ("{unique}", "{unique"),
+        ("{last.reserve}", "{last.resrve}"),
+        (r#""owner""#, r#""owner", "value": "{unique}""#),
+        (r#""owner""#, r#""txn""#),
+        (r#""owner""#, r#""the owner""#),
+        (r#""final""#, r#""last""#),
+        ("5", "0"),
+    ];
+    let message = |(right, wrong)| {
+        format!("{wrong}\n    {}\n", definition(&SEATS.replacen(right, wrong, 1)).unwrap_err())
+    };
+    expect_file!["snapshots/mistakes.txt"].assert_eq(&replaced.map(message).concat());
+    expect!["operations: name at least one, with a weight above 0"]
+        .assert_eq(&definition(r#"{"operations": []}"#).unwrap_err());
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Small valid and invalid histories of an etcd cluster.
 
+use expect_test::expect;
 use history::Outcome;
 use serde_json::{Value, json};
 
@@ -119,7 +120,7 @@ fn store_that_may_have_been_used_before_is_never_valid() {
     let old = |revision, call| get(revision, json!([["a", "0", 7]]), call);
     let finding = judged(&[old(8, 0), put("1", made(9), 10), get(9, json!([["a", "1", 9]]), 20)]);
     assert_eq!(finding.result.outcome, CheckOutcome::Unknown);
-    assert!(finding.result.note.unwrap().contains("revisions up to 8"));
+    expect!["no recorded request created the revisions up to 8, so either the store was not empty at the beginning, or it skipped them; begin with an empty store to decide it"].assert_eq(&finding.result.note.unwrap());
     assert_eq!(kinds(&[old(8, 0), put("1", made(9), 10), old(9, 20)]), ["stale"]);
     // Requests of unknown outcome can have created the first revisions of an empty store.
     assert_eq!(kinds(&[put("1", json!("?"), 0), put("2", made(3), 10)]), [""; 0]);

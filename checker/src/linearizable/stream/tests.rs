@@ -1,6 +1,7 @@
 //! Compares streams with checks of whole histories. `linearizable/tests/reference.rs` compares small random
 //! histories with an oracle through [`streamed`].
 
+use expect_test::expect;
 use history::{EventKind, Operation, Outcome, Process};
 use serde_json::{Value, json};
 
@@ -148,7 +149,8 @@ fn late_operation_makes_only_its_own_key_lost() {
     assert_eq!(stream.standing().lost.map(|(keys, _)| keys), Some(1));
     let result = stream.finding().result;
     assert_eq!(result.outcome, CheckOutcome::Unknown);
-    assert!(result.note.as_ref().unwrap().contains("was recorded long after it began"), "{result:?}");
+    expect!["1 key could not be followed: operation 8000 was recorded long after it began, at 0.008 s"]
+        .assert_eq(result.note.as_ref().unwrap());
 }
 
 #[test]
@@ -182,5 +184,6 @@ fn memory_is_a_limit() {
     stream.end().unwrap();
     let result = stream.finding().result;
     assert_eq!(result.outcome, CheckOutcome::Unknown);
-    assert!(result.note.as_ref().unwrap().contains("memory budget of 1 bytes"), "{result:?}");
+    expect!["1 key could not be followed: the memory budget of 1 bytes is exhausted"]
+        .assert_eq(result.note.as_ref().unwrap());
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use expect_test::expect;
 use history::{Event, EventKind, Nanos, Operation, Outcome};
 use serde_json::Value;
 
@@ -222,5 +223,5 @@ fn names_of_models_are_parsed() {
         assert_eq!(model.to_string().parse(), Ok(model));
     }
     let error = "regsiter".parse::<SimulatedModel>().unwrap_err().to_string();
-    assert!(error.contains("regsiter") && error.contains("append-list"), "{error}");
+    expect!["unknown model `regsiter`; known are register, versioned-register, kv, set, counter, queue, unordered-queue, stack, mutex, append-list, list-append, rw-register, cas-register"].assert_eq(&error);
 }

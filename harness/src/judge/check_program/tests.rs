@@ -3,6 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
+use expect_test::expect;
 use history::NodeId;
 
 use super::*;
@@ -81,5 +82,5 @@ fn only_a_program_that_has_read_everything_passes_a_history() {
         assert!(error.contains(expected), "{rest}: {error}");
     }
     let error = judged("import time\ntime.sleep(1000)", Duration::from_secs(1)).unwrap_err().to_string();
-    assert!(error.contains("took longer than 1 s"), "{error}");
+    expect!["the check `python3 check.py` took longer than 1 s"].assert_eq(&error);
 }

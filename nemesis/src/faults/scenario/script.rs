@@ -342,32 +342,27 @@ mod tests {
     #[test]
     fn parse_error_has_file_line_and_expectation() {
         let cases = [
-            ("wait leader as L\n\ncut L", "a.scenario:3: `cut L`: expected `L -> R`"),
-            ("wait leader as L\nkill L; kil L", "a.scenario:2: `kil L`: expected a step: wait, pick"),
-            (
-                "wait leader as L\ncut L -> R",
-                "a.scenario:2: `cut L -> R`: expected a name in the place of R that an earlier step gave; known are L",
-            ),
-            ("wait leader as leader", "expected one or more names, which begin with a capital letter"),
-            ("pick 2 followers as A", "with as many names"),
-            ("wait for a leader", "expected `wait leader as L`"),
-            ("wait acked:0 as M", "expected `wait leader as L`"),
-            ("kill", "expected one or more names"),
-            ("sleep 3..1 units", "expected a time"),
-            ("sleep 3", "expected a time"),
-            ("sleep 10000s", "expected a time"),
-            ("wait leader as L; remove L at", "expected `remove F`, `remove F at M`"),
-            ("wait leader as L; try remove L", "expected `try remove F at M`"),
-            ("wait leader as L; try kill L at L", "expected `try remove F at M`"),
-            ("wait leader as L; remove L at M", "a name in the place of M"),
-            ("needs five nodes", "expected a number of nodes"),
-            ("kill clients", "expected one or more names"),
-            ("# nothing\nwait leader as L\nsleep 1 unit", "a.scenario: no step does anything"),
+            "wait leader as L\n\ncut L",
+            "wait leader as L\nkill L; kil L",
+            "wait leader as L\ncut L -> R",
+            "wait leader as leader",
+            "pick 2 followers as A",
+            "wait for a leader",
+            "wait acked:0 as M",
+            "kill",
+            "sleep 3..1 units",
+            "sleep 3",
+            "sleep 10000s",
+            "wait leader as L; remove L at",
+            "wait leader as L; try remove L",
+            "wait leader as L; try kill L at L",
+            "wait leader as L; remove L at M",
+            "needs five nodes",
+            "kill clients",
+            "# nothing\nwait leader as L\nsleep 1 unit",
         ];
-        for (text, expected) in cases {
-            let error = parse(text).unwrap_err();
-            assert!(error.contains(expected), "{text:?}: {error}");
-        }
+        let messages = cases.map(|text| parse(text).unwrap_err() + "\n");
+        expect_test::expect_file!["snapshots/mistakes.txt"].assert_eq(&messages.concat());
         assert!(parse(&"kill A;".repeat(300)).is_err());
     }
 
