@@ -270,7 +270,9 @@ pub(super) fn seconds<const N: u64>() -> Duration {
 }
 
 pub(super) fn time<'de, D: Deserializer<'de>>(from: D) -> Result<Duration, D::Error> {
-    let time = SignedDuration::deserialize(from)?;
+    let text = String::deserialize(from)?;
+    let wrong = |_| D::Error::custom(format!("`{text}` is not a duration; write 20s, 500ms or 2m"));
+    let time: SignedDuration = text.parse().map_err(wrong)?;
     Duration::try_from(time)
         .ok()
         .filter(|time| !time.is_zero())
@@ -400,10 +402,13 @@ pub(super) fn suggested(message: &str) -> String {
 pub(super) fn place(text: &str, span: &Range<usize>) -> String {
     let before = &text[..span.start.min(text.len())];
     let line = before.matches('\n').count() + 1;
-    let mut lines = text.lines().take(line).collect::<Vec<_>>().into_iter().rev();
-    let key = lines.find_map(|line| {
+    let lines: Vec<&str> = text.lines().take(line).collect();
+    let key = lines.into_iter().rev().enumerate().find_map(|(at, line)| {
         let table = || line.trim().strip_prefix('[')?.strip_suffix(']').filter(|name| !name.starts_with('"'));
-        let key = line.split_once('=').map(|(key, _)| key).or_else(table)?.trim();
+        // `port 8001` and `port: 8001` do not continue the value of the key before them.
+        let without_sign =
+            || line.split_once([' ', ':']).filter(|_| at == 0 && line.starts_with(char::is_lowercase));
+        let key = line.split_once('=').or_else(without_sign).map(|(key, _)| key).or_else(table)?.trim();
         let is_key = |c: char| c.is_ascii_alphanumeric() || "_-.\"".contains(c);
         (!key.is_empty() && key.chars().all(is_key)).then_some(key)
     });
