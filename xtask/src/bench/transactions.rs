@@ -16,6 +16,7 @@ use checker::transactions::{list_append, rw_register};
 use checker::{Budget, CheckOutcome, Isolation, Spec};
 use history::History;
 use history::operation::{PairError, Pairing};
+use rustix::time::{ClockId, clock_gettime};
 
 use super::output;
 use super::report::{Bound::AtLeast, Bound::AtMost, Report};
@@ -155,11 +156,9 @@ fn judge(spec: Spec, history: &History) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What this thread has run for; the check has no other.
+/// What all threads of this process have run for, also those that have ended.
 fn processor_time() -> anyhow::Result<Duration> {
-    let statistics = fs::read_to_string("/proc/thread-self/schedstat")?;
-    let nanos = statistics.split(' ').next().context("schedstat is empty")?;
-    Ok(Duration::from_nanos(nanos.parse()?))
+    Ok(clock_gettime(ClockId::ProcessCPUTime).try_into()?)
 }
 
 #[cfg(test)]
