@@ -165,7 +165,12 @@ impl Pairing {
         let operations = &self.operations;
         if operations.function(at) != event.f || operations.key(at) != event.key {
             let name = |id| operations.names().get(id).unwrap_or_default().to_owned();
-            return Err(PairError::DifferentFunction(process, name(operations.function(at)), name(event.f)));
+            let shown = |f, key| match operations.names().get(key) {
+                Some(key) if operations.key(at) != event.key => format!("{} {key}", name(f)),
+                _ => name(f),
+            };
+            let invoked = shown(operations.function(at), operations.key(at));
+            return Err(PairError::DifferentFunction(process, invoked, shown(event.f, event.key)));
         }
         let call = operations.call(at);
         if time < call {

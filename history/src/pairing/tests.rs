@@ -27,7 +27,13 @@ fn malformed_histories_are_rejected() {
     use EventKind::{Info, Invoke, Ok};
     let process = Process(1);
     let early = Event { time: Nanos(5), ..event(2, Ok, 1) };
+    let different = |completed: &str| PairError::DifferentFunction(process, "write".into(), completed.into());
     for (events, expected) in [
+        (vec![event(0, Invoke, 1), Event { f: "read".into(), ..event(1, Ok, 1) }], different("read")),
+        (
+            vec![event(0, Invoke, 1), Event { key: Some("k2".into()), ..event(1, Ok, 1) }],
+            different("write k2"),
+        ),
         (
             vec![event(0, Invoke, 1), event(1, Info, 1), event(2, Invoke, 1)],
             PairError::ReusedAfterInfo(process),
