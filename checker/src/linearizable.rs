@@ -28,6 +28,7 @@
 use history::{History, Operations, Outcome};
 
 use crate::meter::{Limit, Meter};
+use crate::sorting::sort_by_key;
 use crate::spec::Spec;
 use crate::text::{count, grouped};
 use crate::total_queue::{never_removed, unchecked_note};
@@ -156,7 +157,7 @@ fn explain_all(
         (changes.is_none(), explain(&**object, operations, partition, &core))
     });
     let mut explained: Vec<(bool, Anomaly)> = explained.collect();
-    explained.sort_by_key(|(has_reads, anomaly)| (anomaly.operations.len(), *has_reads));
+    sort_by_key(&mut explained, |(has_reads, anomaly)| (anomaly.operations.len(), *has_reads));
     explained.into_iter().map(|(_, anomaly)| anomaly).collect()
 }
 

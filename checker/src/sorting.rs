@@ -1,7 +1,9 @@
-//! Sorting by a number.
+//! Sorting with little code.
 //!
 //! The standard library compiles its sorting routine once more for every type of elements and every key function, and
-//! the routine is as large as a small module. All callers of this one share it.
+//! the routine is as large as a small module. All callers of these functions share it.
+
+use std::cmp::Ordering;
 
 /// Sorts places in a list by a number for each of them. Places with equal numbers keep their order.
 pub(crate) fn sort_by_number(places: &mut [u32], number: impl Fn(u32) -> u64) {
@@ -14,9 +16,39 @@ fn sort(numbered: &mut [(u64, u32)]) {
     numbered.sort_by_key(|(number, _)| *number);
 }
 
+/// As `sort_by_key`, but slower. For lists whose sorting is no noticeable part of a check.
+pub(crate) fn sort_by_key<T, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) {
+    let mut sources = order(items.len(), &|one, other| key(&items[one]).cmp(&key(&items[other])));
+    // The items of each cycle of the permutation move on by one place.
+    for first in 0..items.len() {
+        let mut at = first;
+        while sources[at] != first {
+            items.swap(at, sources[at]);
+            at = std::mem::replace(&mut sources[at], at);
+        }
+        sources[at] = at;
+    }
+}
+
+fn order(length: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
+    let mut places: Vec<usize> = (0..length).collect();
+    places.sort_by(|one, other| compare(*one, *other));
+    places
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn order_is_that_of_the_standard_library(items: Vec<u8>) {
+            let (mut found, mut expected) = (items.clone(), items);
+            sort_by_key(&mut found, |item| item % 7);
+            expected.sort_by_key(|item| item % 7);
+            proptest::prop_assert_eq!(found, expected);
+        }
+    }
 
     #[test]
     fn places_with_equal_numbers_keep_their_order() {

@@ -17,6 +17,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use crate::checks::inspection::{Inspection, Proof, inspect};
 use crate::checks::visibility::{Read, Visibility};
 use crate::meter::Limit;
+use crate::sorting::sort_by_key;
 use crate::{Budget, CheckError, Finding};
 
 /// Checks that reads contain inserts in real-time order.
@@ -54,7 +55,7 @@ fn acknowledged(inspection: &Inspection<'_>) -> Acknowledged {
             of_keys.entry(operations.key(at).0).or_default().push((operations.input(at), at));
         }
     }
-    of_keys.values_mut().for_each(|inserts| inserts.sort_by_key(|(_, at)| text.end(*at)));
+    of_keys.values_mut().for_each(|inserts| sort_by_key(inserts, |(_, at)| text.end(*at)));
     of_keys
 }
 

@@ -25,6 +25,7 @@ use crate::linearizable::completion;
 use crate::linearizable::object::{function, malformed_input, malformed_output, unknown_function};
 use crate::meter::Limit;
 use crate::monotonicity::{Numbered, nonmonotonic_pairs};
+use crate::sorting::sort_by_key;
 use crate::{Budget, CheckError, Finding};
 
 /// Checks locks, one per key.
@@ -152,7 +153,7 @@ fn judge(locks: Locks, inspection: &mut Inspection<'_>) -> Result<Option<String>
 
 /// Checks that no hold begins before all earlier ones have ended.
 fn two_holders(key: NameId, mut holds: Vec<Hold>, inspection: &mut Inspection<'_>) {
-    holds.sort_unstable_by_key(|hold| (hold.from, hold.acquire));
+    sort_by_key(&mut holds, |hold| (hold.from, hold.acquire));
     let mut longest: Option<Hold> = None;
     for hold in holds {
         if let Some(other) = longest.filter(|other| hold.from < other.to) {

@@ -18,6 +18,7 @@ use history::{History, ValueId};
 use crate::checks::inspection::{Inspection, Proof, inspect};
 use crate::checks::visibility::{Read, Visibility};
 use crate::meter::Limit;
+use crate::sorting::sort_by_key;
 use crate::{Budget, CheckError, Finding};
 
 /// Checks that reads agree on an order of inserts.
@@ -47,7 +48,7 @@ fn judge(visibility: &Visibility<'_>, inspection: &mut Inspection<'_>) -> Result
     for ((place, _), answers) in groups {
         inspection.room_for::<()>(0)?;
         let mut answers: Vec<(Vec<ValueId>, usize)> = answers.into_iter().collect();
-        answers.sort_by_key(|(seen, at)| (seen.len(), *at));
+        sort_by_key(&mut answers, |(seen, at)| (seen.len(), *at));
         for pair in answers.windows(2) {
             compare(place, &pair[0], &pair[1], visibility, inspection);
         }

@@ -17,6 +17,7 @@ use crate::checks::inspection::{Inspection, Proof, inspect};
 use crate::linearizable::completion;
 use crate::linearizable::object::{function, malformed_input, malformed_output, unknown_function};
 use crate::meter::Limit;
+use crate::sorting::sort_by_key;
 use crate::text::count;
 use crate::{Budget, CheckError, Finding};
 
@@ -104,7 +105,7 @@ impl Sums {
         let mut sums = Self(vec![(start, start)]);
         let mut optional = optional.to_vec();
         // Small additions first: they merge ranges, which keeps the list short.
-        optional.sort_unstable_by_key(|added| added.unsigned_abs());
+        sort_by_key(&mut optional, |added| added.unsigned_abs());
         for added in optional {
             let before = sums.0.len();
             sums = sums.with(i128::from(added));

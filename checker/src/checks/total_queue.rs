@@ -43,6 +43,7 @@ use self::trace::{LastConsumers, Trace, held_until};
 use crate::checks::inspection::{Inspection, inspect};
 use crate::checks::writer_index::PerValue;
 use crate::meter::Limit;
+use crate::sorting::sort_by_key;
 use crate::text::count;
 use crate::verdict::NOT_CHECKED;
 use crate::{Budget, CheckError, Finding};
@@ -219,7 +220,7 @@ impl Trace {
         let consumers = self.ends.iter().filter_map(|(key, end)| Some((*key, end.last_consumers?)));
         let mut silent: Vec<(NameId, LastConsumers)> =
             consumers.filter(|(_, consumers)| !consumers.are_answered).collect();
-        silent.sort_unstable_by_key(|(_, consumers)| consumers.first);
+        sort_by_key(&mut silent, |(_, consumers)| consumers.first);
         let mut undecided = 0;
         for (key, LastConsumers { first, last, .. }) in silent {
             if inspection.text.end(last) - inspection.text.begin(first) >= REDELIVERY {

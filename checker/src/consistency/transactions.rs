@@ -22,6 +22,7 @@ use history::{History, Operations, Outcome};
 
 use crate::cycles::{Explain, Step};
 use crate::meter::{Limit, Meter};
+use crate::sorting::sort_by_key;
 use crate::text::count;
 use crate::{Anomaly, Budget, CheckError, CheckOutcome, Finding, Spec};
 
@@ -164,7 +165,7 @@ enum Proof<'a> {
 fn chosen(proofs: &[(Phenomenon, Proof)]) -> Vec<usize> {
     let is_repeated = |at: usize| proofs[..at].iter().any(|(phenomenon, _)| *phenomenon == proofs[at].0);
     let mut places: Vec<usize> = (0..proofs.len()).collect();
-    places.sort_by_key(|at| (is_repeated(*at), matches!(proofs[*at].1, Proof::Key(_))));
+    sort_by_key(&mut places, |at| (is_repeated(*at), matches!(proofs[*at].1, Proof::Key(_))));
     places.truncate(MAX_ANOMALIES);
     places.sort_unstable();
     places

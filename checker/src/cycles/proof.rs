@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::edges::Dependency;
 use super::explain::{Explain, Link, MicroOp};
+use crate::sorting::sort_by_key;
 
 /// The maximum number of transactions of a cycle.
 const MAX_STEPS: usize = 24;
@@ -110,7 +111,7 @@ fn step(explainer: &impl Explain, link: &Link, cited: [Option<MicroOp>; 2]) -> C
     let place = |cited: &MicroOp| micro_ops.iter().position(|micro_op| micro_op == cited);
     let cited: Vec<usize> = cited.iter().flatten().filter_map(place).collect();
     let mut kept: Vec<usize> = (0..micro_ops.len()).collect();
-    kept.sort_by_key(|at| !cited.contains(at));
+    sort_by_key(&mut kept, |at| !cited.contains(at));
     kept.truncate(MAX_MICRO_OPERATIONS);
     kept.sort_unstable();
     let micro_operation = |at: &usize| MicroOperation {

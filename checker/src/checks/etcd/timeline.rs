@@ -11,6 +11,7 @@ use rustc_hash::FxHashMap;
 use super::facts::{Conflict, Facts, Priority, Seen};
 use super::request::{Action, Answer, Found, Lease, Reply, Request, Revision, Scope, Step};
 use super::store::{Mismatch, Problem, Slot};
+use crate::sorting::sort_by_key;
 
 /// Ranges over more keys than this do not note which keys they lacked. That affects only the order of a search.
 const NOTED_KEYS: usize = 64;
@@ -294,6 +295,6 @@ fn expiries(requests: &[Request<'_>], operations: &Operations) -> Vec<(Nanos, Le
         }
     }
     expiries.extend(has_unnamed.then_some((Nanos(0), Lease::Unnamed)));
-    expiries.sort_unstable_by_key(|(earliest, _)| *earliest);
+    sort_by_key(&mut expiries, |(earliest, _)| *earliest);
     expiries
 }

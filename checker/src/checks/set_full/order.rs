@@ -15,6 +15,7 @@ use rustc_hash::FxHashSet;
 
 use super::ledger::{Element, Ledger, Position, Read};
 use crate::meter::{Limit, Meter};
+use crate::sorting::sort_by_key;
 
 /// An impossible order. Elements are identified by their index in the ledger.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,7 +38,7 @@ pub(super) fn find(ledger: &Ledger<'_>, meter: &mut Meter) -> Result<Option<Diso
 
     let mut reads = Vec::with_capacity(count);
     reads.extend(ledger.reads());
-    reads.sort_unstable_by_key(|read| (read.values.len(), read.at));
+    sort_by_key(&mut reads, |read| (read.values.len(), read.at));
     let mut places = vec![NEVER; elements];
     let mut smaller: &[_] = &[];
     for (place, read) in reads.iter().enumerate() {

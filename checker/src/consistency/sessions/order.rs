@@ -13,7 +13,7 @@ use super::rules::{Claims, Source};
 use super::trace::{Trace, WriteId};
 use crate::cycles::{Components, Graph, components, shortest_path};
 use crate::meter::{Limit, Meter, Poller};
-use crate::sorting::sort_by_number;
+use crate::sorting::{sort_by_key, sort_by_number};
 
 /// The number of a node: first the writes, then the links of pasts, then moments.
 type Node = u32;
@@ -190,7 +190,7 @@ impl Order {
         };
         let mut cycles: Vec<Cycle> = self.cyclic.iter().map(cycle).collect();
         cycles.retain(|cycle| cycle.writes.len() > 1);
-        cycles.sort_unstable_by_key(|cycle| cycle.writes[0]);
+        sort_by_key(&mut cycles, |cycle| cycle.writes[0]);
         cycles
     }
 

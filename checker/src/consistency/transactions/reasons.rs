@@ -11,6 +11,7 @@ use rustc_hash::FxHashMap;
 use super::explain::Explainer;
 use super::log::elements;
 use crate::cycles::{Dependency, Explain, Link, MicroOp, MicroOperation, Order, Timeline};
+use crate::sorting::sort_by_key;
 
 /// The maximum number of transactions with a value among which witnesses are searched.
 const MAX_ACCESSORS: usize = 300;
@@ -202,7 +203,7 @@ impl Explainer<'_> {
             others.map(move |other| [one, *other])
         });
         let mut pairs: Vec<[MicroOp; 2]> = pairs.collect();
-        pairs.sort_by_key(|[one, other]| self.distance(one.key, one.value, other.value));
+        sort_by_key(&mut pairs, |[one, other]| self.distance(one.key, one.value, other.value));
         pairs.first().copied()
     }
 

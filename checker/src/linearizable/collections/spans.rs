@@ -16,7 +16,7 @@
 //! start by the time which the proof is about; later ones can be left out.
 
 use super::{Interval, Lifetimes, UNKNOWN};
-use crate::sorting::sort_by_number;
+use crate::sorting::{sort_by_key, sort_by_number};
 
 /// A value that was certainly inserted, with the intervals of its insert and remove.
 #[derive(Debug, Clone, Copy)]
@@ -86,7 +86,7 @@ impl<'a> Spans<'a> {
             (0..).zip(&all).filter(|(_, span)| span.is_unremoved()).map(|(at, _)| at).collect();
         sort_by_number(&mut unremoved, |at| all[at as usize].insert_end);
         let mut pending_removes = lifetimes.pending_removes.clone();
-        pending_removes.sort_unstable_by_key(|remove| (remove.start, remove.id));
+        sort_by_key(&mut pending_removes, |remove| (remove.start, remove.id));
         let mut spans = Self { lifetimes, all, unremoved: Vec::new(), pending_removes };
         spans.assign(unremoved);
         spans

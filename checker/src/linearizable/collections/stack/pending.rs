@@ -19,6 +19,7 @@ use super::peel::{Peeling, shrink, stuck};
 use super::stays::Stays;
 use super::violation;
 use crate::meter::{Limit, Poller};
+use crate::sorting::sort_by_key;
 
 /// The maximum number of rounds before the result is unknown.
 const MAX_ROUNDS: u32 = 64;
@@ -73,7 +74,7 @@ fn tighten(
         let chain = peeling.chain(segment);
         let span = |stay: &usize| spans.all[stays.span(*stay)];
         let mut others = shrink(chain.iter().map(span).collect(), poller);
-        others.sort_unstable_by_key(|other| (other.is_unremoved(), other.rank));
+        sort_by_key(&mut others, |other| (other.is_unremoved(), other.rank));
         let Some(chosen) = others.pop_if(|last| last.is_unremoved()) else {
             return Ok(Some(Progress::Impossible));
         };
