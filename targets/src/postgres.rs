@@ -42,9 +42,15 @@ const MAX_CONNECTIONS: u32 = 1100;
 const DEADLOCK_TIMEOUT_MS: u32 = 20;
 /// Timeout on loopback. Each new session starts a process of the server.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
+/// `reindex` builds new indexes beside the writes of clients. Each statement is its own transaction, or several.
+const STATEMENTS: [(&str, &str); 3] = [
+    ("checkpoint", "checkpoint"),
+    ("reindex", "reindex database concurrently postgres"),
+    ("vacuum", "vacuum"),
+];
 const OPERATIONS: &[&str] = &[STATEMENTS[0].0, STATEMENTS[1].0, STATEMENTS[2].0];
 /// New indexes wait for all transactions that are older.
-const TIMEOUT: Duration = Duration::from_secs(8);
+const OPERATION_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The target `postgres`.
 #[derive(Debug, Clone, Copy)]
@@ -180,13 +186,6 @@ async fn answers(open: &Mutex<Option<tokio_postgres::Client>>, address: SocketAd
     Some(())
 }
 
-/// `reindex` builds new indexes beside the writes of clients. Each statement is its own transaction, or several.
-const STATEMENTS: [(&str, &str); 3] = [
-    ("checkpoint", "checkpoint"),
-    ("reindex", "reindex database concurrently postgres"),
-    ("vacuum", "vacuum"),
-];
-
 struct PostgresOperator;
 
 impl Operator for PostgresOperator {
@@ -203,8 +202,8 @@ impl Operator for PostgresOperator {
                 let session = connect(node).await.map_err(|error| format!("{error:?}"))?;
                 session.batch_execute(statement).await.map_err(|error| error.to_string())
             };
-            let late = |_| format!("not within {} s", TIMEOUT.as_secs());
-            tokio::time::timeout(TIMEOUT, done).await.map_err(late)??;
+            let late = |_| format!("not within {} s", OPERATION_TIMEOUT.as_secs());
+            tokio::time::timeout(OPERATION_TIMEOUT, done).await.map_err(late)??;
             Ok(format!("executed `{statement}`"))
         })
     }

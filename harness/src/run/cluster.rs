@@ -93,6 +93,135 @@ pub(crate) struct RunCluster {
 }
 
 impl RunCluster {
+    /// Starts the guardian, the links and every node. The nodes may not be ready yet.
+    pub(crate) async fn start(
+        plan: &Plan,
+        binaries: &Binaries,
+        paths: &RunPaths,
+        sink: &EventSink,
+    ) -> anyhow::Result<Arc<Self>> {
+        let target = plan.target.shared();
+        let mut guardian = guardian()?;
+        guardian.env(RUN_VARIABLE, &paths.dir);
+        let processes = Processes::start(guardian, sink.clone())?;
+        let program = Program::of(&*target, binaries);
+        let executable = open(&processes, &program.executable).await?;
+        let upgrade =
+            upgrade(&processes, executable, binaries, target.properties().downgrade_refusals).await?;
+        let addresses = AddressBlock::claim()?;
+        let links = links(plan, &processes, paths, sink).await?;
+        let nodes = plan.node_ids();
+        let network = match target.system().and_then(System::addresses) {
+            Some(listed) => Network::of_running(&nodes, listed).await?,
+            None => Network::open(&*target, &nodes, &links, &addresses).await?,
+        };
+        let launches = launches(plan, &network, paths);
+        let advertised = &launches[&nodes[0]].peers;
+        let leader_programs = target
+            .system()
+            .is_some_and(System::client_names_leader)
+            .then(|| programs(&target, &network.direct, advertised, paths));
+        let programs = programs(&target, &network.endpoints, advertised, paths);
+        let probe = match target.system() {
+            Some(system) => {
+                let pair = |(node, asked): (&NodeId, &SocketAddr)| (*asked, advertised[node].ip());
+                system.probe(network.direct.iter().map(pair).collect())
+            }
+            None => target.status_probe(),
+        };
+        let cluster = Self {
+            launches,
+            probe: probe.context("cannot set up the status probe")?,
+            operator: target.operator().transpose().context("cannot set up operations")?,
+            membership: target.membership().transpose().context("cannot set up membership changes")?,
+            target,
+            processes,
+            links,
+            ready_logs: ReadyLogs::default(),
+            programs,
+            leader_programs: leader_programs.flatten(),
+            endpoints: network.endpoints,
+            nodes,
+            direct: network.direct,
+            leader: watch::Sender::new(None),
+            upgrade,
+            program: program.words,
+            extra_args: plan.options.node_args.clone(),
+            own_requests: own_requests(plan),
+            clocks: plan.nemesis.iter().filter_map(|nemesis| nemesis.kind().clock()).collect(),
+            paths: paths.clone(),
+            addresses,
+        };
+        cluster.launch_all(plan, executable).await?;
+        Ok(Arc::new(cluster))
+    }
+
+    async fn launch_all(&self, plan: &Plan, executable: OpenExecutable) -> anyhow::Result<()> {
+        if self.target.executable() == Executable::Running {
+            self.nodes.iter().for_each(|node| self.processes.add_external(node.clone()));
+            return Ok(());
+        }
+        let disks = plan.needs_disks();
+        let promises = plan.options.disk.as_deref().copied().unwrap_or_default();
+        for (node, launch) in &self.launches {
+            let directory = self.paths.node(node);
+            let command = self.target.command(launch);
+            write_files(&directory, &command.files)?;
+            let command = SpawnCommand {
+                executable,
+                arguments: self.arguments(command.args),
+                environment: self.environment(command.env),
+                stdout: directory.join("stdout.log"),
+                stderr: directory.join("stderr.log"),
+                directory,
+                account: self.target.properties().refuses_root.then_some(Account::Disguised),
+                clock: None,
+                is_outlived: false,
+                is_piped: self.links.are_routed(),
+            };
+            let clock = command.directory.join("clock");
+            self.processes.add(node.clone(), command);
+            self.processes.set_stop(node, stop(&*self.target));
+            if disks {
+                let backing = self.paths.node(node).join("disk");
+                std::fs::create_dir(&backing)
+                    .with_context(|| format!("cannot create {}", backing.display()))?;
+                self.processes.set_disk(node, Disk::new(launch.data.clone(), backing, promises));
+            }
+            if !self.clocks.is_empty() {
+                let given =
+                    std::path::absolute(&clock).and_then(|path| self.processes.give_clock(node, &path));
+                given.with_context(|| format!("cannot write {}", clock.display()))?;
+            }
+        }
+        for node in &self.nodes {
+            self.processes.launch(node).await.with_context(|| format!("cannot start node {node}"))?;
+        }
+        Ok(())
+    }
+
+    /// All arguments of a node, starting with the program name.
+    fn arguments(&self, arguments: Vec<String>) -> Vec<String> {
+        self.program.iter().cloned().chain(arguments).chain(self.extra_args.clone()).collect()
+    }
+
+    /// The environment of a node: minimal, and the same on every machine, unless the target adds to it.
+    fn environment(&self, more: BTreeMap<String, String>) -> Vec<(String, String)> {
+        let path = std::env::var("PATH").unwrap_or_else(|_| "/usr/local/bin:/usr/bin:/bin".into());
+        let own = |name: &str, value: String| (name.to_owned(), value);
+        let dir = || self.paths.dir.display().to_string();
+        let usual = [
+            own("PATH", path),
+            own("HOME", dir()),
+            own("LANG", "C.UTF-8".to_owned()),
+            own("TZ", "UTC".to_owned()),
+        ];
+        // Programs use the first of two variables with the same name, or the last.
+        let all: BTreeMap<String, String> =
+            usual.into_iter().chain(more).chain([own(RUN_VARIABLE, dir())]).collect();
+        all.into_iter().collect()
+    }
+
     /// Checks that every node reads its time from the clock that the nemesis controls.
     pub(crate) async fn clocks_can_be_changed(&self) -> anyhow::Result<()> {
         let clocks: Vec<_> = self
@@ -255,137 +384,6 @@ fn client(
 /// Asks the client program of a node whether it leads. There are no terms.
 async fn leads(programs: ClientPrograms, node: NodeId) -> Option<Leadership> {
     programs.leads(&node).await.map(|leads| Leadership { leads, term: 0 })
-}
-
-impl RunCluster {
-    /// Starts the guardian, the links and every node. The nodes may not be ready yet.
-    pub(crate) async fn start(
-        plan: &Plan,
-        binaries: &Binaries,
-        paths: &RunPaths,
-        sink: &EventSink,
-    ) -> anyhow::Result<Arc<Self>> {
-        let target = plan.target.shared();
-        let mut guardian = guardian()?;
-        guardian.env(RUN_VARIABLE, &paths.dir);
-        let processes = Processes::start(guardian, sink.clone())?;
-        let program = Program::of(&*target, binaries);
-        let executable = open(&processes, &program.executable).await?;
-        let upgrade =
-            upgrade(&processes, executable, binaries, target.properties().downgrade_refusals).await?;
-        let addresses = AddressBlock::claim()?;
-        let links = links(plan, &processes, paths, sink).await?;
-        let nodes = plan.node_ids();
-        let network = match target.system().and_then(System::addresses) {
-            Some(listed) => Network::of_running(&nodes, listed).await?,
-            None => Network::open(&*target, &nodes, &links, &addresses).await?,
-        };
-        let launches = launches(plan, &network, paths);
-        let advertised = &launches[&nodes[0]].peers;
-        let leader_programs = target
-            .system()
-            .is_some_and(System::client_names_leader)
-            .then(|| programs(&target, &network.direct, advertised, paths));
-        let programs = programs(&target, &network.endpoints, advertised, paths);
-        let probe = match target.system() {
-            Some(system) => {
-                let pair = |(node, asked): (&NodeId, &SocketAddr)| (*asked, advertised[node].ip());
-                system.probe(network.direct.iter().map(pair).collect())
-            }
-            None => target.status_probe(),
-        };
-        let cluster = Self {
-            launches,
-            probe: probe.context("cannot set up the status probe")?,
-            operator: target.operator().transpose().context("cannot set up operations")?,
-            membership: target.membership().transpose().context("cannot set up membership changes")?,
-            target,
-            processes,
-            links,
-            ready_logs: ReadyLogs::default(),
-            programs,
-            leader_programs: leader_programs.flatten(),
-            endpoints: network.endpoints,
-            nodes,
-            direct: network.direct,
-            leader: watch::Sender::new(None),
-            upgrade,
-            program: program.words,
-            extra_args: plan.options.node_args.clone(),
-            own_requests: own_requests(plan),
-            clocks: plan.nemesis.iter().filter_map(|nemesis| nemesis.kind().clock()).collect(),
-            paths: paths.clone(),
-            addresses,
-        };
-        cluster.launch_all(plan, executable).await?;
-        Ok(Arc::new(cluster))
-    }
-
-    async fn launch_all(&self, plan: &Plan, executable: OpenExecutable) -> anyhow::Result<()> {
-        if self.target.executable() == Executable::Running {
-            self.nodes.iter().for_each(|node| self.processes.add_external(node.clone()));
-            return Ok(());
-        }
-        let disks = plan.needs_disks();
-        let promises = plan.options.disk.as_deref().copied().unwrap_or_default();
-        for (node, launch) in &self.launches {
-            let directory = self.paths.node(node);
-            let command = self.target.command(launch);
-            write_files(&directory, &command.files)?;
-            let command = SpawnCommand {
-                executable,
-                arguments: self.arguments(command.args),
-                environment: self.environment(command.env),
-                stdout: directory.join("stdout.log"),
-                stderr: directory.join("stderr.log"),
-                directory,
-                account: self.target.properties().refuses_root.then_some(Account::Disguised),
-                clock: None,
-                is_outlived: false,
-                is_piped: self.links.are_routed(),
-            };
-            let clock = command.directory.join("clock");
-            self.processes.add(node.clone(), command);
-            self.processes.set_stop(node, stop(&*self.target));
-            if disks {
-                let backing = self.paths.node(node).join("disk");
-                std::fs::create_dir(&backing)
-                    .with_context(|| format!("cannot create {}", backing.display()))?;
-                self.processes.set_disk(node, Disk::new(launch.data.clone(), backing, promises));
-            }
-            if !self.clocks.is_empty() {
-                let given =
-                    std::path::absolute(&clock).and_then(|path| self.processes.give_clock(node, &path));
-                given.with_context(|| format!("cannot write {}", clock.display()))?;
-            }
-        }
-        for node in &self.nodes {
-            self.processes.launch(node).await.with_context(|| format!("cannot start node {node}"))?;
-        }
-        Ok(())
-    }
-
-    /// All arguments of a node, starting with the program name.
-    fn arguments(&self, arguments: Vec<String>) -> Vec<String> {
-        self.program.iter().cloned().chain(arguments).chain(self.extra_args.clone()).collect()
-    }
-
-    /// The environment of a node: minimal, and the same on every machine, unless the target adds to it.
-    fn environment(&self, more: BTreeMap<String, String>) -> Vec<(String, String)> {
-        let path = std::env::var("PATH").unwrap_or_else(|_| "/usr/local/bin:/usr/bin:/bin".into());
-        let own = |name: &str, value: String| (name.to_owned(), value);
-        let dir = || self.paths.dir.display().to_string();
-        let usual = [
-            own("PATH", path),
-            own("HOME", dir()),
-            own("LANG", "C.UTF-8".to_owned()),
-            own("TZ", "UTC".to_owned()),
-        ];
-        // Programs use the first of two variables with the same name, or the last.
-        let all: BTreeMap<String, String> =
-            usual.into_iter().chain(more).chain([own(RUN_VARIABLE, dir())]).collect();
-        all.into_iter().collect()
-    }
 }
 
 async fn links(

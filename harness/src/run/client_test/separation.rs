@@ -45,6 +45,9 @@ pub(super) async fn test(
 
 /// Waits until a client reads the value; returns whether it did.
 async fn shown(client: &mut TestedClient, object: Object, key: &str) -> anyhow::Result<bool> {
-    let has_value = |exchange: &Exchange| matches!(&exchange.completion, Completion::Ok(answer) if object.values(answer).contains(&VALUE));
+    let has_value = |exchange: &Exchange| match &exchange.completion {
+        Completion::Ok(answer) => object.values(answer).contains(&VALUE),
+        _ => false,
+    };
     Ok(has_value(&client.repeat(&object.read(key), has_value).await?))
 }
