@@ -16,6 +16,8 @@ use crate::{Event, Header, History, RunEvent, event::FORMAT_VERSION};
 
 /// The maximum length of a line, in bytes. It is enough for the final read of a set with a million elements.
 pub const LINE_LIMIT_BYTES: u64 = 64 << 20;
+/// How much of a history is written at once.
+const WRITE_BYTES: usize = 64 << 10;
 
 /// An error of reading a file.
 #[derive(Debug, thiserror::Error)]
@@ -229,6 +231,8 @@ pub fn read_run_events(path: &Path) -> Result<(Vec<RunEvent>, Option<Truncation>
 pub struct HistoryWriter<W: Write> {
     output: BufWriter<W>,
     next_index: u64,
+    /// The last line, kept for its memory.
+    line: Vec<u8>,
 }
 
 impl<W: Write> HistoryWriter<W> {
@@ -237,10 +241,10 @@ impl<W: Write> HistoryWriter<W> {
     /// # Errors
     /// When the header cannot be written.
     pub fn new(output: W, header: &Header) -> io::Result<Self> {
-        let mut output = BufWriter::new(output);
+        let mut output = BufWriter::with_capacity(WRITE_BYTES, output);
         write_line(&mut output, header)?;
         output.flush()?;
-        Ok(Self { output, next_index: 0 })
+        Ok(Self { output, next_index: 0, line: Vec::new() })
     }
 
     /// Assigns the next index to an event and appends it.
@@ -249,7 +253,8 @@ impl<W: Write> HistoryWriter<W> {
     /// When it cannot be written. Earlier events remain in the file.
     pub fn append(&mut self, event: &mut Event) -> io::Result<()> {
         event.index = self.next_index;
-        write_line(&mut self.output, event)?;
+        encode(event, &mut self.line)?;
+        self.output.write_all(&self.line)?;
         self.next_index += 1;
         Ok(())
     }
@@ -261,6 +266,14 @@ impl<W: Write> HistoryWriter<W> {
     pub fn flush(&mut self) -> io::Result<()> {
         self.output.flush()
     }
+}
+
+/// Not generic, so that it is compiled with this crate. The recorder's crate is optimized for size, which halves its speed.
+fn encode(event: &Event, line: &mut Vec<u8>) -> io::Result<()> {
+    line.clear();
+    serde_json::to_writer(&mut *line, event)?;
+    line.push(b'\n');
+    Ok(())
 }
 
 /// Writes `nemesis.jsonl` event by event.

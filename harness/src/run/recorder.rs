@@ -25,7 +25,7 @@ const BATCH_RECORDS: usize = 1 << 10;
 const BATCH_PAUSE: Duration = Duration::from_millis(1);
 
 enum Record {
-    Client(Box<Event>),
+    Client(Event),
     Run(RunEvent),
 }
 
@@ -86,7 +86,7 @@ impl Recorder {
 
     /// Records an event of the history. It is dropped after a write error.
     pub(crate) async fn client(&self, event: Event) {
-        let _ended = self.queue.send(Record::Client(Box::new(event))).await;
+        let _ended = self.queue.send(Record::Client(event)).await;
     }
 
     /// Records a run event.
