@@ -423,6 +423,15 @@ write = { send = "PUT /{key}", body = "{value}" }"#;
     }
 
     #[test]
+    fn longer_faults_of_an_extension_do_not_overlap_at_a_given_interval() {
+        let line = ["", "--nodes=3", "--nemesis-interval=uniform:250ms..450ms", "--seed=3760202958"];
+        let planned = plan(Line::parse_from(line).run).unwrap();
+        let missing = Missing { kinds: Vec::new(), operations: true };
+        let added = &planned.extended_schedule(Duration::ZERO, &missing).unwrap()[planned.schedule.len()..];
+        assert!(added.len() > 10 && added.windows(2).all(|pair| pair[0].at + pair[0].duration < pair[1].at));
+    }
+
+    #[test]
     fn faults_of_an_extension_leave_a_quorum_for_longer_if_operations_under_faults_are_missing() {
         let added = |operations| {
             let missing = Missing { kinds: Vec::new(), operations };

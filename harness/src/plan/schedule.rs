@@ -102,8 +102,13 @@ impl Plan {
                 setting.timing.quorum = Quorum::Never;
             }
         }
-        let added = nemesis::schedule::plan(&nemeses, &setting).into_iter();
-        let added = added.map(|fault| ScheduledFault { at: fault.at + elapsed.into(), ..fault });
+        let mut added = nemesis::schedule::plan(&nemeses, &setting);
+        if missing.kinds.is_empty() && missing.operations && setting.timing.interval.is_some() {
+            // At a given interval the longer faults would overlap, and together take the quorum.
+            let pause = self.target.election_timeout().into();
+            added.dedup_by(|next, active| next.at < active.at + active.duration + pause);
+        }
+        let added = added.into_iter().map(|fault| ScheduledFault { at: fault.at + elapsed.into(), ..fault });
         Ok(self.schedule.iter().cloned().chain(added).collect())
     }
 }
