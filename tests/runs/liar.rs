@@ -76,6 +76,8 @@ const ONE_IN: u32 = 1000;
 const LOAD_SECONDS: f64 = 20.0;
 /// The same for a correct server.
 const CORRECT_SECONDS: f64 = 3.0;
+/// Most anomalies show in this first part of the same load, and then the rest is not needed.
+const FIRST_SECONDS: f64 = 5.0;
 
 #[test]
 fn anomalies_are_detected_by_the_workloads_that_cover_them() {
@@ -87,7 +89,9 @@ fn anomalies_are_detected_by_the_workloads_that_cover_them() {
             scope.spawn(|| {
                 let next = || cases.lock().unwrap().next();
                 while let Some((row, seed)) = next() {
-                    missed.lock().unwrap().extend(undetected(row, seed));
+                    let miss = undetected(row, seed, FIRST_SECONDS)
+                        .and_then(|_| undetected(row, seed, LOAD_SECONDS));
+                    missed.lock().unwrap().extend(miss);
                 }
             });
         }
@@ -97,11 +101,11 @@ fn anomalies_are_detected_by_the_workloads_that_cover_them() {
 }
 
 /// A description of the verdict, if it does not have the expected anomaly.
-fn undetected((name, anomaly, expected): &Detection, seed: u64) -> Option<String> {
+fn undetected((name, anomaly, expected): &Detection, seed: u64, seconds: f64) -> Option<String> {
     let workload = workloads::find(name).unwrap();
     let injection = Injection { anomaly: Some(*anomaly), one_in: ONE_IN, seed };
-    let history = run(&*workload, injection, load(&*workload, seed, LOAD_SECONDS));
-    let verdict = check(&*workload, &history, LOAD_SECONDS);
+    let history = run(&*workload, injection, load(&*workload, seed, seconds));
+    let verdict = check(&*workload, &history, seconds);
     let kinds: Vec<&str> = verdict.anomalies.iter().map(|found| found.kind.as_str()).collect();
     let is_expected = *expected == "*" || kinds.contains(expected);
     let is_detected = verdict.outcome == RunOutcome::Violation && is_expected;
