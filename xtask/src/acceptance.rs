@@ -212,10 +212,8 @@ impl Acceptance {
 
 /// `kill -9` of orchestrator and guardian at 50 moments each.
 fn kills(root: &Path) -> anyhow::Result<()> {
-    let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    command.args(["test", "--release", "--package", "shakedown", "--test", "orphans"]).current_dir(root);
-    ensure!(command.env("SHAKEDOWN_KILLS", "50").status()?.success(), "something survived a kill");
-    Ok(())
+    let test = ["test", "--release", "--package", "shakedown", "--test", "orphans"];
+    crate::execute(crate::cargo_command().args(test).current_dir(root).env("SHAKEDOWN_KILLS", "50"))
 }
 
 fn json(path: &Path) -> anyhow::Result<Value> {

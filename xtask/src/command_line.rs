@@ -5,15 +5,19 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand};
 
 use crate::bench::{checker, node, recorder, transactions};
-use crate::{bugs, nightly, slurm, systems};
+use crate::{bugs, ci, nightly, slurm, systems};
 
 /// House rules, continuous integration and benchmarks of shakedown.
 #[derive(Debug, Parser)]
 #[command(name = "cargo xtask", bin_name = "cargo xtask")]
 pub(crate) enum Task {
-    /// What continuous integration runs after the tests: format, lints, house rules, documentation, benchmark programs, mutants, and a
+    /// What continuous integration runs beside the tests: format, lints, house rules, documentation, benchmark programs, and a
     /// sample of the acceptance runs
-    Ci,
+    Ci {
+        /// Only this part
+        #[arg(long)]
+        only: Option<ci::Part>,
+    },
     /// What takes too long for `ci`: the tests of the faults without privileges, all acceptance runs, a campaign on Slurm, every
     /// scenario, and pairs of a workload and a fault that the seed draws
     Nightly(nightly::Options),

@@ -6,6 +6,8 @@ use std::process::Command;
 
 use anyhow::{Context, ensure};
 
+use crate::execute;
+
 /// The folders with programs in Python.
 const PYTHON: [&str; 2] = ["examples", "tests/clients"];
 /// One folder per system. Their files have the same names, so each is checked alone.
@@ -17,11 +19,11 @@ pub(crate) fn check_python(root: &Path) -> anyhow::Result<()> {
     let environment = root.join("target/python");
     if !environment.join("bin/pip").exists() {
         let create = ["-m", "venv", "target/python"];
-        run(Command::new("python3").args(create).current_dir(root)).context("install python3-venv")?;
+        execute(Command::new("python3").args(create).current_dir(root)).context("install python3-venv")?;
     }
     let tool = |name: &str, options: &[&str], paths: &[&str]| {
         let mut command = Command::new(environment.join("bin").join(name));
-        run(command.args(options).args(paths).current_dir(root))
+        execute(command.args(options).args(paths).current_dir(root))
     };
     tool("pip", &["install", "--quiet", "--disable-pip-version-check", "-r"], &[".ci/requirements.txt"])?;
     let all = [PYTHON[0], PYTHON[1], SYSTEMS];
@@ -49,11 +51,5 @@ pub(crate) fn check_go(root: &Path) -> anyhow::Result<()> {
     let output = Command::new("gofmt").args(["-d", "examples", SYSTEMS]).current_dir(root).output()?;
     let difference = String::from_utf8_lossy(&output.stdout);
     ensure!(output.status.success() && difference.is_empty(), "gofmt -d:\n{difference}");
-    run(Command::new("go").args(["vet", "./..."]).current_dir(root.join("examples/go-kv")))
-}
-
-fn run(command: &mut Command) -> anyhow::Result<()> {
-    let status = command.status().with_context(|| format!("cannot start {command:?}"))?;
-    ensure!(status.success(), "{command:?} failed");
-    Ok(())
+    execute(Command::new("go").args(["vet", "./..."]).current_dir(root.join("examples/go-kv")))
 }

@@ -5,6 +5,7 @@ mod bench;
 mod bounded;
 mod bugs;
 mod campaigns;
+mod ci;
 mod command_line;
 mod detection;
 mod examples;
@@ -22,7 +23,7 @@ use std::sync::Mutex;
 use std::thread;
 use std::time::Instant;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, ensure};
 use clap::Parser;
 
 use bench::{checker, node, recorder, transactions};
@@ -40,7 +41,7 @@ fn main() -> ExitCode {
 
 fn run(task: Task) -> anyhow::Result<()> {
     match task {
-        Task::Ci => ci(),
+        Task::Ci { only } => ci::run(root(), only),
         Task::Nightly(options) => nightly::run(root(), &options),
         Task::Tidy => tidy::check(root()),
         Task::Examples => examples::check_python(root()).and_then(|()| examples::check_go(root())),
@@ -57,56 +58,6 @@ fn run(task: Task) -> anyhow::Result<()> {
         Task::CheckerChild(Words { words }) => checker::child(&words),
         Task::TransactionsChild(Words { words }) => transactions::child(&words),
     }
-}
-
-fn ci() -> anyhow::Result<()> {
-    step("format", || cargo(&["fmt", "--all", "--check"]))?;
-    step("tidy", || tidy::check(root()).and_then(|()| systems::check_page(root())))?;
-    let acceptance = step("programs of the acceptance runs", || acceptance::Acceptance::build(root()))?;
-    // Real runs wait more than they compute. The compiler and the model checker use the time that they leave.
-    thread::scope(|scope| {
-        let computed = scope.spawn(|| {
-            // On Linux this is an attribute of the thread, which its child processes inherit.
-            rustix::process::nice(LOWEST_PRIORITY)?;
-            compute()
-        });
-        let runs = step("acceptance", || acceptance.carry_out(acceptance::Acceptance::sample));
-        runs.and(computed.join().expect("a step panicked"))
-    })?;
-    if !has_go() {
-        println!("== passed, but without the programs in Go: there is no Go on this machine");
-    }
-    Ok(())
-}
-
-fn has_go() -> bool {
-    checker::go_version().is_some()
-}
-
-/// As in `nice(1)`.
-const LOWEST_PRIORITY: i32 = 19;
-
-/// The steps that need all processor time they can get.
-fn compute() -> anyhow::Result<()> {
-    let clippy = ["clippy", "--workspace", "--release", "--all-targets", "--features", "mutants"];
-    step("clippy", || cargo(&[&clippy[..], &["--", "-D", "warnings"]].concat()))?;
-    step("documentation", || {
-        cargo(&["doc", "--workspace", "--release", "--no-deps", "--document-private-items"])
-    })?;
-    step("tests of the mutants", || {
-        // Together with `shakedown` the server has the dependencies that are built already. All that the feature adds has
-        // `mutant` in its name; the other tests have run without it.
-        let packages = ["test", "--release", "-p", "node", "-p", "shakedown", "--features", "mutants"];
-        let tests = ["--lib", "--test", "model", "--test", "core", "--", "mutant"];
-        cargo(&[&packages[..], &tests].concat())
-    })?;
-    step("load generator of the benchmarks", node::test_generator)?;
-    step("programs in Python", || examples::check_python(root()))?;
-    if has_go() {
-        step("Go program of the benchmarks", || checker::test_go(root()))?;
-        step("examples in Go", || examples::check_go(root()))?;
-    }
-    Ok(())
 }
 
 /// Does all jobs, two at a time: real runs wait more than they compute. Ends with the first error.
@@ -148,13 +99,15 @@ fn cargo_command() -> Command {
     command
 }
 
-fn cargo(arguments: &[&str]) -> anyhow::Result<()> {
-    let mut command = cargo_command();
-    command.args(arguments).current_dir(root()).env("RUSTDOCFLAGS", "-D warnings");
-    let status = command.status().context("cannot start cargo")?;
-    if !status.success() {
-        bail!("cargo {} failed", arguments.join(" "));
-    }
+/// Runs Cargo with arguments that have no blanks in them.
+fn cargo(arguments: &str) -> anyhow::Result<()> {
+    execute(cargo_command().args(arguments.split(' ')).current_dir(root()).env("RUSTDOCFLAGS", "-D warnings"))
+}
+
+/// Runs a command whose output is shown. Its failure is an error.
+fn execute(command: &mut Command) -> anyhow::Result<()> {
+    let status = command.status().with_context(|| format!("cannot start {command:?}"))?;
+    ensure!(status.success(), "{command:?} ended with {status}");
     Ok(())
 }
 

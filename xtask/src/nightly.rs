@@ -1,4 +1,4 @@
-//! What takes longer than continuous integration may: the tests of the faults without privileges, a million random histories for
+//! What takes longer than continuous integration may: the tests without mutants and without privileges, a million random histories for
 //! each comparison of a checker with an oracle, larger scopes of the model checker, all acceptance runs, runs of servers without a
 //! bug, documented bugs of released servers, a campaign on Slurm, every scenario, and then pairs of a workload and a fault on our
 //! Raft server until the time is used up. The seed draws their order, and is the day unless it is given, so every night has other
@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::ensure;
 
 use crate::command_line::minutes;
-use crate::{acceptance, bugs, campaigns, slurm, systems, unprivileged};
+use crate::{acceptance, bugs, campaigns, cargo, slurm, step, systems, unprivileged};
 
 const DAY_SECONDS: u64 = 24 * 60 * 60;
 /// How many random histories each comparison has.
@@ -37,31 +37,30 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let today = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)?.as_secs() / DAY_SECONDS;
     let (budget, seed) = (options.budget, options.seed.unwrap_or(today));
     println!("== budget {} min, --seed {seed}", budget.as_secs() / 60);
-    crate::step("tests without privileges", || unprivileged::run(root))?;
-    crate::step("checkers and oracles", || compare_checkers(root, seed))?;
-    crate::step("larger scopes of the model checker", || {
-        crate::cargo(&["test", "--workspace", "--release", "--test", "model", "--", "--ignored"])
+    step("tests of a build without mutants", || cargo("test --workspace --release"))?;
+    step("tests without privileges", || unprivileged::run(root))?;
+    step("checkers and oracles", || compare_checkers(root, seed))?;
+    step("larger scopes of the model checker", || {
+        cargo("test --workspace --release --test model -- --ignored")
     })?;
-    crate::step("acceptance", || acceptance::run(root))?;
-    crate::step("systems", || {
+    step("acceptance", || acceptance::run(root))?;
+    step("systems", || {
         systems::run(root, &systems::Options { names: Vec::new(), seeds: 1, jobs: 1, binary: None })
     })?;
     let work = root.join("target/nightly");
     std::fs::create_dir_all(&work)?;
     let shakedown = acceptance::build(root, &work, "shakedown", &[])?;
-    crate::step("default runs of safe servers", || test_safe_servers(root, &work))?;
-    crate::step("known bugs", || {
+    step("default runs of safe servers", || test_safe_servers(root, &work))?;
+    step("known bugs", || {
         bugs::run(root, &bugs::Options { names: Vec::new(), seed, binary: Some(shakedown.clone()) })
     })?;
-    crate::step("campaign on Slurm", || {
-        slurm::run(root, &slurm::Options { binary: Some(shakedown.clone()) })
-    })?;
+    step("campaign on Slurm", || slurm::run(root, &slurm::Options { binary: Some(shakedown.clone()) }))?;
     let (seed, minutes) = (seed.to_string(), format!("{}m", budget.as_secs() / 60));
     let folder = |name: &str| work.join(format!("{name}-{seed}"));
-    crate::step("scenarios", || {
+    step("scenarios", || {
         campaigns::run(&shakedown, ("scenarios", true), &["--seed", &seed], &folder("scenarios"))
     })?;
-    crate::step("workloads and faults", || {
+    step("workloads and faults", || {
         let more = ["--seed", &seed, "--budget", &minutes];
         campaigns::run(&shakedown, ("nightly", false), &more, &folder("nightly")).map(drop)
     })

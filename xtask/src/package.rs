@@ -69,9 +69,8 @@ fn oldest_glibc(program: &[u8]) -> Option<u32> {
 
 /// The licences of all crates that are part of the program, with their texts. Equal texts are printed once.
 fn licences(root: &Path) -> anyhow::Result<String> {
-    let cargo = || Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     let tree = ["tree", "--package", "shakedown", "--edges", "normal", "--prefix", "none", "--format", "{p}"];
-    let tree = printed(cargo().args(tree).current_dir(root))?;
+    let tree = printed(crate::cargo_command().args(tree).current_dir(root))?;
     // `serde v1.0.0`, and the path of crates that are no dependencies of others but parts of this workspace.
     let linked: BTreeSet<String> = tree
         .lines()
@@ -79,8 +78,9 @@ fn licences(root: &Path) -> anyhow::Result<String> {
         .filter_map(|line| line.split_once(" v"))
         .map(|(name, version)| format!("{name} {}", version.split(' ').next().unwrap_or(version)))
         .collect();
-    let metadata =
-        printed(cargo().args(["metadata", "--format-version", "1", "--locked"]).current_dir(root))?;
+    let metadata = printed(
+        crate::cargo_command().args(["metadata", "--format-version", "1", "--locked"]).current_dir(root),
+    )?;
     let metadata: Value = serde_json::from_str(&metadata)?;
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let (mut list, mut texts) = (String::new(), BTreeSet::new());

@@ -43,10 +43,7 @@ fn run_optimized(root: &Path) -> anyhow::Result<()> {
     let mut command = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.args(["run", "--release", "--quiet", "--package", "xtask", "--manifest-path"]);
     // Not from the root: paths on the command line are relative to the current directory.
-    command.arg(root.join("Cargo.toml")).arg("--").args(env::args_os().skip(1));
-    let status = command.status().context("cannot start cargo")?;
-    ensure!(status.success(), "the benchmark ended with {status}");
-    Ok(())
+    crate::execute(command.arg(root.join("Cargo.toml")).arg("--").args(env::args_os().skip(1)))
 }
 
 /// The folder for programs and data.

@@ -326,18 +326,14 @@ pub(crate) fn go_version() -> Option<String> {
 /// not there yet.
 pub(crate) fn build_porcupine(root: &Path, work: &Path) -> anyhow::Result<(PathBuf, String)> {
     let program = work.join("porcupine");
-    let status = go(root, "build").arg("-o").arg(&program).arg(".").status()?;
-    ensure!(status.success(), "cannot build bench/porcupine");
+    crate::execute(go(root, "build").arg("-o").arg(&program).arg("."))?;
     let version = version(go(root, "list").args(["-m", "github.com/anishathalye/porcupine"]));
     Ok((program, version.context("bench/porcupine/go.mod does not name a version")?))
 }
 
 /// Lints and tests the Go program.
 pub(crate) fn test_go(root: &Path) -> anyhow::Result<()> {
-    for verb in ["vet", "test"] {
-        ensure!(go(root, verb).arg("./...").status()?.success(), "go {verb} failed in bench/porcupine");
-    }
-    Ok(())
+    ["vet", "test"].iter().try_for_each(|verb| crate::execute(go(root, verb).arg("./...")))
 }
 
 fn go(root: &Path, verb: &str) -> Command {

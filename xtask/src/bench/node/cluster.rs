@@ -212,9 +212,9 @@ impl Drop for Cluster {
 
 /// Lints and tests the load generator.
 pub(crate) fn test_generator() -> anyhow::Result<()> {
-    cargo(&["fmt", "--check", MANIFEST])?;
-    cargo(&["clippy", MANIFEST, TARGET, "--all-targets", "--", "-D", "warnings"])?;
-    cargo(&["test", MANIFEST, TARGET, "--quiet"])
+    cargo(&format!("fmt --check {MANIFEST}"))?;
+    cargo(&format!("clippy {MANIFEST} {TARGET} --all-targets -- -D warnings"))?;
+    cargo(&format!("test {MANIFEST} {TARGET} --quiet"))
 }
 
 /// The load generator.
@@ -224,7 +224,7 @@ pub(crate) struct Generator(PathBuf);
 impl Generator {
     /// Builds it.
     pub(crate) fn build(root: &Path) -> anyhow::Result<Self> {
-        cargo(&["build", MANIFEST, TARGET, "--release", "--quiet", "--locked"])?;
+        cargo(&format!("build {MANIFEST} {TARGET} --release --quiet --locked"))?;
         Ok(Self(root.join("target/bench/load-generator/release/load-generator")))
     }
 

@@ -61,9 +61,7 @@ pub(crate) struct Arguments {
 /// that the load of whoever called would otherwise count as ours.
 pub(crate) fn run() -> anyhow::Result<()> {
     // The same arguments, after `bench node`.
-    let status = Command::new(env::current_exe()?).arg(SESSION).args(env::args_os().skip(3)).status()?;
-    ensure!(status.success(), "the benchmark ended with {status}");
-    Ok(())
+    crate::execute(Command::new(env::current_exe()?).arg(SESSION).args(env::args_os().skip(3)))
 }
 
 /// Becomes the leader of a session, then measures. It ends with the process that called it.
