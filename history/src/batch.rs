@@ -4,16 +4,16 @@
 
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::path::Path;
 use std::sync::{Mutex, mpsc};
 use std::thread;
 
 use memchr::{memchr, memrchr};
 
-use crate::file::{LINE_LIMIT_BYTES, ReadError, is_json, json_reason};
+use crate::file::{LINE_LIMIT_BYTES, Truncation, is_json, json_reason};
 use crate::interned::{Interned, InternedEvent};
 use crate::lines::{Lines, NOT_UTF8, too_long};
 use crate::plain::Scanner;
+use crate::stop::{Stop, until_truncation};
 use crate::{Event, canonical, threads};
 
 /// The size of the first batch, of which only a few lines may be needed.
@@ -24,6 +24,7 @@ const MOST_BYTES: usize = 256 << 10;
 /// The batches of a file.
 pub(crate) struct Batches {
     pub(crate) lines: Lines,
+    pub(crate) truncation: Option<Truncation>,
     next_bytes: usize,
     /// Whether a complete line is returned before there are more, because the file is still growing.
     pub(crate) are_immediate: bool,
@@ -32,17 +33,17 @@ pub(crate) struct Batches {
 }
 
 impl Batches {
-    pub(crate) fn new(lines: Lines, is_run: bool) -> Self {
-        Self { lines, next_bytes: FIRST_BYTES, are_immediate: false, is_run }
+    pub(crate) fn new(lines: Lines, truncation: Option<Truncation>, is_run: bool) -> Self {
+        Self { lines, truncation, next_bytes: FIRST_BYTES, are_immediate: false, is_run }
     }
 
     /// Reads the lines of the next batch; `false` at the end.
-    pub(crate) fn fill(&mut self, batch: &mut Batch) -> Result<bool, ReadError> {
+    pub(crate) fn fill(&mut self, batch: &mut Batch) -> Result<bool, Stop> {
         let least_bytes = if self.are_immediate { 1 } else { self.next_bytes };
-        let is_filled = self.lines.advance(least_bytes, is_json)?;
+        let is_filled = until_truncation(self.lines.advance(least_bytes, is_json), &mut self.truncation)?;
         if is_filled {
             self.next_bytes = MOST_BYTES.min(2 * self.next_bytes);
-            (batch.first_line, batch.is_run) = (self.lines.line(), self.is_run);
+            (batch.first_line, batch.is_run) = (self.lines.line, self.is_run);
             batch.lines = self.lines.take(&mut batch.buffer);
         }
         Ok(is_filled)
@@ -65,10 +66,8 @@ pub(crate) struct Batch {
 
 impl Batch {
     /// Fails when a line is no event.
-    pub(crate) fn check(&self, path: &Path) -> Result<(), ReadError> {
-        self.error.as_ref().map_or(Ok(()), |(line, reason)| {
-            Err(ReadError::Line { path: path.to_owned(), line: *line, reason: reason.clone() })
-        })
+    pub(crate) fn check(&self) -> Result<(), Stop> {
+        self.error.clone().map_or(Ok(()), |(line, reason)| Err(Stop::Invalid(line, reason)))
     }
 
     /// Parses the lines.
@@ -120,7 +119,8 @@ fn other_event(line: &[u8], is_run: bool) -> Result<Option<Event>, String> {
         return Ok(None);
     }
     let parsed = serde_json::from_str(text).map_err(|error| json_reason(text, &error))?;
-    canonical::exact(line, parsed, |event: &Event| !is_run && canonical::is_rounded(&event.value)).map(Some)
+    let is_rounded = |event: &Event| !is_run && canonical::is_rounded(&event.value);
+    canonical::exact(line, parsed, is_rounded, |text| serde_json::from_str(text)).map(Some)
 }
 
 /// Parses the batches of a file, in several threads if it is long. `merge` gets them in the order of the file.
@@ -128,8 +128,8 @@ fn other_event(line: &[u8], is_run: bool) -> Result<Option<Event>, String> {
 /// Only the calling thread can read and merge, so it parses only while the next batch is not ready.
 pub(crate) fn in_order(
     batches: &mut Batches,
-    mut merge: impl FnMut(&Batch) -> Result<(), ReadError>,
-) -> Result<(), ReadError> {
+    merge: &mut dyn FnMut(&Batch) -> Result<(), Stop>,
+) -> Result<(), Stop> {
     let (queue, queued) = mpsc::channel();
     let queued = Mutex::new(queued);
     let parse = |(mut batch, parsed): (Batch, mpsc::SyncSender<Batch>)| {

@@ -8,7 +8,6 @@
 
 use std::cmp::Ordering;
 
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
 use serde_json::{Number, Value};
 
@@ -57,16 +56,17 @@ pub(crate) fn is_rounded(value: &Value) -> bool {
 }
 
 /// Parses an object again if it has integers that are rounded. Those of more than 64 bits are then text.
-pub(crate) fn exact<T: DeserializeOwned>(
+pub(crate) fn exact<T>(
     json: &[u8],
     object: T,
     is_rounded: impl Fn(&T) -> bool,
+    parse: fn(&str) -> serde_json::Result<T>,
 ) -> Result<T, String> {
     if !is_rounded(&object) {
         return Ok(object);
     }
     let json = with_long_integers_as_text(&String::from_utf8_lossy(json));
-    let object = serde_json::from_str(&json).map_err(|error| error.to_string())?;
+    let object = parse(&json).map_err(|error| error.to_string())?;
     let reason = "a number has lost digits, so different values may have become equal; write it as an integer or as text";
     if is_rounded(&object) { Err(reason.into()) } else { Ok(object) }
 }

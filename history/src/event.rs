@@ -62,6 +62,18 @@ pub enum EventKind {
     Info,
 }
 
+impl EventKind {
+    /// Its name in files.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Invoke => "invoke",
+            Self::Ok => "ok",
+            Self::Fail => "fail",
+            Self::Info => "info",
+        }
+    }
+}
+
 /// One line of `history.jsonl`.
 ///
 /// The `value` of an invocation is the argument (write: the value; compare-and-set: `[expected, new]`; add: the element). The

@@ -3,7 +3,7 @@
 //! A file that ends in the middle of a line is *truncated*: the complete lines are read. All other invalid content is an error
 //! with file and line.
 
-use std::io::{self, BufWriter, Write};
+use std::io::{self, BufRead, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use crate::batch::{Batch, Batches, in_order};
@@ -12,6 +12,7 @@ use crate::input::{cause, open_growing};
 use crate::interned::InternedEvent;
 use crate::lines::Lines;
 use crate::operation::Pairing;
+use crate::stop::{Stop, until_truncation};
 use crate::{Event, Header, History, RunEvent, event::FORMAT_VERSION};
 
 /// The maximum length of a line, in bytes. It is enough for the final read of a set with a million elements.
@@ -51,6 +52,14 @@ pub enum ReadError {
         /// Its version.
         found: u32,
     },
+}
+
+impl ReadError {
+    /// Replaces the reason of an invalid line, if there is a `better` one for its file and its reason.
+    pub(crate) fn reworded(self, better: fn(&Path, &str) -> Option<String>) -> Self {
+        let Self::Line { path, line, reason } = self else { return self };
+        Self::Line { reason: better(&path, &reason).unwrap_or(reason), path, line }
+    }
 }
 
 /// The error for Python dicts, which are neither JSON nor EDN.
@@ -98,7 +107,7 @@ impl HistoryReader {
     /// # Errors
     /// When the file cannot be read or its header is invalid.
     pub fn open(path: &Path) -> Result<Self, ReadError> {
-        Self::new(path, Lines::open(path)?)
+        Self::new(path, open_input(path)?)
     }
 
     /// Opens a file that is still being written, and waits for its first line. At the end of the file `wait` is called. If it
@@ -107,27 +116,27 @@ impl HistoryReader {
     /// # Errors
     /// When the file cannot be read, is compressed (and therefore complete), or has an invalid header.
     pub fn follow(path: &Path, wait: impl FnMut() -> bool + 'static) -> Result<Self, ReadError> {
-        let mut reader = Self::new(path, Lines::new(path, open_growing(path, wait)?))?;
+        let mut reader = Self::new(path, open_growing(path, wait)?)?;
         reader.batches.are_immediate = true;
         Ok(reader)
     }
 
-    /// Reads the header, if there is one, from the first of `lines`.
-    pub(crate) fn new(path: &Path, mut lines: Lines) -> Result<Self, ReadError> {
-        let is_line = lines.advance(0, is_json)?;
-        let mut header: Option<Header> = None;
-        let first = if is_line { lines.text()? } else { "" };
-        if first.contains("\"shakedown_history\"") {
-            let found: Header = serde_json::from_str(first).map_err(|e| lines.error(e.to_string()))?;
+    /// Reads the header, if there is one, from the first line.
+    pub(crate) fn new(path: &Path, input: Box<dyn BufRead>) -> Result<Self, ReadError> {
+        let (mut lines, mut truncation, mut header) = (Lines::new(input), None, None);
+        let first =
+            until_truncation(lines.next(is_json), &mut truncation).map_err(|stop| stop.in_file(path))?;
+        if let Some((line, text)) = first.filter(|(_, text)| text.contains("\"shakedown_history\"")) {
+            let found: Header = parse_line(path, line, text)?;
             if found.shakedown_history > FORMAT_VERSION {
                 return Err(ReadError::TooNew { path: path.to_owned(), found: found.shakedown_history });
             }
             header = Some(found);
-        } else if is_line {
+        } else if first.is_some() {
             lines.go_back();
         }
         let is_run = header.as_ref().is_some_and(|header| !header.run_id.is_empty());
-        let (path, batches) = (path.to_owned(), Batches::new(lines, is_run));
+        let (path, batches) = (path.to_owned(), Batches::new(lines, truncation, is_run));
         Ok(Self { path, header, batches, batch: Batch::default(), returned: 0, line: 1 })
     }
 
@@ -142,9 +151,9 @@ impl HistoryReader {
     /// When a complete line is not an event.
     pub fn next_event(&mut self) -> Result<Option<Event>, ReadError> {
         while self.returned == self.batch.events.len() {
-            self.batch.check(&self.path)?;
-            if !self.batches.fill(&mut self.batch)? {
-                self.line = self.batches.lines.line();
+            let is_filled = self.batch.check().and_then(|()| self.batches.fill(&mut self.batch));
+            if !is_filled.map_err(|stop| stop.in_file(&self.path))? {
+                self.line = self.batches.lines.line;
                 return Ok(None);
             }
             self.batch.parse();
@@ -167,22 +176,20 @@ impl HistoryReader {
         let mut merge = |batch: &Batch| {
             let translate = pairing.operations.interned.absorb(&batch.interned);
             for event in &batch.events {
-                let error = |reason| ReadError::Line { path: path.clone(), line: event.at.line, reason };
-                add(pairing, translate(*event)).map_err(error)?;
+                add(pairing, translate(*event)).map_err(Stop::at(event.at.line))?;
             }
-            batch.check(path)
+            batch.check()
         };
         batch.events.drain(..std::mem::take(&mut self.returned));
-        merge(batch)?;
-        in_order(batches, merge)?;
+        merge(batch).and_then(|()| in_order(batches, &mut merge)).map_err(|stop| stop.in_file(path))?;
         batch.events.clear();
-        self.line = self.batches.lines.line();
+        self.line = self.batches.lines.line;
         Ok(())
     }
 
     /// The truncation, if any, after [`Self::next_event`] has returned `None`.
     pub fn truncation(&self) -> Option<&Truncation> {
-        self.batches.lines.truncation()
+        self.batches.truncation.as_ref()
     }
 
     /// The former name of [`Self::truncation`].
@@ -219,12 +226,16 @@ pub fn read_history(path: &Path) -> Result<(History, Option<Truncation>), ReadEr
 /// # Errors
 /// When the file cannot be read or a complete line is not a run event.
 pub fn read_run_events(path: &Path) -> Result<(Vec<RunEvent>, Option<Truncation>), ReadError> {
-    let mut lines = Lines::open(path)?;
-    let mut events = Vec::new();
-    while let Some(text) = lines.next(is_json)? {
-        events.push(serde_json::from_str(&text).map_err(|e| lines.error(e.to_string()))?);
+    let (mut lines, mut events, mut truncation) = (Lines::new(open_input(path)?), Vec::new(), None);
+    let in_file = |stop: Stop| stop.in_file(path);
+    while let Some((line, text)) = until_truncation(lines.next(is_json), &mut truncation).map_err(in_file)? {
+        events.push(parse_line(path, line, text)?);
     }
-    Ok((events, lines.truncation().cloned()))
+    Ok((events, truncation))
+}
+
+fn parse_line<T: serde::de::DeserializeOwned>(path: &Path, line: u64, text: &str) -> Result<T, ReadError> {
+    serde_json::from_str(text).map_err(|error| Stop::Invalid(line, error.to_string()).in_file(path))
 }
 
 /// Writes a history event by event: a header, and one numbered event per line.

@@ -31,7 +31,7 @@
 //!   the first unambiguous invocation decides: a read of `[key nil]`, or a compare-and-set of `[key [old new]]`. A later
 //!   contradiction is an error.
 //! * **Other records** (the nemesis, other log lines) are skipped and counted.
-//! * **Jepsen's workloads** have other names for some operations; see the module `jepsen_workloads`.
+//! * **Jepsen's workloads** have other names for some operations; see the module `jepsen::workloads`.
 //! * **Sessions without timestamps** (`plume`, `dbcop`): only the order within each session is known, and the claim in the header
 //!   is serializability.
 //! * `porcupine-kv`: an absent key is `""`. A `get` of `""` becomes `null`, a `put` of `""` becomes `delete`, and an `append` of
@@ -45,8 +45,6 @@
 //! text in memory and do not limit its nesting.
 
 mod arguments;
-mod axis;
-mod choices;
 mod complete;
 mod detect;
 mod edn;
@@ -59,9 +57,7 @@ mod json;
 mod lines;
 mod model;
 mod number_texts;
-mod numbered;
 mod order;
-mod porcupine;
 mod reader;
 mod record;
 mod records;
@@ -73,11 +69,11 @@ use std::fmt;
 use std::path::Path;
 use std::str::FromStr;
 
+use serde_json::Value;
+
 use crate::file::{LINE_LIMIT_BYTES, ReadError};
-use crate::lines::Lines;
 
 pub use arguments::adopt_completions;
-pub use choices::{CasResult, Choices, Doubts, Unsuccessful};
 pub use export::{EdnWriter, REORDER_WINDOW_EVENTS, write_edn};
 #[allow(deprecated, reason = "the former function stays available")]
 pub use initial::write_initial_value;
@@ -88,7 +84,9 @@ pub use inserts::rename_inserts;
 pub use lines::{Located, locate};
 pub use model::{ModelGuess, guess_model};
 pub use number_texts::unify_numbers;
-pub use reader::{EventReader, ReadOptions, read_history_as, read_history_with};
+pub use reader::{
+    CasResult, Choices, Doubts, EventReader, ReadOptions, Unsuccessful, read_history_as, read_history_with,
+};
 
 /// The maximum length of an EDN form or JSON object, in bytes.
 pub const FORM_LIMIT_BYTES: u64 = LINE_LIMIT_BYTES;
@@ -160,23 +158,12 @@ impl Format {
     /// # Errors
     /// When the file cannot be read, or its format is unknown. The message lists all formats.
     pub fn detect(path: &Path) -> Result<Self, ReadError> {
-        detect::Start::open(path)?.format()
+        detect::Start::open(path)?.format().map_err(|stop| stop.in_file(path))
     }
 
     /// All names, for messages.
     fn names() -> String {
         Self::ALL.map(Self::name).join(", ")
-    }
-}
-
-/// Rejects a truncated file of transactions.
-fn reject_truncated(lines: &Lines) -> Result<(), ReadError> {
-    match lines.truncation() {
-        None => Ok(()),
-        Some(truncation) => {
-            Err(lines
-                .error(format!("{}; other transactions may have read the missing ones", truncation.reason)))
-        }
     }
 }
 
@@ -197,6 +184,29 @@ impl FromStr for Format {
     fn from_str(name: &str) -> Result<Self, UnknownFormat> {
         Self::ALL.into_iter().find(|format| format.name() == name).ok_or_else(|| UnknownFormat(name.into()))
     }
+}
+
+/// Converts a map key to the key of a JSON object. Keys other than strings become JSON text.
+fn key_text(key: Value) -> String {
+    match key {
+        Value::String(name) => name,
+        other => other.to_string(),
+    }
+}
+
+/// Shortens a text for messages.
+fn shortened(text: &str) -> String {
+    const SHOWN_CHARACTERS: usize = 60;
+    crate::text::shortened(text, SHOWN_CHARACTERS)
+}
+
+/// Whether a text consists of one or more digits.
+fn is_digits(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+fn line_breaks(text: &[u8]) -> u64 {
+    text.iter().filter(|byte| **byte == b'\n').count() as u64
 }
 
 #[cfg(test)]

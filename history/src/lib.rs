@@ -31,6 +31,7 @@ mod plain;
 pub mod run;
 pub mod run_event;
 mod stamp;
+mod stop;
 #[doc(hidden)]
 pub mod text;
 pub mod threads;

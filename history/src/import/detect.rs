@@ -4,125 +4,100 @@
 //! these bytes are examined. If a start is valid in several formats, all of their readers have the same result: a single `{`, for
 //! example, is a truncated line in each of them.
 
-use std::io::{self, BufRead, BufReader, Cursor, Read};
-use std::path::{Path, PathBuf};
+use std::io::{BufRead, BufReader, Cursor, Read};
+use std::path::Path;
 
 use serde_json::{Map, Value};
 
+use super::edn::Forms;
+use super::jepsen::workloads::{PORCUPINE, is_of_jepsen};
+use super::jepsen::{log, may_echo};
+use super::json::Objects;
+use super::record::{self, function_of};
+use super::sessions::{is_dbcop, plume_line};
+use super::source::Source;
+use super::table::{columns, csv, outcomes};
+use super::{Format, shortened};
 use crate::Event;
-use crate::file::{ReadError, open_input};
-use crate::import::Format;
-use crate::import::edn::Forms;
-use crate::import::edn::atom::shortened;
-use crate::import::jepsen::workloads::is_of_jepsen;
-use crate::import::jepsen::{log, may_echo};
-use crate::import::json::Objects;
-use crate::import::numbered::{Unnumbered, is_numbered};
-use crate::import::porcupine;
-use crate::import::record::{self, function_of};
-use crate::import::sessions::{dbcop, plume};
-use crate::import::source::{Next, Source};
-use crate::import::table::{columns, csv, outcomes};
+use crate::file::{LINE_LIMIT_BYTES, ReadError, open_input};
+use crate::input::from_parts;
+use crate::stop::Stop;
 
 /// How much of a file is examined.
 const START_BYTES: u64 = 64 << 10;
+/// How much of it is examined for line numbers.
+const EXAMINED_LINES: usize = 8;
+const EXAMINED_BYTES: usize = 4 << 10;
 
 /// The error for a file without line feeds.
 const BARE_RETURNS: &str =
     "the lines end with carriage returns only; convert them to line feeds, for example with `tr '\\r' '\\n'`";
 
-/// The start of a file, and the rest of it.
+/// The start of a file.
+#[derive(Default)]
 pub(super) struct Start {
-    path: PathBuf,
     bytes: Vec<u8>,
-    /// The error that occurred while the start was read.
-    failure: Option<io::Error>,
-    /// `None` for a directory, which must be that of an etcd test.
-    rest: Option<Box<dyn BufRead>>,
+    /// The bytes, with replacements for what is not UTF-8.
+    pub(super) text: String,
+    /// The complete file, including its start; `None` for a directory, which must be that of an etcd test.
+    pub(super) input: Option<Box<dyn BufRead>>,
 }
 
 impl Start {
     pub(super) fn open(path: &Path) -> Result<Self, ReadError> {
-        if path.is_dir() {
-            return Ok(Self { path: path.to_owned(), bytes: Vec::new(), failure: None, rest: None });
-        }
-        let start = Self::of(path, open_input(path)?);
-        if !is_numbered(&start.bytes) {
-            return Ok(start);
-        }
-        Ok(Self::of(path, Box::new(BufReader::new(Unnumbered::new(start.into_input())))))
+        let start = if path.is_dir() { Self::default() } else { Self::of(open_input(path)?) };
+        Ok(match start.input {
+            Some(input) if is_numbered(&start.bytes) => Self::of(without_numbers(input)),
+            _ => start,
+        })
     }
 
-    fn of(path: &Path, mut input: Box<dyn BufRead>) -> Self {
+    fn of(mut rest: Box<dyn BufRead>) -> Self {
         let mut bytes = Vec::new();
-        let failure = (&mut input).take(START_BYTES).read_to_end(&mut bytes).err();
-        Self { path: path.to_owned(), bytes, failure, rest: Some(input) }
-    }
-
-    pub(super) fn format(&self) -> Result<Format, ReadError> {
-        if self.rest.is_none() {
-            return Ok(Format::EtcdOperations);
-        }
-        let blank = |byte: &u8| byte.is_ascii_whitespace() || *byte == b',';
-        let begin = self.bytes.iter().position(|byte| !blank(byte)).unwrap_or(self.bytes.len());
-        let mut shown = self.bytes[begin..].iter().filter(|byte| !blank(byte));
-        if let Some(format) = self.text_format() {
-            return Ok(format);
-        }
-        match (shown.next(), shown.next()) {
-            (None, _) => Ok(Format::Jsonl),
-            (Some(b'{'), Some(b'"') | None) => Ok(self.json().unwrap_or(Format::Jsonl)),
-            (Some(b'['), Some(b'{')) if matches!(shown.next(), Some(b'"')) => {
-                Ok(self.json().unwrap_or(Format::ElleJson))
-            }
-            (Some(b'{'), _) => Ok(self.edn()),
-            _ if self.has_log_lines() => Ok(Format::JepsenLog),
-            _ if csv::has_heading(&String::from_utf8_lossy(&self.bytes)) => Ok(Format::Csv),
-            (Some(b'[' | b'(' | b'#' | b';'), _) => Ok(self.edn()),
-            _ => Err(self.unknown()),
-        }
-    }
-
-    /// Whether the path is a directory.
-    pub(super) fn is_directory(&self) -> bool {
-        self.rest.is_none()
-    }
-
-    /// The complete file, including its start.
-    pub(super) fn into_input(self) -> Box<dyn BufRead> {
-        let failure = Failure(self.failure);
-        let rest = self.rest.unwrap_or_else(|| Box::new(io::empty()));
+        // An error is returned when the start has been read again.
+        let mut error = (&mut rest).take(START_BYTES).read_to_end(&mut bytes).err();
+        let failure = from_parts(move || error.take().map_or(Ok(None), Err));
+        let input = Cursor::new(bytes.clone()).chain(failure).chain(rest);
         // The start of the file is in the buffer as a whole, because tables are detected by their first rows.
-        let input = Cursor::new(self.bytes).chain(failure).chain(rest);
-        Box::new(BufReader::with_capacity(START_BYTES as usize, input))
+        let input = Box::new(BufReader::with_capacity(START_BYTES as usize, input));
+        Self { text: String::from_utf8_lossy(&bytes).into(), bytes, input: Some(input) }
     }
 
-    fn source(&self) -> Source {
-        Source::of_bytes(&self.path, 1, self.bytes.clone())
-    }
-
-    /// The format, if it can be detected from the first line or the first transaction.
-    fn text_format(&self) -> Option<Format> {
-        let text = String::from_utf8_lossy(&self.bytes);
-        let first = text.lines().find(|line| !line.trim_ascii().is_empty())?;
-        if plume::is_first_line(first) {
-            return Some(Format::Plume);
-        }
-        if columns::is_heading(first) {
-            return Some(Format::Csv);
-        }
-        dbcop::is_start(&text).then_some(Format::Dbcop)
+    pub(super) fn format(&self) -> Result<Format, Stop> {
+        let first = self.text.lines().find(|line| !line.trim_ascii().is_empty()).unwrap_or_default();
+        let shown = self.bytes.iter().filter(|byte| !byte.is_ascii_whitespace() && **byte != b',');
+        Ok(match shown.take(3).collect::<Vec<_>>()[..] {
+            _ if self.input.is_none() => Format::EtcdOperations,
+            _ if plume_line(first).is_some() => Format::Plume,
+            _ if columns::is_heading(first) => Format::Csv,
+            _ if is_dbcop(&self.text) => Format::Dbcop,
+            [] => Format::Jsonl,
+            [b'{'] | [b'{', b'"', ..] => self.json().unwrap_or(Format::Jsonl),
+            [b'[', b'{', b'"'] => self.json().unwrap_or(Format::ElleJson),
+            [b'{', ..] => self.edn(),
+            _ if self.text.lines().any(log::is_event) => Format::JepsenLog,
+            _ if csv::heading(&self.text).is_some() => Format::Csv,
+            [b'[' | b'(' | b'#' | b';', ..] => self.edn(),
+            _ => {
+                self.check_line_ends()?;
+                let (first, names) = (shortened(first.trim_ascii()), Format::names());
+                let reason = format!(
+                    "cannot detect the format of a file that starts with `{first}`; choose one with --format: {names}. A \
+                     table needs a line with the names of its columns, such as `client,op,key,input,output,start,end`"
+                );
+                return Err(Stop::Invalid(1, reason));
+            }
+        })
     }
 
     /// Whether the first JSON object is the row of a table: a complete operation, or an event such as `call` that Jepsen does not have.
     pub(super) fn has_rows(&self) -> bool {
-        let Ok(Next::Item(_, object)) = Objects::new(self.source()).next::<Map<String, Value>>() else {
-            return false;
-        };
+        let mut objects = Objects::new(Source::of_bytes(&self.bytes));
+        let Ok(Some((_, object))) = objects.next::<Map<String, Value>>() else { return false };
         let is_row = match object.iter().find(|(name, _)| name.eq_ignore_ascii_case("type")) {
-            Some((name, kind)) if name == "type" => {
-                kind.as_str().is_some_and(outcomes::is_invocation) && record::kind(kind.clone()).is_err()
-            }
+            Some((name, kind)) if name == "type" => kind
+                .as_str()
+                .is_some_and(|kind| outcomes::is_invocation(kind) && record::kind(kind).is_none()),
             // The names of a table can be in upper case.
             Some(_) => true,
             None => columns::are_of_operations(object.keys().map(String::as_str)),
@@ -133,20 +108,17 @@ impl Start {
     /// Events of shakedown, Elle's operations and etcd's operations are JSON objects with different fields. Events without a
     /// header can be of Elle too. They are shakedown's unless one of the operations is not valid there.
     fn json(&self) -> Option<Format> {
-        let mut objects = Objects::new(self.source());
+        let mut objects = Objects::new(Source::of_bytes(&self.bytes));
         let mut format = None;
-        while let Ok(Next::Item(_, object)) = objects.next::<Value>() {
+        while let Ok(Some((_, object))) = objects.next::<Value>() {
             if object.get("shakedown_history").is_some() {
                 return Some(Format::Jsonl);
             }
             if object.get("ClientId").is_some() && object.get("Input").is_some() {
                 return Some(Format::EtcdOperations);
             }
-            let name = object.get("f").and_then(Value::as_str).unwrap_or_default();
-            let is_transaction = function_of(name.into(), &object["value"]) == "txn";
-            let is_jepsen =
-                is_transaction || repeats_argument(&object) || is_of_jepsen(name, &object["value"]);
-            if is_jepsen || serde_json::from_value::<Event>(object).is_err() {
+            // From a text, because a parser for values would be compiled for this alone.
+            if is_only_of_jepsen(&object) || serde_json::from_str::<Event>(&object.to_string()).is_err() {
                 return Some(Format::ElleJson);
             }
             format = Some(Format::Jsonl);
@@ -156,73 +128,110 @@ impl Start {
     }
 
     fn edn(&self) -> Format {
-        let mut forms = Forms::new(self.source());
-        while let Ok(Next::Item(_, form)) = forms.next() {
+        let mut forms = Forms::new(Source::of_bytes(&self.bytes));
+        while let Ok(Some((_, form))) = forms.next() {
             if form.get("process").is_some_and(Value::is_number) {
                 let f = form.get("f").and_then(Value::as_str).unwrap_or_default();
-                let is_porcupine = form.get("key").is_some() && porcupine::FUNCTIONS.contains(&f);
+                let is_porcupine = form.get("key").is_some() && PORCUPINE.contains(&f);
                 return if is_porcupine { Format::PorcupineKv } else { Format::Edn };
             }
         }
         Format::Edn
     }
 
-    /// Whether one of the lines is an operation of a Jepsen log.
-    fn has_log_lines(&self) -> bool {
-        let lines = String::from_utf8_lossy(&self.bytes);
-        lines.lines().any(|line| matches!(log::record(&self.path, 1, line), Ok(Some(_))))
-    }
-
-    /// Checks the line ends of formats that are read line by line.
-    ///
-    /// # Errors
-    /// When the lines end with carriage returns only, as some spreadsheets write them.
-    pub(super) fn check_line_ends(&self, format: Format) -> Result<(), ReadError> {
-        let has_lines = matches!(format, Format::Jsonl | Format::JepsenLog | Format::Plume);
-        if has_lines && self.has_bare_returns() { Err(self.error(BARE_RETURNS)) } else { Ok(()) }
-    }
-
-    fn has_bare_returns(&self) -> bool {
-        self.bytes.trim_ascii().contains(&b'\r') && !self.bytes.contains(&b'\n')
-    }
-
-    fn unknown(&self) -> ReadError {
-        if self.has_bare_returns() {
-            return self.error(BARE_RETURNS);
-        }
-        let text = String::from_utf8_lossy(&self.bytes);
-        let first = text.lines().find(|line| !line.trim_ascii().is_empty()).unwrap_or_default();
-        let first = shortened(first.trim_ascii());
-        self.error(&format!(
-            "cannot detect the format of a file that starts with `{first}`; choose one with --format: {}. A \
-             table needs a line with the names of its columns, such as `client,op,key,input,output,start,end`",
-            Format::names()
-        ))
-    }
-
-    fn error(&self, reason: &str) -> ReadError {
-        ReadError::Line { path: self.path.clone(), line: 1, reason: reason.to_owned() }
+    /// Rejects lines that end with carriage returns only, as some spreadsheets write them.
+    pub(super) fn check_line_ends(&self) -> Result<(), Stop> {
+        let has_bare_returns = self.bytes.trim_ascii().contains(&b'\r') && !self.bytes.contains(&b'\n');
+        if has_bare_returns { Err(Stop::Invalid(1, BARE_RETURNS.into())) } else { Ok(()) }
     }
 }
 
-/// Whether a completion repeats its argument, as in Jepsen but not in shakedown's format.
-fn repeats_argument(operation: &Value) -> bool {
-    let text = |name: &str| operation.get(name).and_then(Value::as_str).unwrap_or_default();
-    let value = operation.get("value").unwrap_or(&Value::Null);
-    text("type") == "ok"
-        && match text("f") {
-            "cas" => value.is_array(),
-            // These values are results: versions and fencing tokens.
-            "write" | "acquire" => false,
-            f => may_echo(f) && !value.is_null(),
-        }
+/// Whether an operation is a transaction, is of one of Jepsen's workloads, or is a completion that repeats its argument.
+fn is_only_of_jepsen(operation: &Value) -> bool {
+    let (f, value) = (operation["f"].as_str().unwrap_or_default(), &operation["value"]);
+    let is_argument = match f {
+        "cas" => value.is_array(),
+        // These values are results: versions and fencing tokens.
+        "write" | "acquire" => false,
+        f => may_echo(f) && !value.is_null(),
+    };
+    function_of(f.into(), value) == "txn"
+        || is_of_jepsen(f, value)
+        || operation["type"] == "ok" && is_argument
 }
 
-/// A reader that returns an error once, if there is one, and is then at its end.
-struct Failure(Option<io::Error>);
+/// Whether the lines of a history have consecutive numbers in front. The first column of a log can be a number as well, so the lines
+/// must not be a history with it.
+fn is_numbered(start: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(&start[..start.len().min(EXAMINED_BYTES)]);
+    let mut lines = text.lines().take(EXAMINED_LINES);
+    let numbered: Vec<(u64, &str)> = lines.clone().map(number).collect::<Option<_>>().unwrap_or_default();
+    let is_history = |rest: &str| {
+        rest.starts_with(['{', '[', '('])
+            || columns::is_heading(rest)
+            || plume_line(rest).is_some()
+            || log::is_event(rest)
+    };
+    numbered.len() > 1
+        && numbered.windows(2).all(|pair| pair[0].0.wrapping_add(1) == pair[1].0)
+        && !lines.any(log::is_event)
+        && numbered.iter().any(|(_, rest)| is_history(rest.trim_ascii()))
+}
 
-impl Read for Failure {
-    fn read(&mut self, _buffer: &mut [u8]) -> io::Result<usize> {
-        self.0.take().map_or(Ok(0), Err)
+/// The number in front of a line, and the rest of the line.
+fn number(line: &str) -> Option<(u64, &str)> {
+    let line = line.trim_start_matches(' ');
+    let end = line.find(|c: char| !c.is_ascii_digit()).unwrap_or(line.len());
+    let rest = line[end..].trim_start_matches(' ');
+    let rest = rest.strip_prefix([':', '|', '.', ')']).unwrap_or(rest);
+    // A tab may also separate the columns of a table.
+    let rest = rest.strip_prefix('\t').unwrap_or_else(|| rest.trim_start_matches(' '));
+    (rest.len() < line.len() - end || end == line.len()).then_some((line[..end].parse().ok()?, rest))
+}
+
+/// Removes line numbers, with which `cat -n`, `grep -n` and editors show a file, and which are pasted with it.
+fn without_numbers(mut input: Box<dyn BufRead>) -> Box<dyn BufRead> {
+    from_parts(move || {
+        let mut line = Vec::new();
+        let length = (&mut input).take(LINE_LIMIT_BYTES).read_until(b'\n', &mut line)?;
+        line.drain(..str::from_utf8(&line).ok().and_then(number).map_or(0, |(_, rest)| length - rest.len()));
+        Ok((length > 0).then_some(line))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_in_front_of_lines_are_removed() {
+        for text in [
+            "     1\t0 :invoke :write 3\n     2\t0 :ok :write 3\n",
+            "  9  0 :invoke :write 3\n 10  0 :ok :write 3\n",
+            "1:0 :invoke :write 3\n2:0 :ok :write 3\n",
+            "1 | 0 :invoke :write 3\n2 | 0 :ok :write 3\n",
+        ] {
+            assert!(is_numbered(text.as_bytes()), "{text}");
+            let mut plain = String::new();
+            without_numbers(Box::new(Cursor::new(text))).read_to_string(&mut plain).unwrap();
+            assert_eq!(plain, "0 :invoke :write 3\n0 :ok :write 3\n", "{text}");
+        }
+        let table = "1\tclient\top\tstart\tend\n2\t0\tread\t1\t2\n";
+        assert!(is_numbered(table.as_bytes()));
+    }
+
+    #[test]
+    fn other_numbers_remain() {
+        for text in [
+            "0 :invoke :write 3\n1 :invoke :read nil\n",
+            "0\t:invoke\t:write\t3\n1\t:ok\t:write\t3\n",
+            "1\n2\n3\n",
+            "1 {:a 1}\n3 {:a 2}\n",
+            "1,2\n2,3\n",
+            "{\"a\":1}\n",
+            "",
+        ] {
+            assert!(!is_numbered(text.as_bytes()), "{text}");
+        }
     }
 }

@@ -1,360 +1,254 @@
 //! Parses EDN form by form, and converts the forms to JSON values.
 //!
-//! The parser is not recursive. Its stack is limited by [`NESTING_LIMIT`], and the size of a form by [`FORM_LIMIT_BYTES`] and
+//! The recursion of the parser is limited by [`NESTING_LIMIT`], and the size of a form by [`FORM_LIMIT_BYTES`] and
 //! [`FORM_LIMIT_VALUES`]. If all forms of a file are in one vector or list, they are read one by one too.
 //!
 //! Duplicate elements of sets are not detected, and tags are ignored. Clojure syntax beyond EDN (quotes, metadata, regular
 //! expressions, functions) is an error.
 
-pub(in crate::import) mod atom;
-
-use std::path::Path;
+mod atom;
 
 use serde_json::{Map, Value};
 
+use super::source::Source;
+use super::{FORM_LIMIT_BYTES, FORM_LIMIT_VALUES, NESTING_LIMIT, key_text};
 use crate::canonical::order;
-use crate::file::{PYTHON, ReadError};
-use crate::import::edn::atom::{atom, character, key_text, unescape};
-use crate::import::source::{Next, Source};
-use crate::import::{FORM_LIMIT_BYTES, FORM_LIMIT_VALUES, NESTING_LIMIT};
+use crate::file::PYTHON;
+use crate::stop::{Next, Stop};
+use atom::{atom, character, unescape};
 
 /// The keys and values of a map.
 pub(super) type Entries = Vec<(String, Value)>;
 
-/// A collection, tag or discard whose forms are not complete.
-enum Frame {
-    /// A vector, list or set, and its closing bracket.
-    Items(u8, Vec<Value>),
-    /// A map, and the key of the next value.
-    Map(Entries, Option<String>),
-    /// `#tag`: the tag is ignored and the next form is used.
-    Tag,
-    /// `#_`: the next form is ignored.
-    Discard,
-}
-
-/// The state after a token.
-enum Flow {
-    /// The form is not complete yet.
-    More,
-    /// The form is complete, and stored in `form`.
-    Complete,
-    /// The input ends within the token.
-    Truncated,
+enum Form {
+    /// A map. That of an operation is never converted to a JSON object, to save the time.
+    Map(Entries),
+    Other(Value),
 }
 
 /// The forms of a file or of a text.
 pub(super) struct Forms {
     source: Source,
-    stack: Vec<Frame>,
     /// The bytes of the current token.
     token: Vec<u8>,
     /// The closing bracket of the collection around all forms.
     enclosing: Option<u8>,
     /// Whether a number or a name at the end of the input is complete.
     is_text: bool,
-    /// Whether a top-level map is stored in `map`, with its entries in order. `form` is then `null`.
-    expects_map: bool,
-    map: Option<Entries>,
-    /// The last complete form.
-    form: Value,
+    /// The position of the current outermost form, and the number of its values.
     start: u64,
     values: u64,
 }
 
 impl Forms {
     pub(super) fn new(source: Source) -> Self {
-        Self {
-            source,
-            stack: Vec::new(),
-            token: Vec::new(),
-            enclosing: None,
-            is_text: false,
-            expects_map: false,
-            map: None,
-            form: Value::Null,
-            start: 0,
-            values: 0,
-        }
+        Self { source, token: Vec::new(), enclosing: None, is_text: false, start: 0, values: 0 }
     }
 
-    /// The first form of a text from `line` of `path`, and its length in bytes.
-    pub(super) fn first_of(path: &Path, line: u64, text: &str) -> Result<(Value, usize), ReadError> {
-        let mut forms = Self::new(Source::of_bytes(path, line, text.as_bytes().to_vec()));
-        forms.is_text = true;
-        match forms.next()? {
-            Next::Item(_, value) => {
-                Ok((value, usize::try_from(forms.source.position()).unwrap_or(usize::MAX)))
-            }
-            Next::End => Err(forms.source.error("a value is missing")),
-            Next::Truncated(_) => Err(forms.source.error("the value is incomplete")),
+    /// The first form of a text, and its length in bytes.
+    pub(super) fn first_of(text: &str) -> Result<(Value, usize), String> {
+        let mut forms = Self { is_text: true, ..Self::new(Source::of_bytes(text.as_bytes())) };
+        match forms.next() {
+            Ok(Some((_, value))) => Ok((value, forms.source.position() as usize)),
+            Ok(None) => Err("a value is missing".into()),
+            Err(Stop::Invalid(_, reason)) => Err(reason),
+            Err(_) => Err("the value is incomplete".into()),
         }
-    }
-
-    pub(super) fn source(&self) -> &Source {
-        &self.source
     }
 
     /// The next form, which must be a map, as entries in order.
-    pub(super) fn next_map(&mut self) -> Result<Next<Entries>, ReadError> {
-        self.expects_map = true;
-        let next = self.next();
-        self.expects_map = false;
-        Ok(match next? {
-            Next::Item(line, _) => {
-                let reason = "an operation must be a map with :process, :type, :f and :value";
-                Next::Item(line, self.map.take().ok_or_else(|| self.source.error_at(line, reason))?)
-            }
-            Next::End => Next::End,
-            Next::Truncated(truncation) => Next::Truncated(truncation),
-        })
+    pub(super) fn next_map(&mut self) -> Next<Entries> {
+        let Some((line, form)) = self.outermost()? else { return Ok(None) };
+        let reason = "an operation must be a map with :process, :type, :f and :value";
+        let Form::Map(entries) = form else { return Err(Stop::Invalid(line, reason.into())) };
+        Ok(Some((line, entries)))
     }
 
     /// The next form.
-    pub(super) fn next(&mut self) -> Result<Next<Value>, ReadError> {
-        self.stack.clear();
-        let mut line = self.source.line();
-        loop {
-            self.skip_blank()?;
-            if self.stack.is_empty() {
-                if !self.is_text && self.skip_enclosing()? {
-                    continue;
+    pub(super) fn next(&mut self) -> Next<Value> {
+        self.outermost()?.map(|(line, form)| Ok((line, self.value(form)?))).transpose()
+    }
+
+    /// The next form, after brackets of the collection around all forms.
+    fn outermost(&mut self) -> Next<Form> {
+        while let Some(byte) = self.skip_blank()? {
+            self.enclosing = match (byte, self.enclosing) {
+                (b'[', None) if !self.is_text => Some(b']'),
+                (b'(', None) if !self.is_text => Some(b')'),
+                (_, Some(close)) if byte == close => None,
+                _ => {
+                    let line = self.source.line;
+                    (self.start, self.values) = (self.source.position(), 0);
+                    let Some(form) = self.form(byte, 0)? else { continue };
+                    return Ok(Some((line, form)));
                 }
-                line = self.source.line();
-                (self.start, self.values) = (self.source.position(), 0);
-            }
-            let Some(byte) = self.source.peek()? else { return Ok(self.end()) };
-            match self.token(byte)? {
-                Flow::More => {}
-                Flow::Complete => return Ok(Next::Item(line, std::mem::take(&mut self.form))),
-                Flow::Truncated => return Ok(self.truncation()),
-            }
+            };
+            self.source.bump();
         }
+        if self.enclosing.is_some() { Err(self.truncation()) } else { Ok(None) }
     }
 
-    /// Skips a bracket of the collection around all forms, if it is next.
-    fn skip_enclosing(&mut self) -> Result<bool, ReadError> {
-        match (self.source.peek()?, self.enclosing) {
-            (Some(b'['), None) => self.enclosing = Some(b']'),
-            (Some(b'('), None) => self.enclosing = Some(b')'),
-            (Some(byte), Some(close)) if byte == close => self.enclosing = None,
-            _ => return Ok(false),
-        }
-        self.source.bump();
-        Ok(true)
-    }
-
-    fn end(&self) -> Next<Value> {
-        if self.stack.is_empty() && self.enclosing.is_none() && !self.source.is_truncated() {
-            return Next::End;
-        }
-        self.truncation()
-    }
-
-    fn truncation(&self) -> Next<Value> {
-        Next::Truncated(self.source.truncation("the last form is incomplete"))
-    }
-
-    fn skip_blank(&mut self) -> Result<(), ReadError> {
-        while let Some(byte) = self.source.peek()? {
-            match byte {
-                b';' => self.source.skip_line()?,
-                _ if is_blank(byte) => self.source.bump(),
-                _ => break,
-            }
-        }
-        Ok(())
-    }
-
-    fn token(&mut self, byte: u8) -> Result<Flow, ReadError> {
-        if self.source.position() - self.start > FORM_LIMIT_BYTES {
-            return Err(self.source.error(format!("a form is longer than {FORM_LIMIT_BYTES} bytes")));
-        }
-        match byte {
-            b'[' => self.open(Frame::Items(b']', Vec::new())),
-            b'(' => self.open(Frame::Items(b')', Vec::new())),
-            b'{' => self.open(Frame::Map(Vec::new(), None)),
-            b']' | b')' | b'}' => self.close(byte),
-            b'"' => self.string(),
-            b'\\' => self.character(),
-            b'#' => self.dispatch(),
-            b':' if matches!(self.stack.last(), Some(Frame::Map(_, None))) => self.key(),
-            b'\'' if matches!(self.stack.last(), Some(Frame::Map(_, None))) => Err(self.source.error(PYTHON)),
-            _ => {
-                if self.name()? {
-                    return Ok(Flow::Truncated);
+    /// Reads the form that starts with `first`, within `depth` collections, tags and discards. `None` if it is discarded.
+    fn form(&mut self, first: u8, depth: usize) -> Result<Option<Form>, Stop> {
+        let form = match first {
+            b'[' => Form::Other(self.items(b']', depth)?),
+            b'(' => Form::Other(self.items(b')', depth)?),
+            b'{' => Form::Map(self.entries(depth)?),
+            b']' | b')' | b'}' => return Err(self.source.error(format!("unexpected `{}`", first as char))),
+            b'"' => Form::Other(self.string()?.into()),
+            b'\\' => Form::Other(self.character()?.into()),
+            b'#' => match self.second_byte()? {
+                b'{' => Form::Other(self.items(b'}', depth)?),
+                b'#' => Form::Other(self.name()?[1..].into()),
+                b'_' => {
+                    self.source.bump();
+                    let discarded = self.form_after_prefix(depth)?;
+                    return self.value(discarded).map(|_| None);
                 }
-                let value = atom(self.text()?).map_err(|reason| self.source.error(reason))?;
-                self.complete(value)
-            }
-        }
-    }
-
-    /// Starts a collection or discard with the next byte.
-    fn open(&mut self, frame: Frame) -> Result<Flow, ReadError> {
-        self.source.bump();
-        if self.stack.len() == NESTING_LIMIT {
-            return Err(self.source.error(format!("forms are nested deeper than {NESTING_LIMIT}")));
-        }
-        self.stack.push(frame);
-        Ok(Flow::More)
-    }
-
-    fn close(&mut self, byte: u8) -> Result<Flow, ReadError> {
-        let value = match self.stack.pop() {
-            Some(Frame::Items(close, mut items)) if close == byte => {
-                // This is a set. Its elements are sorted, because their order has no meaning.
-                if byte == b'}' {
-                    items.sort_unstable_by(order);
+                tag if tag.is_ascii_alphabetic() || tag == b':' => {
+                    self.name()?;
+                    return self.form_after_prefix(depth).map(Some);
                 }
-                Value::Array(items)
-            }
-            Some(Frame::Map(entries, None)) if byte == b'}' => {
-                if self.expects_map && self.stack.iter().all(|frame| matches!(frame, Frame::Tag)) {
-                    self.map = Some(entries);
-                    Value::Null
-                } else {
-                    self.object(entries)?
-                }
-            }
-            Some(Frame::Map(_, Some(key))) if byte == b'}' => {
-                return Err(self.source.error(format!("the key `{key}` of a map has no value")));
-            }
-            _ => return Err(self.source.error(format!("unexpected `{}`", char::from(byte)))),
+                other => return Err(self.source.error(format!("`#{}` is not EDN", other.escape_ascii()))),
+            },
+            _ => Form::Other(atom(self.name()?).map_err(Stop::at(self.source.line))?),
         };
-        self.source.bump();
-        self.complete(value)
-    }
-
-    fn object(&self, entries: Entries) -> Result<Value, ReadError> {
-        let count = entries.len();
-        let object = Map::from_iter(entries);
-        if object.len() < count {
-            return Err(self.source.error("a map has a duplicate key"));
-        }
-        Ok(Value::Object(object))
-    }
-
-    /// Reads a keyword as the key of a map. Nearly all keys are keywords, so this avoids an intermediate value.
-    fn key(&mut self) -> Result<Flow, ReadError> {
-        if self.name()? {
-            return Ok(Flow::Truncated);
-        }
-        let name = self.text()?[1..].to_owned();
-        if name.is_empty() {
-            return Err(self.source.error("a keyword has no name"));
-        }
-        if let Some(Frame::Map(_, key)) = self.stack.last_mut() {
-            *key = Some(name);
-        }
-        Ok(Flow::More)
-    }
-
-    /// Adds a value to the enclosing collection. Without one, the form is complete.
-    fn complete(&mut self, value: Value) -> Result<Flow, ReadError> {
         self.values += 1;
         if self.values > FORM_LIMIT_VALUES {
             return Err(self.source.error(format!("a form holds more than {FORM_LIMIT_VALUES} values")));
         }
-        while matches!(self.stack.last(), Some(Frame::Tag)) {
-            self.stack.pop();
-        }
-        match self.stack.last_mut() {
-            None => {
-                self.form = value;
-                return Ok(Flow::Complete);
-            }
-            Some(Frame::Items(_, items)) => items.push(value),
-            Some(Frame::Map(entries, key)) => match key.take() {
-                None => *key = Some(key_text(value)),
-                Some(name) => entries.push((name, value)),
-            },
-            Some(Frame::Discard | Frame::Tag) => {
-                self.stack.pop();
-            }
-        }
-        Ok(Flow::More)
+        Ok(Some(form))
     }
 
-    /// Reads a token that starts with `#`.
-    fn dispatch(&mut self) -> Result<Flow, ReadError> {
-        self.source.bump();
-        match self.source.peek()? {
-            None => Ok(Flow::Truncated),
-            Some(b'{') => self.open(Frame::Items(b'}', Vec::new())),
-            Some(b'_') => self.open(Frame::Discard),
-            Some(b'#') => {
-                self.source.bump();
-                if self.name()? {
-                    return Ok(Flow::Truncated);
-                }
-                let value = self.text()?.into();
-                self.complete(value)
-            }
-            Some(byte) if byte.is_ascii_alphabetic() || byte == b':' => {
-                if self.name()? {
-                    return Ok(Flow::Truncated);
-                }
-                self.text()?;
-                if self.stack.len() == NESTING_LIMIT {
-                    return Err(self.source.error(format!("forms are nested deeper than {NESTING_LIMIT}")));
-                }
-                self.stack.push(Frame::Tag);
-                Ok(Flow::More)
-            }
-            Some(byte) => Err(self.source.error(format!("`#{}` is not EDN", byte.escape_ascii()))),
-        }
-    }
-
-    fn string(&mut self) -> Result<Flow, ReadError> {
-        self.source.bump();
-        self.token.clear();
+    /// The form to which a tag or a discard applies.
+    fn form_after_prefix(&mut self, depth: usize) -> Result<Form, Stop> {
         loop {
-            self.source.take_until(&mut self.token, FORM_LIMIT_BYTES, |byte| matches!(byte, b'"' | b'\\'))?;
-            match self.source.next()? {
-                None => return Ok(Flow::Truncated),
-                Some(b'"') => break,
-                // The byte after a backslash is not interpreted, so that `\"` does not end the string.
-                Some(backslash) => match self.source.next()? {
-                    None => return Ok(Flow::Truncated),
-                    Some(escaped) => self.token.extend([backslash, escaped]),
-                },
+            let first = self.next_token(depth)?;
+            if let Some(form) = self.form(first, depth + 1)? {
+                return Ok(form);
             }
         }
-        let text = unescape(self.text()?).map_err(|reason| self.source.error(reason))?;
-        self.complete(Value::String(text))
     }
 
-    fn character(&mut self) -> Result<Flow, ReadError> {
+    /// Reads a vector, list or set.
+    fn items(&mut self, close: u8, depth: usize) -> Result<Value, Stop> {
+        let mut items = Vec::new();
+        self.source.bump();
+        while let Some(first) = Some(self.next_token(depth)?).filter(|first| *first != close) {
+            let Some(form) = self.form(first, depth + 1)? else { continue };
+            items.push(self.value(form)?);
+        }
+        self.source.bump();
+        // This is a set. Its elements are sorted, because their order has no meaning.
+        if close == b'}' {
+            items.sort_unstable_by(order);
+        }
+        Ok(Value::Array(items))
+    }
+
+    fn entries(&mut self, depth: usize) -> Result<Entries, Stop> {
+        let (mut entries, mut key) = (Vec::new(), None);
+        self.source.bump();
+        loop {
+            match (self.next_token(depth)?, &key) {
+                (b'}', None) => break,
+                (b'}', Some(key)) => {
+                    return Err(self.source.error(format!("the key `{key}` of a map has no value")));
+                }
+                (b'\'', None) => return Err(self.source.error(PYTHON)),
+                // Nearly all keys are keywords, so this avoids an intermediate value.
+                (b':', None) => match &self.name()?[1..] {
+                    "" => return Err(self.source.error("a keyword has no name")),
+                    name => key = Some(name.to_owned()),
+                },
+                (first, _) => {
+                    let Some(form) = self.form(first, depth + 1)? else { continue };
+                    match key.take() {
+                        None => key = Some(key_text(self.value(form)?)),
+                        Some(key) => entries.push((key, self.value(form)?)),
+                    }
+                }
+            }
+        }
+        self.source.bump();
+        Ok(entries)
+    }
+
+    #[inline]
+    fn value(&self, form: Form) -> Result<Value, Stop> {
+        let (count, object) = match form {
+            Form::Other(value) => return Ok(value),
+            Form::Map(entries) => (entries.len(), Map::from_iter(entries)),
+        };
+        (object.len() == count)
+            .then(|| object.into())
+            .ok_or_else(|| self.source.error("a map has a duplicate key"))
+    }
+
+    fn string(&mut self) -> Result<String, Stop> {
         self.source.bump();
         self.token.clear();
-        let Some(first) = self.source.next()? else { return Ok(Flow::Truncated) };
-        self.token.push(first);
-        if !is_delimiter(first) && self.rest_of_name()? {
-            return Ok(Flow::Truncated);
+        if !self.source.take_string(&mut self.token)? {
+            return Err(self.truncation());
         }
-        let text = character(self.text()?).map_err(|reason| self.source.error(reason))?;
-        self.complete(Value::String(text))
+        unescape(self.text()?).map_err(Stop::at(self.source.line))
     }
 
-    /// Reads the token up to the next delimiter. Returns whether the input ended before.
-    fn name(&mut self) -> Result<bool, ReadError> {
+    fn character(&mut self) -> Result<String, Stop> {
+        let first = self.second_byte()?;
+        if is_delimiter(first) {
+            self.source.bump();
+            return Ok(char::from(first).into());
+        }
+        character(self.name()?).map_err(Stop::at(self.source.line))
+    }
+
+    /// Reads the token up to the next delimiter.
+    #[inline]
+    fn name(&mut self) -> Result<&str, Stop> {
         self.token.clear();
-        self.rest_of_name()
+        self.source.take_until(&mut self.token, is_delimiter)?;
+        if self.is_text || self.source.peek()?.is_some() { self.text() } else { Err(self.truncation()) }
     }
 
-    fn rest_of_name(&mut self) -> Result<bool, ReadError> {
-        self.source.take_until(&mut self.token, FORM_LIMIT_BYTES, is_delimiter)?;
-        Ok(!self.is_text && self.source.peek()?.is_none())
+    fn text(&self) -> Result<&str, Stop> {
+        str::from_utf8(&self.token).map_err(|_| self.source.error("not UTF-8"))
     }
 
-    fn text(&self) -> Result<&str, ReadError> {
-        std::str::from_utf8(&self.token).map_err(|_| self.source.error("not UTF-8"))
+    /// Skips the first byte of a token, and returns the second one.
+    fn second_byte(&mut self) -> Result<u8, Stop> {
+        self.source.bump();
+        self.source.peek()?.ok_or_else(|| self.truncation())
     }
-}
 
-fn is_blank(byte: u8) -> bool {
-    matches!(byte, b' ' | b'\t' | b'\n' | b'\r' | b'\x0b' | b'\x0c' | b',')
+    /// The first byte of the next token within a form at this depth. Checks the limits.
+    #[inline]
+    fn next_token(&mut self, depth: usize) -> Result<u8, Stop> {
+        if depth == NESTING_LIMIT {
+            return Err(self.source.error(format!("forms are nested deeper than {NESTING_LIMIT}")));
+        }
+        let first = self.skip_blank()?.ok_or_else(|| self.truncation())?;
+        if self.source.position() - self.start > FORM_LIMIT_BYTES {
+            return Err(self.source.error(format!("a form is longer than {FORM_LIMIT_BYTES} bytes")));
+        }
+        Ok(first)
+    }
+
+    /// The next byte after blanks and comments.
+    #[inline]
+    fn skip_blank(&mut self) -> Result<Option<u8>, Stop> {
+        loop {
+            match self.source.peek()? {
+                Some(b';') => while self.source.next()?.is_some_and(|byte| byte != b'\n') {},
+                Some(b' ' | b'\t' | b'\n' | b'\r' | b'\x0b' | b'\x0c' | b',') => self.source.bump(),
+                next => return Ok(next),
+            }
+        }
+    }
+
+    fn truncation(&self) -> Stop {
+        Stop::Truncated(self.source.line, "the last form is incomplete")
+    }
 }
 
 /// Whether a byte ends a name or a number. It uses a table, because it is called for every byte.
@@ -374,21 +268,13 @@ fn is_delimiter(byte: u8) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use serde_json::json;
 
     use super::*;
 
-    fn read(text: &str) -> Result<Vec<Value>, String> {
-        let mut forms = Forms::new(Source::of_bytes(Path::new("h.edn"), 1, text.as_bytes().to_vec()));
-        let mut values = Vec::new();
-        loop {
-            match forms.next().map_err(|error| error.to_string())? {
-                Next::Item(_, value) => values.push(value),
-                Next::End => return Ok(values),
-                Next::Truncated(truncation) => return Err(format!("truncated {}", truncation.line)),
-            }
-        }
+    fn read(text: &str) -> Result<Vec<Value>, Stop> {
+        let mut forms = Forms::new(Source::of_bytes(text.as_bytes()));
+        std::iter::from_fn(|| forms.next().transpose()).map(|form| Ok(form?.1)).collect()
     }
 
     #[test]
@@ -419,7 +305,7 @@ mod tests {
         for text in
             ["{", "{:a", "{:a \"b", "[{:a 1}", "#", "#tag", "#_", "{:a \\", "{:", "{:a 1x", "nil", "{:a #{1}"]
         {
-            assert_eq!(read(text), Err("truncated 1".into()), "{text}");
+            assert!(matches!(read(text), Err(Stop::Truncated(1, _))), "{text}");
         }
     }
 
@@ -428,8 +314,7 @@ mod tests {
         for text in
             ["\n]", "\n{:a}", "\n{:a 1 :a 2}", "\n{:a [1}", "\n#\"re\"", "\n{:a 12x}", "\n^x 1", "\n{:a #_}"]
         {
-            let message = read(text).unwrap_err();
-            assert!(message.starts_with("h.edn:2: "), "{text}: {message}");
+            assert!(matches!(read(text), Err(Stop::Invalid(2, _))), "{text}");
         }
     }
 
@@ -437,20 +322,19 @@ mod tests {
     fn nesting_is_limited() {
         let deep = |levels: usize| format!("{{:a {}{}}}", "[".repeat(levels), "]".repeat(levels));
         assert!(read(&deep(NESTING_LIMIT - 1)).is_ok());
-        expect!["h.edn:1: forms are nested deeper than 128"]
-            .assert_eq(&read(&deep(NESTING_LIMIT)).unwrap_err());
-        expect!["h.edn:1: forms are nested deeper than 128"]
-            .assert_eq(&read(&"#_".repeat(1_000_000)).unwrap_err());
-        expect!["h.edn:1: forms are nested deeper than 128"]
-            .assert_eq(&read(&"#a ".repeat(1_000_000)).unwrap_err());
+        for text in [deep(NESTING_LIMIT), "#_".repeat(1_000_000), "#a ".repeat(1_000_000)] {
+            assert_eq!(
+                format!("{:?}", read(&text)),
+                r#"Err(Invalid(1, "forms are nested deeper than 128"))"#
+            );
+        }
     }
 
     #[test]
     fn first_form_of_a_text_has_its_length() {
-        let first = |text| Forms::first_of(Path::new("l"), 7, text);
-        assert_eq!(first("[1 2] rest").unwrap(), (json!([1, 2]), 5));
-        assert_eq!(first(" 12").unwrap(), (json!(12), 3));
-        assert_eq!(first("").unwrap_err().to_string(), "l:7: a value is missing");
-        assert_eq!(first("[1").unwrap_err().to_string(), "l:7: the value is incomplete");
+        assert_eq!(Forms::first_of("[1 2] rest"), Ok((json!([1, 2]), 5)));
+        assert_eq!(Forms::first_of(" 12"), Ok((json!(12), 3)));
+        assert_eq!(Forms::first_of("").unwrap_err(), "a value is missing");
+        assert_eq!(Forms::first_of("[1").unwrap_err(), "the value is incomplete");
     }
 }

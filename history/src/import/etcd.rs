@@ -1,6 +1,6 @@
 //! `operations.json` of etcd's robustness tests. Each record is a complete operation, and each client has its own file.
 //!
-//! The requests become operations on the whole store, because revisions relate all keys; see the module `etcd_revisions`.
+//! The requests become operations on the whole store, because revisions relate all keys; see the module `revisions`.
 //! Defragmentation changes no key and is skipped.
 //!
 //! After an error or a lost response, a write is `info` and a read is `fail`. Return times are not changed.
@@ -11,37 +11,25 @@
 mod revisions;
 mod types;
 
+use std::io::{self, BufRead};
 use std::path::{Path, PathBuf};
 
-use crate::file::{ReadError, Truncation, open_input};
-use crate::import::WHOLE_OPERATIONS_LIMIT;
-use crate::import::complete::{CompleteOperations, Origin};
-use crate::import::etcd::types::EtcdOperation;
-use crate::import::json::Objects;
-use crate::import::order::Ordered;
-use crate::import::source::{Next, Source};
-use crate::{Event, Header, Nanos, Process};
+use super::complete::{CompleteOperations, Origin, check_number, incomplete};
+use super::json::Objects;
+use super::order::Ordered;
+use super::source::Source;
+use crate::stop::Stop;
+use crate::{Event, Nanos, Process, ReadError, open_input};
+use types::EtcdOperation;
 
 /// The name of a client's file.
 const FILE_NAME: &str = "operations.json";
 
-/// Reads the files of all clients of a test.
-pub(super) fn read_directory(directory: &Path) -> Result<CompleteOperations, ReadError> {
-    let paths = client_files(directory)?;
-    if paths.is_empty() {
-        let reason = format!("no client-*/{FILE_NAME} in this directory");
-        let error = std::io::Error::new(std::io::ErrorKind::NotFound, reason);
-        return Err(ReadError::Io { path: directory.to_owned(), error });
+/// The files of all clients in the directory of a test, or a single file unless those of other clients exist next to it.
+pub(super) fn files(path: &Path) -> Result<Vec<PathBuf>, Stop> {
+    if path.is_dir() {
+        return client_files(path).map_err(Stop::Io);
     }
-    let mut collected = Collected::default();
-    for (file, path) in paths.iter().enumerate() {
-        collected.read(file, Source::new(path, Box::new(open_input(path)?)))?;
-    }
-    Ok(collected.finish(paths))
-}
-
-/// Reads one file, unless the files of other clients exist next to it.
-pub(super) fn read_file(path: &Path, source: Source) -> Result<CompleteOperations, ReadError> {
     let full = path.canonicalize().unwrap_or_default();
     let client = full.parent().filter(|client| is_client(client));
     if let Some(directory) = client.and_then(Path::parent)
@@ -51,80 +39,63 @@ pub(super) fn read_file(path: &Path, source: Source) -> Result<CompleteOperation
             "this file has the operations of only one client; use the directory {} instead, which has those of all clients",
             directory.display()
         );
-        return Err(source.error_at(1, reason));
+        return Err(Stop::Invalid(1, reason));
     }
-    let mut collected = Collected::default();
-    collected.read(0, source)?;
-    Ok(collected.finish(vec![path.to_owned()]))
+    Ok(vec![path.to_owned()])
 }
 
-/// The model of a store with revisions.
-const MODEL: &str = "etcd";
+/// The events of all files, sorted by time. The first file may be `open` already.
+pub(super) fn read(
+    paths: &[PathBuf],
+    mut open: Option<Box<dyn BufRead>>,
+) -> Result<CompleteOperations, ReadError> {
+    let (mut operations, mut skipped): (Vec<(Origin, [Event; 2])>, u64) = (Vec::new(), 0);
+    let mut read_file = |file, mut objects: Objects| {
+        while let Some((line, operation)) = objects.next::<EtcdOperation>()? {
+            if operation.input.kind == "defragment" {
+                skipped += 1;
+                continue;
+            }
+            operations.push(((file, line), events(&operation).map_err(Stop::at(line))?));
+            check_number(operations.len(), line)?;
+        }
+        Ok(())
+    };
+    for (file, path) in paths.iter().enumerate() {
+        let input = open.take().map_or_else(|| open_input(path), Ok)?;
+        read_file(file, Objects::new(Source::new(input))).map_err(|stop| incomplete(stop).in_file(path))?;
+    }
+    // The sort is stable, so operations of a client with equal times keep the order of the file.
+    operations.sort_by_key(|(_, [invocation, _])| invocation.time);
+    let mut ordered = Ordered::default();
+    for (origin, events) in operations {
+        for event in events {
+            ordered.push(event.time, event.kind, event.process, (origin, event));
+        }
+    }
+    Ok(CompleteOperations { events: Box::new(std::iter::from_fn(move || ordered.pop())), skipped })
+}
 
 /// The files of all clients of a test, by the number of the client.
-fn client_files(directory: &Path) -> Result<Vec<PathBuf>, ReadError> {
-    let error = |error| ReadError::Io { path: directory.to_owned(), error };
+fn client_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
-    for entry in std::fs::read_dir(directory).map_err(error)? {
-        let client = entry.map_err(error)?.path();
+    for entry in std::fs::read_dir(directory)? {
+        let client = entry?.path();
         if is_client(&client) && client.join(FILE_NAME).is_file() {
             files.push(client.join(FILE_NAME));
         }
     }
-    files.sort_by_cached_key(|path| (path.as_os_str().len(), path.clone()));
+    if files.is_empty() {
+        let reason = format!("no client-*/{FILE_NAME} in this directory");
+        return Err(io::Error::new(io::ErrorKind::NotFound, reason));
+    }
+    files.sort_unstable_by(|a, b| (a.as_os_str().len(), a).cmp(&(b.as_os_str().len(), b)));
     Ok(files)
 }
 
 fn is_client(path: &Path) -> bool {
-    let number =
-        path.file_name().and_then(|name| name.to_str()).and_then(|name| name.strip_prefix("client-"));
+    let number = path.file_name().and_then(|name| name.to_str()?.strip_prefix("client-"));
     number.is_some_and(|number| number.parse::<u64>().is_ok())
-}
-
-/// All operations, in the order of the files.
-#[derive(Default)]
-struct Collected {
-    operations: Vec<([Event; 2], Origin)>,
-    skipped: u64,
-}
-
-impl Collected {
-    fn read(&mut self, file: usize, source: Source) -> Result<(), ReadError> {
-        let mut objects = Objects::new(source);
-        loop {
-            match objects.next::<EtcdOperation>()? {
-                Next::Item(_, operation) if operation.input.kind == "defragment" => self.skipped += 1,
-                Next::Item(line, operation) => {
-                    let events =
-                        events(&operation).map_err(|reason| objects.source().error_at(line, reason))?;
-                    self.operations.push((events, Origin { file, line }));
-                    if self.operations.len() > WHOLE_OPERATIONS_LIMIT {
-                        let reason = format!("more than {WHOLE_OPERATIONS_LIMIT} operations");
-                        return Err(objects.source().error_at(line, reason));
-                    }
-                }
-                Next::End => return Ok(()),
-                Next::Truncated(Truncation { line, reason }) => {
-                    let reason = format!("{reason}; other clients may have observed the missing operations");
-                    return Err(objects.source().error_at(line, reason));
-                }
-            }
-        }
-    }
-
-    /// The events of all operations, sorted by time.
-    fn finish(mut self, paths: Vec<PathBuf>) -> CompleteOperations {
-        // The sort is stable, so operations of a client with equal times keep the order of the file.
-        self.operations.sort_by_key(|([invocation, _], _)| invocation.time);
-        let mut ordered = Ordered::default();
-        for (events, origin) in self.operations {
-            for event in events {
-                ordered.push(event.time, event.kind, event.process, (event, origin));
-            }
-        }
-        let header = Header::linearizable(MODEL, "the clients'");
-        CompleteOperations::new(paths, header, self.skipped, std::iter::from_fn(move || ordered.pop()))
-    }
 }
 
 /// The invocation and the completion of an operation. Checks its client and its times.

@@ -1,19 +1,17 @@
 //! Converts records of Jepsen's family of formats to events.
 //!
-//! Splits `[key value]` tuples, and determines the results of completions. `axis` assigns index and time. The documentation of
-//! [`super`] has the rules.
+//! Assigns index and time, splits `[key value]` tuples, and determines the results of completions. The documentation of [`super`]
+//! has the rules. [`crate::timeline`] determines the order of the events.
 
-pub(in crate::import) mod log;
-pub(in crate::import) mod workloads;
+pub(super) mod log;
+pub(super) mod workloads;
 
-use std::collections::BTreeMap;
-
+use rustc_hash::FxHashMap;
 use serde_json::Value;
 
-use crate::import::axis::Axis;
-use crate::import::edn::atom::key_text;
-use crate::import::record::{Marks, Record};
-use crate::{Event, EventKind, Process};
+use super::key_text;
+use super::record::{Marks, Record};
+use crate::{Event, EventKind, Nanos, Process, stamp};
 
 /// Functions whose result is never their argument. A completion that repeats the argument has no result.
 const ECHOING: [&str; 10] =
@@ -23,7 +21,6 @@ const ECHOING: [&str; 10] =
 pub(super) const WITHOUT_ARGUMENT: [&str; 6] = ["read", "get", "dequeue", "pop", "acquire", "release"];
 
 /// An open operation.
-#[derive(Debug)]
 struct Open {
     key: Option<String>,
     /// The argument, if a completion may repeat it.
@@ -31,90 +28,96 @@ struct Open {
 }
 
 /// Turns records into events.
-#[derive(Debug)]
+#[derive(Default)]
 pub(super) struct Interpreter {
-    independent: bool,
-    axis: Axis,
-    open: BTreeMap<Process, Open>,
-    /// The client of a history without processes; `Some(None)` for a history with processes.
-    only_client: Option<Option<Process>>,
+    /// Whether all values are `[key value]` tuples.
+    pub(super) independent: bool,
+    /// Whether all records have an index, and each is larger than the previous one.
+    pub(super) has_continuous_indices: bool,
+    open: FxHashMap<Process, Open>,
+    /// The fields of the first record, which all others must have too.
+    has_times: bool,
+    has_indices: bool,
+    /// The client of a history without processes.
+    only_client: Option<Process>,
+    /// The time of the last record that had one.
+    last_time: Option<u64>,
+    next_index: u64,
+    /// The number of records so far.
+    count: u64,
 }
 
 impl Interpreter {
-    /// `independent`: whether all values are `[key value]` tuples.
-    pub(super) fn new(independent: bool) -> Self {
-        Self { independent, axis: Axis::default(), open: BTreeMap::new(), only_client: None }
-    }
-
-    /// Whether the file numbers its events without a restart.
-    pub(super) fn has_continuous_indices(&self) -> bool {
-        self.axis.has_continuous_indices()
-    }
-
     /// The event of the next record.
-    pub(super) fn event(&mut self, mut record: Record) -> Result<Event, String> {
-        let (index, time) = self.axis.place(&record)?;
-        self.identify(&mut record)?;
+    pub(super) fn event(&mut self, record: Record) -> Result<Event, String> {
+        let Record { mut event, has_index, has_time, marks, .. } = record;
+        if self.count == 0 {
+            (self.has_times, self.has_indices, self.has_continuous_indices) =
+                (has_time, has_index, has_index);
+            self.only_client = marks.is_anonymous.then_some(Process(0));
+        }
+        if self.has_indices && !has_index {
+            return Err("the operation has no `index`, although the first one has".into());
+        }
+        if self.only_client.is_some() != marks.is_anonymous {
+            return Err("some operations have a `process` and others do not; add it to all of them".into());
+        }
+        self.place(&mut event);
+        self.identify(&mut event)?;
         if self.independent {
-            self.split(&mut record)?;
+            self.split(&mut event)?;
         }
-        if record.f == "txn" {
-            complete_reads(&mut record.value);
+        if event.f == "txn" {
+            complete_reads(&mut event.value);
         }
-        if record.kind == EventKind::Invoke {
-            self.invoke(&record)
+        if event.kind == EventKind::Invoke {
+            let argument = may_echo(&event.f).then(|| event.value.clone());
+            self.open.insert(event.process, Open { key: event.key.clone(), argument });
         } else {
-            self.complete(&mut record)
+            let argument = self.open.remove(&event.process).and_then(|open| open.argument);
+            (event.kind, event.value) =
+                observation(&event.f, event.kind, event.value, argument.as_ref(), marks);
         }
-        Ok(Event {
-            index,
-            time,
-            kind: record.kind,
-            process: record.process,
-            node: record.node,
-            f: record.f,
-            key: record.key,
-            value: record.value,
-            intended: record.intended,
-            is_final: record.is_final,
-            error: record.error,
-        })
+        Ok(event)
+    }
+
+    /// Replaces the recorded index and time, if they are missing or the index does not increase.
+    fn place(&mut self, event: &mut Event) {
+        self.has_continuous_indices &= event.index >= self.next_index;
+        event.index = if self.has_indices { event.index.max(self.next_index) } else { self.count };
+        self.next_index = event.index.saturating_add(1);
+        if self.has_times && event.time.0 > 0 {
+            self.last_time = Some(stamp::among(event.time.0, self.last_time.unwrap_or(0)));
+        }
+        // Before the first timestamp, the number of the event is its time.
+        event.time = Nanos(self.last_time.unwrap_or(self.count));
+        self.count += 1;
     }
 
     /// Events without a process belong to one client with sequential operations. After an operation of unknown outcome it gets a
     /// new process, as in Jepsen.
-    fn identify(&mut self, record: &mut Record) -> Result<(), String> {
-        let is_anonymous = record.marks.is_anonymous;
-        let client = self.only_client.get_or_insert(is_anonymous.then_some(Process(0)));
-        let Some(process) = client.as_mut().filter(|_| is_anonymous) else {
-            let reason = "some operations have a `process` and others do not; add it to all of them";
-            return if is_anonymous || client.is_some() { Err(reason.into()) } else { Ok(()) };
-        };
-        record.process = *process;
-        match record.kind {
-            EventKind::Invoke if self.open.contains_key(process) => {
-                Err("operations overlap, so each one needs a `process`".into())
-            }
-            EventKind::Info => {
-                process.0 += 1;
-                Ok(())
-            }
-            _ => Ok(()),
+    fn identify(&mut self, event: &mut Event) -> Result<(), String> {
+        let Some(process) = &mut self.only_client else { return Ok(()) };
+        if event.kind == EventKind::Invoke && self.open.contains_key(process) {
+            return Err("operations overlap, so each one needs a `process`".into());
         }
+        event.process = *process;
+        process.0 += u32::from(event.kind == EventKind::Info);
+        Ok(())
     }
 
     /// Splits `[key value]`. A completion may have `nil` instead, as some crashed operations do.
-    fn split(&self, record: &mut Record) -> Result<(), String> {
-        let open = self.open.get(&record.process).filter(|_| record.kind != EventKind::Invoke);
-        let key = match std::mem::take(&mut record.value) {
+    fn split(&self, event: &mut Event) -> Result<(), String> {
+        let open = self.open.get(&event.process).filter(|_| event.kind != EventKind::Invoke);
+        let key = match std::mem::take(&mut event.value) {
             // `[key old new]`
-            Value::Array(mut triple) if triple.len() == 3 && record.f == "cas" => {
+            Value::Array(mut triple) if triple.len() == 3 && event.f == "cas" => {
                 let pair = triple.split_off(1);
-                record.value = pair.into();
+                event.value = pair.into();
                 triple.pop().map(key_text)
             }
             Value::Array(mut pair) if pair.len() == 2 => {
-                record.value = pair.pop().unwrap_or_default();
+                event.value = pair.pop().unwrap_or_default();
                 pair.pop().map(key_text)
             }
             Value::Null if open.is_some() => open.and_then(|open| open.key.clone()),
@@ -123,25 +126,13 @@ impl Interpreter {
         if let Some(invoked) =
             open.and_then(|open| open.key.as_ref()).filter(|invoked| Some(*invoked) != key.as_ref())
         {
-            let (process, key) = (record.process, key.unwrap_or_default());
+            let (process, key) = (event.process, key.unwrap_or_default());
             return Err(format!(
                 "process {process} completes an operation on key {key} although it invoked one on {invoked}"
             ));
         }
-        record.key = key;
+        event.key = key;
         Ok(())
-    }
-
-    fn invoke(&mut self, record: &Record) {
-        let argument = may_echo(&record.f).then(|| record.value.clone());
-        self.open.insert(record.process, Open { key: record.key.clone(), argument });
-    }
-
-    fn complete(&mut self, record: &mut Record) {
-        let argument = self.open.remove(&record.process).and_then(|open| open.argument);
-        let value = std::mem::take(&mut record.value);
-        (record.kind, record.value) =
-            observation(&record.f, record.kind, value, argument.as_ref(), record.marks);
     }
 }
 
@@ -167,56 +158,29 @@ pub(super) fn observation(
     argument: Option<&Value>,
     marks: Marks,
 ) -> (EventKind, Value) {
-    if marks.is_mismatch && kind == EventKind::Fail {
-        return (EventKind::Ok, false.into());
-    }
-    if marks.is_repeated {
-        return (kind, Value::Null);
-    }
-    if marks.is_observed {
-        return (kind, value);
-    }
     let is_echo = value.is_null() || argument == Some(&value);
-    match (f, kind) {
-        ("cas", EventKind::Ok) if is_echo || is_acknowledgement(&value) => (kind, true.into()),
+    let is_acknowledgement = || value.as_str().is_some_and(|text| text.eq_ignore_ascii_case("ok"));
+    match kind {
+        EventKind::Fail if marks.is_mismatch => (EventKind::Ok, false.into()),
+        _ if marks.is_repeated => (kind, Value::Null),
+        _ if marks.is_observed => (kind, value),
+        EventKind::Ok if f == "cas" && (is_echo || is_acknowledgement()) => (kind, true.into()),
         _ if is_echo && may_echo(f) => (kind, Value::Null),
         _ => (kind, value),
     }
 }
 
-/// Whether a value only means success.
-fn is_acknowledgement(value: &Value) -> bool {
-    value.as_str().is_some_and(|text| text.eq_ignore_ascii_case("ok"))
-}
-
 /// Whether all values are `[key value]` tuples, according to an invocation; `None` if it is ambiguous.
-pub(super) fn shows_independence(record: &Record) -> Option<bool> {
-    if let Some(independent) = record.marks.independent {
-        return Some(independent);
-    }
-    if record.key.is_some() {
-        return Some(false);
-    }
-    if record.kind != EventKind::Invoke {
-        return None;
-    }
-    let parts = record.value.as_array().map(Vec::as_slice);
-    if let ("cas", Some([_, _, _])) = (record.f.as_str(), parts) {
-        return Some(true);
-    }
-    let Some([first, second]) = parts else { return Some(false) };
-    match record.f.as_str() {
-        "cas" => {
-            let is_pair = second.as_array().is_some_and(|pair| pair.len() == 2);
-            match (is_pair, first.is_array()) {
-                (false, _) => Some(false),
-                (true, false) => Some(true),
-                (true, true) => None,
-            }
-        }
-        "txn" => Some(false),
-        f if WITHOUT_ARGUMENT.contains(&f) => Some(second.is_null()),
-        _ => None,
+pub(super) fn shows_independence(Record { event, marks, .. }: &Record) -> Option<bool> {
+    match (event.f.as_str(), event.value.as_array().map_or(&[][..], Vec::as_slice)) {
+        _ if marks.independent.is_some() => marks.independent,
+        _ if event.key.is_some() => Some(false),
+        _ if event.kind != EventKind::Invoke => None,
+        ("cas", [_, _, _]) => Some(true),
+        ("cas", [key, Value::Array(pair)]) if pair.len() == 2 => (!key.is_array()).then_some(true),
+        ("cas" | "txn", _) => Some(false),
+        (f, [_, value]) => WITHOUT_ARGUMENT.contains(&f).then(|| value.is_null()),
+        _ => Some(false),
     }
 }
 
@@ -226,10 +190,45 @@ mod tests {
 
     use super::*;
 
+    fn record_of(operation: Value) -> Record {
+        crate::import::record::record(1, serde_json::from_value(operation).unwrap()).unwrap().unwrap()
+    }
+
+    /// The index and the time of every event, from the recorded ones.
+    fn places(recorded: &[(i64, i64)]) -> Result<Vec<(u64, i64)>, String> {
+        let mut interpreter = Interpreter::default();
+        let record =
+            |&(index, time)| record_of(json!({"index": index, "time": time, "type": "ok", "f": "f"}));
+        let events = recorded.iter().map(|place| interpreter.event(record(place)));
+        events.map(|event| event.map(|event| (event.index, event.time.0 as i64))).collect()
+    }
+
+    #[test]
+    fn missing_zero_and_repeated_values_are_replaced() {
+        let second = 1_000_000_000;
+        let start = 1_700_000_000 * second;
+        for (records, expected) in [
+            // Without a time the event has that of the previous one.
+            (vec![(-1, 5), (-1, 3), (-1, -1)], vec![(0, 5), (1, 3), (2, 3)]),
+            (vec![(5, 0), (5, 0), (9, 0)], vec![(5, 0), (6, 1), (9, 2)]),
+            // A small integer among fractional seconds is in seconds.
+            (vec![(-1, start + 5), (-1, 1_700_000_001)], vec![(0, start + 5), (1, start + second)]),
+            (vec![(-1, start), (-1, 7)], vec![(0, start), (1, 7)]),
+            // Events are numbered if the first one has no index.
+            (vec![(-1, -1), (7, -1)], vec![(0, 0), (1, 1)]),
+            (vec![(4, -1), (7, -1)], vec![(4, 0), (7, 1)]),
+        ] {
+            assert_eq!(places(&records), Ok(expected), "{records:?}");
+        }
+        expect_test::expect!["the operation has no `index`, although the first one has"]
+            .assert_eq(&places(&[(4, -1), (-1, -1)]).unwrap_err());
+    }
+
     #[test]
     fn independent_keys_are_detected() {
-        let shown =
-            |f: &str, value| shows_independence(&Record { f: f.to_owned(), value, ..Record::default() });
+        let shown = |f: &str, value| {
+            shows_independence(&record_of(json!({"type": "invoke", "f": f, "value": value})))
+        };
         assert_eq!(shown("read", json!([1, null])), Some(true));
         assert_eq!(shown("read", json!(null)), Some(false));
         assert_eq!(shown("cas", json!([1, [2, 3]])), Some(true));

@@ -1,25 +1,25 @@
 //! The reader for all formats.
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use crate::file::{HistoryReader, ReadError, Truncation};
-use crate::import::Format;
-use crate::import::arguments::adopt_completions;
-use crate::import::choices::{Choices, Doubts};
-use crate::import::complete::CompleteOperations;
-use crate::import::detect::Start;
-use crate::import::etcd;
-use crate::import::lines::Times;
-use crate::import::records::{Records, Stream};
-use crate::import::sessions::{self, dbcop, plume};
-use crate::import::source::Source;
-use crate::import::table::{Table, cas_results};
+use super::complete::{CompleteOperations, Origin};
+use super::detect::Start;
+use super::edn::Forms;
+use super::jepsen::log::LogLines;
+use super::json::Objects;
+use super::lines::Times;
+use super::records::{Records, Stream};
+use super::source::Source;
+use super::table::{Table, cas_results};
+use super::{Format, adopt_completions, etcd, sessions};
 use crate::input::cause;
 use crate::interned::InternedEvent;
 use crate::lines::Lines;
 use crate::operation::{PairError, Pairing};
+use crate::stop::Stop;
 use crate::timeline::{Found, Moment, Unit};
-use crate::{Event, Header, History, Order, Timeline};
+use crate::{Event, Header, History, HistoryReader, Order, ReadError, Timeline, Truncation};
 
 /// Options for reading a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -30,9 +30,59 @@ pub struct ReadOptions {
     pub independent: Option<bool>,
 }
 
+/// What became of an operation that was recorded as not successful, without saying whether it was refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Unsuccessful {
+    /// It may have taken effect, or may still do so.
+    Info,
+    /// It certainly had no effect.
+    Fail,
+}
+
+/// What the result of a compare-and-set is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CasResult {
+    /// Whether it matched.
+    Matched,
+    /// The value before it.
+    Old,
+    /// The value after it.
+    New,
+}
+
+/// How to read what a file leaves open. [`EventReader::doubts`] says what that is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct Choices {
+    /// See [`Unsuccessful`]; `None` is the same as `Info`.
+    pub unsuccessful: Option<Unsuccessful>,
+    /// See [`CasResult`]; `None` to detect it.
+    pub cas_result: Option<CasResult>,
+    /// Whether the last value of a file without a line break at its end is incomplete, and therefore unknown.
+    pub is_cut: bool,
+    /// Whether the newest lines are first. [`EventReader::read_history`] detects it.
+    pub is_newest_first: bool,
+}
+
+/// What a file leaves open, so that several [`Choices`] are possible.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct Doubts {
+    /// The number of operations that were recorded as not successful, and may have taken effect.
+    pub unsuccessful: u64,
+    /// The possible meanings of the results of compare-and-sets, if they lead to different histories. The first one applies.
+    pub cas_results: Vec<CasResult>,
+    /// The line of the last value, if it may be incomplete.
+    pub cut: Option<u64>,
+}
+
 /// Reads the events of a file of any format.
 pub struct EventReader {
-    path: PathBuf,
+    /// The file, or those in the directory of an etcd test.
+    files: Vec<PathBuf>,
+    /// The position of the last returned event.
+    origin: Origin,
+    header: Option<Header>,
     format: Format,
     inner: Inner,
     options: ReadOptions,
@@ -45,8 +95,46 @@ pub struct EventReader {
 
 enum Inner {
     Jsonl(Box<HistoryReader>),
-    Records(Box<Records>),
-    Complete(Box<CompleteOperations>),
+    Records(Box<Records>, Stream),
+    Complete(CompleteOperations),
+}
+
+impl Inner {
+    /// Opens a file of sessions, or one of Jepsen's family of formats.
+    fn open(start: Start, format: Format, independent: Option<bool>, choices: Choices) -> Result<Self, Stop> {
+        let has_rows = format == Format::ElleJson && start.has_rows();
+        let input = start.input.ok_or_else(|| Stop::Io(ErrorKind::IsADirectory.into()))?;
+        let stream = match format {
+            Format::Plume | Format::Dbcop => {
+                return sessions::read(format, &start.text, input).map(Self::Complete);
+            }
+            Format::JepsenLog => Stream::Log(LogLines::new(Lines::new(input), choices.is_cut)),
+            Format::Edn | Format::PorcupineKv => Stream::Edn(Forms::new(Source::new(input))),
+            Format::Csv => Stream::Table(Table::of_csv(input, choices)?.into()),
+            _ if has_rows => Stream::Table(Table::of_objects(input, choices)?.into()),
+            _ => Stream::Json(Objects::new(Source::new(input))),
+        };
+        let mut stream = if choices.is_newest_first { stream.reversed()? } else { stream };
+        let records = Records::new(&mut stream, independent, format == Format::PorcupineKv)?;
+        Ok(Self::Records(Box::new(records), stream))
+    }
+
+    /// The header of the file, or the one that its format implies.
+    fn header(&self, format: Format) -> Option<Header> {
+        match (self, format) {
+            (Self::Jsonl(reader), _) => reader.header().cloned(),
+            (_, Format::PorcupineKv) => Some(Header::linearizable("kv", "line number")),
+            (_, Format::EtcdOperations) => Some(Header::linearizable("etcd", "the clients'")),
+            (_, Format::Plume | Format::Dbcop) => Some(Header::without_times("rw-register")),
+            _ => None,
+        }
+    }
+
+    /// Whether the events have their final times. A file that shakedown exported has those that were assigned before.
+    fn is_sorted(&self) -> bool {
+        let Self::Records(records, stream) = self else { return matches!(self, Self::Complete(_)) };
+        records.is_exported || stream.table().is_some_and(Table::is_sorted)
+    }
 }
 
 impl EventReader {
@@ -85,64 +173,25 @@ impl EventReader {
         order: Option<Order>,
         choices: Choices,
     ) -> Result<Self, ReadError> {
-        Self::opened(path, options, order, choices).map_err(cause)
-    }
-
-    fn opened(
-        path: &Path,
-        options: ReadOptions,
-        order: Option<Order>,
-        choices: Choices,
-    ) -> Result<Self, ReadError> {
-        let start = Start::open(path)?;
-        let format = options.format.map_or_else(|| start.format(), Ok)?;
-        start.check_line_ends(format)?;
-        let is_directory = start.is_directory();
-        if is_directory && format != Format::EtcdOperations {
-            let error = std::io::ErrorKind::IsADirectory.into();
-            return Err(ReadError::Io { path: path.to_owned(), error });
+        let in_file = |stop: Stop| cause(stop.in_file(path));
+        let start = Start::open(path).map_err(cause)?;
+        let format = options.format.map_or_else(|| start.format(), Ok).map_err(in_file)?;
+        if matches!(format, Format::Jsonl | Format::JepsenLog | Format::Plume) {
+            start.check_line_ends().map_err(in_file)?;
         }
-        let is_table = format == Format::ElleJson && start.has_rows();
-        let input = start.into_input();
-        let inner = match format {
-            Format::Jsonl if !choices.is_newest_first => {
-                Inner::Jsonl(Box::new(HistoryReader::new(path, Lines::new(path, input))?))
+        let is_etcd = format == Format::EtcdOperations;
+        let files = if is_etcd { etcd::files(path).map_err(in_file)? } else { vec![path.to_owned()] };
+        let inner = match start.input {
+            input if is_etcd => Inner::Complete(etcd::read(&files, input).map_err(cause)?),
+            Some(input) if format == Format::Jsonl && !choices.is_newest_first => {
+                Inner::Jsonl(Box::new(HistoryReader::new(path, input).map_err(cause)?))
             }
-            Format::EtcdOperations if is_directory => Inner::Complete(Box::new(etcd::read_directory(path)?)),
-            Format::EtcdOperations => {
-                Inner::Complete(Box::new(etcd::read_file(path, Source::new(path, input))?))
-            }
-            Format::Plume => {
-                let transactions = plume::transactions(Lines::new(path, input))?;
-                Inner::Complete(Box::new(sessions::events_of(path, transactions)))
-            }
-            Format::Dbcop => {
-                Inner::Complete(Box::new(sessions::events_of(path, dbcop::transactions(path, input)?)))
-            }
-            Format::Jsonl
-            | Format::JepsenLog
-            | Format::Edn
-            | Format::PorcupineKv
-            | Format::ElleJson
-            | Format::Csv => {
-                let stream = Stream::open(format, is_table, path, input, choices)?;
-                let is_porcupine = format == Format::PorcupineKv;
-                Inner::Records(Box::new(Records::new(path, stream, options.independent, is_porcupine)?))
-            }
+            _ => Inner::open(start, format, options.independent, choices).map_err(in_file)?,
         };
-        let (path, times, doubts) = (path.to_owned(), Times::default(), Doubts::default());
-        let mut reader = Self { path, format, inner, options, order, choices, doubts, times };
-        let rule = order.unwrap_or(Order::Lines);
-        reader.times.timeline = match &reader.inner {
-            Inner::Jsonl(jsonl) => Some(Timeline::of_header(jsonl.header(), rule)),
-            // A file that shakedown exported is sorted, and has the times that were assigned before.
-            Inner::Records(records) => {
-                let is_sorted = records.is_exported || records.stream.table().is_some_and(Table::is_sorted);
-                (!is_sorted).then(|| Timeline::new(rule))
-            }
-            Inner::Complete(_) => None,
-        };
-        Ok(reader)
+        let (header, doubts) = (inner.header(format), Doubts::default());
+        let timeline = Timeline::of_header(header.as_ref(), order.unwrap_or(Order::Lines));
+        let times = Times { timeline: (!inner.is_sorted()).then_some(timeline), ..Times::default() };
+        Ok(Self { files, origin: (0, 1), header, format, inner, options, order, choices, doubts, times })
     }
 
     /// Reads a complete file to detect what determines the order of its events.
@@ -160,17 +209,21 @@ impl EventReader {
     /// # Errors
     /// When the file has invalid content. The error has the line.
     pub fn next_event(&mut self) -> Result<Option<Event>, ReadError> {
-        let mut event = match &mut self.inner {
-            Inner::Jsonl(reader) => reader.next_event().map_err(explain_second_header),
-            Inner::Records(records) => records.next_event(),
-            Inner::Complete(operations) => Ok(operations.next_event()),
-        }
-        .map_err(cause)?;
-        let line = self.place().1;
-        if let Some(event) = &mut event {
-            event.time = self.times.next(Moment::of(event, line));
-        }
-        Ok(event)
+        let next = match &mut self.inner {
+            Inner::Jsonl(reader) => {
+                reader.next_event().map_err(explain_line)?.map(|event| ((0, reader.line()), event))
+            }
+            Inner::Records(records, stream) => {
+                let next = records.next_event(stream).map_err(|stop| cause(stop.in_file(&self.files[0])))?;
+                next.map(|(line, event)| ((0, line), event))
+            }
+            Inner::Complete(all) => {
+                all.events.next().map(|(origin, event)| (origin, Event { index: self.times.events, ..event }))
+            }
+        };
+        let Some((origin @ (_, line), mut event)) = next else { return Ok(None) };
+        (self.origin, event.time) = (origin, self.times.next(Moment::of(&event, line)));
+        Ok(Some(event))
     }
 
     /// The history of all remaining events. If the lines do not have the order of the events, the file is read again and sorted
@@ -181,10 +234,8 @@ impl EventReader {
     pub fn read_history(&mut self) -> Result<History, ReadError> {
         let is_complete = self.times.events == 0;
         let history = self.pair();
-        if is_complete
-            && self.order.is_none()
-            && self.times.timeline.as_ref().is_some_and(Timeline::is_newest_first)
-        {
+        let is_newest_first = self.times.timeline.as_ref().is_some_and(Timeline::is_newest_first);
+        if is_complete && self.order.is_none() && is_newest_first {
             return self.read_reversed();
         }
         // Concatenated logs are often not well-formed either. This error explains the reason, so it is checked first.
@@ -192,12 +243,12 @@ impl EventReader {
         if self.order.is_some() || order == Order::Lines || !is_complete {
             return history;
         }
-        if !self.path.is_file() {
+        if !self.files[0].is_file() {
             let reason = "this history has to be read twice to sort it by time, which is not possible with a pipe; save it \
                           to a file";
             return Err(self.error(reason));
         }
-        *self = Self::open_as(&self.path, self.options, Some(order), self.choices)?;
+        *self = Self::open_as(&self.files[0], self.options, Some(order), self.choices)?;
         self.pair()
     }
 
@@ -205,23 +256,13 @@ impl EventReader {
     /// concurrent.
     fn read_reversed(&mut self) -> Result<History, ReadError> {
         let choices = Choices { is_newest_first: true, ..self.choices };
-        let reason = "the times fall from line to line, as in an export with the newest lines first";
-        let read =
-            Self::open_as(&self.path, self.options, Some(Order::Times), choices).and_then(|mut reader| {
-                let history = reader.pair()?;
-                Ok((reader, history))
-            });
-        match read {
-            Ok((reader, history)) => {
-                *self = reader;
-                Ok(history)
-            }
-            Err(ReadError::Line { path, line, reason: error }) => {
-                let reason = format!("{reason}, but read from the end {error}; sort the file by time");
-                Err(ReadError::Line { path, line, reason })
-            }
-            Err(other) => Err(other),
-        }
+        let explain = |_: &Path, error: &str| {
+            let reason = "the times fall from line to line, as in an export with the newest lines first";
+            Some(format!("{reason}, but read from the end {error}; sort the file by time"))
+        };
+        let reader = Self::open_as(&self.files[0], self.options, Some(Order::Times), choices);
+        let read = reader.and_then(|mut reader| reader.pair().inspect(|_| *self = reader));
+        read.map_err(|error| error.reworded(explain))
     }
 
     fn pair(&mut self) -> Result<History, ReadError> {
@@ -234,17 +275,17 @@ impl EventReader {
                 event.at.time = self.times.next(event.at);
                 pairing.push_interned(&event).map(drop).map_err(explain)
             };
-            reader.pair(&mut pairing, add).map_err(|error| cause(explain_second_header(error)))?;
+            reader.pair(&mut pairing, add).map_err(explain_line)?;
         } else {
             while let Some(event) = self.next_event()? {
                 pairing.push(event).map_err(|error| self.error(explain(error)))?;
             }
         }
         let mut history = pairing.finish(self.header().cloned());
-        if let Inner::Records(records) = &self.inner {
+        if let Inner::Records(records, stream) = &self.inner {
             self.doubts.unsuccessful = records.unsuccessful;
-            self.doubts.cut = records.stream.cut();
-            if records.stream.table().is_some() {
+            self.doubts.cut = stream.cut();
+            if stream.table().is_some() {
                 self.doubts.cas_results =
                     cas_results::interpret(&mut history.operations, self.choices.cas_result);
             }
@@ -280,15 +321,14 @@ impl EventReader {
             ),
             Found::Lines | Found::Joined { .. } | Found::Whole { .. } => return Ok(()),
         };
-        Err(ReadError::Line { path: self.path.clone(), line, reason: reason.to_owned() })
+        Err(ReadError::Line { path: self.files[0].clone(), line, reason: reason.to_owned() })
     }
 
     /// Whether the events so far have timestamps.
     pub fn has_times(&self) -> bool {
         match &self.inner {
-            Inner::Jsonl(_) => true,
-            Inner::Records(records) => records.has_times,
-            Inner::Complete(operations) => operations.header.has_times(),
+            Inner::Records(records, _) => records.has_times,
+            _ => !matches!(self.format, Format::Plume | Format::Dbcop),
         }
     }
 
@@ -300,7 +340,7 @@ impl EventReader {
     /// Whether the result of a `read` that is `ok` with `nil` may be unknown, as in Knossos. It is not in shakedown's format and
     /// in its exports.
     pub fn has_ambiguous_nil(&self) -> bool {
-        matches!(&self.inner, Inner::Records(records)
+        matches!(&self.inner, Inner::Records(records, _)
             if matches!(self.format, Format::Edn | Format::JepsenLog | Format::ElleJson) && !records.is_exported)
     }
 
@@ -311,24 +351,17 @@ impl EventReader {
 
     /// The names of the columns of a table that are not used.
     pub fn unused_columns(&self) -> &[String] {
-        let Inner::Records(records) = &self.inner else { return &[] };
-        records.stream.table().map_or(&[], Table::unused)
+        let Inner::Records(_, stream) = &self.inner else { return &[] };
+        stream.table().map_or(&[], |table| &table.columns.unused)
     }
 
     /// The relation between the lines and timestamps so far.
     pub fn found(&self) -> Found {
         let found = self.times.timeline.as_ref().map_or(Found::Lines, Timeline::found);
-        // Logs that were concatenated number their events again.
-        let is_single = match &self.inner {
-            Inner::Jsonl(_) => true,
-            Inner::Records(records) => records.has_continuous_indices(),
-            Inner::Complete(_) => false,
-        };
-        if is_single && matches!(found, Found::Joined { .. } | Found::Restarted { .. }) {
-            Found::Lines
-        } else {
-            found
-        }
+        // Logs that were concatenated number their events again. Data frames number the rows of joined files on.
+        let may_be_joined = matches!(&self.inner, Inner::Records(records, stream)
+            if stream.table().is_some() || !records.interpreter.has_continuous_indices);
+        if may_be_joined || matches!(found, Found::Whole { .. }) { found } else { Found::Lines }
     }
 
     /// Whether the clock was set back while the file was recorded, so that its times do not order the events.
@@ -363,18 +396,14 @@ impl EventReader {
 
     /// The header of the file. Formats that imply a model have a generated header.
     pub fn header(&self) -> Option<&Header> {
-        match &self.inner {
-            Inner::Jsonl(reader) => reader.header(),
-            Inner::Records(records) => records.header.as_ref(),
-            Inner::Complete(operations) => Some(&operations.header),
-        }
+        self.header.as_ref()
     }
 
     /// The truncation, if any, after [`Self::next_event`] has returned `None`.
     pub fn truncation(&self) -> Option<&Truncation> {
         match &self.inner {
             Inner::Jsonl(reader) => reader.truncation(),
-            Inner::Records(records) => records.truncation.as_ref(),
+            Inner::Records(records, _) => records.truncation.as_ref(),
             Inner::Complete(_) => None,
         }
     }
@@ -389,18 +418,16 @@ impl EventReader {
     pub fn skipped(&self) -> u64 {
         match &self.inner {
             Inner::Jsonl(_) => 0,
-            Inner::Records(records) => records.skipped,
+            Inner::Records(records, _) => records.skipped,
             Inner::Complete(operations) => operations.skipped,
         }
     }
 
     /// The file and the line of the last returned event.
     pub fn place(&self) -> (&Path, u64) {
-        match &self.inner {
-            Inner::Jsonl(reader) => (self.path.as_path(), reader.line()),
-            Inner::Records(records) => (self.path.as_path(), records.line),
-            Inner::Complete(operations) => operations.place(),
-        }
+        let (file, line) =
+            if let Inner::Jsonl(reader) = &self.inner { (0, reader.line()) } else { self.origin };
+        (&self.files[file], line)
     }
 
     /// An error with the file and line of the last returned event.
@@ -412,9 +439,7 @@ impl EventReader {
     /// Replaces the times of a history by line numbers, if the file has no timestamps. The order does not change.
     pub fn replace_missing_times(&self, history: &mut History) {
         // All transactions of sessions have the same time, because they are concurrent.
-        let is_of_sessions =
-            matches!(&self.inner, Inner::Complete(operations) if !operations.header.has_times());
-        if !is_of_sessions {
+        if !matches!(self.format, Format::Plume | Format::Dbcop) {
             self.times.lines.replace_times(&mut history.operations);
         }
     }
@@ -452,12 +477,9 @@ fn explain(error: PairError) -> String {
     format!("{error}{advice}")
 }
 
-/// Explains the error for a second header, which only concatenated files have.
-fn explain_second_header(error: ReadError) -> ReadError {
-    match error {
-        ReadError::Line { path, line, reason } if reason.contains("`shakedown_history`") => {
-            ReadError::Line { path, line, reason: format!("another history starts here{JOINED}") }
-        }
-        other => other,
-    }
+/// Explains an invalid line of a damaged file, and a second header, which only concatenated files have.
+fn explain_line(error: ReadError) -> ReadError {
+    cause(error.reworded(|_, reason| {
+        reason.contains("`shakedown_history`").then(|| format!("another history starts here{JOINED}"))
+    }))
 }

@@ -6,27 +6,19 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::import::axis::{natural, time};
-use crate::import::edn::Entries;
-use crate::import::edn::atom::{key_text, shortened};
-use crate::import::jepsen::WITHOUT_ARGUMENT;
-use crate::{EventKind, Nanos, NodeId, Process, canonical};
+use super::edn::Entries;
+use super::jepsen::WITHOUT_ARGUMENT;
+use super::{key_text, shortened};
+use crate::{Event, EventKind, Nanos, NodeId, Process, canonical, stamp};
 
 /// An event of a client, as recorded in the file.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Record {
     pub(super) line: u64,
-    pub(super) index: Option<u64>,
-    pub(super) time: Option<u64>,
-    pub(super) kind: EventKind,
-    pub(super) process: Process,
-    pub(super) f: String,
-    pub(super) key: Option<String>,
-    pub(super) value: Value,
-    pub(super) error: Option<String>,
-    pub(super) node: Option<NodeId>,
-    pub(super) intended: Option<Nanos>,
-    pub(super) is_final: bool,
+    /// Its index and its time are 0 if the record has none.
+    pub(super) event: Event,
+    pub(super) has_index: bool,
+    pub(super) has_time: bool,
     pub(super) marks: Marks,
 }
 
@@ -49,27 +41,24 @@ pub(super) struct Marks {
 }
 
 impl Record {
-    /// Whether the value is what an operation observed.
-    pub(super) fn has_result(&self) -> bool {
-        self.kind == EventKind::Ok && !self.value.is_null() && WITHOUT_ARGUMENT.contains(&self.f.as_str())
-    }
-
-    /// Removes an argument that the completion repeats, and that may be incomplete.
-    pub(super) fn forget_repetition(&mut self) {
-        if !self.has_result() {
-            self.value = Value::Null;
+    /// For a completion on a last line without a line break, whose value may be incomplete. Returns whether the value is a result,
+    /// which becomes unknown if it `is_cut`. An argument that the completion repeats is removed.
+    pub(super) fn doubt_value(&mut self, is_cut: bool) -> bool {
+        let Event { kind, f, value, .. } = &mut self.event;
+        let is_result = *kind == EventKind::Ok && !value.is_null() && WITHOUT_ARGUMENT.contains(&f.as_str());
+        if is_cut || !is_result {
+            *value = Value::Null;
         }
-    }
-
-    /// Makes the result unknown. An operation that only reads has then no effect and no result.
-    pub(super) fn forget_result(&mut self) {
-        self.value = Value::Null;
-        self.kind = if matches!(self.f.as_str(), "read" | "get") { EventKind::Fail } else { EventKind::Info };
+        if is_cut && is_result {
+            // An operation that only reads has then no effect and no result.
+            *kind = if f == "read" || f == "get" { EventKind::Fail } else { EventKind::Info };
+        }
+        is_result
     }
 }
 
 /// The known fields of an operation map, without validation. Missing fields are `null`.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Fields {
     #[serde(deserialize_with = "canonical::json")]
@@ -156,45 +145,63 @@ impl Fields {
 pub(super) fn record(line: u64, fields: Fields) -> Result<Option<Record>, String> {
     let is_info = fields.kind.as_str().is_some_and(|kind| kind.eq_ignore_ascii_case("info"));
     let names = [fields.process, fields.client, fields.worker];
-    let name = names.into_iter().find(|name| !name.is_null());
-    let is_anonymous = name.is_none();
-    let Some(process) = name.map_or(Ok(Some(Process(0))), |name| process(name, is_info))? else {
-        return Ok(None);
-    };
-    Ok(Some(Record {
-        line,
-        index: natural("index", &fields.index)?,
-        time: time("time", &fields.time)?,
-        kind: kind(fields.kind)?,
+    let name = names.into_iter().find(|name| !name.is_null()).unwrap_or_default();
+    let Some(process) = process(&name, is_info)? else { return Ok(None) };
+    let natural = |index: &Value| index.as_u64().or_else(|| index.as_str()?.parse().ok());
+    let index = number("index", &fields.index, natural, "an integer from 0")?;
+    let time = number("time", &fields.time, stamp::nanos, stamp::FORMS)?;
+    let event = Event {
+        index: index.unwrap_or(0),
+        time: Nanos(time.unwrap_or(0)),
+        kind: match text(fields.kind) {
+            None => return Err("the event has no `type`: invoke, ok, fail or info".into()),
+            Some(name) => kind(&name)
+                .ok_or_else(|| format!("type `{}` is none of invoke, ok, fail, info", shortened(&name)))?,
+        },
         process,
         f: function(fields.f, &fields.value)?,
         key: text(fields.key),
         value: fields.value,
         error: text(fields.error),
         node: text(fields.node).map(NodeId),
-        intended: time("intended", &fields.intended)?.map(Nanos),
-        is_final: fields.is_final == Value::Bool(true),
-        marks: Marks {
-            is_mismatch: fields.mismatch == Value::Bool(true),
-            is_observed: fields.observed == Value::Bool(true),
-            is_repeated: fields.repeated == Value::Bool(true),
-            independent: fields.independent.as_bool(),
-            is_anonymous,
-            is_unsuccessful: false,
-        },
-    }))
+        intended: number("intended", &fields.intended, stamp::nanos, stamp::FORMS)?.map(Nanos),
+        is_final: fields.is_final == true,
+    };
+    let marks = Marks {
+        is_mismatch: fields.mismatch == true,
+        is_observed: fields.observed == true,
+        is_repeated: fields.repeated == true,
+        independent: fields.independent.as_bool(),
+        is_anonymous: name.is_null(),
+        is_unsuccessful: false,
+    };
+    Ok(Some(Record { line, event, has_index: index.is_some(), has_time: time.is_some(), marks }))
+}
+
+/// The index or the time in a field, if it has one of the `forms` that `parse` reads. In Jepsen, -1 means that there is none.
+fn number(
+    name: &str,
+    value: &Value,
+    parse: fn(&Value) -> Option<u64>,
+    forms: &str,
+) -> Result<Option<u64>, String> {
+    if value.is_null() || *value == -1 {
+        return Ok(None);
+    }
+    parse(value).map(Some).ok_or_else(|| format!("{name} `{}` is not {forms}", shortened(&value.to_string())))
 }
 
 /// The number of a client; `None` for the nemesis and similar processes, which have names instead and only `info` events.
-fn process(value: Value, is_info: bool) -> Result<Option<Process>, String> {
+pub(super) fn process(value: &Value, is_info: bool) -> Result<Option<Process>, String> {
     match value {
+        Value::Null => Ok(Some(Process(0))),
         Value::Number(number) => {
             let id = number.as_u64().and_then(|id| u32::try_from(id).ok());
             let id = id.ok_or_else(|| format!("process {number} is not a number from 0 to {}", u32::MAX))?;
             Ok(Some(Process(id)))
         }
         // Other names are errors. If they were clients, skipping them could turn a valid history into a violation.
-        Value::String(name) if name == "nemesis" || is_info && is_word(&name) => Ok(None),
+        Value::String(name) if name == "nemesis" || is_info && is_word(name) => Ok(None),
         Value::String(name) if name.parse::<u32>().is_ok() => Ok(name.parse().ok().map(Process)),
         other => Err(format!("process `{}` is not a number", shortened(&other.to_string()))),
     }
@@ -206,25 +213,17 @@ fn is_word(name: &str) -> bool {
 }
 
 /// Reads `invoke`, `ok`, `fail` or `info`, in upper or lower case.
-pub(super) fn kind(value: Value) -> Result<EventKind, String> {
-    let is = |name: &str| value.as_str().is_some_and(|text| text.eq_ignore_ascii_case(name));
-    match () {
-        () if is("invoke") => Ok(EventKind::Invoke),
-        () if is("ok") => Ok(EventKind::Ok),
-        () if is("fail") => Ok(EventKind::Fail),
-        () if is("info") => Ok(EventKind::Info),
-        () if value.is_null() => Err("the event has no `type`: invoke, ok, fail or info".into()),
-        () => Err(format!("type `{}` is none of invoke, ok, fail, info", shortened(&key_text(value)))),
-    }
+pub(super) fn kind(name: &str) -> Option<EventKind> {
+    let kinds = [EventKind::Invoke, EventKind::Ok, EventKind::Fail, EventKind::Info];
+    kinds.into_iter().find(|kind| name.eq_ignore_ascii_case(kind.name()))
 }
 
 /// The function. A value that is a list of `[function key value]` is a transaction. Its function is optional in Elle. In Jepsen's
 /// tests it is `read` or `write` for transactions that only read or write.
 fn function(f: Value, value: &Value) -> Result<String, String> {
-    let is_unnamed = || steps(value).is_some_and(|mut steps| steps.all(|step| step.is_some()));
     match f {
         Value::String(name) => Ok(function_of(lower_case(name), value)),
-        Value::Null if is_unnamed() => Ok("txn".into()),
+        Value::Null if has_steps(value, |_| true) => Ok("txn".into()),
         Value::Null => Err("the operation has no function `f`".into()),
         other => Err(format!("function `{}` is not a name", shortened(&other.to_string()))),
     }
@@ -237,19 +236,18 @@ fn lower_case(name: String) -> String {
 
 /// The function for a name: `txn` for transactions that are called `read` or `write`.
 pub(super) fn function_of(name: String, value: &Value) -> String {
-    let is_micro_operation = |name: Option<&str>| matches!(name, Some("r" | "w" | "append"));
     let is_transaction = ["read", "write"].contains(&name.as_str())
-        && steps(value).is_some_and(|mut steps| steps.all(is_micro_operation));
+        && has_steps(value, |step| matches!(step, "r" | "w" | "append"));
     if is_transaction { "txn".into() } else { name }
 }
 
-/// The functions of the micro-operations of a transaction; `None` if there are none.
-fn steps(value: &Value) -> Option<impl Iterator<Item = Option<&str>>> {
-    let steps = value.as_array().filter(|steps| !steps.is_empty())?;
-    Some(steps.iter().map(|step| step.get(0).and_then(Value::as_str)))
+/// Whether a value consists of one or more micro-operations: lists that start with a name that `is_known`.
+pub(super) fn has_steps(value: &Value, is_known: impl Fn(&str) -> bool) -> bool {
+    let is_step = |step: &Value| step[0].as_str().is_some_and(&is_known);
+    value.as_array().is_some_and(|steps| !steps.is_empty() && steps.iter().all(is_step))
 }
 
-fn text(value: Value) -> Option<String> {
+pub(super) fn text(value: Value) -> Option<String> {
     (!value.is_null()).then(|| key_text(value))
 }
 
@@ -263,20 +261,23 @@ mod tests {
         record(8, serde_json::from_value(value).unwrap())
     }
 
-    fn reason(value: Value) -> String {
-        record_of(value).unwrap_err()
-    }
-
     #[test]
     fn fields_are_read() {
         let value = json!({"index": 4, "time": 9, "type": "info", "process": 3, "f": "write", "value": [1, 2],
             "error": ["timeout", 5], "node": "n1", "op-index": 7, "final?": true});
         let record = record_of(value).unwrap().unwrap();
-        assert_eq!((record.line, record.index, record.time), (8, Some(4), Some(9)));
-        assert_eq!((record.kind, record.process, record.f.as_str()), (EventKind::Info, Process(3), "write"));
-        assert_eq!((record.key, record.value), (None, json!([1, 2])));
-        assert_eq!(record.error.as_deref(), Some("[\"timeout\",5]"));
-        assert_eq!((record.node, record.is_final), (Some(NodeId("n1".into())), true));
+        let expected = json!({"index": 4, "time": 9, "type": "info", "process": 3, "f": "write", "value": [1, 2],
+            "error": "[\"timeout\",5]", "node": "n1", "final": true});
+        assert_eq!((record.line, json!(record.event)), (8, expected));
+    }
+
+    #[test]
+    fn minus_one_means_that_there_is_no_value() {
+        for name in ["time", "index"] {
+            let with = |number: i32| record_of(json!({name: number, "type": "ok", "f": "read"}));
+            let record = with(-1).unwrap().unwrap();
+            assert!(!record.has_time && !record.has_index && with(-2).is_err(), "{name}");
+        }
     }
 
     #[test]
@@ -291,7 +292,7 @@ mod tests {
         for process in
             [json!(-1), json!(4_294_967_296_u64), json!(1.5), json!("client-3"), json!("alice"), json!([])]
         {
-            let message = reason(json!({"process": process, "type": "ok", "f": "read"}));
+            let message = record_of(json!({"process": process, "type": "ok", "f": "read"})).unwrap_err();
             assert!(message.contains("process"), "{message}");
         }
     }
@@ -299,7 +300,7 @@ mod tests {
     #[test]
     fn transactions_may_be_called_read_or_write() {
         let function = |f: &str, value: Value| {
-            record_of(json!({"process": 0, "type": "ok", "f": f, "value": value})).unwrap().unwrap().f
+            record_of(json!({"process": 0, "type": "ok", "f": f, "value": value})).unwrap().unwrap().event.f
         };
         assert_eq!(function("read", json!([["r", 9, null], ["r", 8, 3]])), "txn");
         assert_eq!(function("write", json!([["w", 9, 2]])), "txn");

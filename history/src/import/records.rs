@@ -1,25 +1,16 @@
 //! Reads the events of Jepsen's family of formats, and detects independent keys.
 
 use std::collections::VecDeque;
-use std::io::BufRead;
-use std::path::{Path, PathBuf};
-use std::vec::IntoIter;
 
-use crate::file::{ReadError, Truncation};
-use crate::import::Format;
-use crate::import::choices::Choices;
-use crate::import::edn::Forms;
-use crate::import::jepsen::log::LogLines;
-use crate::import::jepsen::workloads::Workloads;
-use crate::import::jepsen::{Interpreter, shows_independence};
-use crate::import::json::Objects;
-use crate::import::porcupine::Absence;
-use crate::import::record::{Fields, Record, record};
-use crate::import::source::{Next, Source};
-use crate::import::table::Table;
-use crate::import::table::csv::CsvRows;
-use crate::lines::Lines;
-use crate::{Event, Header};
+use super::edn::Forms;
+use super::jepsen::log::LogLines;
+use super::jepsen::workloads::Workloads;
+use super::jepsen::{Interpreter, shows_independence};
+use super::json::Objects;
+use super::record::{Fields, Record, record};
+use super::table::Table;
+use crate::stop::{Next, Stop, until_truncation};
+use crate::{Event, Truncation};
 
 /// The maximum number of records that are examined to detect independent keys.
 const EXAMINED_RECORDS: usize = 256;
@@ -30,38 +21,15 @@ pub(super) enum Stream {
     Json(Objects),
     Log(LogLines),
     Table(Box<Table>),
-    /// All records of a file whose newest lines are first, in the order of time.
-    Reversed(IntoIter<(u64, Option<Record>)>),
+    /// All records of a file whose newest lines are first.
+    Reversed(Vec<(u64, Option<Record>)>),
 }
 
 impl Stream {
-    /// Opens a file. `is_table`: whether its JSON objects are rows of a table. Other formats have their own readers.
-    pub(super) fn open(
-        format: Format,
-        is_table: bool,
-        path: &Path,
-        input: Box<dyn BufRead>,
-        choices: Choices,
-    ) -> Result<Self, ReadError> {
-        let mut stream = match format {
-            Format::JepsenLog => Self::Log(LogLines::new(path, Lines::new(path, input), choices.is_cut)),
-            Format::Edn | Format::PorcupineKv => Self::Edn(Forms::new(Source::new(path, input))),
-            Format::Csv => Self::Table(Box::new(Table::of_csv(path, CsvRows::open(path, input)?, choices)?)),
-            _ if is_table => {
-                let objects = Objects::new(Source::new(path, input));
-                Self::Table(Box::new(Table::of_objects(path, objects, choices)?))
-            }
-            _ => Self::Json(Objects::new(Source::new(path, input))),
-        };
-        if choices.is_newest_first {
-            let mut records = Vec::new();
-            while let Next::Item(line, record) = stream.next()? {
-                records.push((line, record));
-            }
-            records.reverse();
-            stream = Self::Reversed(records.into_iter());
-        }
-        Ok(stream)
+    /// Reads all records, to return the last one first.
+    pub(super) fn reversed(mut self) -> Result<Self, Stop> {
+        let records = std::iter::from_fn(|| until_truncation(self.next(), &mut None).transpose());
+        Ok(Self::Reversed(records.collect::<Result<_, _>>()?))
     }
 
     /// The line of the last value, if it may be incomplete.
@@ -79,41 +47,34 @@ impl Stream {
     }
 
     /// The next record; `None` if it is not of a client.
-    pub(super) fn next(&mut self) -> Result<Next<Option<Record>>, ReadError> {
-        match self {
+    fn next(&mut self) -> Next<Option<Record>> {
+        let next = match self {
             Self::Edn(forms) => {
-                let next = forms.next_map()?;
-                next.map(|line, entries| record(line, Fields::of(entries)?), forms.source())
+                forms.next_map()?.map(|(line, map)| (line, Fields::of(map).and_then(|map| record(line, map))))
             }
             Self::Json(objects) => {
-                let next = objects.next_exact(Fields::is_rounded)?;
-                next.map(record, objects.source())
+                objects.next_exact(Fields::is_rounded)?.map(|(line, map)| (line, record(line, map)))
             }
-            Self::Log(lines) => lines.next(),
-            Self::Table(table) => table.next(),
-            Self::Reversed(records) => {
-                Ok(records.next().map_or(Next::End, |(line, record)| Next::Item(line, record)))
-            }
-        }
+            Self::Log(lines) => return lines.next(),
+            Self::Table(table) => return table.next(),
+            Self::Reversed(records) => return Ok(records.pop()),
+        };
+        next.map(|(line, record)| Ok((line, record.map_err(Stop::at(line))?))).transpose()
     }
 }
 
-/// The events of Jepsen's family of formats.
+/// Converts the records of a stream to events.
+#[derive(Default)]
 pub(super) struct Records {
-    path: PathBuf,
-    pub(super) stream: Stream,
     workloads: Workloads,
+    is_porcupine: bool,
     /// The records that were read to detect independent keys.
     held: VecDeque<Record>,
-    absence: Option<Absence>,
-    interpreter: Interpreter,
-    /// Whether keys are independent, if that was detected and not specified.
-    detected_independent: Option<bool>,
-    pub(super) header: Option<Header>,
+    pub(super) interpreter: Interpreter,
+    /// Whether it was detected, and not specified, that keys are independent or not.
+    is_detected: bool,
     pub(super) truncation: Option<Truncation>,
     pub(super) skipped: u64,
-    /// The line of the last returned event.
-    pub(super) line: u64,
     /// Whether an event so far had a timestamp.
     pub(super) has_times: bool,
     /// Whether shakedown exported the file.
@@ -123,109 +84,58 @@ pub(super) struct Records {
 }
 
 impl Records {
+    /// Reads records until it is known whether keys are independent.
     pub(super) fn new(
-        path: &Path,
-        stream: Stream,
+        stream: &mut Stream,
         independent: Option<bool>,
         is_porcupine: bool,
-    ) -> Result<Self, ReadError> {
-        let mut records = Self {
-            path: path.to_owned(),
-            stream,
-            workloads: Workloads::default(),
-            held: VecDeque::new(),
-            absence: is_porcupine.then(Absence::default),
-            interpreter: Interpreter::new(false),
-            detected_independent: None,
-            header: is_porcupine.then(|| Header::linearizable("kv", "line number")),
-            truncation: None,
-            skipped: 0,
-            line: 1,
-            has_times: false,
-            is_exported: false,
-            unsuccessful: 0,
-        };
-        let first = records.read()?;
-        // Only files that shakedown exported have this field, in the first event.
-        let specified = first.as_ref().and_then(|first| first.marks.independent);
-        records.is_exported = specified.is_some();
-        records.held.extend(first);
-        let independent = match independent.or(specified) {
-            Some(independent) => independent,
-            None => {
-                let detected = records.detect_independence()?;
-                records.detected_independent = Some(detected);
-                detected
+    ) -> Result<Self, Stop> {
+        let mut records = Self { is_porcupine, ..Self::default() };
+        let mut known = independent;
+        while let Some(record) = records.read(stream)? {
+            known = known.or(shows_independence(&record));
+            records.held.push_back(record);
+            if known.is_some() || records.held.len() == EXAMINED_RECORDS {
+                break;
             }
-        };
-        records.interpreter = Interpreter::new(independent);
+        }
+        // Only files that shakedown exported have this field, in the first event.
+        records.is_exported = records.held.front().is_some_and(|first| first.marks.independent.is_some());
+        records.is_detected = independent.is_none() && !records.is_exported;
+        records.interpreter.independent = known.unwrap_or(false);
         Ok(records)
     }
 
-    /// Whether the file numbers its events without a restart. Data frames number the rows of joined files on.
-    pub(super) fn has_continuous_indices(&self) -> bool {
-        self.stream.table().is_none() && self.interpreter.has_continuous_indices()
-    }
-
-    pub(super) fn next_event(&mut self) -> Result<Option<Event>, ReadError> {
-        let held = self.held.pop_front();
-        let Some(record) = held.map_or_else(|| self.read(), |record| Ok(Some(record)))? else {
-            return Ok(None);
-        };
-        self.line = record.line;
-        self.has_times |= record.time.is_some_and(|time| time > 0);
+    pub(super) fn next_event(&mut self, stream: &mut Stream) -> Next<Event> {
+        let next = if self.held.is_empty() { self.read(stream)? } else { self.held.pop_front() };
+        let Some(record) = next else { return Ok(None) };
+        let line = record.line;
+        self.has_times |= record.event.time.0 > 0;
         self.unsuccessful += u64::from(record.marks.is_unsuccessful);
-        self.check_independence(&record)?;
-        self.interpreter.event(record).map(Some).map_err(|reason| self.error(self.line, reason))
-    }
-
-    /// Rejects an operation that contradicts the detected format, because a wrong interpretation of keys and values could turn a
-    /// valid history into a violation.
-    fn check_independence(&self, record: &Record) -> Result<(), ReadError> {
-        let contrary = self.detected_independent.map(|detected| !detected);
-        if contrary.is_none() || shows_independence(record) != contrary {
-            return Ok(());
+        // A wrong interpretation of keys and values could turn a valid history into a violation.
+        if self.is_detected && shows_independence(&record) == Some(!self.interpreter.independent) {
+            let reason = "it is ambiguous whether values are `[key value]`, because this operation contradicts the previous ones; \
+                          set `independent` to true or false";
+            return Err(Stop::Invalid(line, reason.into()));
         }
-        let reason = "it is ambiguous whether values are `[key value]`, because this operation contradicts the previous ones; set \
-                      `independent` to true or false";
-        Err(self.error(record.line, reason.into()))
-    }
-
-    /// Reads records until one of them shows whether keys are independent.
-    fn detect_independence(&mut self) -> Result<bool, ReadError> {
-        let mut shown = self.held.front().and_then(shows_independence);
-        while shown.is_none() && self.held.len() < EXAMINED_RECORDS {
-            let Some(record) = self.read()? else { break };
-            shown = shows_independence(&record);
-            self.held.push_back(record);
-        }
-        Ok(shown.unwrap_or(false))
+        Ok(Some((line, self.interpreter.event(record).map_err(Stop::at(line))?)))
     }
 
     /// Reads the next record of a client.
-    fn read(&mut self) -> Result<Option<Record>, ReadError> {
-        while self.truncation.is_none() {
-            let (line, found) = match self.stream.next()? {
-                Next::Item(line, found) => (line, found),
-                Next::End => return Ok(None),
-                Next::Truncated(truncation) => {
-                    self.truncation = Some(truncation);
-                    break;
+    fn read(&mut self, stream: &mut Stream) -> Result<Option<Record>, Stop> {
+        while self.truncation.is_none()
+            && let Some((line, record)) = until_truncation(stream.next(), &mut self.truncation)?
+        {
+            if let Some(mut record) = record
+                && self.workloads.translate(&mut record.event)
+            {
+                if self.is_porcupine {
+                    self.workloads.translate_porcupine(&mut record.event).map_err(Stop::at(line))?;
                 }
-            };
-            let Some(mut record) = found.and_then(|record| self.workloads.translate(record)) else {
-                self.skipped += 1;
-                continue;
-            };
-            if let Some(absence) = &mut self.absence {
-                absence.rewrite(&mut record).map_err(|reason| self.error(line, reason))?;
+                return Ok(Some(record));
             }
-            return Ok(Some(record));
+            self.skipped += 1;
         }
         Ok(None)
-    }
-
-    fn error(&self, line: u64, reason: String) -> ReadError {
-        ReadError::Line { path: self.path.clone(), line, reason }
     }
 }

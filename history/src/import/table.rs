@@ -4,33 +4,33 @@
 //! all names, `cells` the forms of values and `outcomes` those of outcomes. Complete operations are sorted by time in memory. If
 //! such a file is truncated it is rejected, because other clients may have observed the missing operations.
 
-pub(in crate::import) mod cas_results;
-pub(in crate::import) mod cells;
-pub(in crate::import) mod clients;
-pub(in crate::import) mod columns;
-pub(in crate::import) mod csv;
-pub(in crate::import) mod outcomes;
-pub(in crate::import) mod python;
+pub(super) mod cas_results;
+mod cells;
+mod clients;
+pub(super) mod columns;
+pub(super) mod csv;
+pub(super) mod outcomes;
+mod python;
 
-use std::path::{Path, PathBuf};
+use std::io::BufRead;
 use std::vec::IntoIter;
 
 use serde_json::{Map, Value};
 
+use super::complete::{check_number, incomplete};
+use super::json::Objects;
+use super::order::Ordered;
+use super::record::{self, Marks, Record, function_of};
+use super::source::Source;
+use super::{Choices, Unsuccessful};
 use crate::canonical::{is_rounded, write_whole_numbers};
-use crate::file::{ReadError, Truncation};
-use crate::import::WHOLE_OPERATIONS_LIMIT;
-use crate::import::choices::{Choices, Unsuccessful};
-use crate::import::json::Objects;
-use crate::import::order::Ordered;
-use crate::import::record::{Fields, Record, record};
-use crate::import::source::Next;
-use crate::import::table::cells::{Rounding, boolean, is_missing};
-use crate::import::table::clients::Clients;
-use crate::import::table::columns::{Cell, Cells, Column, Columns};
-use crate::import::table::csv::CsvRows;
-use crate::import::table::outcomes::Said;
-use crate::{EventKind, Nanos};
+use crate::stop::{INCOMPLETE_LINE, Next, Stop};
+use crate::{Event, EventKind, Nanos, NodeId};
+use cells::{Rounding, boolean, is_missing};
+use clients::Clients;
+use columns::{Cell, Cells, Column, Columns};
+use csv::CsvRows;
+use outcomes::Said;
 
 /// Functions that change nothing. Without a success they have observed nothing, whatever their cells hold.
 const OBSERVERS: [&str; 5] = ["read", "get", "contains", "poll", "range"];
@@ -42,111 +42,66 @@ const WITHOUT_RESULT: [&str; 5] = ["write", "put", "append", "enqueue", "push"];
 /// An end that is later than all others.
 const LATEST: u64 = 1 << 61;
 
-enum Rows {
-    Csv(Box<CsvRows>),
-    Json(IntoIter<(u64, Vec<Cell>)>),
-}
-
 /// A table of events or operations.
+#[derive(Default)]
 pub(super) struct Table {
-    path: PathBuf,
-    rows: Rows,
-    columns: Columns,
+    /// The rows of a CSV file, or else those of JSON objects.
+    csv: Option<CsvRows>,
+    objects: IntoIter<(u64, Vec<Cell>)>,
+    pub(super) columns: Columns,
     choices: Choices,
     clients: Clients,
-    /// Columns whose numbers may have lost digits.
-    rounding: [(Column, Rounding); 3],
+    /// Whether the numbers of arguments, results and keys have lost digits.
+    rounding: [Rounding; 3],
     /// The last line, if it has no line break and its last cell has a value or an end that may be incomplete.
     pub(super) cut: Option<u64>,
     /// The events of complete operations, sorted by time.
-    sorted: Option<IntoIter<Record>>,
+    sorted: Ordered<Record>,
 }
 
 impl Table {
-    pub(super) fn of_csv(path: &Path, mut rows: CsvRows, choices: Choices) -> Result<Self, ReadError> {
-        let (line, names, units) = (rows.heading_line, rows.names.clone(), std::mem::take(&mut rows.units));
-        let sample = rows.sample()?;
-        let is_separated_by_commas = rows.separator == b',';
-        let mut table = Self::new(path, line, Rows::Csv(Box::new(rows)), &names, choices)?;
-        table.columns.add_units(&units);
-        table.columns.has_decimal_commas = !is_separated_by_commas;
-        table.opened(sample.into_iter().map(cells_of_text).collect())
+    pub(super) fn of_csv(input: Box<dyn BufRead>, choices: Choices) -> Result<Self, Stop> {
+        let mut rows = CsvRows::open(input)?;
+        let mut sample = rows.sample()?.into_iter();
+        let mut columns = Columns::named(&rows.names, &rows.units).map_err(Stop::at(rows.heading_line))?;
+        columns.has_decimal_commas = rows.separator != b',';
+        columns.has_seconds = sample.any(|row| columns.of_row(cells_of_text(row)).has_fraction());
+        Self { csv: Some(rows), columns, choices, ..Self::default() }.with_operations()
     }
 
     /// Reads JSON objects whose fields are columns.
-    pub(super) fn of_objects(path: &Path, mut objects: Objects, choices: Choices) -> Result<Self, ReadError> {
+    pub(super) fn of_objects(input: Box<dyn BufRead>, choices: Choices) -> Result<Self, Stop> {
+        let mut objects = Objects::new(Source::new(input));
         let (mut names, mut rows): (Vec<String>, Vec<(u64, Vec<Cell>)>) = (Vec::new(), Vec::new());
-        loop {
-            match objects.next_exact(|fields: &Map<String, Value>| fields.values().any(is_rounded))? {
-                Next::Item(line, mut fields) => {
-                    fields.values_mut().for_each(write_whole_numbers);
-                    let new: Vec<String> =
-                        fields.keys().filter(|name| !names.contains(name)).cloned().collect();
-                    names.extend(new);
-                    let cell = |name: &String| Cell::Json(fields.remove(name).unwrap_or_default());
-                    rows.push((line, names.iter().map(cell).collect()));
-                }
-                Next::End => break,
-                Next::Truncated(truncation) => return Err(incomplete(path, &truncation)),
-            }
-            check_number(path, rows.len())?;
+        let is_rounded = |fields: &Map<String, Value>| fields.values().any(is_rounded);
+        while let Some((line, mut fields)) = objects.next_exact(is_rounded).map_err(incomplete)? {
+            fields.values_mut().for_each(write_whole_numbers);
+            let new: Vec<String> = fields.keys().filter(|name| !names.contains(name)).cloned().collect();
+            names.extend(new);
+            let cell = |name: &String| Cell::Json(fields.remove(name).unwrap_or_default());
+            rows.push((line, names.iter().map(cell).collect()));
+            check_number(rows.len(), 1)?;
         }
-        let sample = rows.iter().map(|(_, row)| row.clone()).collect();
-        Self::new(path, 1, Rows::Json(rows.into_iter()), &names, choices)?.opened(sample)
+        let mut columns = Columns::named(&names, &[]).map_err(Stop::at(1))?;
+        columns.has_seconds = rows.iter().any(|(_, row)| columns.of_row(row.clone()).has_fraction());
+        Self { objects: rows.into_iter(), columns, choices, ..Self::default() }.with_operations()
     }
 
-    fn new(
-        path: &Path,
-        line: u64,
-        rows: Rows,
-        names: &[String],
-        choices: Choices,
-    ) -> Result<Self, ReadError> {
-        let columns = Columns::named(names).map_err(|reason| error(path, line, reason))?;
-        let rounding =
-            [Column::Value, Column::Output, Column::Key].map(|column| (column, Rounding::default()));
-        let (path, clients) = (path.to_owned(), Clients::default());
-        Ok(Self { path, rows, columns, choices, clients, rounding, cut: None, sorted: None })
-    }
-
-    /// Determines the unit of times from the first rows, and reads a table of operations.
-    fn opened(mut self, sample: Vec<Vec<Cell>>) -> Result<Self, ReadError> {
-        if self.columns.is_of_operations() {
-            self.sorted = Some(self.operations()?.into_iter());
-        } else {
-            let sample: Vec<Cells> = sample.into_iter().map(|row| self.columns.of_row(row)).collect();
-            self.columns.detect_unit(sample.iter());
-        }
-        Ok(self)
-    }
-
-    /// Whether the rows were sorted by time.
+    /// Whether the rows are complete operations, which are sorted by time, and not events.
     pub(super) fn is_sorted(&self) -> bool {
-        self.sorted.is_some()
-    }
-
-    /// The names of the columns that are not used.
-    pub(super) fn unused(&self) -> &[String] {
-        &self.columns.unused
+        self.columns.has(Column::Start)
     }
 
     /// The next event; `None` for a row that is not a client's.
-    pub(super) fn next(&mut self) -> Result<Next<Option<Record>>, ReadError> {
-        if let Some(sorted) = &mut self.sorted {
-            return Ok(sorted.next().map_or(Next::End, |record| Next::Item(record.line, Some(record))));
+    pub(super) fn next(&mut self) -> Next<Option<Record>> {
+        if self.is_sorted() {
+            return Ok(self.sorted.pop().map(|record| (record.line, Some(record))));
         }
-        let (line, cells) = match self.next_row()? {
-            Next::Item(line, cells) => (line, cells),
-            Next::End => return self.check_digits().map(|()| Next::End),
-            Next::Truncated(truncation) => return Ok(Next::Truncated(truncation)),
-        };
-        let event = self.event_of_row(line, &cells).map_err(|reason| error(&self.path, line, reason));
-        match event {
+        let Some((line, cells)) = self.next_row()? else { return Ok(None) };
+        match self.event_of_row(line, &cells) {
             // The type or the function may be incomplete.
-            Err(_) if self.is_cut() => {
-                Ok(Next::Truncated(Truncation { line, reason: "the last line is incomplete".into() }))
-            }
-            event => Ok(Next::Item(line, event?)),
+            Err(_) if self.is_cut() => Err(Stop::Truncated(line, INCOMPLETE_LINE)),
+            event => Ok(Some((line, event.map_err(Stop::at(line))?))),
         }
     }
 
@@ -158,97 +113,74 @@ impl Table {
             true => (EventKind::Invoke, Said::Ok),
             false => self.ending(cells, true)?,
         };
-        let observed = self.value(line, cells, Column::Output)?;
+        let observed = self.value(cells, Column::Output)?;
         let is_result = kind != EventKind::Invoke && !observed.is_null();
-        let value = if is_result { observed } else { self.argument(line, cells)? };
+        let value = if is_result { observed } else { self.argument(cells)? };
         let time = self.columns.time(cells, Column::Time)?;
         let mut event = self.event(line, cells, (kind, said), value, time)?;
         if let Some(record) = event.as_mut().filter(|_| self.cut == Some(line)) {
-            if record.kind == EventKind::Invoke {
+            if kind == EventKind::Invoke {
                 return Err("its argument may be incomplete".into());
             }
-            record.forget_repetition();
-            self.cut = self.cut.filter(|_| record.has_result());
-            if self.is_forgotten(line) {
-                record.forget_result();
-            }
+            self.cut = record.doubt_value(self.choices.is_cut).then_some(line);
         }
         Ok(event)
     }
 
-    /// Whether the last cell of a row is regarded as incomplete.
-    fn is_forgotten(&self, line: u64) -> bool {
-        self.choices.is_cut && self.cut == Some(line)
-    }
-
-    /// The next row, without checking its content.
-    fn next_row(&mut self) -> Result<Next<Cells>, ReadError> {
-        let (line, row) = match &mut self.rows {
-            Rows::Json(rows) => match rows.next() {
-                Some(row) => row,
-                None => return Ok(Next::End),
-            },
-            Rows::Csv(rows) => match rows.next()? {
-                Next::Item(line, row) => {
-                    match self.columns.last().filter(|_| rows.is_cut) {
-                        Some(Column::Process | Column::Function | Column::Key | Column::Start) => {
-                            let reason =
-                                "the last line has no line break, so its last cell may be incomplete".into();
-                            return Ok(Next::Truncated(Truncation { line, reason }));
-                        }
-                        Some(Column::Value | Column::Output | Column::End | Column::Duration) => {
-                            self.cut = Some(line)
-                        }
-                        _ => {}
-                    }
-                    (line, cells_of_text(row))
-                }
-                Next::End => return Ok(Next::End),
-                Next::Truncated(truncation) => return Ok(Next::Truncated(truncation)),
-            },
+    /// The next row, without checking its content. At the end it rejects columns of numbers that a spreadsheet has rounded.
+    fn next_row(&mut self) -> Next<Cells> {
+        let next = match &mut self.csv {
+            Some(rows) => rows.next()?.map(|(line, row)| (line, cells_of_text(row))),
+            None => self.objects.next(),
         };
+        let Some((line, row)) = next else {
+            return self.rounding.iter().try_for_each(Rounding::check).map(|()| None);
+        };
+        match self.columns.last().filter(|_| self.is_cut()) {
+            Some(Column::Process | Column::Function | Column::Key | Column::Start) => {
+                let reason = "the last line has no line break, so its last cell may be incomplete";
+                return Err(Stop::Truncated(line, reason));
+            }
+            Some(Column::Value | Column::Output | Column::End | Column::Duration) => self.cut = Some(line),
+            _ => {}
+        }
         let named = self.columns.len();
         if row.iter().skip(named).any(|cell| !cell.text().is_empty()) {
             let reason = format!(
                 "{} cells, but there are {named} column names; put quotes around cells that contain the separator",
                 row.len()
             );
-            return Err(error(&self.path, line, reason));
+            return Err(Stop::Invalid(line, reason));
         }
         let cells = self.columns.of_row(row);
-        self.rounding.iter_mut().for_each(|(column, rounding)| rounding.observe(line, &cells.text(*column)));
-        Ok(Next::Item(line, cells))
+        let watched = self.rounding.iter_mut().zip([Column::Value, Column::Output, Column::Key]);
+        watched.for_each(|(rounding, column)| rounding.observe(line, &cells.text(column)));
+        Ok(Some((line, cells)))
     }
 
     /// Whether the last cell of the last row may be incomplete.
     fn is_cut(&self) -> bool {
-        matches!(&self.rows, Rows::Csv(rows) if rows.is_cut)
+        self.csv.as_ref().is_some_and(|rows| rows.is_cut)
     }
 
-    /// Rejects columns of numbers that a spreadsheet has rounded.
-    fn check_digits(&self) -> Result<(), ReadError> {
-        let found = self.rounding.iter().find_map(|(_, rounding)| rounding.error());
-        found.map_or(Ok(()), |(line, reason)| Err(error(&self.path, line, reason)))
-    }
-
-    fn value(&self, line: u64, cells: &Cells, column: Column) -> Result<Value, String> {
+    fn value(&self, cells: &Cells, column: Column) -> Result<Value, String> {
         match cells.cell(column) {
             Cell::Json(value) => Ok(value.clone()),
-            Cell::Text(text) => cells::value(&self.path, line, text, self.columns.has_decimal_commas),
+            Cell::Text(text) => cells::value(text, self.columns.has_decimal_commas),
         }
     }
 
     /// The argument of an operation. That of a compare-and-set can be `5,2` or `5->2`.
-    fn argument(&self, line: u64, cells: &Cells) -> Result<Value, String> {
+    fn argument(&self, cells: &Cells) -> Result<Value, String> {
         let text = cells.text(Column::Value);
         let pair = [",", "->", "→"].into_iter().find_map(|between| text.split_once(between));
         let is_cas = cells.text(Column::Function).eq_ignore_ascii_case("cas");
         match pair.filter(|_| is_cas && !text.starts_with(['[', '(', '{'])) {
             Some((expected, new)) => {
-                let value = |text: &str| cells::value(&self.path, line, text.trim(), false);
+                let value = |text: &str| cells::value(text.trim(), false);
                 Ok([value(expected)?, value(new)?].into_iter().collect())
             }
-            None => self.value(line, cells, Column::Value),
+            None => self.value(cells, Column::Value),
         }
     }
 
@@ -280,64 +212,50 @@ impl Table {
         value: Value,
         time: Option<u64>,
     ) -> Result<Option<Record>, String> {
-        let text =
-            |column| Some(cells.text(column)).filter(|text| !text.is_empty()).map(|text| text.into_owned());
+        let text = |column| Some(cells.text(column).into_owned()).filter(|text| !text.is_empty());
+        let key = record::text(self.value(cells, Column::Key)?);
         let client = cells.text(Column::Process);
-        let function = cells.text(Column::Function).to_lowercase();
-        let index = cells.text(Column::Index);
-        let entries = [
-            ("process", self.clients.process(&client)),
-            ("type", serde_json::to_value(kind).unwrap_or_default()),
-            ("f", function.clone().into()),
-            ("value", value),
-            ("index", index.strip_suffix(".0").unwrap_or(&index).parse::<u64>().ok().into()),
-            ("key", self.value(line, cells, Column::Key)?),
-            ("node", text(Column::Node).into()),
-            ("error", text(Column::Error).into()),
-        ];
-        let fields = Fields::of(entries.map(|(name, value)| (name.to_owned(), value)).into())?;
-        let mut found = record(line, fields)?;
-        if let Some(record) = &mut found {
-            record.time = time;
-            record.marks.is_unsuccessful = said == Said::Unsuccessful && !OBSERVERS.contains(&&*function);
-        }
+        let name = self.clients.process(&client);
         if kind == EventKind::Info {
             self.clients.retire(&client);
         }
-        Ok(found)
+        let Some(process) = record::process(&name, kind == EventKind::Info)? else { return Ok(None) };
+        let function = cells.text(Column::Function).to_lowercase();
+        let is_unsuccessful = said == Said::Unsuccessful && !OBSERVERS.contains(&&*function);
+        let marks = Marks { is_anonymous: name.is_null(), is_unsuccessful, ..Marks::default() };
+        let index = cells::integer(&cells.text(Column::Index));
+        let (has_index, has_time) = (index.is_some(), time.is_some());
+        let (index, time, f) = (index.unwrap_or(0), Nanos(time.unwrap_or(0)), function_of(function, &value));
+        let (node, error) = (text(Column::Node).map(NodeId), text(Column::Error));
+        let event = Event { index, time, kind, process, node, f, key, value, error, ..Event::default() };
+        Ok(Some(Record { line, event, has_index, has_time, marks }))
     }
 
-    /// All events of a table of complete operations, sorted by time.
-    fn operations(&mut self) -> Result<Vec<Record>, ReadError> {
-        let mut rows = Vec::new();
-        loop {
-            match self.next_row()? {
-                Next::Item(line, cells) => rows.push((line, cells)),
-                Next::End => break,
-                Next::Truncated(truncation) => return Err(incomplete(&self.path, &truncation)),
-            }
-            check_number(&self.path, rows.len())?;
+    /// Reads all rows if they are complete operations, and sorts their events by time.
+    fn with_operations(mut self) -> Result<Self, Stop> {
+        if !self.is_sorted() {
+            return Ok(self);
         }
-        self.check_digits()?;
+        let mut rows = Vec::new();
+        while let Some((line, cells)) = self.next_row().map_err(incomplete)? {
+            self.clients.reserve(&cells.text(Column::Process));
+            rows.push((line, cells));
+            check_number(rows.len(), 1)?;
+        }
         move_outcomes(&mut rows);
-        self.columns.detect_unit(rows.iter().map(|(_, cells)| cells));
-        rows.iter().for_each(|(_, cells)| self.clients.reserve(&cells.text(Column::Process)));
+        self.columns.has_seconds = rows.iter().any(|(_, cells)| cells.has_fraction());
         let mut timed = Vec::with_capacity(rows.len());
         for (line, cells) in rows {
-            let span = self.columns.span(&cells).map_err(|reason| error(&self.path, line, reason))?;
-            timed.push((span, line, cells));
+            timed.push((self.columns.span(&cells).map_err(Stop::at(line))?, line, cells));
         }
         // The sort is stable, so operations of a client with equal times keep the order of the file.
         timed.sort_by_key(|((start, _), ..)| *start);
-        let mut ordered = Ordered::default();
         for (span, line, cells) in timed {
-            let events = self.operation(line, &cells, span);
-            for record in events.map_err(|reason| error(&self.path, line, reason))? {
-                let time = Nanos(record.time.unwrap_or_default());
-                ordered.push(time, record.kind, record.process, record);
+            for record in self.operation(line, &cells, span).map_err(Stop::at(line))? {
+                self.sorted.push(record.event.time, record.event.kind, record.event.process, record);
             }
         }
-        Ok(std::iter::from_fn(|| ordered.pop()).collect())
+        Ok(self)
     }
 
     /// The invocation and the completion of an operation.
@@ -347,27 +265,23 @@ impl Table {
         cells: &Cells,
         (start, end): (u64, Option<u64>),
     ) -> Result<Vec<Record>, String> {
-        let last = self.columns.last().filter(|_| self.is_forgotten(line));
+        let last = self.columns.last().filter(|_| self.choices.is_cut && self.cut == Some(line));
         let end =
             end.map(|end| if matches!(last, Some(Column::End | Column::Duration)) { LATEST } else { end });
         let is_known = last != Some(Column::Value);
-        let argument = if is_known { self.argument(line, cells)? } else { Value::Null };
+        let argument = if is_known { self.argument(cells)? } else { Value::Null };
         // A time of 0 would mean that there is none.
         let at = |time: u64| Some(time.saturating_add(1));
         let invocation = self.event(line, cells, (EventKind::Invoke, Said::Ok), argument, at(start))?;
         let Some(mut invocation) = invocation else { return Ok(Vec::new()) };
-        let observed = match self.value(line, cells, Column::Output)? {
-            Value::Null if WITHOUT_ARGUMENT.contains(&&*invocation.f) => invocation.value.take(),
-            _ if WITHOUT_RESULT.contains(&&*invocation.f)
-                && boolean(&cells.text(Column::Output)).is_some() =>
-            {
-                Value::Null
-            }
+        let f = invocation.event.f.as_str();
+        let observed = match self.value(cells, Column::Output)? {
+            Value::Null if WITHOUT_ARGUMENT.contains(&f) => invocation.event.value.take(),
+            _ if WITHOUT_RESULT.contains(&f) && boolean(&cells.text(Column::Output)).is_some() => Value::Null,
             result => result,
         };
-        let is_observer = OBSERVERS.contains(&&*invocation.f);
         let ending = match last {
-            Some(Column::Value | Column::Output) if is_observer => (EventKind::Fail, Said::Ok),
+            Some(Column::Value | Column::Output) if OBSERVERS.contains(&f) => (EventKind::Fail, Said::Ok),
             Some(Column::Value | Column::Output) => (EventKind::Info, Said::Ok),
             _ => self.ending(cells, end.is_some())?,
         };
@@ -381,21 +295,6 @@ impl Table {
 
 fn cells_of_text(row: Vec<String>) -> Vec<Cell> {
     row.into_iter().map(Cell::Text).collect()
-}
-
-fn error(path: &Path, line: u64, reason: String) -> ReadError {
-    ReadError::Line { path: path.to_owned(), line, reason }
-}
-
-fn incomplete(path: &Path, Truncation { line, reason }: &Truncation) -> ReadError {
-    error(path, *line, format!("{reason}; other clients may have observed the missing operations"))
-}
-
-fn check_number(path: &Path, rows: usize) -> Result<(), ReadError> {
-    let is_allowed = rows <= WHOLE_OPERATIONS_LIMIT;
-    is_allowed
-        .then_some(())
-        .ok_or_else(|| error(path, 1, format!("more than {WHOLE_OPERATIONS_LIMIT} operations")))
 }
 
 /// A column `result` has either results or outcomes. If all its values are words for outcomes, it is a column of outcomes.

@@ -8,7 +8,7 @@ use std::io::{self, BufRead, Read};
 
 use flate2::bufread::GzDecoder;
 
-use super::{GZIP_MAGIC, invalid};
+use super::{GZIP_MAGIC, invalid, uninterrupted};
 
 /// A file has its end if the length in the trailer differs from the unpacked length by at most this many bytes. In one of 30,000
 /// truncated files the last bytes are such a number by chance.
@@ -27,7 +27,7 @@ pub(super) struct Members<R> {
 
 impl<R: BufRead> Members<R> {
     pub(super) fn new(input: R) -> Self {
-        Self { member: Some(GzDecoder::new(Tail::new(input))), length: 0 }
+        Self { member: Some(GzDecoder::new(Tail { input, last: [0; 4] })), length: 0 }
     }
 
     /// Starts the next member after the end of one.
@@ -35,18 +35,17 @@ impl<R: BufRead> Members<R> {
         let Some(mut input) = self.member.take().map(|member| member.into_inner().input) else {
             return Ok(());
         };
-        self.length = 0;
-        loop {
-            match next_byte(&mut input)? {
-                None => return Ok(()),
-                Some(0) => input.consume(1),
-                Some(byte) if byte == GZIP_MAGIC[0] => {
-                    self.member = Some(GzDecoder::new(Tail::new(input)));
-                    return Ok(());
+        while let Some(byte) = uninterrupted(|| Ok(input.fill_buf()?.first().copied()))? {
+            match byte {
+                0 => input.consume(1),
+                _ if byte == GZIP_MAGIC[0] => {
+                    *self = Self::new(input);
+                    break;
                 }
-                Some(_) => return Err(damaged("uncompressed data follows the compressed data")),
+                _ => return Err(damaged("uncompressed data follows the compressed data")),
             }
         }
+        Ok(())
     }
 
     /// Distinguishes damage from a missing end.
@@ -92,26 +91,10 @@ fn damaged(reason: &str) -> io::Error {
     invalid(format!("the gzip file is damaged ({reason}); copy it again from its source"))
 }
 
-fn next_byte(input: &mut impl BufRead) -> io::Result<Option<u8>> {
-    loop {
-        match input.fill_buf() {
-            Ok(bytes) => return Ok(bytes.first().copied()),
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
-        }
-    }
-}
-
 /// Forwards reads, and stores the last four bytes.
 struct Tail<R> {
     input: R,
     last: [u8; 4],
-}
-
-impl<R> Tail<R> {
-    fn new(input: R) -> Self {
-        Self { input, last: [0; 4] }
-    }
 }
 
 impl<R: BufRead> Read for Tail<R> {

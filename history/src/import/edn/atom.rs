@@ -3,9 +3,10 @@
 use serde_json::Value;
 
 use crate::canonical::{decimal, ratio};
+use crate::import::{is_digits, shortened};
 
 /// Reads a name or a number.
-pub(in crate::import) fn atom(text: &str) -> Result<Value, String> {
+pub(super) fn atom(text: &str) -> Result<Value, String> {
     let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
     if unsigned.starts_with(|first: char| first.is_ascii_digit()) {
         return number(text, unsigned).ok_or_else(|| format!("`{}` is not a number", shortened(text)));
@@ -22,20 +23,19 @@ pub(in crate::import) fn atom(text: &str) -> Result<Value, String> {
 
 /// Reads a number. It becomes a string if a JSON number cannot represent it exactly.
 fn number(text: &str, unsigned: &str) -> Option<Value> {
-    let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     if let Some(hexadecimal) = unsigned.strip_prefix("0x").or_else(|| unsigned.strip_prefix("0X")) {
         let is_plain = text == unsigned && hexadecimal.bytes().all(|byte| byte.is_ascii_hexdigit());
         return u64::from_str_radix(hexadecimal, 16).ok().filter(|_| is_plain).map(Value::from);
     }
     let whole = unsigned.strip_suffix('N').unwrap_or(unsigned);
-    if digits(whole) {
+    if is_digits(whole) {
         // A leading zero is octal in Clojure and invalid in EDN.
         let signed = text.strip_prefix('+').unwrap_or(text);
         let is_octal = whole.len() > 1 && whole.starts_with('0');
         return (!is_octal).then(|| integer(signed.strip_suffix('N').unwrap_or(signed)));
     }
     if let Some((numerator, denominator)) = unsigned.split_once('/') {
-        let reduced = ratio(text).filter(|_| digits(numerator) && digits(denominator))?;
+        let reduced = ratio(text).filter(|_| is_digits(numerator) && is_digits(denominator))?;
         return Some(if reduced.contains('/') { reduced.into() } else { integer(&reduced) });
     }
     if let Some(exact) = unsigned.strip_suffix('M') {
@@ -56,7 +56,7 @@ fn integer(text: &str) -> Value {
 }
 
 /// Resolves the escapes of a string.
-pub(in crate::import) fn unescape(text: &str) -> Result<String, String> {
+pub(super) fn unescape(text: &str) -> Result<String, String> {
     let mut result = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(at) = rest.find('\\') {
@@ -100,7 +100,7 @@ fn unicode(text: &str) -> Result<(char, usize), String> {
 }
 
 /// Reads the text after the backslash of a character.
-pub(in crate::import) fn character(text: &str) -> Result<String, String> {
+pub(super) fn character(text: &str) -> Result<String, String> {
     let mut characters = text.chars();
     if let (Some(only), None) = (characters.next(), characters.next()) {
         return Ok(only.into());
@@ -118,20 +118,6 @@ pub(in crate::import) fn character(text: &str) -> Result<String, String> {
         },
     };
     Ok(named.into())
-}
-
-/// Converts a map key to the key of a JSON object. Keys other than strings become JSON text.
-pub(in crate::import) fn key_text(key: Value) -> String {
-    match key {
-        Value::String(name) => name,
-        other => other.to_string(),
-    }
-}
-
-/// Shortens a text for messages.
-pub(in crate::import) fn shortened(text: &str) -> String {
-    const SHOWN_CHARACTERS: usize = 60;
-    crate::text::shortened(text, SHOWN_CHARACTERS)
 }
 
 #[cfg(test)]

@@ -8,16 +8,14 @@
 //! operation has a logger, only operations with a logger are read. If more of them follow the repetition, the file has several
 //! tests, which is an error.
 
-use std::path::{Path, PathBuf};
-
 use serde_json::Value;
 
-use crate::file::ReadError;
 use crate::import::edn::Forms;
 use crate::import::record::{Record, function_of, kind};
-use crate::import::source::Next;
+use crate::import::shortened;
 use crate::lines::Lines;
-use crate::{EventKind, Process};
+use crate::stop::{Next, Stop};
+use crate::{Event, EventKind, Process};
 
 /// The loggers of operations; `jepsen.print` since Jepsen 0.3.12.
 const LOGGERS: [&str; 2] = ["jepsen.util", "jepsen.print"];
@@ -26,7 +24,6 @@ const LOGGERS: [&str; 2] = ["jepsen.util", "jepsen.print"];
 const TYPES: [&str; 4] = [":invoke", ":ok", ":fail", ":info"];
 
 pub(in crate::import) struct LogLines {
-    path: PathBuf,
     lines: Lines,
     /// Whether the first operation has a logger.
     is_logged: Option<bool>,
@@ -39,60 +36,41 @@ pub(in crate::import) struct LogLines {
 
 impl LogLines {
     /// `is_cut`: whether the last value is unknown if there is no line break after it.
-    pub(in crate::import) fn new(path: &Path, lines: Lines, is_cut: bool) -> Self {
-        Self { path: path.to_owned(), lines, is_logged: None, repeated_from: None, cut: None, is_cut }
+    pub(in crate::import) fn new(lines: Lines, is_cut: bool) -> Self {
+        Self { lines, is_logged: None, repeated_from: None, cut: None, is_cut }
     }
 
     /// The next line: the record of a client, or `None` if it is not one.
-    pub(in crate::import) fn next(&mut self) -> Result<Next<Option<Record>>, ReadError> {
-        let path = &self.path;
+    pub(in crate::import) fn next(&mut self) -> Next<Option<Record>> {
         // No operation can have observed one that begins on the last line, so it is not needed if it may be incomplete.
-        let is_whole = |text: &str| {
-            record(path, 1, text)
-                .is_ok_and(|record| record.is_none_or(|record| record.kind != EventKind::Invoke))
-        };
-        while let Some(text) = self.lines.next(is_whole)? {
+        let is_whole =
+            |text: &str| !matches!(event(text), Err(_) | Ok(Some(Event { kind: EventKind::Invoke, .. })));
+        let (line, text) = loop {
+            let Some((line, text)) = self.lines.next(is_whole)? else { return Ok(None) };
             if !text.trim_ascii().is_empty() {
-                let line = self.lines.line();
-                let mut record = self.record(line, &text)?;
-                if let Some(record) = record.as_mut().filter(|_| !text.ends_with('\n')) {
-                    record.forget_repetition();
-                    self.cut = record.has_result().then_some(line);
-                    if self.is_cut {
-                        record.forget_result();
-                    }
-                }
-                return Ok(Next::Item(line, record));
+                break (line, text);
             }
-        }
-        Ok(self.lines.truncation().cloned().map_or(Next::End, Next::Truncated))
-    }
-
-    /// The record of a line, unless it is part of the repetition.
-    fn record(&mut self, line: u64, text: &str) -> Result<Option<Record>, ReadError> {
+        };
         let (by_logger, message) = message(text);
         if self.is_logged == Some(true) && !by_logger {
-            if is_operation(message) {
-                self.repeated_from.get_or_insert(line);
-            }
-            return Ok(None);
+            self.repeated_from = self.repeated_from.or(is_operation(message).then_some(line));
+            return Ok(Some((line, None)));
         }
-        let record = record(&self.path, line, text)?;
-        if record.is_none() {
-            return Ok(None);
+        let Some(event) = event(text).map_err(Stop::at(line))? else { return Ok(Some((line, None))) };
+        if *self.is_logged.get_or_insert(by_logger) != by_logger {
+            let reason = "this operation has a logger, but the previous ones do not; save each history in a separate file";
+            return Err(Stop::Invalid(line, reason.into()));
         }
-        let is_logged = *self.is_logged.get_or_insert(by_logger);
-        match self.repeated_from {
-            _ if is_logged != by_logger => Err(self.lines.error(
-                "this operation has a logger, but the previous ones do not; save each history in a separate file"
-                    .into(),
-            )),
-            Some(repeated) => Err(self.lines.error(format!(
+        if let Some(repeated) = self.repeated_from {
+            let reason = format!(
                 "the history is repeated from line {repeated}, and more operations follow; save the log of each test in a \
                  separate file"
-            ))),
-            None => Ok(record),
+            );
+            return Err(Stop::Invalid(line, reason));
         }
+        let mut record = Record { line, event, ..Record::default() };
+        self.cut = (!text.ends_with('\n') && record.doubt_value(self.is_cut)).then_some(line);
+        Ok(Some((line, Some(record))))
     }
 }
 
@@ -102,44 +80,33 @@ fn is_operation(message: &str) -> bool {
     process.parse::<u32>().is_ok() && TYPES.contains(&column(rest).0)
 }
 
-/// The record of a line; `None` if it is not an operation of a client.
-pub(in crate::import) fn record(path: &Path, line: u64, text: &str) -> Result<Option<Record>, ReadError> {
-    let error = |reason: String| ReadError::Line { path: path.to_owned(), line, reason };
+/// Whether a line is a valid operation of a client.
+pub(in crate::import) fn is_event(text: &str) -> bool {
+    matches!(event(text), Ok(Some(_)))
+}
+
+/// The event of a line; `None` if it is not an operation of a client.
+fn event(text: &str) -> Result<Option<Event>, String> {
     let (by_logger, message) = message(text);
     let (process, rest) = column(message);
     let (kind_text, rest) = column(rest);
     if process.starts_with(':') && !process.contains(|c: char| c.is_ascii_digit()) {
         return Ok(None);
     }
-    if !TYPES.contains(&kind_text) {
+    let Some(kind) = TYPES.contains(&kind_text).then(|| kind(&kind_text[1..])).flatten() else {
         let is_number = process.starts_with(|c: char| c.is_ascii_digit() || c == '-');
         let is_similar = by_logger && is_number && kind_text.starts_with(':');
         if is_similar || text.split_ascii_whitespace().any(|word| TYPES.contains(&word)) {
-            return Err(error("expected `process :type :function value`".into()));
+            return Err("expected `process :type :function value`".into());
         }
         return Ok(None);
-    }
-    let process = process.parse().map_err(|_| {
-        error(format!(
-            "process `{}` is not a number from 0 to {}",
-            crate::import::edn::atom::shortened(process),
-            u32::MAX
-        ))
-    })?;
-    let kind = kind(kind_text[1..].into()).map_err(error)?;
+    };
+    let invalid = |_| format!("process `{}` is not a number from 0 to {}", shortened(process), u32::MAX);
+    let process = Process(process.parse().map_err(invalid)?);
     let (f, rest) = column(rest);
-    let f = f.strip_prefix(':').filter(|name| !name.is_empty());
-    let f = f.ok_or_else(|| error("the function is missing".into()))?.to_owned();
-    let (value, error) = value(path, line, kind, rest)?;
-    Ok(Some(Record {
-        line,
-        kind,
-        process: Process(process),
-        f: function_of(f, &value),
-        value,
-        error,
-        ..Record::default()
-    }))
+    let f = f.strip_prefix(':').filter(|name| !name.is_empty()).ok_or("the function is missing")?;
+    let (value, error) = value(kind, rest)?;
+    Ok(Some(Event { kind, process, f: function_of(f.into(), &value), value, error, ..Event::default() }))
 }
 
 /// The logged message, and whether it comes from a logger of operations. Other words can contain the logger's name
@@ -165,13 +132,13 @@ fn column(text: &str) -> (&str, &str) {
 }
 
 /// The value and the error after it. `:fail` and `:info` can have the error in place of the value (`:timed-out`).
-fn value(path: &Path, line: u64, kind: EventKind, text: &str) -> Result<(Value, Option<String>), ReadError> {
+fn value(kind: EventKind, text: &str) -> Result<(Value, Option<String>), String> {
     let text = text.trim_ascii();
     let named = text.strip_prefix(':').filter(|_| matches!(kind, EventKind::Fail | EventKind::Info));
     if let Some(error) = named {
         return Ok((Value::Null, Some(error.into())));
     }
-    let (value, length) = Forms::first_of(path, line, text)?;
+    let (value, length) = Forms::first_of(text)?;
     let error = text[length..].trim_ascii();
     Ok((value, Some(error).filter(|error| !error.is_empty()).map(Into::into)))
 }
@@ -182,29 +149,22 @@ mod tests {
 
     use super::*;
 
-    fn read(text: &str) -> Result<Option<Record>, String> {
-        record(Path::new("jepsen.log"), 3, text).map_err(|error| error.to_string())
-    }
-
     fn parts(text: &str) -> (u32, EventKind, String, Value, Option<String>) {
-        let record = read(text).unwrap().unwrap();
-        (record.process.0, record.kind, record.f, record.value, record.error)
+        let event = event(text).unwrap().unwrap();
+        (event.process.0, event.kind, event.f, event.value, event.error)
     }
 
     #[test]
     fn columns_are_separated_by_tabs_or_spaces() {
-        let expected = (2, EventKind::Invoke, "cas".to_owned(), json!([3, 0]), None);
-        assert_eq!(parts("INFO  jepsen.util - 2\t:invoke\t:cas\t[3 0]\n"), expected);
-        assert_eq!(parts("INFO  jepsen.util - 2 :invoke :cas [3 0]"), expected);
-        assert_eq!(parts("2 :invoke :cas [3 0]"), expected);
-        assert_eq!(
-            parts("INFO [2026-03-01 00:02:11,247] jepsen worker 2 - jepsen.print 2\t:invoke\t:cas\t[3 0]"),
-            expected
-        );
-        assert_eq!(
-            parts("2018-05-07 12:11:52,034 INFO [jepsen worker 2] jepsen.util: 2\t:invoke\t:cas\t[3 0]"),
-            expected
-        );
+        for text in [
+            "INFO  jepsen.util - 2\t:invoke\t:cas\t[3 0]\n",
+            "INFO  jepsen.util - 2 :invoke :cas [3 0]",
+            "2 :invoke :cas [3 0]",
+            "INFO [2026-03-01 00:02:11,247] jepsen worker 2 - jepsen.print 2\t:invoke\t:cas\t[3 0]",
+            "2018-05-07 12:11:52,034 INFO [jepsen worker 2] jepsen.util: 2\t:invoke\t:cas\t[3 0]",
+        ] {
+            assert_eq!(parts(text), (2, EventKind::Invoke, "cas".to_owned(), json!([3, 0]), None), "{text}");
+        }
     }
 
     #[test]
@@ -227,7 +187,7 @@ mod tests {
             "    :type :ok,",
             "",
         ] {
-            assert_eq!(read(text), Ok(None), "{text}");
+            assert_eq!(event(text), Ok(None), "{text}");
         }
     }
 
@@ -243,8 +203,9 @@ mod tests {
             "INFO  jepsen.util - 0\t:invoke\t:cas\t[1",
             "INFO  jepsen.tuil - 0\t:invoke\t:write\t3",
         ] {
-            let message = read(text).unwrap_err();
-            assert!(message.starts_with("jepsen.log:3: "), "{text}: {message}");
+            let mut log =
+                LogLines::new(Lines::new(Box::new(std::io::Cursor::new(format!("\n\n{text}\n")))), false);
+            assert!(matches!(log.next(), Err(Stop::Invalid(3, _))), "{text}");
         }
     }
 }

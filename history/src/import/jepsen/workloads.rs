@@ -14,28 +14,31 @@
 //! All other operations are not changed. A `:read` of `nil` in a multi-register has an unknown result in Knossos, so it is
 //! omitted. Consumers of Kafka only seek to the beginning at the end of a test, so their polls belong to the final phase.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::{Value, json};
 
-use crate::import::edn::atom::key_text;
-use crate::import::record::Record;
-use crate::{EventKind, Process};
+use crate::import::key_text;
+use crate::import::record::has_steps;
+use crate::{Event, EventKind, Process};
+
+/// The functions of the key-value logs in Porcupine's test data.
+pub(in crate::import) const PORCUPINE: [&str; 3] = ["get", "put", "append"];
 
 /// The functions of counters, and their signs.
 const SIGNS: [(&str, i64); 5] = [("increment", 1), ("incr", 1), ("inc", 1), ("decrement", -1), ("dec", -1)];
 
-/// Converts the records of a file, one by one.
-#[derive(Debug, Default)]
+/// Converts the events of a file, one by one.
+#[derive(Default)]
 pub(in crate::import) struct Workloads {
     /// Consumers that have sought to the beginning.
-    final_consumers: BTreeSet<Process>,
+    final_consumers: FxHashSet<Process>,
     /// The functions of open operations that were renamed: the original and the new name.
-    renamed: BTreeMap<Process, [String; 2]>,
+    renamed: FxHashMap<Process, [String; 2]>,
+    /// The processes whose open operation is a `put` that became a `delete`.
+    deleting: FxHashSet<Process>,
 }
 
 /// The kind of an operation, detected by function and value.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Transfer,
     MultiRegister,
@@ -53,39 +56,23 @@ pub(in crate::import) fn is_of_jepsen(f: &str, value: &Value) -> bool {
 }
 
 fn kind(f: &str, value: &Value) -> Option<Kind> {
-    let steps = steps(value).or_else(|| steps(independent(value)?.1));
-    let kafka = ["send", "poll"].into();
+    let keyed = independent(value).map(|(_, inner)| inner);
+    let has_only = |names: &[&str]| has_steps(keyed.unwrap_or(value), |step| names.contains(&step));
     match f {
         "transfer" | "insert" | "delete" if value.get("from").is_some() => Some(Kind::Transfer),
-        "insert" => {
-            let (_, row) = independent(value)?;
-            let ids = row.as_array().filter(|ids| ids.len() == 2)?;
-            (ids[0].is_null() != ids[1].is_null()).then_some(Kind::GuardedInsert)
-        }
-        "txn" | "send" | "poll" if steps.as_ref().is_some_and(|names| names.is_subset(&kafka)) => {
-            Some(Kind::Kafka)
-        }
+        "insert" => is_guarded_insert(keyed?).then_some(Kind::GuardedInsert),
+        "txn" | "send" | "poll" if has_only(&["send", "poll"]) => Some(Kind::Kafka),
         "send" | "poll" if value.is_array() => Some(Kind::Messages),
         "assign" | "subscribe" | "crash" | "debug-topic-partitions" => Some(Kind::Assignment),
-        "txn" | "read" | "write" => {
-            let names = steps?;
-            let is_long = names.contains("read") || names.contains("write");
-            let is_known = names.is_subset(&["r", "w", "read", "write"].into());
-            (is_known && (is_long || steps_of(value).is_none())).then_some(Kind::MultiRegister)
-        }
+        "txn" | "read" | "write" if keyed.is_none() && has_only(&["r", "w"]) => None,
+        "txn" | "read" | "write" => has_only(&["r", "w", "read", "write"]).then_some(Kind::MultiRegister),
         _ => SIGNS.iter().find(|(name, _)| *name == f).map(|(_, sign)| Kind::Sign(*sign)),
     }
 }
 
-/// The micro-operations of a transaction: lists that start with a name.
-fn steps_of(value: &Value) -> Option<&Vec<Value>> {
-    let steps = value.as_array().filter(|steps| !steps.is_empty())?;
-    steps.iter().all(|step| step.get(0).is_some_and(Value::is_string)).then_some(steps)
-}
-
-/// The names of the micro-operations of a transaction.
-fn steps(value: &Value) -> Option<BTreeSet<&str>> {
-    Some(steps_of(value)?.iter().filter_map(|step| step[0].as_str()).collect())
+/// Whether a row is one of Adya's G2 workload, which has one of two ids.
+pub(in crate::import) fn is_guarded_insert(row: &Value) -> bool {
+    row.as_array().is_some_and(|ids| ids.len() == 2 && ids[0].is_null() != ids[1].is_null())
 }
 
 /// The parts of `[key value]`, if the value is a list.
@@ -97,88 +84,93 @@ fn independent(value: &Value) -> Option<(&Value, &Value)> {
 }
 
 impl Workloads {
-    /// The converted record; `None` if it has no equivalent.
-    pub(in crate::import) fn translate(&mut self, mut record: Record) -> Option<Record> {
-        let renamed = self.renamed.remove(&record.process).filter(|_| record.kind != EventKind::Invoke);
-        let Some(kind) = kind(&record.f, &record.value) else {
+    /// Converts an event; `false` if it has no equivalent.
+    pub(in crate::import) fn translate(&mut self, event: &mut Event) -> bool {
+        let renamed = self.renamed.remove(&event.process).filter(|_| event.kind != EventKind::Invoke);
+        let Some(kind) = kind(&event.f, &event.value) else {
             // A completion without a value has the kind of its invocation.
-            if let Some([_, new]) = renamed.filter(|[original, _]| *original == record.f) {
-                record.f = new;
+            if let Some([_, new]) = renamed.filter(|[original, _]| *original == event.f) {
+                event.f = new;
             }
-            return Some(record);
+            return true;
         };
-        let original = record.f.clone();
+        let original = event.f.clone();
+        // Partitions are text, as in Jepsen's results.
+        let as_text = |partition: &mut Value| *partition = key_text(partition.take()).into();
+        let parts = event.value.as_array_mut().into_iter().flatten();
         match kind {
-            Kind::Transfer => transfer(&mut record),
-            Kind::MultiRegister => multi_register(&mut record),
+            Kind::Transfer => transfer(event),
+            Kind::MultiRegister => multi_register(event),
             Kind::GuardedInsert => {
-                let (key, row) = independent(&record.value)?;
-                (record.key, record.value) = (Some(key_text(key.clone())), row.clone());
+                (event.key, event.value) = (Some(key_text(event.value[0].take())), event.value[1].take());
             }
             Kind::Sign(sign) => {
-                "add".clone_into(&mut record.f);
-                record.value = signed(record.kind, &record.value, sign);
+                (event.f, event.value) = ("add".into(), signed(event.kind, &event.value, sign))
             }
-            Kind::Assignment => self.assign(&mut record)?,
-            // Partitions are text, as in Jepsen's results.
-            Kind::Messages if record.f == "send" => record.value[0] = key_text(record.value[0].take()).into(),
-            Kind::Messages => {
-                let messages =
-                    record.value.as_array_mut().into_iter().flatten().filter(|message| message.is_array());
-                messages.for_each(|message| message[0] = key_text(message[0].take()).into());
+            Kind::Assignment if event.f == "debug-topic-partitions" => return false,
+            Kind::Assignment => {
+                parts.for_each(as_text);
+                self.final_consumers.remove(&event.process);
+                self.final_consumers.extend(event.is_final.then_some(event.process));
             }
+            Kind::Messages if event.f == "send" => as_text(&mut event.value[0]),
+            Kind::Messages => parts.filter(|part| part.is_array()).for_each(|part| as_text(&mut part[0])),
             Kind::Kafka => {
-                record.is_final |= self.final_consumers.contains(&record.process);
-                kafka(&mut record);
+                event.is_final |= self.final_consumers.contains(&event.process);
+                kafka(event);
             }
         }
-        if record.kind == EventKind::Invoke && record.f != original {
-            self.renamed.insert(record.process, [original, record.f.clone()]);
+        if event.kind == EventKind::Invoke && event.f != original {
+            self.renamed.insert(event.process, [original, event.f.clone()]);
         }
-        Some(record)
+        true
     }
 
-    /// The partitions that a consumer is assigned; `None` if the record is not an assignment.
-    fn assign(&mut self, record: &mut Record) -> Option<()> {
-        if record.f == "debug-topic-partitions" {
-            return None;
+    /// Converts an event of the key-value logs in Porcupine's test data, in which an absent key is the empty string.
+    ///
+    /// A `get` of `""` becomes `null`, and a `put` of `""` becomes `delete`. An `append` of `""` to an absent key is rejected,
+    /// because the key is then present in the model `kv`, but still absent in Porcupine.
+    pub(in crate::import) fn translate_porcupine(&mut self, event: &mut Event) -> Result<(), String> {
+        let (is_empty, is_invocation) = (event.value == "", event.kind == EventKind::Invoke);
+        match event.f.as_str() {
+            f if !PORCUPINE.contains(&f) => {
+                return Err(format!("function `{f}` is none of {}", PORCUPINE.join(", ")));
+            }
+            _ if event.key.is_none() => return Err("the operation has no `key`".into()),
+            "append" if is_empty => return Err("`append` of an empty string is not supported".into()),
+            "get" if is_empty => event.value = Value::Null,
+            "put" if is_invocation && is_empty || !is_invocation && self.deleting.remove(&event.process) => {
+                self.deleting.extend(is_invocation.then_some(event.process));
+                (event.f, event.value) = ("delete".into(), Value::Null);
+            }
+            _ => {}
         }
-        if record.is_final {
-            self.final_consumers.insert(record.process);
-        } else {
-            self.final_consumers.remove(&record.process);
-        }
-        if let Value::Array(partitions) = &mut record.value {
-            partitions.iter_mut().for_each(|partition| *partition = key_text(partition.take()).into());
-        }
-        Some(())
+        Ok(())
     }
 }
 
 /// Accounts become text, because the balances are maps, whose keys are text.
-fn transfer(record: &mut Record) {
-    let account = |name: &str| json!(key_text(record.value[name].clone()));
-    let (from, to, amount) = (account("from"), account("to"), record.value["amount"].clone());
-    record.value = match record.f.as_str() {
+fn transfer(event: &mut Event) {
+    let account = |name: &str| json!(key_text(event.value[name].clone()));
+    let (from, to, amount) = (account("from"), account("to"), event.value["amount"].clone());
+    event.value = match event.f.as_str() {
         "transfer" => json!([from, to, amount]),
         "insert" => json!([to, from, amount]),
         _ => json!([from, to]),
     };
 }
 
-fn multi_register(record: &mut Record) {
-    let (key, steps) = match (steps_of(&record.value), independent(&record.value)) {
-        (None, Some((key, steps))) => (Some(key_text(key.clone())), steps),
-        _ => (None, &record.value),
-    };
-    let is_unknown = |step: &Value| record.kind == EventKind::Ok && step[0] == "read" && step[2].is_null();
+fn multi_register(event: &mut Event) {
+    let (key, steps) = independent(&event.value).unzip();
+    let (key, steps) = (key.cloned().map(key_text), steps.unwrap_or(&event.value));
+    let is_unknown = |step: &Value| event.kind == EventKind::Ok && step[0] == "read" && step[2].is_null();
     let known = steps.as_array().into_iter().flatten().filter(|step| !is_unknown(step));
     let steps = known.map(|step| {
         let name = if step[0] == "read" || step[0] == "r" { "r" } else { "w" };
         let register = key.as_ref().map(|key| json!(format!("{key}/{}", key_text(step[1].clone()))));
         json!([name, register.unwrap_or_else(|| step[1].clone()), step[2]])
     });
-    (record.f, record.value) = ("txn".into(), steps.collect());
+    (event.f, event.value) = ("txn".into(), steps.collect());
 }
 
 /// The signed argument of a counter. Completions have no value.
@@ -193,18 +185,18 @@ fn signed(kind: EventKind, value: &Value, sign: i64) -> Value {
 }
 
 /// Sends and polls: the arguments of an invocation, or the results of a completion.
-fn kafka(record: &mut Record) {
-    let steps = std::mem::take(&mut record.value);
+fn kafka(event: &mut Event) {
+    let steps = std::mem::take(&mut event.value);
     let steps = steps.as_array().map_or(&[][..], Vec::as_slice);
-    let part = match record.kind {
+    let part = match event.kind {
         EventKind::Ok => result,
         EventKind::Info => offset,
         _ => request,
     };
     let mut parts: Vec<Value> = steps.iter().map(part).collect();
     let name = steps.first().map_or("txn", |step| step[0].as_str().unwrap_or("txn"));
-    record.f = if parts.len() == 1 { name } else { "txn" }.to_owned();
-    record.value = match (record.kind, record.f.as_str()) {
+    event.f = if parts.len() == 1 { name } else { "txn" }.to_owned();
+    event.value = match (event.kind, event.f.as_str()) {
         (EventKind::Ok | EventKind::Info | EventKind::Invoke, "txn") => parts.into(),
         (EventKind::Ok | EventKind::Info, _) => parts.remove(0),
         (EventKind::Invoke, "send") => parts[0].as_array().map_or(&[][..], |part| &part[1..]).into(),
@@ -240,19 +232,16 @@ fn result(step: &Value) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::import::record::record;
+    use crate::EventKind::{Info, Invoke, Ok};
 
-    /// Function and value of the converted operations.
-    fn translated(operations: &[Value]) -> Vec<String> {
-        let mut workloads = Workloads::default();
-        let record = |operation: &Value| record(1, serde_json::from_value(operation.clone()).unwrap());
-        let records = operations.iter().filter_map(|operation| record(operation).unwrap());
-        let known = records.filter_map(|record| workloads.translate(record));
-        known.map(|record| format!("{} {}", record.f, record.value)).collect()
+    /// Function and value of the converted event.
+    fn translated(workloads: &mut Workloads, kind: EventKind, f: &str, value: Value) -> Option<String> {
+        let mut event = Event { kind, f: f.into(), value, ..Event::default() };
+        workloads.translate(&mut event).then(|| format!("{} {}", event.f, event.value))
     }
 
-    fn operation(kind: &str, f: &str, value: Value) -> Value {
-        json!({"type": kind, "process": 0, "f": f, "value": value})
+    fn alone(kind: EventKind, f: &str, value: Value) -> Option<String> {
+        translated(&mut Workloads::default(), kind, f, value)
     }
 
     #[test]
@@ -272,7 +261,7 @@ mod tests {
             ("decrement", json!(["k", 2]), r#"add ["k",-2]"#),
             ("insert", json!([7, [null, 1]]), "insert [null,1]"),
         ] {
-            assert_eq!(translated(&[operation("invoke", f, value)]), [expected]);
+            assert_eq!(alone(Invoke, f, value).unwrap(), expected);
         }
     }
 
@@ -287,7 +276,7 @@ mod tests {
             ("txn", json!([["send", 3, [2, 7]], ["poll", {}]]), "txn [2,[]]"),
             ("increment", json!(17), "add null"),
         ] {
-            assert_eq!(translated(&[operation("ok", f, value)]), [expected]);
+            assert_eq!(alone(Ok, f, value).unwrap(), expected);
         }
     }
 
@@ -296,8 +285,9 @@ mod tests {
         for (f, value) in
             [("send", json!([["send", 3, 9], ["send", 4, 9]])), ("read", json!([7, [["r", 1, null]]]))]
         {
-            let operations = [operation("invoke", f, value), operation("info", f, json!(null))];
-            assert_eq!(translated(&operations)[1], "txn null");
+            let mut workloads = Workloads::default();
+            translated(&mut workloads, Invoke, f, value);
+            assert_eq!(translated(&mut workloads, Info, f, json!(null)).unwrap(), "txn null");
         }
     }
 
@@ -312,8 +302,8 @@ mod tests {
             ("insert", json!([1, 2])),
             ("enqueue", json!([["send", 1, 2]])),
         ] {
-            assert_eq!(translated(&[operation("invoke", f, value.clone())]), [format!("{f} {value}")]);
+            assert_eq!(alone(Invoke, f, value.clone()).unwrap(), format!("{f} {value}"));
         }
-        assert_eq!(translated(&[operation("invoke", "debug-topic-partitions", json!([1]))]), [""; 0]);
+        assert_eq!(alone(Invoke, "debug-topic-partitions", json!([1])), None);
     }
 }

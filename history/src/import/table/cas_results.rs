@@ -6,8 +6,8 @@
 use rustc_hash::FxHashSet;
 use serde_json::Value;
 
-use crate::import::choices::CasResult;
-use crate::import::table::cells::boolean;
+use super::cells::boolean;
+use crate::import::CasResult;
 use crate::{NameId, Operations, Outcome, ValueId};
 
 /// Converts the results to `true` and `false`. Returns the possible meanings, if they differ for an operation; the first one is

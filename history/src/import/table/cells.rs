@@ -3,14 +3,13 @@
 //! `docs/history-format.md` lists them for users. What can only be read in one way is read that way: `2.0` is 2, and `TRUE` is
 //! true. Numbers that have lost digits are errors, because two identifiers could have become one.
 
-use std::path::Path;
-
 use serde_json::{Number, Value};
 
+use super::python;
 use crate::canonical::{is_rounded, whole_number, with_long_integers_as_text, write_whole_numbers};
 use crate::import::edn::Forms;
-use crate::import::edn::atom::shortened;
-use crate::import::table::python;
+use crate::import::{is_digits, shortened};
+use crate::stop::Stop;
 
 /// Spreadsheets keep this many digits of a number.
 const KEPT_DIGITS: usize = 15;
@@ -23,12 +22,17 @@ const MISSING: [&str; 11] =
 const TRUE: [&str; 9] = ["true", "yes", "t", "y", "wahr", "vrai", "verdadero", "verdadeiro", "vero"];
 const FALSE: [&str; 7] = ["false", "no", "f", "n", "falsch", "faux", "falso"];
 
-pub(in crate::import) fn is_missing(cell: &str) -> bool {
+pub(super) fn is_missing(cell: &str) -> bool {
     MISSING.contains(&cell)
 }
 
+/// The integer in a cell; data frames write it as `1.0`.
+pub(super) fn integer<T: std::str::FromStr>(cell: &str) -> Option<T> {
+    cell.strip_suffix(".0").unwrap_or(cell).parse().ok()
+}
+
 /// The Boolean that a cell of a column of Booleans has: also `yes`, `1` and `0.0`.
-pub(in crate::import) fn boolean(cell: &str) -> Option<bool> {
+pub(super) fn boolean(cell: &str) -> Option<bool> {
     if let Some(number) = decimal(cell) {
         return [false, true].into_iter().find(|is_true| number == u64::from(*is_true).into());
     }
@@ -38,49 +42,33 @@ pub(in crate::import) fn boolean(cell: &str) -> Option<bool> {
 }
 
 /// The value of a cell: JSON, EDN, a Python literal, or text. `2,5` is a number if the table `has_decimal_commas`.
-pub(in crate::import) fn value(
-    path: &Path,
-    line: u64,
-    cell: &str,
-    has_decimal_commas: bool,
-) -> Result<Value, String> {
-    match cell {
-        _ if is_missing(cell) => Ok(Value::Null),
-        _ if !has_decimal_commas && is_with_decimal_comma(cell) => Ok(cell.into()),
-        "true" | "True" | "TRUE" => Ok(true.into()),
-        "false" | "False" | "FALSE" => Ok(false.into()),
-        _ if cell.starts_with(['[', '{', '#', '(', '"', '\'']) => {
-            let mut value = collection(path, line, cell);
-            write_whole_numbers(&mut value);
-            if is_rounded(&value) { Err(lost_digits(cell)) } else { Ok(value) }
-        }
-        _ => number(cell),
-    }
+pub(super) fn value(cell: &str, has_decimal_commas: bool) -> Result<Value, String> {
+    let mut value = match cell {
+        _ if is_missing(cell) => Value::Null,
+        _ if !has_decimal_commas && is_with_decimal_comma(cell) => cell.into(),
+        "true" | "True" | "TRUE" => true.into(),
+        "false" | "False" | "FALSE" => false.into(),
+        _ if cell.starts_with(['[', '{', '#', '(', '"', '\'']) => collection(cell),
+        // Integers of more than 64 bits are text, also in all other formats.
+        _ => decimal(cell).map_or_else(|| cell.into(), Value::Number),
+    };
+    write_whole_numbers(&mut value);
+    if is_rounded(&value) { Err(lost_digits(cell)) } else { Ok(value) }
 }
 
 /// A collection or a quoted text in the notation of any language.
-fn collection(path: &Path, line: u64, cell: &str) -> Value {
+fn collection(cell: &str) -> Value {
     let json = serde_json::from_str(&with_long_integers_as_text(cell)).ok();
-    json.or_else(|| python::literal(cell)).unwrap_or_else(|| match Forms::first_of(path, line, cell) {
+    json.or_else(|| python::literal(cell)).unwrap_or_else(|| match Forms::first_of(cell) {
         Ok((value, length)) if length == cell.len() => value,
         _ => cell.into(),
     })
 }
 
-/// A number, or the cell as text.
-fn number(cell: &str) -> Result<Value, String> {
-    let Some(number) = decimal(cell) else { return Ok(cell.into()) };
-    if number.is_f64() && number.as_f64().is_some_and(|float| float.fract() == 0.0) {
-        return Err(lost_digits(cell));
-    }
-    // Integers of more than 64 bits are text, also in all other formats.
-    Ok(Value::Number(number))
-}
-
 /// The number that a cell has; whole ones without a fraction. `None` for other texts, and for integers of more than 64 bits.
 fn decimal(cell: &str) -> Option<Number> {
     // Most cells of a table are short integers.
-    if !cell.starts_with('0') && cell.bytes().all(|byte| byte.is_ascii_digit()) {
+    if !cell.starts_with('0') && is_digits(cell) {
         return cell.parse::<u64>().ok().map(Number::from);
     }
     let text = if is_with_decimal_comma(cell) { &cell.replace(',', ".") } else { cell };
@@ -89,7 +77,7 @@ fn decimal(cell: &str) -> Option<Number> {
     if digits.contains(['e', 'E']) && !digits.contains(['.', '+', '-']) {
         return None;
     }
-    let is_integer = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
+    let is_integer = is_digits(digits);
     let number: Number =
         serde_json::from_str(text).ok().filter(|found: &Number| !(is_integer && found.is_f64()))?;
     Some(number.as_f64().filter(|_| number.is_f64()).and_then(whole_number).unwrap_or(number))
@@ -98,11 +86,7 @@ fn decimal(cell: &str) -> Option<Number> {
 /// `2,5`, as in languages with a decimal comma.
 fn is_with_decimal_comma(cell: &str) -> bool {
     let parts = cell.strip_prefix('-').unwrap_or(cell).split_once(',');
-    parts.is_some_and(|(whole, fraction)| {
-        [whole, fraction]
-            .iter()
-            .all(|part| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit()))
-    })
+    parts.is_some_and(|(whole, fraction)| is_digits(whole) && is_digits(fraction))
 }
 
 fn lost_digits(cell: &str) -> String {
@@ -115,26 +99,25 @@ fn lost_digits(cell: &str) -> String {
 
 /// Detects a column of long numbers that a spreadsheet has rounded: all have only zeros after the digits that it keeps.
 #[derive(Debug, Default)]
-pub(in crate::import) struct Rounding {
+pub(super) struct Rounding {
     /// The line and the text of the first long number.
     first: Option<(u64, String)>,
     is_exact: bool,
 }
 
 impl Rounding {
-    pub(in crate::import) fn observe(&mut self, line: u64, cell: &str) {
+    pub(super) fn observe(&mut self, line: u64, cell: &str) {
         let digits = cell.strip_prefix('-').unwrap_or(cell);
-        if self.is_exact || digits.len() <= KEPT_DIGITS || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        if self.is_exact || digits.len() <= KEPT_DIGITS || !is_digits(digits) {
             return;
         }
         self.is_exact = digits[KEPT_DIGITS..].bytes().any(|digit| digit != b'0');
         self.first.get_or_insert_with(|| (line, cell.to_owned()));
     }
 
-    /// The line and the reason of an error.
-    pub(in crate::import) fn error(&self) -> Option<(u64, String)> {
-        let (line, cell) = self.first.as_ref().filter(|_| !self.is_exact)?;
-        Some((*line, lost_digits(cell)))
+    pub(super) fn check(&self) -> Result<(), Stop> {
+        let rounded = self.first.as_ref().filter(|_| !self.is_exact);
+        rounded.map_or(Ok(()), |(line, cell)| Err(Stop::Invalid(*line, lost_digits(cell))))
     }
 }
 
@@ -145,7 +128,7 @@ mod tests {
     use super::*;
 
     fn read(cell: &str) -> Result<Value, String> {
-        value(Path::new("t.csv"), 1, cell, true)
+        value(cell, true)
     }
 
     #[test]
@@ -180,7 +163,7 @@ mod tests {
         let rounded = |cells: &[&str]| {
             let mut rounding = Rounding::default();
             cells.iter().zip(2..).for_each(|(cell, line)| rounding.observe(line, cell));
-            rounding.error().map(|(line, _)| line)
+            if let Err(Stop::Invalid(line, _)) = rounding.check() { Some(line) } else { None }
         };
         assert_eq!(rounded(&["7", "1234567890123450000", "1234567890123460000"]), Some(3));
         assert_eq!(rounded(&["1234567890123450000", "1234567890123456789"]), None);

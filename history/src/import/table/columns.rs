@@ -4,13 +4,13 @@ use std::borrow::Cow;
 
 use serde_json::Value;
 
-use crate::import::edn::atom::shortened;
-use crate::import::table::cells::is_missing;
+use super::cells::is_missing;
+use crate::import::{is_digits, shortened};
 use crate::stamp;
 
 /// The meaning of a column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::import) enum Column {
+pub(super) enum Column {
     Process,
     /// The type of an event, or of an operation if it has no function.
     Type,
@@ -78,26 +78,22 @@ impl Column {
     fn is_of_outcomes(self) -> bool {
         matches!(self, Self::Type | Self::Status | Self::Success | Self::Code | Self::Error)
     }
-
-    fn is_of_times(self) -> bool {
-        matches!(self, Self::Time | Self::Start | Self::End | Self::Duration)
-    }
 }
 
 /// The columns of a table, in order, with their units of time if known.
-#[derive(Debug)]
+#[derive(Default)]
 pub(in crate::import) struct Columns {
     columns: Vec<Option<(Column, Option<u64>)>>,
     /// The names of columns that are not used.
     pub(in crate::import) unused: Vec<String>,
-    /// The unit of all other times, in nanoseconds.
-    unit: u64,
+    /// Whether all other times are in seconds, because one of them has a fraction, and not in nanoseconds.
+    pub(super) has_seconds: bool,
     /// Whether `2,5` is a number. Where commas separate columns, it is rather a list.
-    pub(in crate::import) has_decimal_commas: bool,
+    pub(super) has_decimal_commas: bool,
 }
 
 /// The most frequent separator of a line.
-pub(in crate::import) fn separator(line: &str) -> u8 {
+pub(super) fn separator(line: &str) -> u8 {
     let count = |separator: &u8| line.bytes().filter(|byte| byte == separator).count();
     // `max_by_key` returns the last one if several are equally frequent.
     *b"|\t;,".iter().max_by_key(|separator| count(separator)).unwrap_or(&b',')
@@ -110,8 +106,7 @@ pub(in crate::import) fn is_heading(line: &str) -> bool {
 
 /// Whether these are the columns of a history: a client and a function, or one of them and two other columns.
 pub(in crate::import) fn are_names<'a>(names: impl Iterator<Item = &'a str>) -> bool {
-    let found: Vec<Column> =
-        names.filter_map(|name| find(&normal(name).0)).map(|(column, _)| column).collect();
+    let found: Vec<Column> = names.filter_map(meaning).collect();
     let has = |column| found.contains(&column);
     let others = [Column::Type, Column::Time, Column::Start, Column::Value];
     match (has(Column::Process), has(Column::Function)) {
@@ -123,11 +118,11 @@ pub(in crate::import) fn are_names<'a>(names: impl Iterator<Item = &'a str>) -> 
 
 /// Whether one of the columns has the start of operations.
 pub(in crate::import) fn are_of_operations<'a>(mut names: impl Iterator<Item = &'a str>) -> bool {
-    names.any(|name| find(&normal(name).0).is_some_and(|(column, _)| column == Column::Start))
+    names.any(|name| meaning(name) == Some(Column::Start))
 }
 
 /// The unit that a cell names, in nanoseconds: `ms`, `(ms)`, `[s]`.
-pub(in crate::import) fn unit(cell: &str) -> Option<u64> {
+pub(super) fn unit(cell: &str) -> Option<u64> {
     let name = cell.trim_matches(['(', ')', '[', ']', ' ']).to_lowercase();
     UNITS.iter().find(|(unit, _)| *unit == name).map(|(_, nanos)| *nanos)
 }
@@ -142,39 +137,34 @@ fn normal(name: &str) -> (String, Option<u64>) {
     }
 }
 
-/// The column with this name, and the rank of the name in [`NAMES`].
-fn find(name: &str) -> Option<(Column, usize)> {
-    let rank = |names: &[&str]| names.iter().position(|other| *other == name);
-    NAMES.iter().find_map(|(column, names)| Some((*column, rank(names)?)))
+/// The column with this name.
+fn meaning(name: &str) -> Option<Column> {
+    let (name, _) = normal(name);
+    NAMES.iter().find(|(_, names)| names.contains(&name.as_str())).map(|(column, _)| *column)
 }
 
 impl Columns {
-    /// The columns of a table, from their names.
-    pub(in crate::import) fn named(names: &[String]) -> Result<Self, String> {
-        let mut columns: Vec<Option<(Column, Option<u64>)>> = vec![None; names.len()];
+    /// The columns of a table, from their names. A row of `units` applies where the names have none.
+    pub(super) fn named(names: &[String], units: &[Option<u64>]) -> Result<Self, String> {
+        let normal: &[_] = &Vec::from_iter(names.iter().map(|name| normal(name)));
+        let mut columns = Self { columns: vec![None; names.len()], ..Self::default() };
         for (column, known) in NAMES {
-            let places = names.iter().enumerate().filter_map(|(at, name)| {
-                let (name, unit) = normal(name);
-                let (found, rank) = find(&name)?;
-                (found == column).then_some((rank, at, unit))
-            });
-            let mut places: Vec<_> = places.collect();
-            places.sort_unstable();
-            let Some((rank, at, unit)) = places.first().copied() else { continue };
-            let other = places.get(1).filter(|(other, ..)| rank > 0 || *other == rank);
+            let places = known.iter().flat_map(|name| (0..names.len()).filter(|at| normal[*at].0 == *name));
+            let mut places: Vec<usize> = places.collect();
             let is_combined = column.is_of_outcomes() && column != Column::Type;
-            if let Some((_, other, _)) = other.filter(|_| !is_combined) {
-                return Err(format!(
-                    "columns `{}` and `{}` have the same meaning; rename the right one to `{}`",
-                    names[at], names[*other], known[0]
-                ));
+            if !is_combined && let [at, other, ..] = places[..] {
+                if normal[at].0 != known[0] || normal[other].0 == known[0] {
+                    return Err(format!(
+                        "columns `{}` and `{}` have the same meaning; rename the right one to `{}`",
+                        names[at], names[other], known[0]
+                    ));
+                }
+                places.truncate(1);
             }
-            columns[at] = Some((column, unit));
-            if is_combined {
-                places.iter().for_each(|(_, at, unit)| columns[*at] = Some((column, *unit)));
+            for at in places {
+                columns.columns[at] = Some((column, normal[at].1.or(units.get(at).copied().flatten())));
             }
         }
-        let mut columns = Self { columns, unused: Vec::new(), unit: 1, has_decimal_commas: false };
         match (columns.has(Column::Start), columns.has(Column::Function), columns.has(Column::Type)) {
             (true, false, true) => columns.rename(Column::Type, Column::Function),
             (false, _, false) => columns.rename(Column::Status, Column::Type),
@@ -194,75 +184,53 @@ impl Columns {
 
     /// Checks that no required column is missing. An empty file is an empty history.
     fn complete(&self, names: &[String]) -> Result<(), String> {
-        let missing = |column: Column| (!self.has(column)).then_some(column);
         let is_of_operations = self.has(Column::Start) || self.has(Column::End);
         let needed =
             [Column::Process, Column::Function, if is_of_operations { Column::Start } else { Column::Type }];
         let end = (is_of_operations && !self.has(Column::Duration)).then_some(Column::End);
-        let missing = needed.into_iter().chain(end).find_map(missing);
+        let missing = needed.into_iter().chain(end).find(|column| !self.has(*column));
         let Some(missing) = missing.filter(|_| !names.is_empty()) else { return Ok(()) };
         let known = NAMES.iter().find(|(column, _)| *column == missing).map_or(&[][..], |(_, names)| names);
-        Err(format!(
-            "the table has the columns {}, but none with one of the names {}",
-            names.join(", "),
-            known.join(", ")
-        ))
+        let (names, known) = (names.join(", "), known.join(", "));
+        Err(format!("the table has the columns {names}, but none with one of the names {known}"))
     }
 
-    fn has(&self, column: Column) -> bool {
+    pub(super) fn has(&self, column: Column) -> bool {
         self.columns.iter().flatten().any(|(known, _)| *known == column)
     }
 
-    /// Whether a row is a complete operation, not an event.
-    pub(in crate::import) fn is_of_operations(&self) -> bool {
-        self.has(Column::Start)
-    }
-
-    pub(in crate::import) fn len(&self) -> usize {
+    pub(super) fn len(&self) -> usize {
         self.columns.len()
     }
 
-    /// Uses the units of a row of units, where the names have none.
-    pub(in crate::import) fn add_units(&mut self, units: &[Option<u64>]) {
-        for (column, unit) in self.columns.iter_mut().zip(units) {
-            column.iter_mut().for_each(|(_, own)| *own = own.or(*unit));
-        }
-    }
-
     /// The cells of a row in known columns.
-    pub(in crate::import) fn of_row(&self, row: Vec<Cell>) -> Cells {
+    pub(super) fn of_row(&self, row: Vec<Cell>) -> Cells {
         let cells =
             self.columns.iter().zip(row).filter_map(|(column, cell)| Some((column.as_ref()?.0, cell)));
         Cells(cells.collect())
     }
 
     /// The last known column of a row.
-    pub(in crate::import) fn last(&self) -> Option<Column> {
+    pub(super) fn last(&self) -> Option<Column> {
         self.columns.last().copied().flatten().map(|(column, _)| column)
     }
 
     /// The time in a column, in nanoseconds; `None` if the cell is empty.
-    pub(in crate::import) fn time(&self, cells: &Cells, column: Column) -> Result<Option<u64>, String> {
+    pub(super) fn time(&self, cells: &Cells, column: Column) -> Result<Option<u64>, String> {
         let cell = cells.text(column);
         if is_missing(&cell) {
             return Ok(None);
         }
+        let own = self.columns.iter().flatten().find(|(known, _)| *known == column);
         let unit =
-            self.columns.iter().flatten().find(|(known, _)| *known == column).and_then(|(_, unit)| *unit);
-        let time = nanos(&cell, unit.unwrap_or(self.unit)).or_else(|| stamp::nanos(&cell.as_ref().into()));
+            own.and_then(|(_, unit)| *unit).unwrap_or(if self.has_seconds { 1_000_000_000 } else { 1 });
+        let time = nanos(&cell, unit).or_else(|| stamp::nanos(&cell.as_ref().into()));
         let error = || format!("time `{}` is not {}", shortened(&cell), stamp::FORMS);
         time.map(Some).ok_or_else(error)
     }
 
-    /// Determines the unit of columns without one: seconds if any time has a fraction, otherwise nanoseconds.
-    pub(in crate::import) fn detect_unit<'a>(&mut self, rows: impl Iterator<Item = &'a Cells>) {
-        let has_fraction =
-            |(column, cell): &(Column, Cell)| column.is_of_times() && is_fraction(&cell.text());
-        self.unit = if rows.flat_map(|cells| &cells.0).any(has_fraction) { 1_000_000_000 } else { 1 };
-    }
-
     /// The start of an operation, and its end if known.
-    pub(in crate::import) fn span(&self, cells: &Cells) -> Result<(u64, Option<u64>), String> {
+    pub(super) fn span(&self, cells: &Cells) -> Result<(u64, Option<u64>), String> {
         let start = self.time(cells, Column::Start)?.ok_or("the operation has no start")?;
         let duration = self.time(cells, Column::Duration)?.map(|duration| start.saturating_add(duration));
         let end = if self.has(Column::End) { self.time(cells, Column::End)? } else { duration };
@@ -274,8 +242,8 @@ impl Columns {
 }
 
 /// A cell of a table.
-#[derive(Debug, Clone)]
-pub(in crate::import) enum Cell {
+#[derive(Clone)]
+pub(super) enum Cell {
     /// A text, whose type has to be detected.
     Text(String),
     /// A value with a type.
@@ -283,7 +251,7 @@ pub(in crate::import) enum Cell {
 }
 
 impl Cell {
-    pub(in crate::import) fn text(&self) -> Cow<'_, str> {
+    pub(super) fn text(&self) -> Cow<'_, str> {
         match self {
             Self::Text(text) | Self::Json(Value::String(text)) => text.as_str().into(),
             Self::Json(Value::Null) => "".into(),
@@ -293,45 +261,42 @@ impl Cell {
 }
 
 /// The cells of a row with their meanings.
-#[derive(Debug, Clone, Default)]
-pub(in crate::import) struct Cells(Vec<(Column, Cell)>);
+pub(super) struct Cells(Vec<(Column, Cell)>);
 
 impl Cells {
-    pub(in crate::import) fn text(&self, column: Column) -> Cow<'_, str> {
+    pub(super) fn text(&self, column: Column) -> Cow<'_, str> {
         self.cell(column).text()
     }
 
     /// The cell of a column; an empty one if the table has no such column.
-    pub(in crate::import) fn cell(&self, column: Column) -> &Cell {
+    pub(super) fn cell(&self, column: Column) -> &Cell {
         const EMPTY: &Cell = &Cell::Json(Value::Null);
         self.0.iter().find(|(known, _)| *known == column).map_or(EMPTY, |(_, cell)| cell)
     }
 
     /// The cells that are not empty in columns for outcomes.
-    pub(in crate::import) fn of_outcomes(&self) -> impl Iterator<Item = (Column, Cow<'_, str>)> {
+    pub(super) fn of_outcomes(&self) -> impl Iterator<Item = (Column, Cow<'_, str>)> {
         let known = self.0.iter().filter(|(column, _)| column.is_of_outcomes());
         known.map(|(column, cell)| (*column, cell.text())).filter(|(_, cell)| !cell.is_empty())
     }
 
+    /// Whether a time has digits after its decimal point, other than zeros.
+    pub(super) fn has_fraction(&self) -> bool {
+        let is_fraction = |(_, digits): (&str, &str)| is_digits(digits.trim_start_matches('0'));
+        let times = [Column::Time, Column::Start, Column::End, Column::Duration];
+        times.iter().any(|column| self.text(*column).split_once(['.', ',']).is_some_and(is_fraction))
+    }
+
     /// Gives the cells of one column another meaning.
-    pub(in crate::import) fn rename(&mut self, from: Column, to: Column) {
+    pub(super) fn rename(&mut self, from: Column, to: Column) {
         self.0.iter_mut().filter(|(column, _)| *column == from).for_each(|(column, _)| *column = to);
     }
-}
-
-/// Whether a time has digits after its decimal point, other than zeros.
-pub(in crate::import) fn is_fraction(time: &str) -> bool {
-    let fraction = time.split_once(['.', ',']).map(|(_, fraction)| fraction);
-    fraction.is_some_and(|digits| {
-        digits.bytes().all(|digit| digit.is_ascii_digit()) && digits.contains(|digit| digit != '0')
-    })
 }
 
 /// Converts a number with a fraction to nanoseconds.
 fn nanos(cell: &str, unit: u64) -> Option<u64> {
     let (whole, fraction) = cell.split_once(['.', ',']).unwrap_or((cell, ""));
-    let digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
-    if whole.is_empty() || !digits(whole) || !digits(fraction) {
+    if !is_digits(whole) || !(fraction.is_empty() || is_digits(fraction)) {
         return None;
     }
     // Further digits are less than a nanosecond in all units.

@@ -3,12 +3,13 @@
 //! "Not successful" does not mean "did not happen": after a timeout a write may still take effect. So an error, an exception or
 //! `success = false` is an unknown outcome, unless its text or code says that the request was refused.
 
-use crate::import::table::cells::{boolean, is_missing};
-use crate::import::table::columns::{Cells, Column};
+use super::cells::{boolean, integer, is_missing};
+use super::columns::{Cells, Column};
+use crate::import::shortened;
 
 /// The outcome of an operation. If several columns have one, the greatest applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::import) enum Said {
+pub(super) enum Said {
     /// It succeeded, or there is no sign of a failure.
     Ok,
     /// It did not succeed. Whether it may have taken effect is not said.
@@ -65,16 +66,15 @@ const OK: [&str; 13] = [
 const FAILURE: [&str; 8] = ["failed", "failure", "error", "exception", "unsuccessful", "ko", "nok", "err"];
 
 /// The outcome that a row says; an error if a word in a column of outcomes is unknown.
-pub(in crate::import) fn of_row(cells: &Cells) -> Result<Said, String> {
+pub(super) fn of_row(cells: &Cells) -> Result<Said, String> {
     let mut said = Said::Ok;
     for (column, cell) in cells.of_outcomes() {
         said = said.max(match column {
             Column::Error => of_error(&cell),
             Column::Code => of_code(&cell).unwrap_or_else(|| of_error(&cell)),
             Column::Success if boolean(&cell).is_some() => of_boolean(&cell).unwrap_or(Said::Ok),
-            _ => of_word(&cell).ok_or_else(|| {
-                format!("outcome `{}` is none of ok, fail, info", crate::import::edn::atom::shortened(&cell))
-            })?,
+            _ => of_word(&cell)
+                .ok_or_else(|| format!("outcome `{}` is none of ok, fail, info", shortened(&cell)))?,
         });
     }
     Ok(said)
@@ -87,7 +87,7 @@ pub(in crate::import) fn is_invocation(cell: &str) -> bool {
 }
 
 /// Whether a cell has a word for an outcome, and not a Boolean or a number, which may be results.
-pub(in crate::import) fn is_word(cell: &str) -> bool {
+pub(super) fn is_word(cell: &str) -> bool {
     !is_missing(cell) && boolean(cell).is_none() && of_code(cell).is_none() && of_word(cell).is_some()
 }
 
@@ -115,7 +115,7 @@ fn of_boolean(cell: &str) -> Option<Said> {
 /// The outcome of an HTTP status. A client error means that the request had no effect, except for a timeout (408) and a cancelled
 /// request (499), which a proxy may have forwarded.
 fn of_code(cell: &str) -> Option<Said> {
-    let code: u16 = cell.strip_suffix(".0").unwrap_or(cell).parse().ok().filter(|_| cell.len() > 1)?;
+    let code: u16 = integer(cell).filter(|_| cell.len() > 1)?;
     match code {
         200..300 => Some(Said::Ok),
         // Clients record 0 if there was no response.

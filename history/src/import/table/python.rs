@@ -6,10 +6,10 @@ use serde_json::{Map, Value};
 
 use crate::canonical::{order, whole_number};
 use crate::import::NESTING_LIMIT;
-use crate::import::edn::atom::key_text;
+use crate::import::key_text;
 
 /// The value of a whole text; `None` if it is not a literal.
-pub(in crate::import) fn literal(text: &str) -> Option<Value> {
+pub(super) fn literal(text: &str) -> Option<Value> {
     let mut parser = Parser { rest: text };
     let value = parser.value(NESTING_LIMIT)?;
     parser.rest.trim_ascii().is_empty().then_some(value)
