@@ -86,7 +86,7 @@ impl Operations {
         self.error.push(NameId::NONE);
         self.input.push(event.value);
         self.output.push(ValueId::ABSENT);
-        self.flags.push(outcome_flag(Outcome::Info) | if event.is_final { FINAL_BIT } else { 0 });
+        self.flags.push(Outcome::Info as u8 | if event.is_final { FINAL_BIT } else { 0 });
     }
 
     /// Adds the completion of the operation at a position.
@@ -101,7 +101,7 @@ impl Operations {
         self.ret[at] = ret.map_or(NO_RETURN, |ret| ret.0);
         self.output[at] = output;
         self.error[at] = error;
-        self.flags[at] = self.flags[at] & FINAL_BIT | outcome_flag(outcome);
+        self.flags[at] = self.flags[at] & FINAL_BIT | outcome as u8;
     }
 
     /// Replaces the argument and the result of the operation at a position.
@@ -123,7 +123,7 @@ impl Operations {
             index: self.index[at],
             process: self.process(at),
             node: self.names().get(self.node[at]).map(|node| NodeId(node.to_owned())),
-            f: self.names().get(self.function[at]).unwrap_or_default().to_owned(),
+            f: self.function_name(at).to_owned(),
             key: self.names().get(self.key[at]).map(str::to_owned),
             input: self.values().get(self.input[at]).unwrap_or_default(),
             output: self.values().get(self.output[at]).unwrap_or_default(),
@@ -174,6 +174,11 @@ impl Operations {
         self.function[at]
     }
 
+    /// The name of the function.
+    pub(crate) fn function_name(&self, at: usize) -> &str {
+        self.names().get(self.function[at]).unwrap_or_default()
+    }
+
     /// The node of the client, or [`NameId::NONE`].
     pub fn node(&self, at: usize) -> NameId {
         self.node[at]
@@ -207,6 +212,15 @@ impl Operations {
         }
     }
 
+    pub(crate) fn is_ok(&self, at: usize) -> bool {
+        self.outcome(at) == Outcome::Ok
+    }
+
+    /// The positions of the operations with this outcome.
+    pub(crate) fn with_outcome(&self, outcome: Outcome) -> impl Iterator<Item = usize> {
+        (0..self.len()).filter(move |at| self.outcome(*at) == outcome)
+    }
+
     /// Whether the operation belongs to the final phase.
     pub fn is_final(&self, at: usize) -> bool {
         self.flags[at] & FINAL_BIT != 0
@@ -214,12 +228,8 @@ impl Operations {
 
     /// Replaces all times. `replacement` must preserve their order. If it returns `None` for any of them, nothing is changed.
     pub(crate) fn replace_times(&mut self, replacement: impl Fn(Nanos) -> Option<Nanos>) {
-        let replaced = |times: &[u64]| -> Option<Vec<u64>> {
-            times
-                .iter()
-                .map(|time| if *time == NO_RETURN { Some(*time) } else { Some(replacement(Nanos(*time))?.0) })
-                .collect()
-        };
+        let replace = |&time: &u64| Some(if time == NO_RETURN { time } else { replacement(Nanos(time))?.0 });
+        let replaced = |times: &[u64]| times.iter().map(replace).collect::<Option<Vec<u64>>>();
         if let (Some(call), Some(ret)) = (replaced(&self.call), replaced(&self.ret)) {
             self.intended.clone_from(&call);
             (self.call, self.ret) = (call, ret);
@@ -259,14 +269,6 @@ impl Operations {
     /// Keeps the operations for which `is_kept` returns `true`.
     pub fn retain(&mut self, is_kept: impl FnMut(&Operation) -> bool) {
         *self = self.iter().filter(is_kept).collect();
-    }
-}
-
-fn outcome_flag(outcome: Outcome) -> u8 {
-    match outcome {
-        Outcome::Ok => 0,
-        Outcome::Fail => 1,
-        Outcome::Info => 2,
     }
 }
 

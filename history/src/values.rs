@@ -303,6 +303,11 @@ impl Values {
         (self.kind(id)? == Kind::List).then(|| &self.lists[self.range(id.0)])
     }
 
+    /// The elements of a list; none for other values.
+    pub(crate) fn elements(&self, id: ValueId) -> &[ValueId] {
+        self.list(id).unwrap_or_default()
+    }
+
     /// The text, if the value is a string.
     #[inline]
     pub fn str(&self, id: ValueId) -> Option<&str> {

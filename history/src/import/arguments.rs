@@ -36,66 +36,20 @@ type Keyed = (NameId, ValueId);
 /// other tools. It has to be called again for merged histories, because one history may read values of another.
 pub fn adopt_completions(operations: &mut Operations) {
     for family in &FAMILIES {
-        let numbers =
-            |names: &[&str]| names.iter().filter_map(|name| operations.names().find(name)).collect();
-        let (writers, observers): (Vec<NameId>, Vec<NameId>) =
-            (numbers(family.writers), numbers(family.observers));
-        let is_candidate = |at: &usize| {
-            let is_unknown = operations.outcome(*at) != Outcome::Ok && operations.input(*at).is_absent();
-            writers.contains(&operations.function(*at)) && (is_unknown || has_result(operations, *at))
-        };
-        let candidates: Vec<usize> = (0..operations.len()).filter(is_candidate).collect();
-        if candidates.is_empty() {
-            continue;
-        }
-        if let Some(observed) = Observed::by(&observers, family.has_elements, operations) {
-            Adoption { cas: operations.names().find("cas"), operations, writers, observed }.run(&candidates);
-        }
+        let (writers, cas) = (ids(operations, family.writers), operations.names().find("cas"));
+        Adoption { operations, writers, cas, observed: FxHashMap::default(), is_versioned: true }.run(family);
     }
+}
+
+fn ids(operations: &Operations, functions: &[&str]) -> Vec<NameId> {
+    functions.iter().filter_map(|name| operations.names().find(name)).collect()
 }
 
 /// Whether an operation completed with a value other than an acknowledgement.
 fn has_result(operations: &Operations, at: usize) -> bool {
     let (values, output) = (operations.values(), operations.output(at));
     let is_acknowledgement = values.str(output).is_some_and(|text| text.eq_ignore_ascii_case("ok"));
-    operations.outcome(at) == Outcome::Ok
-        && !(output.is_absent() || values.bool(output).is_some() || is_acknowledgement)
-}
-
-/// The observed values, and the end of the first operation that observed each of them.
-struct Observed {
-    first: FxHashMap<Keyed, Nanos>,
-    /// Whether reads return `[value, version]`. The completion of a compare-and-set is then its version.
-    is_versioned: bool,
-}
-
-impl Observed {
-    /// `None` when the observers return a total instead of elements. Completions then have that total too.
-    fn by(observers: &[NameId], has_elements: bool, operations: &Operations) -> Option<Self> {
-        let values = operations.values();
-        let mut observed = Self { first: FxHashMap::default(), is_versioned: true };
-        let is_observer = |at: &usize| observers.contains(&operations.function(*at));
-        for at in (0..operations.len()).filter(is_observer) {
-            let (output, ret) = (operations.output(at), operations.ret(at));
-            let Some(ret) = ret.filter(|_| operations.outcome(at) == Outcome::Ok && !output.is_absent())
-            else {
-                continue;
-            };
-            let list = values.list(output);
-            observed.is_versioned &=
-                list.is_some_and(|list| list.len() == 2 && values.integer(list[1]).is_some());
-            let whole = [output];
-            for value in if has_elements { list? } else { &whole } {
-                let first = observed.first.entry((operations.key(at), *value)).or_insert(ret);
-                *first = ret.min(*first);
-            }
-        }
-        Some(observed)
-    }
-
-    fn contains(&self, key: NameId, value: ValueId) -> bool {
-        self.first.contains_key(&(key, value))
-    }
+    operations.is_ok(at) && !(output.is_absent() || values.bool(output).is_some() || is_acknowledgement)
 }
 
 /// Replaces the arguments of one family of functions.
@@ -103,48 +57,80 @@ struct Adoption<'a> {
     operations: &'a mut Operations,
     writers: Vec<NameId>,
     cas: Option<NameId>,
-    observed: Observed,
+    /// The observed values, and the end of the first operation that observed each of them.
+    observed: FxHashMap<Keyed, Nanos>,
+    /// Whether reads return `[value, version]`. The completion of a compare-and-set is then its version.
+    is_versioned: bool,
 }
 
 impl Adoption<'_> {
-    fn run(mut self, candidates: &[usize]) {
-        let operations = &*self.operations;
-        let completed = || candidates.iter().copied().filter(|at| operations.outcome(*at) == Outcome::Ok);
-        let with_argument: Vec<usize> = completed().filter(|at| !operations.input(*at).is_absent()).collect();
+    fn run(mut self, family: &Family) {
+        let writers = (0..self.operations.len()).filter(|at| self.is_writer(*at));
+        let candidates = writers.filter(|at| self.is_unknown(*at) || has_result(self.operations, *at));
+        let (completed, unknown): (Vec<_>, Vec<_>) = candidates.partition(|at| self.operations.is_ok(*at));
+        if completed.is_empty() && unknown.is_empty() || self.observe(family).is_none() {
+            return;
+        }
+        let mut with_argument = completed.clone();
+        with_argument.retain(|at| !self.operations.input(*at).is_absent());
         let observes_completions = self.observes_completions(&with_argument);
         // If completions of a function have another meaning when there is an argument, they have it without an argument too.
         let other_results: FxHashSet<NameId> =
-            with_argument.iter().map(|at| operations.function(*at)).collect();
-        for at in completed().collect::<Vec<_>>() {
+            with_argument.iter().map(|at| self.operations.function(*at)).collect();
+        for at in completed {
             let is_argument = observes_completions || !other_results.contains(&self.operations.function(at));
             if let Some(argument) = is_argument.then(|| self.completed_argument(at)).flatten() {
                 self.replace_argument(at, argument);
-            } else if self.is_cas(at) && !self.observed.is_versioned {
+            } else if self.is_cas(at) && !self.is_versioned {
                 self.replace_argument(at, self.operations.input(at));
             }
         }
         self.assign_unexplained_values(observes_completions);
-        self.fill_unknown_arguments();
+        // Missing arguments whose values were not observed become unique values.
+        for at in unknown {
+            if self.is_unknown(at) {
+                let unique = format!("unknown value of operation {}", self.operations.index(at));
+                let unique = self.operations.interned.values.intern(&unique.into());
+                self.set_written(at, unique);
+            }
+        }
+    }
+
+    /// Collects the observed values. `None` when the observers return a total instead of elements. Completions then have that total
+    /// too.
+    fn observe(&mut self, family: &Family) -> Option<()> {
+        let operations = &*self.operations;
+        let (values, observers) = (operations.values(), ids(operations, family.observers));
+        for at in
+            operations.with_outcome(Outcome::Ok).filter(|at| observers.contains(&operations.function(*at)))
+        {
+            let output = operations.output(at);
+            let Some(ret) = operations.ret(at).filter(|_| !output.is_absent()) else { continue };
+            let list = values.list(output);
+            self.is_versioned &= matches!(list, Some(&[_, version]) if values.integer(version).is_some());
+            for value in if family.has_elements { list? } else { std::slice::from_ref(&output) } {
+                let first = self.observed.entry((operations.key(at), *value)).or_insert(ret);
+                *first = ret.min(*first);
+            }
+        }
+        Some(())
     }
 
     /// Whether reads observe the values of completions, and never those of arguments.
     fn observes_completions(&self, completed: &[usize]) -> bool {
         let operations = &*self.operations;
-        let expected = |at: usize| operations.values().list(operations.input(at))?.first().copied();
-        let matched: FxHashSet<Keyed> = (0..operations.len())
-            .filter(|at| self.is_cas(*at) && operations.outcome(*at) == Outcome::Ok)
-            .filter_map(|at| Some((operations.key(at), expected(at)?)))
-            .collect();
+        let expected = |at: usize| Some((operations.key(at), self.expected(at)?));
+        let matched: FxHashSet<Keyed> = operations.with_outcome(Outcome::Ok).filter_map(expected).collect();
         let is_argument_observed = |at: usize| {
             let keyed = self.written(at).map(|value| (operations.key(at), value));
-            keyed.is_some_and(|keyed| self.observed.first.contains_key(&keyed) || matched.contains(&keyed))
+            keyed.is_some_and(|keyed| self.observed.contains_key(&keyed) || matched.contains(&keyed))
         };
         let is_result_observed = |at: &usize| {
             let (key, result) = (operations.key(*at), operations.output(*at));
             let pair = operations.values().list(result).filter(|_| self.is_cas(*at)).unwrap_or_default();
             // A compare-and-set may compare revisions.
             let is_number = operations.values().integer(result).is_some();
-            pair.iter().chain([&result]).any(|value| self.observed.contains(key, *value))
+            pair.iter().chain([&result]).any(|value| self.observed.contains_key(&(key, *value)))
                 || !is_number && matched.contains(&(key, result))
         };
         let has_argument_in_result = |at: &usize| self.contains_argument(*at, operations.output(*at));
@@ -156,9 +142,8 @@ impl Adoption<'_> {
     /// Whether a value was observed that contains the argument of an operation with an unknown outcome.
     fn observes_unknown_writes(&self) -> bool {
         let operations = &*self.operations;
-        let mut unknown = (0..operations.len()).filter(|at| operations.outcome(*at) == Outcome::Info);
-        unknown.any(|at| {
-            let mut of_key = self.observed.first.keys().filter(|(key, _)| *key == operations.key(at));
+        operations.with_outcome(Outcome::Info).any(|at| {
+            let mut of_key = self.observed.keys().filter(|(key, _)| *key == operations.key(at));
             of_key.any(|(_, value)| self.contains_argument(at, *value))
         })
     }
@@ -169,6 +154,14 @@ impl Adoption<'_> {
 
     fn is_writer(&self, at: usize) -> bool {
         self.writers.contains(&self.operations.function(at))
+    }
+
+    /// The value that a compare-and-set expects, if it is known.
+    fn expected(&self, at: usize) -> Option<ValueId> {
+        self.is_cas(at)
+            .then(|| self.operations.values().elements(self.operations.input(at)))?
+            .first()
+            .copied()
     }
 
     /// The value that an operation writes, if its argument has one.
@@ -184,8 +177,8 @@ impl Adoption<'_> {
         if !self.is_cas(at) {
             return Some(result);
         }
-        let is_new_value =
-            self.observed.contains(self.operations.key(at), result) || self.contains_argument(at, result);
+        let is_new_value = self.observed.contains_key(&(self.operations.key(at), result))
+            || self.contains_argument(at, result);
         match self.operations.values().list(input) {
             Some(&[expected, _]) if is_new_value => {
                 Some(self.operations.interned.values.intern_list(&[expected, result]))
@@ -196,7 +189,7 @@ impl Adoption<'_> {
 
     /// Replaces the argument of an operation, and its result by that of a successful write or compare-and-set.
     fn replace_argument(&mut self, at: usize, argument: ValueId) {
-        let has_matched = self.operations.outcome(at) == Outcome::Ok && self.is_cas(at);
+        let has_matched = self.operations.is_ok(at) && self.is_cas(at);
         let result = if has_matched { ValueId::TRUE } else { ValueId::ABSENT };
         self.operations.replace_values(at, argument, result);
     }
@@ -216,9 +209,7 @@ impl Adoption<'_> {
     fn assign_unexplained_values(&mut self, observes_completions: bool) {
         let operations = &*self.operations;
         let mut unknown: FxHashMap<NameId, Vec<usize>> = FxHashMap::default();
-        for at in
-            (0..operations.len()).filter(|at| operations.outcome(*at) == Outcome::Info && self.is_writer(*at))
-        {
+        for at in operations.with_outcome(Outcome::Info).filter(|at| self.is_writer(*at)) {
             if observes_completions || self.is_unknown(at) {
                 unknown.entry(operations.key(at)).or_default().push(at);
             }
@@ -243,44 +234,25 @@ impl Adoption<'_> {
     fn unexplained(&self) -> Vec<(Nanos, Keyed)> {
         let keyed = |at| Some((self.operations.key(at), self.written(at)?));
         let known: FxHashSet<Keyed> = (0..self.operations.len()).filter_map(keyed).collect();
-        let observed = self.observed.first.iter().filter(|(keyed, _)| !known.contains(keyed));
+        let observed = self.observed.iter().filter(|(keyed, _)| !known.contains(keyed));
         let mut unexplained: Vec<(Nanos, Keyed)> = observed.map(|(keyed, first)| (*first, *keyed)).collect();
         unexplained.sort_unstable();
         unexplained
     }
 
-    /// Whether the argument of an operation is missing in both the invocation and the completion.
+    /// Whether the argument of a writer is missing in both the invocation and the completion.
     fn is_unknown(&self, at: usize) -> bool {
-        self.operations.outcome(at) != Outcome::Ok
-            && self.operations.input(at).is_absent()
-            && self.is_writer(at)
-    }
-
-    /// Assigns a unique value to operations with a missing argument whose value was not observed.
-    fn fill_unknown_arguments(&mut self) {
-        for at in 0..self.operations.len() {
-            if self.is_unknown(at) {
-                let unique = format!("unknown value of operation {}", self.operations.index(at));
-                let unique = self.operations.interned.values.intern(&unique.into());
-                self.set_written(at, unique);
-            }
-        }
+        !self.operations.is_ok(at) && self.operations.input(at).is_absent()
     }
 
     /// Sets the value that an operation writes.
     fn set_written(&mut self, at: usize, value: ValueId) {
-        let expected =
-            self.operations.values().list(self.operations.input(at)).and_then(|pair| pair.first().copied());
-        let argument = match expected {
-            Some(expected) if self.is_cas(at) => {
-                self.operations.interned.values.intern_list(&[expected, value])
-            }
-            _ => value,
-        };
+        let expected = self.expected(at);
+        let pair = expected.map(|expected| self.operations.interned.values.intern_list(&[expected, value]));
         if self.is_cas(at) && expected.is_none() {
             // The expected value is unknown too, so the operation may have matched any value.
             self.operations.rename(at, "write");
         }
-        self.replace_argument(at, argument);
+        self.replace_argument(at, pair.unwrap_or(value));
     }
 }

@@ -1,23 +1,15 @@
 //! Derives the state in which a history of another tool begins.
 //!
 //! In Knossos it is a parameter of the model, `(cas-register 0)`, and not part of the file. Here objects are empty at first. So what
-//! was observed before any operation can have written it is assumed to be the initial state of its key, see `registers` and
-//! `collections`. Without the assumption such a history would always be a violation, so a valid history never becomes a violation.
+//! was observed before any operation can have written it is assumed to be the initial state of its key.
+//! Without the assumption such a history would always be a violation, so a valid history never becomes a violation.
 //!
 //! The state is written by operations of [`Process::ASSUMED`] before all others.
 
+use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::{Value, json};
 
-use crate::{History, Nanos, Operation, Outcome, Process, ValueId, Values};
-
-mod collections;
-mod registers;
-#[cfg(test)]
-mod tests;
-mod transactions;
-
-pub use collections::has_unexplained_state;
-pub use transactions::write_initial_values;
+use crate::{History, NameId, Nanos, Operation, Operations, Outcome, Process, ValueId, Values};
 
 /// Keys with their initial values. The key is `null` if the history has only one object.
 pub type InitialState = Vec<(Value, Value)>;
@@ -27,9 +19,9 @@ pub type InitialState = Vec<(Value, Value)>;
 pub fn assume_initial_state(history: &mut History, model: &str) -> InitialState {
     let operations = &history.operations;
     let state = match model {
-        "register" | "kv" => registers::initial_values(operations),
-        "counter" | "set" | "append-list" => collections::of_objects(operations),
-        "list-append" => collections::of_transactions(operations),
+        "register" | "kv" => of_registers(operations),
+        "counter" | "set" | "append-list" => of_collections(operations),
+        "list-append" => of_appended_lists(operations),
         "rw-register" => return write_initial_values(history),
         _ => Vec::new(),
     };
@@ -39,55 +31,48 @@ pub fn assume_initial_state(history: &mut History, model: &str) -> InitialState 
 
 /// Writes a known initial state.
 pub fn write_initial_state(history: &mut History, model: &str, state: &[(Value, Value)]) {
-    let elements = |value: &Value| value.as_array().cloned().unwrap_or_else(|| vec![value.clone()]);
-    let mut writes: Vec<(&str, Value, Value)> = Vec::new();
-    for (key, value) in state.iter().filter(|(_, value)| !value.is_null()) {
-        match model {
-            "register" => writes.push(("write", key.clone(), value.clone())),
-            "kv" => writes.push(("put", key.clone(), value.clone())),
-            "counter" => writes.push(("add", key.clone(), value.clone())),
-            "set" => writes.extend(elements(value).into_iter().map(|element| ("add", key.clone(), element))),
-            "append-list" => {
-                writes.extend(elements(value).into_iter().map(|element| ("append", key.clone(), element)));
-            }
-            _ => {}
-        }
+    let (f, step) = match model {
+        "register" => ("write", None),
+        "kv" => ("put", None),
+        "counter" | "set" => ("add", None),
+        "append-list" => ("append", None),
+        "list-append" if !state.is_empty() => ("txn", Some("append")),
+        "rw-register" => ("initial", Some("w")),
+        _ => return,
+    };
+    let mut writes = Vec::new();
+    for (key, value) in state.iter().filter(|(_, value)| step.is_some() || !value.is_null()) {
+        let elements = value.as_array().filter(|_| matches!(model, "set" | "append-list" | "list-append"));
+        let parts = elements.map_or(std::slice::from_ref(value), Vec::as_slice);
+        writes.extend(parts.iter().map(|part| (key, part.clone())));
     }
-    let appends = state
-        .iter()
-        .flat_map(|(key, list)| elements(list).into_iter().map(move |e| json!(["append", key, e])));
-    match model {
-        "list-append" if !state.is_empty() => writes.push(("txn", Value::Null, appends.collect())),
-        "rw-register" => {
-            let all = state.iter().map(|(key, value)| json!(["w", key, value])).collect();
-            writes.push(("initial", Value::Null, all));
-        }
-        _ => {}
+    if step.is_some() {
+        writes = vec![(&Value::Null, writes.iter().map(|(key, part)| json!([step, key, part])).collect())];
     }
-    prepend(history, writes);
+    prepend(history, f, writes);
 }
 
 /// The micro-operations `[function, key, value]` of a transaction that have this function, as pairs of key and value.
 fn steps(values: &Values, list: ValueId, function: &str) -> impl Iterator<Item = (ValueId, ValueId)> {
-    values.list(list).unwrap_or_default().iter().filter_map(move |step| match values.list(*step)? {
+    values.elements(list).iter().filter_map(move |step| match values.list(*step)? {
         &[f, key, value] if values.str(f) == Some(function) => Some((key, value)),
         _ => None,
     })
 }
 
 /// Adds operations before all others, one after the other.
-fn prepend(history: &mut History, writes: Vec<(&str, Value, Value)>) {
+fn prepend(history: &mut History, f: &str, writes: Vec<(&Value, Value)>) {
     if writes.is_empty() {
         return;
     }
     let rows = history.operations.iter();
     // Operations with equal times are concurrent. Line numbers are large, so they do not change.
     let taken = writes.len() as u64;
-    let earliest = rows.clone().map(|row| row.call.0).min().unwrap_or(taken);
+    let earliest = (0..rows.len()).map(|at| history.operations.call(at).0).min().unwrap_or(taken);
     let shift = Nanos(taken.saturating_sub(earliest));
     // Completions after the last invocation have larger indices.
     let next_index = rows.clone().next_back().map_or(0, |row| row.index + rows.len() as u64 + 1);
-    let first = (0..).zip(writes).map(|(at, (f, key, input))| Operation {
+    let first = (0..).zip(writes).map(|(at, (key, input))| Operation {
         index: next_index + at,
         process: Process::ASSUMED,
         f: f.to_owned(),
@@ -99,7 +84,6 @@ fn prepend(history: &mut History, writes: Vec<(&str, Value, Value)>) {
         outcome: Outcome::Ok,
         ..Operation::default()
     });
-    let first: Vec<Operation> = first.collect();
     let later =
         rows.map(|row| Operation { call: row.call + shift, ret: row.ret.map(|ret| ret + shift), ..row });
     history.operations = later.chain(first).collect();
@@ -110,3 +94,233 @@ fn prepend(history: &mut History, writes: Vec<(&str, Value, Value)>) {
 pub fn write_initial_value(history: &mut History) -> Option<Value> {
     assume_initial_state(history, "register").into_iter().next().map(|(_, value)| value)
 }
+
+/// A value that an operation observed: the end and the position of the operation, and the value.
+type Observation = (Nanos, usize, ValueId);
+
+/// The earliest of some times; without any, it is later than all times.
+struct Earliest(Nanos);
+
+impl Default for Earliest {
+    fn default() -> Self {
+        Self(Nanos(u64::MAX))
+    }
+}
+
+impl Earliest {
+    fn add(&mut self, time: Nanos) {
+        self.0 = self.0.min(time);
+    }
+}
+
+/// The keys with their initial values, in the order in which these were observed. `name` gives the key with an id.
+fn state(values: &Values, mut found: Vec<(Observation, u32)>, name: &dyn Fn(u32) -> Value) -> InitialState {
+    found.sort_unstable();
+    found.into_iter().map(|((.., value), key)| (name(key), values.get(value).unwrap_or_default())).collect()
+}
+
+/// What is known about a register before its first changes.
+#[derive(Default)]
+struct Register {
+    /// The first call that may have written a value.
+    attempts: FxHashMap<ValueId, Earliest>,
+    /// The first end of an operation that has certainly changed it.
+    changed: Earliest,
+    /// The first call that may have changed the value in another way: by appending to it or deleting it.
+    edited: Earliest,
+    observed: Vec<Observation>,
+}
+
+/// The initial values of registers and of the keys of a key-value store.
+///
+/// A value is the initial one of a key if it was read before a change of that key can have been acknowledged, and before anyone tried
+/// to write it there. A key that was found empty before any deletion has none. Where no value is written to two keys, a value of
+/// another key that was written before is not an initial one either: it was read from the wrong key.
+fn of_registers(operations: &Operations) -> InitialState {
+    let (mut keys, mut writers) = (FxHashMap::<u32, Register>::default(), FxHashMap::default());
+    let (values, mut are_unique) = (operations.values(), true);
+    for at in 0..operations.len() {
+        let (NameId(key), call, ret) = (operations.key(at), operations.call(at), operations.ret(at));
+        let (f, input, output) = (operations.function_name(at), operations.input(at), operations.output(at));
+        let has_changed = operations.is_ok(at) && !matches!(f, "read" | "get") && output != ValueId::FALSE;
+        let (observed, written) = match f {
+            "read" | "get" => (operations.is_ok(at).then_some(&output), None),
+            "write" | "put" => (None, Some(&input)),
+            "cas" => (values.elements(input).first().filter(|_| has_changed), values.elements(input).get(1)),
+            _ => (None, None),
+        };
+        let register = keys.entry(key).or_default();
+        if let Some(&written) = written.filter(|_| observed != written) {
+            register.attempts.entry(written).or_default().add(call);
+            let (first, owner) = writers.entry(written).or_insert((call, key));
+            *first = call.min(*first);
+            are_unique &= *owner == key;
+        }
+        if matches!(f, "append" | "delete") {
+            register.edited.add(call);
+        }
+        if let Some(ret) = ret.filter(|_| has_changed) {
+            register.changed.add(ret);
+        }
+        register.observed.extend(ret.zip(observed).map(|(ret, value)| (ret, at, *value)));
+    }
+    let initial = |(key, register): (u32, Register)| {
+        let mut early = register.observed.iter().copied().filter(|(ret, ..)| *ret < register.edited.0);
+        let is_initial = |(ret, at, value): &Observation| {
+            let is_unwritten = register.attempts.get(value).is_none_or(|attempt| *ret < attempt.0);
+            let is_untouched = operations.call(*at) <= register.changed.0;
+            let is_of_another = |(first, owner): &(Nanos, u32)| are_unique && first <= ret && *owner != key;
+            is_unwritten && is_untouched && !writers.get(value).is_some_and(is_of_another)
+        };
+        let first = early.clone().filter(is_initial).min()?;
+        early.all(|(.., value)| !value.is_absent()).then_some((first, key))
+    };
+    let name = |key| operations.names().get(NameId(key)).into();
+    state(values, keys.into_iter().filter_map(initial).collect(), &name)
+}
+
+/// The changes and the reads of a counter, set or list.
+#[derive(Default)]
+struct Collection {
+    changed: Earliest,
+    added: Vec<ValueId>,
+    first_read: Option<Observation>,
+    reads: Vec<ValueId>,
+}
+
+impl Collection {
+    fn change(&mut self, call: Nanos, element: ValueId) {
+        self.changed.add(call);
+        self.added.push(element);
+    }
+
+    fn read(&mut self, read @ (_, _, value): Observation) {
+        self.first_read = Some(self.first_read.map_or(read, |first| first.min(read)));
+        self.reads.push(value);
+    }
+
+    /// The initial state of counters, sets and lists: what a read returned that ended before the first change of its key began, even if
+    /// that change failed.
+    ///
+    /// Without such a read they begin empty. A list that was later read without its first elements has no initial state, and neither has
+    /// one whose elements someone tried to append.
+    fn initial(&self, values: &Values, is_list: bool) -> Option<Observation> {
+        let first @ (_, _, value) = self.first_read.filter(|(ret, ..)| *ret < self.changed.0)?;
+        let is_empty =
+            value.is_absent() || values.integer(value) == Some(0) || values.list(value) == Some(&[]);
+        let elements = values.elements(value);
+        let is_list_like = !is_list
+            || self.reads.iter().all(|read| values.elements(*read).starts_with(elements))
+                && !elements.iter().any(|element| self.added.contains(element));
+        (!is_empty && is_list_like).then_some(first)
+    }
+}
+
+/// The initial state of counters, sets and append-only lists.
+fn of_collections(operations: &Operations) -> InitialState {
+    let (mut keys, mut is_list) = (FxHashMap::<u32, Collection>::default(), false);
+    for at in 0..operations.len() {
+        let (object, f) = (keys.entry(operations.key(at).0).or_default(), operations.function_name(at));
+        if f != "read" {
+            is_list |= f == "append";
+            object.change(operations.call(at), operations.input(at));
+        } else if let Some(ret) = operations.ret(at).filter(|_| operations.is_ok(at)) {
+            object.read((ret, at, operations.output(at)));
+        }
+    }
+    let (values, names) = (operations.values(), operations.names());
+    let found = keys.iter().filter_map(|(key, object)| Some((object.initial(values, is_list)?, *key)));
+    state(values, found.collect(), &|key| names.get(NameId(key)).into())
+}
+
+/// The initial lists of keys in transactions.
+fn of_appended_lists(operations: &Operations) -> InitialState {
+    let (mut keys, values) = (FxHashMap::<u32, Collection>::default(), operations.values());
+    for at in 0..operations.len() {
+        for (key, element) in steps(values, operations.input(at), "append") {
+            keys.entry(key.0).or_default().change(operations.call(at), element);
+        }
+        let Some(ret) = operations.ret(at) else { continue };
+        for (key, list) in reads(operations, at) {
+            keys.entry(key.0).or_default().read((ret, at, list));
+        }
+    }
+    let found = keys.iter().filter_map(|(key, list)| Some((list.initial(values, true)?, *key)));
+    state(values, found.collect(), &|key| values.get(ValueId(key)).unwrap_or_default())
+}
+
+/// Adds an operation `initial` before all others, whose argument is a list of `["w", key, value]` with the initial values.
+/// Returns keys and values, in the order in which they were read. The list is empty if no initial values are needed to explain
+/// the history.
+///
+/// The first value that was read from a key and that no transaction wrote is assumed to be the initial one. All further unwritten
+/// values remain anomalies. A key that was also read as absent has no initial value. Where no value is written to two keys, a value
+/// of another key that was written before is not an initial one.
+pub fn write_initial_values(history: &mut History) -> Vec<(Value, Value)> {
+    let operations = &history.operations;
+    let (mut written, mut empty) = (FxHashSet::default(), FxHashSet::default());
+    let (mut owners, mut are_unique) = (FxHashMap::default(), true);
+    for at in 0..operations.len() {
+        for (key, value) in steps(operations.values(), operations.input(at), "w") {
+            written.insert((key, value));
+            are_unique &= owners.entry(value).or_insert((operations.call(at), key)).1 == key;
+        }
+        empty.extend(reads(operations, at).filter(|(_, value)| value.is_absent()).map(|(key, _)| key));
+    }
+    let mut first = FxHashMap::default();
+    for at in 0..operations.len() {
+        for (key, value) in reads(operations, at) {
+            let is_earlier = |(call, owner): &(Nanos, ValueId)| *owner != key && *call < operations.call(at);
+            let is_of_another = are_unique && owners.get(&value).is_some_and(is_earlier);
+            if !empty.contains(&key) && !written.contains(&(key, value)) && !is_of_another {
+                let read = (operations.ret(at), at, key, value);
+                first.entry(key).and_modify(|first| *first = read.min(*first)).or_insert(read);
+            }
+        }
+    }
+    let mut found: Vec<_> = first.into_values().collect();
+    found.sort_unstable();
+    let json = |id| operations.values().get(id).unwrap_or_default();
+    let state: InitialState = found.into_iter().map(|(.., key, value)| (json(key), json(value))).collect();
+    if !state.is_empty() {
+        write_initial_state(history, "rw-register", &state);
+    }
+    state
+}
+
+/// The keys and values that a committed transaction read.
+fn reads(operations: &Operations, at: usize) -> impl Iterator<Item = (ValueId, ValueId)> {
+    steps(
+        operations.values(),
+        if operations.is_ok(at) { operations.output(at) } else { ValueId::ABSENT },
+        "r",
+    )
+}
+
+/// Whether a read returned an element, or a sum, that the operations of the history cannot explain. The object may then not have been
+/// empty at the beginning.
+pub fn has_unexplained_state(operations: &Operations) -> bool {
+    let values = operations.values();
+    let is = |at: usize, name: &str| operations.function_name(at) == name;
+    let (mut added, mut sums) = (FxHashSet::default(), FxHashMap::<_, i64>::default());
+    for at in (0..operations.len()).filter(|at| !is(*at, "read")) {
+        let (key, input) = (operations.key(at), operations.input(at));
+        added.extend(values.elements(input).iter().filter_map(|step| values.elements(*step).get(2).copied()));
+        added.insert(input);
+        let amount = values.integer(input).unwrap_or(0).max(0);
+        sums.entry(key).and_modify(|sum| *sum = sum.saturating_add(amount)).or_insert(amount);
+    }
+    operations.with_outcome(Outcome::Ok).any(|at| {
+        let list = values.elements(operations.output(at));
+        let mut elements = list.iter().flat_map(|step| match values.list(*step) {
+            Some(&[_, _, read]) => values.elements(read),
+            _ => std::slice::from_ref(step),
+        });
+        let sum = sums.get(&operations.key(at)).copied().unwrap_or(0);
+        let is_sum = is(at, "read") && values.integer(operations.output(at)).is_some_and(|read| read > sum);
+        is_sum || elements.any(|element| !added.contains(element))
+    })
+}
+
+#[cfg(test)]
+pub(super) mod tests;

@@ -9,7 +9,7 @@
 
 use rustc_hash::FxHashSet;
 
-use crate::{NameId, Operations, Outcome, ValueId};
+use crate::{NameId, Operations, Outcome};
 
 /// Renames the functions of such a history.
 pub fn rename_inserts(operations: &mut Operations) {
@@ -33,23 +33,18 @@ pub fn rename_inserts(operations: &mut Operations) {
 /// Whether reads return lists of written elements, and never a written value itself.
 fn reads_everything(operations: &Operations, write: NameId) -> bool {
     let values = operations.values();
-    let mut written: FxHashSet<(NameId, ValueId)> = FxHashSet::default();
-    for at in (0..operations.len()).filter(|at| operations.function(*at) == write) {
-        if values.list(operations.input(at)).is_some() {
-            return false;
-        }
-        written.insert((operations.key(at), operations.input(at)));
+    let is_list = |at| operations.input(at).is_absent() && values.list(operations.output(at)).is_some();
+    if !results(operations, write).all(is_list) {
+        return false;
     }
-    let mut has_elements = false;
-    for at in results(operations, write) {
-        let Some(list) = values.list(operations.output(at)).filter(|_| operations.input(at).is_absent())
-        else {
-            return false;
-        };
-        has_elements |=
-            !list.is_empty() && list.iter().all(|element| written.contains(&(operations.key(at), *element)));
-    }
-    has_elements
+    let writes = (0..operations.len()).filter(|at| operations.function(*at) == write);
+    let written: FxHashSet<_> = writes.map(|at| (operations.key(at), operations.input(at))).collect();
+    let has_elements = |at| {
+        let list = values.elements(operations.output(at));
+        !list.is_empty() && list.iter().all(|element| written.contains(&(operations.key(at), *element)))
+    };
+    written.iter().all(|(_, value)| values.list(*value).is_none())
+        && results(operations, write).any(has_elements)
 }
 
 /// Whether reads have an argument, and return it with a list of its parts.
@@ -65,9 +60,7 @@ fn reads_parts(operations: &Operations, write: NameId) -> bool {
 
 /// The reads with a result.
 fn results(operations: &Operations, write: NameId) -> impl Iterator<Item = usize> {
-    (0..operations.len()).filter(move |at| {
-        operations.function(*at) != write
-            && operations.outcome(*at) == Outcome::Ok
-            && !operations.output(*at).is_absent()
-    })
+    let has_result =
+        move |at: &usize| operations.function(*at) != write && !operations.output(*at).is_absent();
+    operations.with_outcome(Outcome::Ok).filter(has_result)
 }

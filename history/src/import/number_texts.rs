@@ -8,6 +8,7 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::Value;
 
+use crate::interned::Interned;
 use crate::{Operations, ValueId, Values};
 
 /// Functions whose arguments are written, and functions that return what was written. Other functions have arguments of several
@@ -20,9 +21,6 @@ const READERS: [&str; 6] = ["read", "get", "contains", "dequeue", "drain", "pop"
 type Place = (u32, ValueId);
 const KEYS: Place = (u32::MAX, ValueId::ABSENT);
 
-/// Notes the forms in a value, or rewrites them.
-type Convert = fn(&mut Forms, &mut Operations, ValueId) -> ValueId;
-
 /// Converts texts to numbers where both occur. Returns an example.
 pub fn unify_numbers(operations: &mut Operations) -> Option<Value> {
     let number = |text: &str| text.parse::<i64>().ok().filter(|number| number.to_string() == text);
@@ -31,16 +29,13 @@ pub fn unify_numbers(operations: &mut Operations) -> Option<Value> {
     if texts.is_empty() {
         return None;
     }
-    let numbers = texts
-        .into_iter()
-        .map(|(text, number)| (text, operations.interned.values.intern(&number.into())))
-        .collect();
-    let mut forms = Forms { numbers, ..Forms::default() };
+    let intern = |(text, number): (_, i64)| (text, operations.interned.values.intern(&number.into()));
+    let mut forms = Forms { numbers: texts.into_iter().map(intern).collect(), ..Forms::default() };
     // The keys of transactions have to be equal before the values that belong to them.
     for is_of_keys in [true, false] {
-        forms.clear();
+        forms = Forms { numbers: forms.numbers, example: forms.example, is_of_keys, ..Forms::default() };
         for is_rewriting in [false, true] {
-            (forms.is_of_keys, forms.is_rewriting) = (is_of_keys, is_rewriting);
+            forms.is_rewriting = is_rewriting;
             (0..operations.len()).for_each(|at| forms.visit_operation(operations, at));
         }
     }
@@ -63,110 +58,64 @@ struct Forms {
 }
 
 impl Forms {
-    fn clear(&mut self) {
-        self.seen.clear();
-        self.written.clear();
-        self.with_numbers.clear();
-        self.with_texts.clear();
-    }
-
     fn visit_operation(&mut self, operations: &mut Operations, at: usize) {
-        let (input, output) = (operations.input(at), operations.output(at));
+        let (input, output, f) = (operations.input(at), operations.output(at), operations.function(at));
         let place = (operations.key(at).0, ValueId::ABSENT);
-        let function = operations.names().get(operations.function(at)).unwrap_or_default();
-        let is_list = operations.values().list(input).is_some();
-        let changed = match function {
-            "txn" if has_steps(operations.values(), input) => {
-                [input, output].map(|list| self.each(operations, list, Self::step))
+        let Interned { values, names } = &mut operations.interned;
+        let [input, output] = match names.get(f).unwrap_or_default() {
+            "txn" if has_steps(values, input) => {
+                [input, output].map(|list| each(values, list, |values, step| self.step(values, step)))
             }
-            "send" => [self.message(operations, input), output],
-            "poll" => [input, self.each(operations, output, Self::message)],
-            "assign" | "subscribe" => [self.value(operations, KEYS, input, false), output],
-            "cas" => {
-                let input = match operations.values().list(input) {
-                    Some(&[expected, new]) => {
-                        let expected = self.value(operations, place, expected, false);
-                        let new = self.value(operations, place, new, true);
-                        operations.interned.values.intern_list(&[expected, new])
-                    }
-                    _ => input,
-                };
-                [input, self.value(operations, place, output, false)]
+            "send" => [self.message(values, input), output],
+            "poll" => [input, each(values, output, |values, message| self.message(values, message))],
+            "assign" | "subscribe" => [self.value(values, KEYS, input, false), output],
+            "cas" if let [expected, new] = *values.elements(input) => {
+                let pair = [self.value(values, place, expected, false), self.value(values, place, new, true)];
+                [values.intern_list(&pair), self.value(values, place, output, false)]
             }
+            "cas" => [input, self.value(values, place, output, false)],
             // The inserts of a bank have accounts and an amount.
-            "insert" if is_list => return,
-            _ if WRITERS.contains(&function) || READERS.contains(&function) => {
-                let input = self.value(operations, place, input, WRITERS.contains(&function));
-                [input, self.value(operations, place, output, false)]
+            "insert" if values.list(input).is_some() => return,
+            f if WRITERS.contains(&f) || READERS.contains(&f) => {
+                let input = self.value(values, place, input, WRITERS.contains(&f));
+                [input, self.value(values, place, output, false)]
             }
             _ => return,
         };
-        if changed != [input, output] {
-            operations.replace_values(at, changed[0], changed[1]);
-        }
-    }
-
-    /// Converts the elements of a list one by one.
-    fn each(&mut self, operations: &mut Operations, list: ValueId, convert: Convert) -> ValueId {
-        let Some(elements) = operations.values().list(list).map(<[ValueId]>::to_vec) else { return list };
-        let elements: Vec<ValueId> = elements.iter().map(|old| convert(self, operations, *old)).collect();
-        operations.interned.values.intern_list(&elements)
+        operations.replace_values(at, input, output);
     }
 
     /// A step of a transaction, such as `["w", 1, 6]` and `["send", 1, 6]`, or the messages that it polled.
-    fn step(&mut self, operations: &mut Operations, step: ValueId) -> ValueId {
-        let values = operations.values();
-        let Some(&[f, key, value]) = values.list(step) else {
-            return self.each(operations, step, Self::message);
-        };
-        let is_write = match values.str(f) {
-            Some("r") => false,
-            Some("w" | "append" | "send") => true,
-            Some(_) => return step,
-            None => return self.each(operations, step, Self::message),
-        };
-        let [key, value] = self.entry(operations, [key, value], is_write);
-        operations.interned.values.intern_list(&[f, key, value])
-    }
-
-    /// A message of a log: `[partition, value]` was sent, `[partition, offset, value]` was polled.
-    fn message(&mut self, operations: &mut Operations, message: ValueId) -> ValueId {
-        match operations.values().list(message) {
-            Some(&[partition, value]) => {
-                let sent = self.entry(operations, [partition, value], true);
-                operations.interned.values.intern_list(&sent)
-            }
-            Some(&[partition, offset, value]) => {
-                let [partition, value] = self.entry(operations, [partition, value], false);
-                operations.interned.values.intern_list(&[partition, offset, value])
-            }
-            _ => message,
+    fn step(&mut self, values: &mut Values, step: ValueId) -> ValueId {
+        let f = if let [f, _, _] = *values.elements(step) { values.str(f) } else { None };
+        match f {
+            Some("r") => self.entry(values, step, 1, false),
+            Some("w" | "append" | "send") => self.entry(values, step, 1, true),
+            Some(_) => step,
+            None => each(values, step, |values, message| self.message(values, message)),
         }
     }
 
-    /// A key and a value that belongs to it.
-    fn entry(
-        &mut self,
-        operations: &mut Operations,
-        [key, value]: [ValueId; 2],
-        is_written: bool,
-    ) -> [ValueId; 2] {
-        let key = self.value(operations, KEYS, key, is_written);
-        [key, self.value(operations, (0, key), value, is_written)]
+    /// A message of a log: `[partition, value]` was sent, `[partition, offset, value]` was polled.
+    fn message(&mut self, values: &mut Values, message: ValueId) -> ValueId {
+        let parts @ (2 | 3) = values.elements(message).len() else { return message };
+        self.entry(values, message, 0, parts == 2)
     }
 
-    /// A value, or each element of a list.
-    fn value(
-        &mut self,
-        operations: &mut Operations,
-        place: Place,
-        value: ValueId,
-        is_written: bool,
-    ) -> ValueId {
-        if let Some(list) = operations.values().list(value).map(<[ValueId]>::to_vec) {
-            let elements: Vec<ValueId> =
-                list.iter().map(|element| self.value(operations, place, *element, is_written)).collect();
-            return if elements == list { value } else { operations.interned.values.intern_list(&elements) };
+    /// A list of two or three parts with a key at a position, and a value that belongs to it at the end.
+    fn entry(&mut self, values: &mut Values, list: ValueId, key: usize, is_written: bool) -> ValueId {
+        let last = values.elements(list).len() - 1;
+        let parts = &mut [ValueId::ABSENT; 3][..=last];
+        parts.copy_from_slice(values.elements(list));
+        parts[key] = self.value(values, KEYS, parts[key], is_written);
+        parts[last] = self.value(values, (0, parts[key]), parts[last], is_written);
+        values.intern_list(parts)
+    }
+
+    /// Notes the form of a value or of each element of a list, or rewrites it.
+    fn value(&mut self, values: &mut Values, place: Place, value: ValueId, is_written: bool) -> ValueId {
+        if values.list(value).is_some() {
+            return each(values, value, |values, element| self.value(values, place, element, is_written));
         }
         if (place == KEYS) != self.is_of_keys {
             return value;
@@ -177,7 +126,7 @@ impl Forms {
         self.seen.insert((place, value));
         if is_written {
             self.written.insert((place, value));
-            let is_text = operations.values().str(value).is_some();
+            let is_text = values.str(value).is_some();
             if is_text { &mut self.with_texts } else { &mut self.with_numbers }.insert(place);
         }
         value
@@ -197,11 +146,20 @@ impl Forms {
     }
 }
 
+/// Converts the elements of a list one by one.
+fn each(
+    values: &mut Values,
+    list: ValueId,
+    mut convert: impl FnMut(&mut Values, ValueId) -> ValueId,
+) -> ValueId {
+    let mut elements = values.elements(list).to_vec();
+    elements.iter_mut().for_each(|element| *element = convert(values, *element));
+    if elements == values.elements(list) { list } else { values.intern_list(&elements) }
+}
+
 /// Whether all steps of a transaction begin with a function. In etcd's transactions they stand in lists of their own.
 fn has_steps(values: &Values, steps: ValueId) -> bool {
-    let begins = |step: &ValueId| {
-        values.list(*step).is_some_and(|step| step.first().is_some_and(|f| values.str(*f).is_some()))
-    };
+    let begins = |step: &ValueId| values.elements(*step).first().is_some_and(|f| values.str(*f).is_some());
     values.list(steps).is_some_and(|steps| steps.iter().all(begins))
 }
 
@@ -210,66 +168,31 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::{Operation, Outcome};
+    use crate::import::initial::tests::history;
 
     /// The operations `[function, argument, result]` after the conversion.
     fn unified(rows: Value) -> (Value, Option<Value>) {
-        let mut operations = Operations::default();
-        for (index, row) in (0..).zip(rows.as_array().unwrap()) {
-            operations.push(&Operation {
-                index,
-                f: row[0].as_str().unwrap().into(),
-                input: row[1].clone(),
-                output: row[2].clone(),
-                outcome: Outcome::Ok,
-                ..Operation::default()
-            });
-        }
+        let mut operations = history(&rows).operations;
         let example = unify_numbers(&mut operations);
         (operations.iter().map(|row| json!([row.f, row.input, row.output])).collect(), example)
     }
 
     #[test]
     fn texts_become_numbers_where_both_occur() {
-        for (rows, expected) in [
-            (
-                json!([["write", 6, null], ["read", null, "6"]]),
-                json!([["write", 6, null], ["read", null, 6]]),
-            ),
-            (
-                json!([["write", "6", null], ["read", null, 6]]),
-                json!([["write", 6, null], ["read", null, 6]]),
-            ),
-            (
-                json!([["write", 6, null], ["cas", ["6", 7], true]]),
-                json!([["write", 6, null], ["cas", [6, 7], true]]),
-            ),
-            (
-                json!([["add", 6, null], ["add", 7, null], ["read", null, "13"]]),
-                json!([["add", 6, null], ["add", 7, null], ["read", null, 13]]),
-            ),
-            (
-                json!([["add", 6, null], ["read", null, ["6"]]]),
-                json!([["add", 6, null], ["read", null, [6]]]),
-            ),
-            (
-                json!([["send", [0, 6], 1], ["poll", null, [["0", 1, "6"]]]]),
-                json!([["send", [0, 6], 1], ["poll", null, [[0, 1, 6]]]]),
-            ),
-            (
-                json!([["txn", [["send", 0, 6], ["poll"]], [1, [["0", 1, "6"]]]]]),
-                json!([["txn", [["send", 0, 6], ["poll"]], [1, [[0, 1, 6]]]]]),
-            ),
-            (
-                json!([
-                    ["txn", [["w", 1, 6]], [["w", 1, 6]]],
-                    ["txn", [["r", "1", null]], [["r", "1", "6"]]]
-                ]),
-                json!([["txn", [["w", 1, 6]], [["w", 1, 6]]], ["txn", [["r", 1, null]], [["r", 1, 6]]]]),
-            ),
+        for rows in [
+            json!([["write", 6, null], ["read", null, "6"]]),
+            json!([["write", "6", null], ["read", null, 6]]),
+            json!([["write", 6, null], ["cas", ["6", 7], true]]),
+            json!([["add", 6, null], ["add", 7, null], ["read", null, "13"]]),
+            json!([["add", 6, null], ["read", null, ["6"]]]),
+            json!([["send", [0, 6], 1], ["poll", null, [["0", 1, "6"]]]]),
+            json!([["txn", [["send", 0, 6], ["poll"]], [1, [["0", 1, "6"]]]]]),
+            json!([["txn", [["w", 1, 6]], [["w", 1, 6]]], ["txn", [["r", "1", null]], [["r", "1", "6"]]]]),
         ] {
+            let unquote = |text: String, number| text.replace(&format!("\"{number}\""), number);
+            let expected = ["0", "1", "6", "13"].into_iter().fold(rows.to_string(), unquote);
             let (found, example) = unified(rows);
-            assert_eq!(found, expected);
+            assert_eq!(found.to_string(), expected);
             assert!(example.is_some_and(|example| example.is_string()));
         }
     }

@@ -6,7 +6,7 @@ use super::assume_initial_state;
 use crate::{History, Nanos, Operation, Outcome};
 
 /// The history of the operations `[function, argument, result, key, outcome]`. Without an outcome they are `ok`.
-fn history(rows: &Value) -> History {
+pub(in crate::import) fn history(rows: &Value) -> History {
     let row = |(index, row): (u64, &Value)| Operation {
         index,
         f: row[0].as_str().unwrap().into(),

@@ -4,28 +4,22 @@
 //! have it: a value must be one that the key can have, and no register still has the expected value after a compare-and-set.
 
 use rustc_hash::FxHashSet;
-use serde_json::Value;
 
 use super::cells::boolean;
-use crate::import::CasResult;
+use crate::import::{CasResult, key_text};
 use crate::{NameId, Operations, Outcome, ValueId};
 
 /// Converts the results to `true` and `false`. Returns the possible meanings, if they differ for an operation; the first one is
 /// used unless another one is chosen.
 pub(in crate::import) fn interpret(operations: &mut Operations, chosen: Option<CasResult>) -> Vec<CasResult> {
     let Some(cas) = operations.names().find("cas") else { return Vec::new() };
-    let is_result = |at: &usize| {
-        operations.function(*at) == cas
-            && operations.outcome(*at) == Outcome::Ok
-            && !operations.output(*at).is_absent()
-    };
-    let results: Vec<usize> = (0..operations.len()).filter(is_result).collect();
+    let is_result = |at: &usize| operations.function(*at) == cas && !operations.output(*at).is_absent();
+    let results: Vec<usize> = operations.with_outcome(Outcome::Ok).filter(is_result).collect();
     let known = known_values(operations);
     let all = [CasResult::Matched, CasResult::Old, CasResult::New];
     let of = |meaning: CasResult| {
-        let matched: Option<Vec<bool>> =
-            results.iter().map(|at| matched(operations, *at, meaning, &known)).collect();
-        matched.map(|matched| (meaning, matched))
+        let matched = results.iter().map(|at| matched(operations, *at, meaning, &known));
+        Some((meaning, matched.collect::<Option<_>>()?))
     };
     let possible: Vec<(CasResult, Vec<bool>)> = all.into_iter().filter_map(of).collect();
     let meaning = possible.iter().find(|(meaning, _)| Some(*meaning) == chosen).or(possible.first());
@@ -45,25 +39,13 @@ fn matched(
     meaning: CasResult,
     known: &FxHashSet<(NameId, ValueId)>,
 ) -> Option<bool> {
-    let result = operations.output(at);
-    let of_values = || {
-        let is_value =
-            operations.values().bool(result).is_none() && known.contains(&(operations.key(at), result));
-        let &[expected, new] = operations.values().list(operations.input(at)).filter(|_| is_value)? else {
-            return None;
-        };
-        Some((result == expected, result == new))
-    };
-    match meaning {
-        CasResult::Matched => match operations.values().get(result)? {
-            Value::String(text) => boolean(&text),
-            Value::Bool(matched) => Some(matched),
-            other => boolean(&other.to_string()),
-        },
-        CasResult::Old => of_values().map(|(is_expected, _)| is_expected),
-        CasResult::New => {
-            of_values().filter(|(is_expected, is_new)| *is_new || !is_expected).map(|(_, is_new)| is_new)
-        }
+    let (values, result) = (operations.values(), operations.output(at));
+    match (meaning, values.elements(operations.input(at))) {
+        (CasResult::Matched, _) => values.bool(result).or_else(|| boolean(&key_text(values.get(result)?))),
+        _ if values.bool(result).is_some() || !known.contains(&(operations.key(at), result)) => None,
+        (CasResult::Old, &[expected, _]) => Some(result == expected),
+        (CasResult::New, &[expected, new]) if result == new || result != expected => Some(result == new),
+        _ => None,
     }
 }
 
@@ -71,16 +53,12 @@ fn matched(
 fn known_values(operations: &Operations) -> FxHashSet<(NameId, ValueId)> {
     let mut known = FxHashSet::default();
     for at in 0..operations.len() {
-        let key = operations.key(at);
-        let input = operations.input(at);
-        match operations.names().get(operations.function(at)) {
-            Some("cas") => {
-                let pair = operations.values().list(input).unwrap_or_default();
-                known.extend(pair.iter().map(|value| (key, *value)));
-            }
-            Some("read") => _ = known.insert((key, operations.output(at))),
-            _ => _ = known.insert((key, input)),
-        }
+        let values = match operations.function_name(at) {
+            "cas" => operations.values().elements(operations.input(at)),
+            "read" => &[operations.output(at)],
+            _ => &[operations.input(at)],
+        };
+        known.extend(values.iter().map(|value| (operations.key(at), *value)));
     }
     known
 }
