@@ -10,15 +10,14 @@
 //! If two processes each start an operation at the time at which an operation of the other ends, not all of these operations can
 //! be concurrent in a list. The result is then one of the orders that the times allow.
 
-use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Write};
 
+use rustc_hash::FxHashMap;
 use serde_json::Value;
 
-use crate::import::jepsen::{may_echo, observation};
-use crate::import::order::Ordered;
-use crate::import::record::Marks;
+use super::jepsen::{may_echo, observation};
+use super::order::Ordered;
+use super::record::Marks;
 use crate::{Event, EventKind, Nanos, Process};
 
 /// The maximum distance, in events, between the given order and the order of time.
@@ -30,9 +29,7 @@ pub const REORDER_WINDOW_EVENTS: usize = 1 << 16;
 /// See [`EdnWriter::append`].
 pub fn write_edn<W: Write>(events: impl IntoIterator<Item = Event>, output: W) -> io::Result<()> {
     let mut writer = EdnWriter::new(output);
-    for event in events {
-        writer.append(event)?;
-    }
+    events.into_iter().try_for_each(|event| writer.append(event))?;
     writer.finish()
 }
 
@@ -41,7 +38,7 @@ pub struct EdnWriter<W: Write> {
     output: BufWriter<W>,
     ordered: Ordered<Event>,
     /// The arguments of open operations.
-    arguments: BTreeMap<Process, Value>,
+    arguments: FxHashMap<Process, Value>,
     /// Whether the events have keys, according to the first one.
     is_keyed: Option<bool>,
     written: u64,
@@ -51,14 +48,8 @@ pub struct EdnWriter<W: Write> {
 impl<W: Write> EdnWriter<W> {
     /// Writes to `output`.
     pub fn new(output: W) -> Self {
-        Self {
-            output: BufWriter::new(output),
-            ordered: Ordered::default(),
-            arguments: BTreeMap::new(),
-            is_keyed: None,
-            written: 0,
-            last_time: Nanos(0),
-        }
+        let (output, ordered, arguments) = (BufWriter::new(output), Ordered::default(), FxHashMap::default());
+        Self { output, ordered, arguments, is_keyed: None, written: 0, last_time: Nanos(0) }
     }
 
     /// Adds the next event of the history.
@@ -67,23 +58,15 @@ impl<W: Write> EdnWriter<W> {
     /// When the output cannot be written, when only some events have a key, or when the event is earlier than one that was added
     /// more than [`REORDER_WINDOW_EVENTS`] events before.
     pub fn append(&mut self, event: Event) -> io::Result<()> {
-        let index = event.index;
-        let invalid = |reason: String| io::Error::new(io::ErrorKind::InvalidData, reason);
-        if *self.is_keyed.get_or_insert(event.key.is_some()) != event.key.is_some() {
-            return Err(invalid(format!("event {index}: either all events have a key or none")));
-        }
-        if event.time < self.last_time {
-            return Err(invalid(format!(
-                "event {index}: it is earlier than an event that precedes it by {REORDER_WINDOW_EVENTS} events"
-            )));
-        }
-        self.ordered.push(event.time, event.kind, event.process, event);
-        if self.ordered.len() > REORDER_WINDOW_EVENTS
-            && let Some(event) = self.ordered.pop()
-        {
-            self.write(event)?;
-        }
-        Ok(())
+        let reason = if *self.is_keyed.get_or_insert(event.key.is_some()) != event.key.is_some() {
+            "either all events have a key or none".to_owned()
+        } else if event.time < self.last_time {
+            format!("it is earlier than an event that precedes it by {REORDER_WINDOW_EVENTS} events")
+        } else {
+            self.ordered.push(event.time, event.kind, event.process, event);
+            return self.write_all_but(REORDER_WINDOW_EVENTS);
+        };
+        Err(io::Error::new(io::ErrorKind::InvalidData, format!("event {}: {reason}", event.index)))
     }
 
     /// Writes the remaining events and flushes the output.
@@ -91,134 +74,110 @@ impl<W: Write> EdnWriter<W> {
     /// # Errors
     /// When the output cannot be written.
     pub fn finish(mut self) -> io::Result<()> {
-        while let Some(event) = self.ordered.pop() {
-            self.write(event)?;
-        }
+        self.write_all_but(0)?;
         self.output.flush()
     }
 
-    fn write(&mut self, event: Event) -> io::Result<()> {
-        self.last_time = event.time;
-        let (kind, value, marks) = self.as_jepsen(&event);
-        let output = &mut self.output;
-        let (index, time, process) = (self.written, event.time.0, event.process);
-        write!(
-            output,
-            "{{:index {index}, :time {time}, :process {process}, :type :{}, :f ",
-            kind_name(kind)
-        )?;
-        write_name(output, &event.f)?;
-        output.write_all(b", :value ")?;
-        match &event.key {
-            Some(key) => {
-                output.write_all(b"[")?;
-                write_key(output, key)?;
-                output.write_all(b" ")?;
-                write_value(output, &value, event.f == "txn")?;
-                output.write_all(b"]")?;
-            }
-            None => write_value(output, &value, event.f == "txn")?,
+    /// Writes the earliest events until so many are left.
+    fn write_all_but(&mut self, left: usize) -> io::Result<()> {
+        while self.ordered.len() > left
+            && let Some(mut event) = self.ordered.pop()
+        {
+            (event.index, self.last_time) = (self.written, event.time);
+            self.written += 1;
+            let is_invocation = event.kind == EventKind::Invoke;
+            let mark = if is_invocation {
+                None
+            } else {
+                as_jepsen(self.arguments.remove(&event.process), &mut event)
+            };
+            write_event(&mut self.output, &event, mark)?;
+            self.arguments.extend(is_invocation.then_some((event.process, event.value)));
         }
-        if let Some(error) = &event.error {
-            output.write_all(b", :error ")?;
-            write_string(output, error)?;
-        }
-        if let Some(node) = &event.node {
-            output.write_all(b", :node ")?;
-            write_string(output, &node.0)?;
-        }
-        if let Some(intended) = event.intended {
-            write!(output, ", :intended {}", intended.0)?;
-        }
-        for (name, is_set) in [
-            ("final?", event.is_final),
-            ("mismatch", marks.is_mismatch),
-            ("observed", marks.is_observed),
-            ("repeated", marks.is_repeated),
-        ] {
-            if is_set {
-                write!(output, ", :{name} true")?;
-            }
-        }
-        if self.written == 0 {
-            write!(output, ", :independent {}", event.key.is_some())?;
-        }
-        self.written += 1;
-        output.write_all(b"}\n")
-    }
-
-    /// Type and value as Jepsen writes them, and the marks that are needed to import them without loss.
-    ///
-    /// In Jepsen, operations that failed or have an unknown outcome complete with their argument. Elle takes the writes of a
-    /// transaction from there.
-    fn as_jepsen<'a>(&mut self, event: &'a Event) -> (EventKind, Cow<'a, Value>, Marks) {
-        let own = Cow::Borrowed(&event.value);
-        if event.kind == EventKind::Invoke {
-            self.arguments.insert(event.process, event.value.clone());
-            return (event.kind, own, Marks::default());
-        }
-        let argument = self.arguments.remove(&event.process);
-        if event.kind == EventKind::Ok && !may_echo(&event.f) {
-            return (event.kind, own, Marks::default());
-        }
-        let echo = Cow::Owned(argument.clone().unwrap_or_default());
-        let is_compare = event.kind == EventKind::Ok && event.f == "cas";
-        let (kind, value, is_mismatch) = match &event.value {
-            Value::Bool(false) if is_compare => (EventKind::Fail, echo, true),
-            Value::Bool(true) if is_compare => (event.kind, echo, false),
-            Value::Null => (event.kind, echo, false),
-            _ => (event.kind, own.clone(), false),
-        };
-        let marks = Marks { is_mismatch, ..Marks::default() };
-        let read_back = observation(&event.f, kind, value.clone().into_owned(), argument.as_ref(), marks);
-        if read_back.0 == event.kind && read_back.1 == event.value {
-            return (kind, value, marks);
-        }
-        if event.value.is_null() {
-            return (kind, value, Marks { is_repeated: true, ..Marks::default() });
-        }
-        (event.kind, own, Marks { is_observed: true, ..Marks::default() })
+        Ok(())
     }
 }
 
-fn kind_name(kind: EventKind) -> &'static str {
-    match kind {
-        EventKind::Invoke => "invoke",
-        EventKind::Ok => "ok",
-        EventKind::Fail => "fail",
-        EventKind::Info => "info",
+/// Gives a completion the type and the value that Jepsen writes. Returns the mark that is needed to import it without loss.
+///
+/// In Jepsen, operations that failed or have an unknown outcome complete with their argument. Elle takes the writes of a
+/// transaction from there.
+fn as_jepsen(argument: Option<Value>, event: &mut Event) -> Option<&'static str> {
+    let Event { kind, f, value, .. } = event;
+    if *kind == EventKind::Ok && !may_echo(f) {
+        return None;
     }
+    let has_matched = value.as_bool().filter(|_| *kind == EventKind::Ok && f == "cas");
+    if has_matched == Some(false) {
+        (*kind, *value) = (EventKind::Fail, argument.unwrap_or_default());
+        return Some("mismatch");
+    }
+    let own = value.clone();
+    if own.is_null() || has_matched.is_some() {
+        *value = argument.clone().unwrap_or_default();
+    }
+    let (_, imported) = observation(f, *kind, value.clone(), argument.as_ref(), Marks::default());
+    (imported != own).then_some(if own.is_null() { "repeated" } else { "observed" })
+}
+
+fn write_event(output: &mut impl Write, event: &Event, mark: Option<&str>) -> io::Result<()> {
+    let Event { index, time: Nanos(time), process, kind, f, key, .. } = event;
+    write!(output, "{{:index {index}, :time {time}, :process {process}, :type :{}", kind.name())?;
+    write_name(output, ", :f ", f)?;
+    match key {
+        Some(key) if key.parse().is_ok_and(|number: i64| number.to_string() == *key) => {
+            write!(output, ", :value [{key}")?
+        }
+        Some(key) => write_string(output, ", :value [", key)?,
+        None => write!(output, ", :value")?,
+    }
+    write_value(output, " ", &event.value, if f == "txn" { Role::Transaction } else { Role::Other })?;
+    output.write_all(if key.is_some() { b"]" } else { b"" })?;
+    if let Some(error) = &event.error {
+        write_string(output, ", :error ", error)?;
+    }
+    if let Some(node) = &event.node {
+        write_string(output, ", :node ", &node.0)?;
+    }
+    if let Some(intended) = event.intended {
+        write!(output, ", :intended {}", intended.0)?;
+    }
+    for name in event.is_final.then_some("final?").into_iter().chain(mark) {
+        write!(output, ", :{name} true")?;
+    }
+    if *index == 0 {
+        write!(output, ", :independent {}", key.is_some())?;
+    }
+    output.write_all(b"}\n")
 }
 
 /// Writes a function as a keyword if possible, otherwise as a string.
-fn write_name(output: &mut impl Write, name: &str) -> io::Result<()> {
+fn write_name(output: &mut impl Write, before: &str, name: &str) -> io::Result<()> {
     let is_keyword = name.starts_with(|first: char| first.is_ascii_alphabetic())
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"*+!-_?.<>=".contains(&byte));
-    if is_keyword { write!(output, ":{name}") } else { write_string(output, name) }
+    if is_keyword { write!(output, "{before}:{name}") } else { write_string(output, before, name) }
 }
 
-/// Writes a key as a number if it is one.
-fn write_key(output: &mut impl Write, key: &str) -> io::Result<()> {
-    match key.parse::<i64>() {
-        Ok(number) if number.to_string() == key => output.write_all(key.as_bytes()),
-        _ => write_string(output, key),
-    }
+/// What a list stands for. A micro-operation `["append", 1, 2]` of a transaction is written as `[:append 1 2]`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Transaction,
+    Step,
+    Other,
 }
 
-/// Writes a value. A micro-operation `["append", 1, 2]` of a transaction is written as `[:append 1 2]`.
-fn write_value(output: &mut impl Write, value: &Value, is_transaction: bool) -> io::Result<()> {
+fn write_value(output: &mut impl Write, before: &str, value: &Value, role: Role) -> io::Result<()> {
+    output.write_all(before.as_bytes())?;
     match value {
         Value::Null => output.write_all(b"nil"),
-        Value::String(text) => write_string(output, text),
+        Value::String(text) => write_string(output, "", text),
         Value::Array(items) => {
             output.write_all(b"[")?;
+            let inner = if role == Role::Transaction { Role::Step } else { Role::Other };
             for (at, item) in items.iter().enumerate() {
-                output.write_all(if at > 0 { b" " } else { b"" })?;
-                match item.as_array().map(Vec::as_slice) {
-                    Some([Value::String(name), rest @ ..]) if is_transaction => {
-                        write_step(output, name, rest)?
-                    }
-                    _ => write_value(output, item, false)?,
+                match item {
+                    Value::String(name) if role == Role::Step && at == 0 => write_name(output, "", name)?,
+                    _ => write_value(output, if at > 0 { " " } else { "" }, item, inner)?,
                 }
             }
             output.write_all(b"]")
@@ -226,10 +185,8 @@ fn write_value(output: &mut impl Write, value: &Value, is_transaction: bool) -> 
         Value::Object(entries) => {
             output.write_all(b"{")?;
             for (at, (key, value)) in entries.iter().enumerate() {
-                output.write_all(if at > 0 { b", " } else { b"" })?;
-                write_string(output, key)?;
-                output.write_all(b" ")?;
-                write_value(output, value, false)?;
+                write_string(output, if at > 0 { ", " } else { "" }, key)?;
+                write_value(output, " ", value, Role::Other)?;
             }
             output.write_all(b"}")
         }
@@ -237,30 +194,17 @@ fn write_value(output: &mut impl Write, value: &Value, is_transaction: bool) -> 
     }
 }
 
-fn write_step(output: &mut impl Write, name: &str, rest: &[Value]) -> io::Result<()> {
-    output.write_all(b"[")?;
-    write_name(output, name)?;
-    for value in rest {
-        output.write_all(b" ")?;
-        write_value(output, value, false)?;
-    }
-    output.write_all(b"]")
-}
-
-fn write_string(output: &mut impl Write, text: &str) -> io::Result<()> {
+fn write_string(output: &mut impl Write, before: &str, text: &str) -> io::Result<()> {
+    output.write_all(before.as_bytes())?;
     output.write_all(b"\"")?;
-    let mut rest = text;
-    while let Some(at) = rest.find(|c: char| c == '"' || c == '\\' || c.is_control()) {
-        let (plain, special) = rest.split_at(at);
-        output.write_all(plain.as_bytes())?;
-        let mut characters = special.chars();
-        match characters.next() {
-            Some(quoted @ ('"' | '\\')) => write!(output, "\\{quoted}")?,
-            Some(control) => write!(output, "\\u{:04x}", u32::from(control))?,
-            None => {}
+    let mut start = 0;
+    for (at, special) in text.char_indices().filter(|(_, c)| matches!(c, '"' | '\\') || c.is_control()) {
+        match special {
+            '"' | '\\' => write!(output, "{}\\{special}", &text[start..at])?,
+            control => write!(output, "{}\\u{:04x}", &text[start..at], u32::from(control))?,
         }
-        rest = characters.as_str();
+        start = at + special.len_utf8();
     }
-    output.write_all(rest.as_bytes())?;
+    output.write_all(&text.as_bytes()[start..])?;
     output.write_all(b"\"")
 }

@@ -6,6 +6,8 @@
 
 use std::collections::BTreeMap;
 
+use rustc_hash::FxHashMap;
+
 use crate::{EventKind, Nanos, Process};
 
 /// The position of an event: its time, its rank among the events of that time, and the order of arrival.
@@ -15,18 +17,12 @@ type Position = (Nanos, u32, u64);
 const LAST: u32 = u32::MAX;
 
 /// A buffer that returns events in order.
-#[derive(Debug)]
+#[derive(Default)]
 pub(super) struct Ordered<T> {
     events: BTreeMap<Position, T>,
     /// The last event of each process: its position, and its rank if another event follows.
-    last: BTreeMap<Process, (Position, u32)>,
+    last: FxHashMap<Process, (Position, u32)>,
     arrived: u64,
-}
-
-impl<T> Default for Ordered<T> {
-    fn default() -> Self {
-        Self { events: BTreeMap::new(), last: BTreeMap::new(), arrived: 0 }
-    }
 }
 
 impl<T> Ordered<T> {
@@ -34,13 +30,13 @@ impl<T> Ordered<T> {
     pub(super) fn push(&mut self, time: Nanos, kind: EventKind, process: Process, event: T) {
         let is_invoke = kind == EventKind::Invoke;
         let before = self.last.get(&process).filter(|(position, _)| position.0 == time).copied();
-        let rank = match before {
-            Some((position, rank)) => {
-                self.move_up(position, rank);
-                rank.saturating_add(1)
-            }
-            None => u32::from(!is_invoke),
-        };
+        let rank = before.map_or(u32::from(!is_invoke), |(_, rank)| rank.saturating_add(1));
+        // A completion moves forward if an invocation of its process follows at the same time.
+        if let Some((position, rank)) = before
+            && let Some(event) = self.events.remove(&position)
+        {
+            self.events.insert((time, rank, position.2), event);
+        }
         let position = (time, if is_invoke { rank } else { LAST }, self.arrived);
         self.arrived += 1;
         self.last.insert(process, (position, rank));
@@ -54,13 +50,6 @@ impl<T> Ordered<T> {
 
     pub(super) fn len(&self) -> usize {
         self.events.len()
-    }
-
-    /// Moves a completion forward, because an invocation of its process follows at the same time.
-    fn move_up(&mut self, position: Position, rank: u32) {
-        if let Some(event) = self.events.remove(&position) {
-            self.events.insert((position.0, rank, position.2), event);
-        }
     }
 }
 
