@@ -3,16 +3,13 @@
 //! The functions determine the model. If several models have the same functions, the results decide: `add` and `read` are a set
 //! if reads return lists, and a counter if they return numbers. If it is still ambiguous, all candidates are returned.
 
-pub(in crate::import) mod closest;
-
-use std::collections::BTreeSet;
-
 use serde_json::Value;
 
+use super::jepsen::workloads::is_guarded_insert;
 use crate::{Event, EventKind, Operations, Outcome};
 
 /// The models and their functions. Some of them are checkers without a sequential model.
-pub(super) const MODELS: [(&str, &[&str]); 22] = [
+const MODELS: [(&str, &[&str]); 22] = [
     ("register", &["read", "write"]),
     ("cas-register", &["read", "write", "cas", "delete"]),
     ("versioned-register", &["read", "write", "cas"]),
@@ -38,22 +35,34 @@ pub(super) const MODELS: [(&str, &[&str]); 22] = [
     ("etcd", &["range", "txn", "lease-grant", "lease-revoke", "compact"]),
 ];
 
+/// Functions of the models, and their synonyms in other tools.
+const SYNONYMS: [(&str, &[&str]); 9] = [
+    ("read", &["get", "fetch", "load", "select", "lookup", "r"]),
+    ("write", &["put", "set", "store", "save", "update", "w"]),
+    ("cas", &["compare-and-set", "compare-and-swap", "compareandset", "compareandswap"]),
+    ("add", &["insert"]),
+    ("enqueue", &["send", "publish", "produce", "offer", "push"]),
+    ("dequeue", &["receive", "consume", "poll", "take", "pop"]),
+    ("acquire", &["lock"]),
+    ("release", &["unlock"]),
+    ("txn", &["transaction", "tx"]),
+];
+
 /// The maximum number of stored functions; more than any model has.
 const FUNCTIONS_LIMIT: usize = 16;
 
 /// The model that is determined by the functions alone.
 pub fn guess_model(functions: &[&str]) -> Option<&'static str> {
     let mut guess = ModelGuess::default();
-    for f in functions {
-        guess.function(f);
-    }
+    functions.iter().for_each(|f| guess.function(f));
     guess.model()
 }
 
 /// Finds the model from events, one by one.
 #[derive(Debug, Clone, Default)]
 pub struct ModelGuess {
-    functions: BTreeSet<String>,
+    /// In ascending order.
+    functions: Vec<String>,
     reads: Reads,
     /// A `write` returned a number, which is the version.
     has_write_versions: bool,
@@ -87,24 +96,16 @@ enum Reads {
 impl ModelGuess {
     /// Adds the next event.
     pub fn observe(&mut self, event: &Event) {
-        if !self.functions.contains(&event.f) {
-            self.function(&event.f);
-        }
-        if event.f == "txn" {
-            self.micro_operations(&event.value);
-        }
-        if event.kind != EventKind::Ok {
-            return;
-        }
+        self.function(&event.f);
+        let value = &event.value;
         match event.f.as_str() {
-            "read" => self.reads = self.reads.and(&event.value),
-            "write" if event.value.is_u64() => self.has_write_versions = true,
+            "txn" => self.micro_operations(value),
+            _ if event.kind != EventKind::Ok => {}
+            "read" => self.reads = self.reads.and(value),
+            "write" if value.is_u64() => self.has_write_versions = true,
             "write" => self.has_plain_writes = true,
-            "get" => self.has_other_values |= !event.value.is_null() && !event.value.is_string(),
-            "insert" => {
-                let is_one = |row: &Vec<Value>| row.len() == 2 && row[0].is_null() != row[1].is_null();
-                self.has_guarded_inserts |= event.key.is_some() && event.value.as_array().is_some_and(is_one);
-            }
+            "get" => self.has_other_values |= !value.is_null() && !value.is_string(),
+            "insert" => self.has_guarded_inserts |= event.key.is_some() && is_guarded_insert(value),
             _ => {}
         }
     }
@@ -120,7 +121,7 @@ impl ModelGuess {
     /// A message for a history that fits no model: its functions, and the closest model.
     pub fn advice(&self) -> String {
         let functions: Vec<&str> = self.functions.iter().map(String::as_str).collect();
-        closest::advice(&functions, |model| self.agrees(model))
+        advice(&functions, |model| self.agrees(model))
     }
 
     /// Adds the micro-operations of a transaction: `[["append", 1, 2], ["r", 1, [2]]]`.
@@ -138,71 +139,56 @@ impl ModelGuess {
 
     /// The model, if only one fits.
     pub fn model(&self) -> Option<&'static str> {
-        match self.candidates().as_slice() {
-            [only] => Some(only),
-            _ => None,
-        }
+        if let [only] = self.candidates()[..] { Some(only) } else { None }
     }
 
     /// All models that fit. Empty if no model has all functions, or there are no events.
     pub fn candidates(&self) -> Vec<&'static str> {
         let fits = |functions: &[&str]| self.functions.iter().all(|f| functions.contains(&f.as_str()));
-        let fitting: Vec<&str> = MODELS
-            .into_iter()
-            .filter(|(model, functions)| !self.functions.is_empty() && fits(functions) && self.agrees(model))
-            .map(|(model, _)| model)
-            .collect();
-        self.preferred(fitting)
+        let fitting = MODELS.iter().filter(|(model, functions)| fits(functions) && self.agrees(model));
+        let fitting: Vec<&str> = fitting.map(|(model, _)| *model).collect();
+        // Another candidate can be the usual choice.
+        let is_unusual = |model: &str| match model {
+            // Many models have the function `read`, so on its own it does not determine the model.
+            _ if self.functions == ["read"] => false,
+            "unordered-queue" => fitting.contains(&"queue"),
+            "cas-register" => fitting.contains(&"register"),
+            "versioned-register" => fitting.contains(&"cas-register") && self.reads != Reads::Versioned,
+            _ => false,
+        };
+        fitting.iter().copied().filter(|model| !self.functions.is_empty() && !is_unusual(model)).collect()
     }
 
     fn function(&mut self, f: &str) {
-        if self.functions.len() < FUNCTIONS_LIMIT {
-            self.functions.insert(f.to_owned());
+        if !self.has(f) && self.functions.len() < FUNCTIONS_LIMIT {
+            self.functions.insert(self.functions.partition_point(|known| known.as_str() < f), f.to_owned());
         }
+    }
+
+    fn has(&self, f: &str) -> bool {
+        self.functions.iter().any(|known| known == f)
     }
 
     /// Whether the model can have the observed results.
     fn agrees(&self, model: &str) -> bool {
+        let reads_versions = matches!(self.reads, Reads::None | Reads::Versioned);
         match model {
-            "set" | "append-list" => {
-                matches!(self.reads, Reads::None | Reads::Lists | Reads::Versioned)
-            }
+            "set" | "append-list" => reads_versions || self.reads == Reads::Lists,
             "counter" => matches!(self.reads, Reads::None | Reads::Numbers),
-            "versioned-register" => {
-                !self.has_plain_writes && matches!(self.reads, Reads::None | Reads::Versioned)
-            }
-            "register" | "cas-register" => !self.is_versioned(),
+            "versioned-register" => reads_versions && !self.has_plain_writes,
+            "register" | "cas-register" => !(reads_versions && self.has_write_versions),
             "list-append" => !self.has_writes && !self.has_other_reads,
             // Registers can hold lists.
             "rw-register" => !self.has_appends && (self.has_writes || !self.has_list_reads),
             "kv" => !self.has_other_values,
-            "total-queue" => self.functions.contains("drain"),
-            "bank" => self.functions.contains("transfer"),
-            "broadcast" => self.functions.contains("broadcast"),
-            "log" => self.functions.contains("send") || self.functions.contains("poll"),
-            "etcd" => self.functions.contains("range"),
-            "causal-reverse" => self.functions.contains("insert") && !self.has_guarded_inserts,
+            "total-queue" => self.has("drain"),
+            "bank" => self.has("transfer"),
+            "broadcast" => self.has("broadcast"),
+            "log" => self.has("send") || self.has("poll"),
+            "etcd" => self.has("range"),
+            "causal-reverse" => self.has("insert") && !self.has_guarded_inserts,
             _ => true,
         }
-    }
-
-    fn is_versioned(&self) -> bool {
-        self.has_write_versions && matches!(self.reads, Reads::None | Reads::Versioned)
-    }
-
-    /// Removes models for which another candidate is the usual choice.
-    fn preferred(&self, mut fitting: Vec<&'static str>) -> Vec<&'static str> {
-        let beats = |winner: &str, loser: &str| match (winner, loser) {
-            ("queue", "unordered-queue") => true,
-            ("register", "cas-register") => true,
-            ("register" | "cas-register", "versioned-register") => self.reads != Reads::Versioned,
-            _ => false,
-        };
-        let all = fitting.clone();
-        // Many models have the function `read`, so on its own it does not determine the model.
-        let only_reads = self.functions.len() == 1 && self.functions.contains("read");
-        fitting.retain(|loser| only_reads || !all.iter().any(|winner| beats(winner, loser)));
-        fitting
     }
 }
 
@@ -225,23 +211,35 @@ impl Reads {
     }
 }
 
+/// A message with the functions of a history, the closest model that fits the observed values, and how to rename functions for it.
+fn advice(functions: &[&str], fits: impl Fn(&str) -> bool) -> String {
+    let compared = MODELS.iter().filter(|(model, _)| fits(model)).map(|(model, names)| {
+        let (mut missing, mut renamed) = (Vec::new(), Vec::new());
+        for function in functions.iter().filter(|function| !names.contains(function)) {
+            let lower = function.to_lowercase();
+            match SYNONYMS.iter().find(|(name, others)| names.contains(name) && others.contains(&&*lower)) {
+                Some((name, _)) => renamed.push(format!("`{function}` to `{name}`")),
+                None => missing.push(*function),
+            }
+        }
+        (model, missing, renamed)
+    });
+    let closest = compared.min_by_key(|(_, missing, renamed)| (missing.len(), renamed.len()));
+    let listed = |names: &[&str]| Vec::from_iter(names.iter().map(|name| format!("`{name}`"))).join(", ");
+    let mut parts = vec![format!("its functions are {}", listed(functions))];
+    if let Some((model, missing, renamed)) = closest.filter(|(_, missing, _)| missing != functions) {
+        parts.push(format!("the closest model is `{model}`"));
+        parts.extend((!renamed.is_empty()).then(|| format!("rename {}", renamed.join(" and "))));
+        parts.extend((!missing.is_empty()).then(|| format!("it has no {}", listed(&missing))));
+    }
+    parts.join("; ")
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::*;
-
-    fn guess(functions: &[&str], observed: &[(&str, Value)]) -> ModelGuess {
-        let mut guess = ModelGuess::default();
-        let event = |kind, f: &str, value| Event { kind, f: f.to_owned(), value, ..Event::default() };
-        for f in functions {
-            guess.observe(&event(EventKind::Invoke, f, Value::Null));
-        }
-        for (f, value) in observed {
-            guess.observe(&event(EventKind::Ok, f, value.clone()));
-        }
-        guess
-    }
 
     #[test]
     fn functions_determine_the_model() {
@@ -257,48 +255,53 @@ mod tests {
     }
 
     #[test]
-    fn results_distinguish_set_and_counter() {
-        assert_eq!(guess(&["add"], &[("read", json!([1, 2, 3]))]).model(), Some("set"));
-        assert_eq!(guess(&["add"], &[("read", json!([5, 1]))]).model(), Some("set"));
-        assert_eq!(guess(&["add"], &[("read", json!(7))]).model(), Some("counter"));
-        assert_eq!(guess(&["add"], &[("read", json!(null))]).candidates(), ["set", "counter"]);
+    fn results_narrow_the_candidates() {
+        for (invoked, completed, expected) in [
+            ("add", json!([["read", [1, 2, 3]]]), "set"),
+            ("add", json!([["read", [5, 1]]]), "set"),
+            ("add", json!([["read", 7]]), "counter"),
+            ("add", json!([["read", null]]), "set counter"),
+            ("cas", json!([["write", 4], ["read", ["x", 4]], ["read", [null, 0]]]), "versioned-register"),
+            ("cas", json!([["read", [1, 4]]]), "cas-register versioned-register"),
+            ("cas", json!([["read", 3], ["write", 4]]), "cas-register"),
+            ("cas", json!([["write", null], ["read", [1, 4]]]), "cas-register"),
+            ("txn", json!([["txn", [["append", "x", 1]]]]), "list-append"),
+            ("txn", json!([["txn", [["r", "x", [1]]]]]), "list-append"),
+            ("txn", json!([["txn", [["w", "x", 1]]]]), "rw-register"),
+            ("txn", json!([["txn", [["w", "x", [1]], ["r", "x", [1]]]]]), "rw-register"),
+            ("txn", json!([["txn", [["r", "x", null]]]]), "list-append rw-register"),
+            ("append", json!([]), "kv append-list"),
+            ("cas", json!([]), "cas-register kv"),
+            ("read", json!([]), "register cas-register versioned-register set counter append-list"),
+            ("txn read", json!([]), ""),
+            ("", json!([]), ""),
+        ] {
+            let mut guess = ModelGuess::default();
+            invoked
+                .split_whitespace()
+                .for_each(|f| guess.observe(&Event { f: f.into(), ..Event::default() }));
+            for (f, value) in serde_json::from_value::<Vec<_>>(completed.clone()).unwrap() {
+                guess.observe(&Event { kind: EventKind::Ok, f, value, ..Event::default() });
+            }
+            assert_eq!(guess.candidates().join(" "), expected, "{invoked} {completed}");
+            assert_eq!(guess.model().is_some(), expected.split_whitespace().count() == 1);
+        }
     }
 
     #[test]
-    fn versioned_register_is_detected_by_the_versions_of_writes() {
-        let observed = [("write", json!(4)), ("read", json!(["x", 4])), ("read", json!([null, 0]))];
-        assert_eq!(guess(&["cas"], &observed).model(), Some("versioned-register"));
-        assert_eq!(
-            guess(&["cas"], &[("read", json!([1, 4]))]).candidates(),
-            ["cas-register", "versioned-register"]
-        );
-        assert_eq!(guess(&["cas"], &[("read", json!(3)), ("write", json!(4))]).model(), Some("cas-register"));
-        let pairs = [("write", json!(null)), ("read", json!([1, 4]))];
-        assert_eq!(guess(&["cas"], &pairs).model(), Some("cas-register"));
-    }
-
-    #[test]
-    fn micro_operations_distinguish_lists_and_registers() {
-        assert_eq!(guess(&[], &[("txn", json!([["append", "x", 1]]))]).model(), Some("list-append"));
-        assert_eq!(guess(&[], &[("txn", json!([["r", "x", [1]]]))]).model(), Some("list-append"));
-        assert_eq!(guess(&[], &[("txn", json!([["w", "x", 1]]))]).model(), Some("rw-register"));
-        assert_eq!(
-            guess(&[], &[("txn", json!([["w", "x", [1]], ["r", "x", [1]]]))]).model(),
-            Some("rw-register")
-        );
-        assert_eq!(
-            guess(&[], &[("txn", json!([["r", "x", null]]))]).candidates(),
-            ["list-append", "rw-register"]
-        );
-    }
-
-    #[test]
-    fn ambiguous_or_unknown_functions_do_not_determine_a_model() {
-        assert_eq!(guess(&["append"], &[]).candidates(), ["kv", "append-list"]);
-        assert_eq!(guess(&["cas"], &[]).candidates(), ["cas-register", "kv"]);
-        assert!(guess(&["read"], &[]).candidates().len() > 3);
-        assert_eq!(guess(&["read"], &[]).model(), None);
-        assert!(guess(&["txn", "read"], &[]).candidates().is_empty());
-        assert!(guess(&[], &[]).candidates().is_empty());
+    fn synonyms_of_functions_are_recognized() {
+        for (functions, expected) in [
+            (&["fetch", "store"][..], "`register`; rename `fetch` to `read` and `store` to `write`"),
+            (
+                &["get", "scan", "set"],
+                "`register`; rename `get` to `read` and `set` to `write`; it has no `scan`",
+            ),
+            (&["publish", "consume"], "`queue`; rename `publish` to `enqueue` and `consume` to `dequeue`"),
+            (&["lock", "unlock"], "`mutex`; rename `lock` to `acquire` and `unlock` to `release`"),
+        ] {
+            let found = advice(functions, |model| model != "kv" && model != "stack");
+            assert!(found.ends_with(&format!("the closest model is {expected}")), "{found}");
+        }
+        assert_eq!(advice(&["dance"], |_| true), "its functions are `dance`");
     }
 }
