@@ -1,7 +1,7 @@
 //! The line numbers of operations in a file. They are shown with operations, and replace missing timestamps.
 //!
 //! Events without timestamps have their numbers as times, and some tools write such numbers too. Printed as seconds they are
-//! meaningless, so [`LineAxis`] detects them and replaces them by line numbers.
+//! meaningless, so [`Times`] detects them and replaces them by line numbers.
 
 use std::path::PathBuf;
 
@@ -20,54 +20,42 @@ const MIN_STEP: Nanos = Nanos(1_000);
 pub(super) struct Times {
     /// Assigns times to events; `None` for formats that are already sorted.
     pub(super) timeline: Option<Timeline>,
-    pub(super) lines: LineAxis,
     /// The number of events.
     pub(super) events: u64,
-}
-
-impl Times {
-    /// The time of the next event.
-    pub(super) fn next(&mut self, event: Moment) -> Nanos {
-        let time = self.timeline.as_mut().map_or(event.time, |timeline| timeline.time_of(event));
-        self.lines.observe(time, event.line);
-        self.events += 1;
-        time
-    }
-}
-
-/// The times and lines of all events, unless the times are from a clock.
-#[derive(Debug, Default)]
-pub(super) struct LineAxis {
     is_clock: bool,
-    /// The number of events.
-    events: u64,
-    /// All distinct times in ascending order, with the line numbers that replace them.
+    /// All distinct times in ascending order, with the line numbers that replace them, unless they are from a clock.
     lines: Vec<(Nanos, Nanos)>,
     /// The number of earlier events on the current line.
     on_line: u64,
 }
 
-impl LineAxis {
-    /// Adds the next event of the file.
-    fn observe(&mut self, time: Nanos, line: u64) {
-        if self.is_clock {
-            return;
-        }
+impl Times {
+    pub(super) fn new(timeline: Option<Timeline>) -> Self {
+        Self { timeline, ..Self::default() }
+    }
+
+    /// The time of the next event.
+    pub(super) fn next(&mut self, event: Moment) -> Nanos {
+        let time = self.timeline.as_mut().map_or(event.time, |timeline| timeline.time_of(event));
         self.events += 1;
+        if !self.is_clock {
+            self.add_line(time, event.line);
+        }
+        time
+    }
+
+    fn add_line(&mut self, time: Nanos, line: u64) {
         let first = self.lines.first().map_or(time, |(first, _)| *first);
         let last = self.lines.last().copied();
         self.on_line =
             if last.is_some_and(|(_, last)| last.line() == Some(line)) { self.on_line + 1 } else { 0 };
         let position = Nanos::of_line(line, self.on_line);
         let is_ordered = last.is_none_or(|(last, before)| last <= time && Some(before) < position);
-        let Some(position) = position.filter(|_| is_ordered && (time - first).0 < MIN_STEP.0 * self.events)
-        else {
-            *self = Self { is_clock: true, ..Self::default() };
-            return;
-        };
-        // Events with equal times get the same position, so that they remain concurrent.
-        if last.is_none_or(|(last, _)| last < time) {
-            self.lines.push((time, position));
+        match position.filter(|_| is_ordered && (time - first).0 < MIN_STEP.0 * self.events) {
+            None => (self.is_clock, self.lines) = (true, Vec::new()),
+            // Events with equal times get the same position, so that they remain concurrent.
+            Some(_) if last.is_some_and(|(last, _)| last == time) => {}
+            Some(position) => self.lines.push((time, position)),
         }
     }
 

@@ -190,7 +190,7 @@ impl EventReader {
         };
         let (header, doubts) = (inner.header(format), Doubts::default());
         let timeline = Timeline::of_header(header.as_ref(), order.unwrap_or(Order::Lines));
-        let times = Times { timeline: (!inner.is_sorted()).then_some(timeline), ..Times::default() };
+        let times = Times::new((!inner.is_sorted()).then_some(timeline));
         Ok(Self { files, origin: (0, 1), header, format, inner, options, order, choices, doubts, times })
     }
 
@@ -440,7 +440,7 @@ impl EventReader {
     pub fn replace_missing_times(&self, history: &mut History) {
         // All transactions of sessions have the same time, because they are concurrent.
         if !matches!(self.format, Format::Plume | Format::Dbcop) {
-            self.times.lines.replace_times(&mut history.operations);
+            self.times.replace_times(&mut history.operations);
         }
     }
 }

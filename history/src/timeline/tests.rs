@@ -8,19 +8,10 @@ type Line = (u64, u32, EventKind);
 /// The times that are assigned to the lines of a file.
 fn placed(order: Order, lines: &[Line]) -> (Vec<u64>, Timeline) {
     let mut timeline = Timeline::new(order);
-    let mut place = |(at, line): (usize, &Line)| {
-        let mut event = Event {
-            index: at as u64,
-            time: Nanos(line.0),
-            kind: line.2,
-            process: Process(line.1),
-            ..Event::default()
-        };
-        timeline.place(&mut event, at as u64 + 1);
-        event.time.0
+    let place = |(&(time, process, kind), line): (&Line, u64)| {
+        timeline.time_of(Moment { time: Nanos(time), kind, process: Process(process), line }).0
     };
-    let times = lines.iter().enumerate().map(&mut place).collect();
-    (times, timeline)
+    (lines.iter().zip(1..).map(place).collect(), timeline)
 }
 
 fn found(lines: &[Line]) -> Found {
@@ -55,8 +46,7 @@ fn timestamps_of_a_run_remain_unchanged() {
     for (run, expected) in [("a-run", 3), ("", 8)] {
         header.run_id = run.into();
         let mut timeline = Timeline::of_header(Some(&header), Order::Lines);
-        let mut event: Event =
-            serde_json::from_str(r#"{"index":0,"time":7,"type":"invoke","process":1,"f":"read"}"#).unwrap();
+        let mut event = Event { time: Nanos(7), ..Event::default() };
         timeline.place(&mut event, 2);
         event.time = Nanos(3);
         timeline.place(&mut event, 3);
@@ -71,13 +61,9 @@ fn concatenated_logs_are_detected() {
     let one = client(0, late, 50, 1_000);
     let both = [client(1, late + 700, 50, 1_000), client(2, late + 60_000, 3, 5)].concat();
     assert_eq!(found(&[&one[..], &both].concat()), Found::Joined { line: 101, is_near_zero });
-    let busy: Vec<Line> = (0..60)
-        .flat_map(|at| [(late + at * 9, (at % 3) as u32, Invoke), (late + at * 9 + 5, (at % 3) as u32, Ok)])
-        .collect();
-    assert_eq!(
-        found(&[&busy[..], &client(7, late + 30, 4, 10)].concat()),
-        Found::Joined { line: 121, is_near_zero }
-    );
+    let busy: Vec<Line> = (0..60).flat_map(|at| client(at as u32 % 3, late + at * 9, 1, 6)).collect();
+    let joined = [busy, client(7, late + 30, 4, 10)].concat();
+    assert_eq!(found(&joined), Found::Joined { line: 121, is_near_zero });
     let near = [client(0, 500, 20, 100), client(1, 300, 20, 100)].concat();
     assert_eq!(found(&near), Found::Joined { line: 41, is_near_zero: true });
 }
@@ -115,13 +101,7 @@ fn operation_across_a_step_back_shows_a_single_log() {
 
 #[test]
 fn operations_written_at_completion_are_detected() {
-    let mut operations: Vec<(u64, u64, u32)> =
-        (0..30).map(|at| (1_000 + at * 10, 1_000 + at * 10 + 25, (at % 3) as u32)).collect();
-    operations.sort_by_key(|operation| operation.1);
-    let lines: Vec<Line> = operations
-        .iter()
-        .flat_map(|(call, ret, process)| [(*call, *process, Invoke), (*ret, *process, Ok)])
-        .collect();
+    let lines: Vec<Line> = (0..30).flat_map(|at| client(at as u32 % 3, 1_000 + at * 10, 1, 26)).collect();
     assert_eq!(found(&lines), Found::Whole { line: 3 });
 }
 

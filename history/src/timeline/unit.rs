@@ -18,10 +18,8 @@ pub enum Unit {
 impl Unit {
     /// The unit in which a time would be one since 1970, in the years around the present.
     pub fn since_1970(time: u64) -> Option<Self> {
-        SINCE_1970
-            .into_iter()
-            .find(|(_, per_second, _)| WALL_SECONDS.contains(&(time / per_second)))
-            .map(|(unit, ..)| unit)
+        let is_recent = |unit: &Self| WALL_SECONDS.contains(&(time / (Self::Seconds.nanos() / unit.nanos())));
+        [Self::Seconds, Self::Millis, Self::Micros].into_iter().find(is_recent)
     }
 
     /// Its length in nanoseconds.
@@ -46,10 +44,8 @@ impl fmt::Display for Unit {
 
 /// The seconds since 1970 from 2015 to 2035.
 const WALL_SECONDS: std::ops::Range<u64> = 1_420_000_000..2_052_000_000;
-/// For each unit, its number per second, and the maximum average number of units per event. Nanoseconds between events would
-/// exceed it.
-const SINCE_1970: [(Unit, u64, u64); 3] =
-    [(Unit::Seconds, 1, 1_000), (Unit::Millis, 1_000, 1_000), (Unit::Micros, 1_000_000, 10_000)];
+/// The maximum average number of units per event: of microseconds, and of longer units. Nanoseconds between events would exceed it.
+const UNITS_PER_EVENT: (u64, u64) = (10_000, 1_000);
 /// The minimum number of events for a decision by their density, if the clock does not count from 1970: with equal timestamps,
 /// which a counter does not have, and without.
 const MANY_EVENTS: (u64, u64) = (200, 1_000);
@@ -63,7 +59,7 @@ const NEAR_ZERO_NANOS: u64 = 60_000_000_000;
 /// Statistics of the timestamps of a file.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Span {
-    events: u64,
+    pub(super) events: u64,
     /// The number of timestamps that differ from the previous one.
     ticks: u64,
     /// The number of steps between timestamps that differ from the previous step. An event counter has none.
@@ -71,7 +67,11 @@ pub(super) struct Span {
     step: u64,
     first: u64,
     latest: u64,
-    previous: u64,
+    /// The time of the previous event.
+    pub(super) previous: u64,
+    /// Whether an event was later, and earlier, than the previous one.
+    pub(super) has_risen: bool,
+    pub(super) has_fallen: bool,
 }
 
 impl Span {
@@ -82,6 +82,8 @@ impl Span {
         let step = time.wrapping_sub(self.previous);
         self.ticks += u64::from(self.events == 0 || step != 0);
         self.step_changes += u64::from(self.events > 1 && step != self.step);
+        self.has_risen |= self.events > 0 && time > self.previous;
+        self.has_fallen |= time < self.previous;
         self.step = step;
         self.events += 1;
         self.latest = self.latest.max(time);
@@ -102,13 +104,9 @@ impl Span {
     }
 
     fn since_1970(&self) -> Option<Unit> {
-        let length = self.latest.saturating_sub(self.first);
-        let is_wall = |per_second: u64| WALL_SECONDS.contains(&(self.first / per_second));
-        let is_dense = |limit: u64| length < self.events.saturating_mul(limit);
-        SINCE_1970
-            .into_iter()
-            .find(|(_, per_second, limit)| is_wall(*per_second) && is_dense(*limit))
-            .map(|(unit, ..)| unit)
+        let unit = Unit::since_1970(self.first)?;
+        let limit = if unit == Unit::Micros { UNITS_PER_EVENT.0 } else { UNITS_PER_EVENT.1 };
+        (self.latest - self.first < self.events.saturating_mul(limit)).then_some(unit)
     }
 
     /// The unit, if the timestamps are those of a clock, and a recorder could not write so many events in that many nanoseconds.
@@ -134,33 +132,21 @@ mod tests {
 
     #[test]
     fn unit_is_detected_for_wall_clocks_and_for_dense_timestamps() {
-        let cases: [(Vec<u64>, Unit); 7] = [
-            ((0..20).map(|i| 1_700_000_000 + i / 4).collect(), Unit::Seconds),
-            ((0..20).map(|i| 1_700_000_000_000 + i * 7).collect(), Unit::Millis),
-            ((0..20).map(|i| 1_700_000_000_000_000 + i * 900).collect(), Unit::Micros),
-            ((0..10_000).map(|i| i / 700).collect(), Unit::Seconds),
-            ((0..10_000).map(|i| i / 3).collect(), Unit::Millis),
-            ((0..4_000).map(|i| i * 5 + i % 3).collect(), Unit::Millis),
-            (vec![1_700_000_000, 1_700_000_001], Unit::Seconds),
-        ];
-        for (times, unit) in cases {
-            assert_eq!(span(times.iter().copied()).unit(), Some(unit), "{:?}…", &times[..2]);
-        }
-    }
-
-    #[test]
-    fn unit_is_unknown_for_nanoseconds_and_counters() {
-        let cases: [Vec<u64>; 6] = [
-            (0..10_000).collect(),
-            (0..10_000).map(|i| i * 10).collect(),
-            (0..100).map(|i| i / 3).collect(),
-            vec![0; 1000],
-            (0..10_000).map(|i| 1_700_000_000_000_000_000 + i * 2_000).collect(),
-            (0..50).map(|i| 1_500_000_000 + i * 40_000).collect(),
-        ];
-        for times in cases {
-            assert_eq!(span(times.iter().copied()).unit(), None, "{:?}…", &times[..2]);
-        }
+        let unit = |events: u64, time: fn(u64) -> u64| span((0..events).map(time)).unit();
+        assert_eq!(unit(20, |i| 1_700_000_000 + i / 4), Some(Unit::Seconds));
+        assert_eq!(unit(20, |i| 1_700_000_000_000 + i * 7), Some(Unit::Millis));
+        assert_eq!(unit(20, |i| 1_700_000_000_000_000 + i * 900), Some(Unit::Micros));
+        assert_eq!(unit(10_000, |i| i / 700), Some(Unit::Seconds));
+        assert_eq!(unit(10_000, |i| i / 3), Some(Unit::Millis));
+        assert_eq!(unit(4_000, |i| i * 5 + i % 3), Some(Unit::Millis));
+        assert_eq!(unit(2, |i| 1_700_000_000 + i), Some(Unit::Seconds));
+        // Counters and nanoseconds.
+        assert_eq!(unit(10_000, |i| i), None);
+        assert_eq!(unit(10_000, |i| i * 10), None);
+        assert_eq!(unit(100, |i| i / 3), None);
+        assert_eq!(unit(1_000, |_| 0), None);
+        assert_eq!(unit(10_000, |i| 1_700_000_000_000_000_000 + i * 2_000), None);
+        assert_eq!(unit(50, |i| 1_500_000_000 + i * 40_000), None);
     }
 
     #[test]
