@@ -24,11 +24,7 @@ pub(crate) fn json<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Value, 
 /// Converts `1.0` to `1` in the whole value.
 pub(crate) fn write_whole_numbers(value: &mut Value) {
     match value {
-        Value::Number(number) if number.is_f64() => {
-            if let Some(whole) = number.as_f64().and_then(whole_number) {
-                *number = whole;
-            }
-        }
+        Value::Number(number) if number.is_f64() => *number = whole_if_exact(number.clone()),
         Value::Array(items) => items.iter_mut().for_each(write_whole_numbers),
         Value::Object(entries) => entries.values_mut().for_each(write_whole_numbers),
         _ => {}
@@ -39,8 +35,9 @@ pub(crate) fn write_whole_numbers(value: &mut Value) {
 const EXACT_LIMIT: f64 = (1_u64 << 53) as f64;
 
 /// Converts a number to an integer, if it is one and certainly has all digits.
-pub(crate) fn whole_number(float: f64) -> Option<Number> {
-    (float.fract() == 0.0 && float.abs() <= EXACT_LIMIT).then(|| Number::from(float as i64))
+pub(crate) fn whole_if_exact(number: Number) -> Number {
+    let is_exact = |float: &f64| number.is_f64() && float.fract() == 0.0 && float.abs() <= EXACT_LIMIT;
+    number.as_f64().filter(is_exact).map_or(number, |float| Number::from(float as i64))
 }
 
 /// Whether a value contains an integer that has lost digits.
@@ -122,9 +119,7 @@ fn first_difference<'a>(mut pairs: impl Iterator<Item = (&'a Value, &'a Value)>)
 
 /// Integers precede all other numbers. As floats, different large integers could be equal.
 fn order_of_numbers(a: &Number, b: &Number) -> Ordering {
-    let integer =
-        |number: &Number| number.as_i64().map(i128::from).or_else(|| number.as_u64().map(i128::from));
-    match (integer(a), integer(b)) {
+    match (a.as_i128(), b.as_i128()) {
         (Some(a), Some(b)) => a.cmp(&b),
         (None, None) => a.as_f64().unwrap_or_default().total_cmp(&b.as_f64().unwrap_or_default()),
         (a, b) => b.is_some().cmp(&a.is_some()),
@@ -258,20 +253,10 @@ mod tests {
 
     #[test]
     fn order_distinguishes_all_values() {
-        let mut values = vec![
-            json!({"a": 1}),
-            json!([2]),
-            json!([1, 2]),
-            json!("b"),
-            json!(1.5),
-            json!(u64::MAX),
-            json!(-1),
-            json!(true),
-            json!(null),
-            json!({"a": 0}),
-        ];
-        values.sort_by(order);
         let sorted = json!([null, true, -1, u64::MAX, 1.5, "b", [1, 2], [2], {"a": 0}, {"a": 1}]);
-        assert_eq!(Value::from(values), sorted);
+        let values = || sorted.as_array().unwrap().iter().enumerate();
+        for (at, a) in values() {
+            values().for_each(|(other, b)| assert_eq!(order(a, b), at.cmp(&other), "{a} {b}"));
+        }
     }
 }

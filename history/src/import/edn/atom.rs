@@ -49,73 +49,55 @@ fn number(text: &str, unsigned: &str) -> Option<Value> {
 }
 
 fn integer(text: &str) -> Value {
-    text.parse::<i64>()
-        .map(Value::from)
-        .or_else(|_| text.parse::<u64>().map(Value::from))
-        .unwrap_or_else(|_| text.into())
+    let number = text.parse::<i64>().map(Value::from).or_else(|_| text.parse::<u64>().map(Value::from));
+    number.unwrap_or_else(|_| text.into())
 }
 
 /// Resolves the escapes of a string.
 pub(super) fn unescape(text: &str) -> Result<String, String> {
-    let mut result = String::with_capacity(text.len());
-    let mut rest = text;
-    while let Some(at) = rest.find('\\') {
-        result.push_str(&rest[..at]);
-        let (escaped, length) = escape(&rest[at + 1..])?;
-        result.push(escaped);
-        rest = &rest[at + 1 + length..];
+    let (mut result, mut rest) = (String::with_capacity(text.len()), text);
+    while let Some((plain, escape)) = rest.split_once('\\') {
+        result.push_str(plain);
+        rest = escape.get(1..).unwrap_or_default();
+        result.push(match escape.chars().next().unwrap_or(' ') {
+            't' => '\t',
+            'r' => '\r',
+            'n' => '\n',
+            'b' => '\u{8}',
+            'f' => '\u{c}',
+            same @ ('\\' | '"') => same,
+            'u' => unicode(&mut rest).ok_or("a string has an invalid `\\u` escape")?,
+            other => return Err(format!("a string has the unknown escape `\\{other}`")),
+        });
     }
-    result.push_str(rest);
-    Ok(result)
+    Ok(result + rest)
 }
 
-/// The character of an escape, from the text after the backslash, and the length of the escape in bytes.
-fn escape(text: &str) -> Result<(char, usize), String> {
-    let escaped = match text.chars().next() {
-        Some('t') => '\t',
-        Some('r') => '\r',
-        Some('n') => '\n',
-        Some('b') => '\u{8}',
-        Some('f') => '\u{c}',
-        Some(same @ ('\\' | '"')) => same,
-        Some('u') => return unicode(&text[1..]).map(|(character, length)| (character, length + 1)),
-        other => return Err(format!("a string has the unknown escape `\\{}`", other.unwrap_or(' '))),
+/// Consumes the four digits after `\u`, or a surrogate pair.
+fn unicode(text: &mut &str) -> Option<char> {
+    let unit = |prefix| {
+        let (digits, rest) = text.strip_prefix(prefix)?.split_at_checked(4)?;
+        *text = rest;
+        u16::from_str_radix(digits, 16).ok().filter(|_| !digits.starts_with('+'))
     };
-    Ok((escaped, 1))
-}
-
-/// Reads the four digits after `\u`, or a surrogate pair.
-fn unicode(text: &str) -> Result<(char, usize), String> {
-    let invalid = || "a string has an invalid `\\u` escape".to_owned();
-    let unit = |text: &str| {
-        let digits = text.get(..4).filter(|digits| digits.bytes().all(|byte| byte.is_ascii_hexdigit()))?;
-        u16::from_str_radix(digits, 16).ok()
-    };
-    let first = unit(text).ok_or_else(invalid)?;
-    let second = text.get(4..6).filter(|next| *next == "\\u").and_then(|_| unit(&text[6..]));
-    let is_high = (0xd800..0xdc00).contains(&first);
-    let units = [first, second.filter(|_| is_high).unwrap_or_default()];
-    let character = char::decode_utf16(units).next().and_then(Result::ok).ok_or_else(invalid)?;
-    Ok((character, if is_high { 10 } else { 4 }))
+    // The second unit is only read after a high surrogate.
+    char::decode_utf16(["", "\\u"].into_iter().map_while(unit)).next()?.ok()
 }
 
 /// Reads the text after the backslash of a character.
 pub(super) fn character(text: &str) -> Result<String, String> {
-    let mut characters = text.chars();
-    if let (Some(only), None) = (characters.next(), characters.next()) {
-        return Ok(only.into());
-    }
     let named = match text {
+        _ if text.chars().count() == 1 => return Ok(text.into()),
         "newline" => '\n',
         "return" => '\r',
         "space" => ' ',
         "tab" => '\t',
         "backspace" => '\u{8}',
         "formfeed" => '\u{c}',
-        _ => match text.strip_prefix('u').filter(|digits| digits.len() == 4).map(unicode) {
-            Some(Ok((character, _))) => character,
-            _ => return Err(format!("unknown character `\\{}`", shortened(text))),
-        },
+        _ => {
+            let mut digits = text.strip_prefix('u').filter(|digits| digits.len() == 4).unwrap_or_default();
+            unicode(&mut digits).ok_or_else(|| format!("unknown character `\\{}`", shortened(text)))?
+        }
     };
     Ok(named.into())
 }
@@ -137,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_of_json_are_numbers() {
+    fn numbers_that_json_does_not_have_are_strings() {
         for (text, value) in [
             ("0", json!(0)),
             ("-7", json!(-7)),
@@ -151,43 +133,22 @@ mod tests {
             ("4/2", json!(2)),
             ("-6/3", json!(-2)),
             ("0/5", json!(0)),
+            ("18446744073709551616", json!("18446744073709551616")),
+            ("+99999999999999999999N", json!("99999999999999999999")),
+            ("+1/3", json!("1/3")),
+            ("-2/6", json!("-1/3")),
+            ("1.50M", json!("1.5M")),
+            ("5M", json!("5M")),
+            ("1e999", json!("Inf")),
+            ("-1e999", json!("-Inf")),
         ] {
             assert_eq!(atom(text), Ok(value), "{text}");
         }
     }
 
     #[test]
-    fn other_numbers_are_strings() {
-        for (text, value) in [
-            ("18446744073709551616", "18446744073709551616"),
-            ("+99999999999999999999N", "99999999999999999999"),
-            ("+1/3", "1/3"),
-            ("-2/6", "-1/3"),
-            ("1.50M", "1.5M"),
-            ("5M", "5M"),
-            ("1e999", "Inf"),
-            ("-1e999", "-Inf"),
-        ] {
-            assert_eq!(atom(text), Ok(json!(value)), "{text}");
-        }
-    }
-
-    #[test]
     fn invalid_numbers_are_errors() {
-        for text in [
-            "1a",
-            "012",
-            "1/",
-            "1/b",
-            "1/0",
-            "0x",
-            "0x+1",
-            "-0x1",
-            "1.2.3",
-            "+1_000",
-            "1.5MM",
-            "0xfffffffffffffffff",
-        ] {
+        for text in "1a 012 1/ 1/b 1/0 0x 0x+1 -0x1 1.2.3 +1_000 1.5MM 0xfffffffffffffffff".split(' ') {
             assert!(atom(text).is_err(), "{text}");
         }
     }

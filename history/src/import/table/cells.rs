@@ -6,7 +6,7 @@
 use serde_json::{Number, Value};
 
 use super::python;
-use crate::canonical::{is_rounded, whole_number, with_long_integers_as_text, write_whole_numbers};
+use crate::canonical::{is_rounded, whole_if_exact, with_long_integers_as_text, write_whole_numbers};
 use crate::import::edn::Forms;
 use crate::import::{is_digits, shortened};
 use crate::stop::Stop;
@@ -77,10 +77,9 @@ fn decimal(cell: &str) -> Option<Number> {
     if digits.contains(['e', 'E']) && !digits.contains(['.', '+', '-']) {
         return None;
     }
-    let is_integer = is_digits(digits);
-    let number: Number =
-        serde_json::from_str(text).ok().filter(|found: &Number| !(is_integer && found.is_f64()))?;
-    Some(number.as_f64().filter(|_| number.is_f64()).and_then(whole_number).unwrap_or(number))
+    let number =
+        serde_json::from_str(text).ok().filter(|found: &Number| !(is_digits(digits) && found.is_f64()))?;
+    Some(whole_if_exact(number))
 }
 
 /// `2,5`, as in languages with a decimal comma.

@@ -4,9 +4,8 @@
 
 use serde_json::{Map, Value};
 
-use crate::canonical::{order, whole_number};
-use crate::import::NESTING_LIMIT;
-use crate::import::key_text;
+use crate::canonical::{order, whole_if_exact};
+use crate::import::{NESTING_LIMIT, is_digits, key_text};
 
 /// The value of a whole text; `None` if it is not a literal.
 pub(super) fn literal(text: &str) -> Option<Value> {
@@ -23,9 +22,7 @@ impl Parser<'_> {
     /// Skips blanks, and `token` if it follows.
     fn eat(&mut self, token: char) -> bool {
         self.rest = self.rest.trim_ascii_start();
-        let rest = self.rest.strip_prefix(token);
-        self.rest = rest.unwrap_or(self.rest);
-        rest.is_some()
+        self.rest.strip_prefix(token).inspect(|rest| self.rest = rest).is_some()
     }
 
     fn value(&mut self, depth: usize) -> Option<Value> {
@@ -67,11 +64,7 @@ impl Parser<'_> {
             }
         }
         items.sort_unstable_by(order);
-        match (entries.is_empty(), items.is_empty()) {
-            (true, false) => Some(items.into()),
-            (_, true) => Some(entries.into()),
-            _ => None,
-        }
+        if items.is_empty() { Some(entries.into()) } else { entries.is_empty().then(|| items.into()) }
     }
 
     fn string(&mut self, quote: char) -> Option<Value> {
@@ -104,10 +97,8 @@ impl Parser<'_> {
             "False" => Some(false.into()),
             _ => {
                 let number: serde_json::Number = serde_json::from_str(word).ok()?;
-                let is_long =
-                    number.is_f64() && word.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
-                let whole = number.as_f64().filter(|_| number.is_f64()).and_then(whole_number);
-                Some(if is_long { word.into() } else { Value::Number(whole.unwrap_or(number)) })
+                let is_long = number.is_f64() && is_digits(word.trim_start_matches('-'));
+                Some(if is_long { word.into() } else { whole_if_exact(number).into() })
             }
         }
     }
