@@ -33,7 +33,12 @@ impl Merger {
     /// # Errors
     /// When the history has another workload, or its processes cannot be renumbered.
     pub fn add(&mut self, added: History) -> Result<u32, MergeError> {
-        self.take_header(&added)?;
+        if let Some(header) = added.header {
+            let first = self.history.header.get_or_insert_with(|| header.clone());
+            if first.workload != header.workload {
+                return Err(MergeError::OtherWorkload(header.workload, first.workload.clone()));
+            }
+        }
         let own: FxHashSet<Process> =
             (0..added.operations.len()).map(|at| added.operations.process(at)).collect();
         let shift = self.shift(&own)?;
@@ -52,20 +57,6 @@ impl Merger {
         self.history
     }
 
-    fn take_header(&mut self, added: &History) -> Result<(), MergeError> {
-        let Some(header) = &added.header else { return Ok(()) };
-        match &self.history.header {
-            Some(first) if first.workload != header.workload => {
-                Err(MergeError::OtherWorkload(header.workload.clone(), first.workload.clone()))
-            }
-            Some(_) => Ok(()),
-            None => {
-                self.history.header = Some(header.clone());
-                Ok(())
-            }
-        }
-    }
-
     fn shift(&self, own: &FxHashSet<Process>) -> Result<u32, MergeError> {
         if self.processes.is_disjoint(own) {
             return Ok(0);
@@ -80,17 +71,12 @@ impl Merger {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::operation::Pairing;
-    use crate::{Event, Header};
+    use crate::Header;
 
     fn history(processes: &[u32], workload: Option<&str>) -> History {
-        let mut pairing = Pairing::default();
-        for (at, process) in processes.iter().enumerate() {
-            let line =
-                format!(r#"{{"index":{at},"time":10,"type":"invoke","process":{process},"f":"read"}}"#);
-            pairing.push(serde_json::from_str::<Event>(&line).unwrap()).unwrap();
-        }
-        pairing.finish(workload.map(|workload| Header::linearizable(workload, "any")))
+        let row = |(index, process)| Operation { index, process, ..Operation::default() };
+        let header = workload.map(|workload| Header::linearizable(workload, "any"));
+        History { header, operations: (0..).zip(processes.iter().copied().map(Process)).map(row).collect() }
     }
 
     #[test]

@@ -82,10 +82,7 @@ impl Pairing {
         }
         self.start.get_or_insert(event.at.time);
         let completed = match event.at.kind {
-            EventKind::Invoke => {
-                self.invoke(event)?;
-                None
-            }
+            EventKind::Invoke => self.invoke(event).map(|()| None)?,
             EventKind::Ok => Some(self.complete(event, Outcome::Ok)?),
             EventKind::Fail => Some(self.complete(event, Outcome::Fail)?),
             EventKind::Info => Some(self.complete(event, Outcome::Info)?),
@@ -106,14 +103,8 @@ impl Pairing {
 
     /// The positions of operations without a completion, in ascending order.
     pub fn open(&self) -> Vec<usize> {
-        let mut open: Vec<usize> = self
-            .processes
-            .values()
-            .filter_map(|state| match state {
-                ProcessState::Open(at) => Some(*at),
-                ProcessState::Idle(_) | ProcessState::Retired => None,
-            })
-            .collect();
+        let position = |state: &_| if let ProcessState::Open(at) = state { Some(*at) } else { None };
+        let mut open: Vec<usize> = self.processes.values().filter_map(position).collect();
         open.sort_unstable();
         open
     }
@@ -152,15 +143,9 @@ impl Pairing {
         let at = match self.processes.get(&process) {
             Some(ProcessState::Open(at)) => *at,
             Some(ProcessState::Retired) => return Err(PairError::ReusedAfterInfo(process)),
-            state if self.accepts_lone_completions => {
-                let previous = match state {
-                    Some(ProcessState::Idle(end)) => Some(end.0.saturating_add(1)),
-                    _ => self.start.map(|start| start.0),
-                };
-                let call = Nanos(previous.unwrap_or(0).min(time.0));
-                return self.complete_alone(event, outcome, call);
-            }
-            _ => return Err(PairError::CompletionWithoutInvoke(process)),
+            _ if !self.accepts_lone_completions => return Err(PairError::CompletionWithoutInvoke(process)),
+            Some(&ProcessState::Idle(end)) => return self.complete_alone(event, outcome, end + Nanos(1)),
+            None => return self.complete_alone(event, outcome, self.start.unwrap_or_default()),
         };
         let operations = &self.operations;
         if operations.function(at) != event.f || operations.key(at) != event.key {
@@ -192,7 +177,7 @@ impl Pairing {
         let (input, output) = argument_and_result(f, event.value, outcome, self.operations.values())
             .ok_or_else(|| PairError::UnknownArgument(process, f.to_owned()))?;
         let at = self.operations.len();
-        let invoked = Moment { time: call, ..event.at };
+        let invoked = Moment { time: call.min(event.at.time), ..event.at };
         self.operations.push_invocation(&InternedEvent { at: invoked, value: input, ..*event });
         self.end(at, event, outcome, output);
         Ok(at)
