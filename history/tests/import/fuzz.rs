@@ -1,33 +1,15 @@
 //! Property tests of the readers: arbitrary and truncated files, and export followed by import.
 
 use std::fs;
-use std::io::Write;
 use std::path::Path;
 
 use history::operation::Pairing;
-use history::{
-    Event, EventKind, EventReader, Format, Nanos, NodeId, Process, ReadError, ReadOptions, read_history_as,
-    write_edn,
-};
+use history::{Event, EventKind, Format, Nanos, NodeId, Process, ReadError, read_history_as};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use serde_json::{Map, Value};
 
-use crate::{compressed, temporary};
-
-const SAMPLES: [&str; 11] = [
-    "own.jsonl",
-    "register.edn",
-    "list.edn",
-    "independent.edn",
-    "register.log",
-    "kv.txt",
-    "txn.json",
-    "mutex.json",
-    "etcd-deletes.json",
-    "events.csv",
-    "operations.csv",
-];
+use crate::{SAMPLES, compressed, error_of, exported, temporary};
 
 /// Further samples.
 const TEXTS: [(Format, &str); 8] = [
@@ -58,71 +40,52 @@ fn sample(name: &str) -> Vec<u8> {
 }
 
 /// Reads all events. There must be at most one for each byte, or an error with file and line.
-fn read_safely(path: &Path, bytes: usize, format: Option<Format>) -> Result<Vec<Event>, String> {
-    read_safely_with(path, bytes, ReadOptions { format, independent: None })
-}
-
-fn read_safely_with(path: &Path, bytes: usize, options: ReadOptions) -> Result<Vec<Event>, String> {
-    let named = |error: ReadError| {
-        match &error {
-            ReadError::Line { path: named, line, .. } => {
-                assert!(named == path && (1..=bytes as u64 + 1).contains(line), "{error}");
-            }
-            // The mutation changed the version in the header.
-            ReadError::TooNew { path: named, .. } => assert_eq!(named, path),
-            ReadError::Io { .. } => panic!("{error}"),
+fn read_safely(path: &Path, bytes: usize, format: Option<Format>, keys: Option<bool>) -> Option<Vec<Event>> {
+    let lines = 1..=bytes as u64 + 1;
+    match crate::read(path, format, keys) {
+        Ok((events, reader)) => {
+            assert!(events.len() <= bytes, "more events than bytes");
+            assert!(reader.truncation().is_none_or(|truncation| lines.contains(&truncation.line)));
+            Some(events)
         }
-        error.to_string()
-    };
-    let mut reader = EventReader::open_with(path, options).map_err(named)?;
-    let mut events = Vec::new();
-    while let Some(event) = reader.next_event().map_err(named)? {
-        events.push(event);
-        assert!(events.len() <= bytes, "more events than bytes");
+        Err(ReadError::Line { path: named, line, .. }) if named == path && lines.contains(&line) => None,
+        // The mutation changed the version in the header.
+        Err(ReadError::TooNew { path: named, .. }) if named == path => None,
+        Err(error) => panic!("{error}"),
     }
-    assert!(reader.truncation().is_none_or(|truncation| truncation.line <= bytes as u64 + 1));
-    Ok(events)
 }
 
-fn read_in_every_format(path: &Path, bytes: usize) {
+fn read_in_every_format(content: &[u8], bytes: usize) {
+    let path = temporary(content);
     for format in Format::ALL.map(Some).into_iter().chain([None]) {
-        let _: Result<_, _> = read_safely(path, bytes, format);
+        read_safely(&path, bytes, format, None);
     }
     // This must not panic either.
-    let _: Result<_, _> = read_history_as(path, None);
+    let _: Result<_, _> = read_history_as(&path, None);
 }
 
-/// A change of a valid file.
+/// A change at a position of a valid file.
 #[derive(Debug, Clone)]
 enum Mutation {
-    Replace(usize, u8),
-    Insert(usize, u8),
-    Delete(usize, usize),
-    Repeat(usize, usize),
+    Replace(u8),
+    Insert(u8),
+    Delete(usize),
+    Repeat(usize),
 }
 
-impl Mutation {
-    fn apply(&self, bytes: &mut Vec<u8>) {
-        let length = bytes.len().max(1);
-        let range = |at: usize, count: usize| (at % length, (at % length + count % 40).min(bytes.len()));
-        match *self {
-            Self::Replace(at, byte) => {
-                if let Some(old) = bytes.get_mut(at % length) {
-                    *old = byte;
-                }
-            }
-            Self::Insert(at, byte) => bytes.insert((at % length).min(bytes.len()), byte),
-            Self::Delete(at, count) => {
-                let (begin, end) = range(at, count);
-                bytes.drain(begin..end);
-            }
-            Self::Repeat(at, count) => {
-                let (begin, end) = range(at, count);
-                let copy = bytes[begin..end].to_vec();
-                bytes.splice(begin..begin, copy);
-            }
-        }
+fn mutated(mut bytes: Vec<u8>, mutations: Vec<(usize, Mutation)>) -> Vec<u8> {
+    for (at, mutation) in mutations {
+        let at = at % bytes.len().max(1);
+        let range = |count: usize| at..bytes.len().min(at + count);
+        let (removed, added) = match mutation {
+            Mutation::Replace(byte) => (range(1), vec![byte]),
+            Mutation::Insert(byte) => (range(0), vec![byte]),
+            Mutation::Delete(count) => (range(count), Vec::new()),
+            Mutation::Repeat(count) => (range(0), bytes[range(count)].to_vec()),
+        };
+        bytes.splice(removed, added);
     }
+    bytes
 }
 
 /// Bytes with a meaning in one of the formats are more likely than others.
@@ -130,13 +93,11 @@ fn syntax_byte() -> impl Strategy<Value = u8> {
     prop_oneof![prop::sample::select(&b"{}[]()\"\\#_:;,/-+0 \n\tNMe.x\xff"[..]), any::<u8>()]
 }
 
-fn mutation() -> impl Strategy<Value = Mutation> {
-    prop_oneof![
-        (any::<usize>(), syntax_byte()).prop_map(|(at, byte)| Mutation::Replace(at, byte)),
-        (any::<usize>(), syntax_byte()).prop_map(|(at, byte)| Mutation::Insert(at, byte)),
-        (any::<usize>(), any::<usize>()).prop_map(|(at, count)| Mutation::Delete(at, count)),
-        (any::<usize>(), any::<usize>()).prop_map(|(at, count)| Mutation::Repeat(at, count)),
-    ]
+fn mutation() -> impl Strategy<Value = (usize, Mutation)> {
+    (any::<usize>(), syntax_byte(), 0..40_usize, 0..4_usize).prop_map(|(at, byte, count, kind)| {
+        use Mutation::*;
+        (at, [Replace(byte), Insert(byte), Delete(count), Repeat(count)][kind].clone())
+    })
 }
 
 proptest! {
@@ -144,8 +105,7 @@ proptest! {
 
     #[test]
     fn arbitrary_text_gives_events_or_an_error_with_file_and_line(bytes in vec(syntax_byte(), 0..200)) {
-        let (_directory, path) = temporary(&bytes);
-        read_in_every_format(&path, bytes.len());
+        read_in_every_format(&bytes, bytes.len());
     }
 
     #[test]
@@ -154,24 +114,20 @@ proptest! {
         mutations in vec(mutation(), 1..6),
     ) {
         let text = at.checked_sub(SAMPLES.len()).map(|at| TEXTS[at].1.as_bytes().to_vec());
-        let mut bytes = text.unwrap_or_else(|| sample(SAMPLES[at]));
-        mutations.iter().for_each(|mutation| mutation.apply(&mut bytes));
-        let (_directory, path) = temporary(&bytes);
-        read_in_every_format(&path, bytes.len());
+        let bytes = mutated(text.unwrap_or_else(|| sample(SAMPLES[at].0)), mutations);
+        read_in_every_format(&bytes, bytes.len());
     }
 
     #[test]
     fn mutated_gzip_files_give_events_or_an_error_with_file_and_line(
-        name in prop::sample::select(&SAMPLES[..]),
+        (name, _) in prop::sample::select(&SAMPLES[..]),
         mutations in vec(mutation(), 1..4),
     ) {
         let plain = sample(name);
-        let mut bytes = compressed(&plain);
-        mutations.iter().for_each(|mutation| mutation.apply(&mut bytes));
-        let (_directory, path) = temporary(&bytes);
+        let bytes = mutated(compressed(&plain), mutations);
         // A repeated part of a gzip file can expand to more text than the sample had.
         let limit = (plain.len() + bytes.len()) * 64;
-        read_in_every_format(&path, limit);
+        read_in_every_format(&bytes, limit);
     }
 
     #[test]
@@ -196,61 +152,36 @@ fn cases(default: u32) -> u32 {
     std::env::var("SHAKEDOWN_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(default)
 }
 
-/// The options for a truncated sample, whose format cannot always be detected.
-fn options_of(name: &str, format: Format) -> ReadOptions {
-    ReadOptions { format: Some(format), independent: Some(name == "independent.edn") }
-}
-
 #[test]
 fn texts_are_detected_and_read() {
     for (format, text) in TEXTS {
-        let (_directory, path) = temporary(text);
+        let path = temporary(text);
         assert_eq!(Format::detect(&path).unwrap(), format, "{text}");
-        assert!(read_safely(&path, text.len(), None).unwrap().len() >= 2, "{text}");
+        assert!(read_safely(&path, text.len(), None, None).unwrap().len() >= 2, "{text}");
     }
 }
 
 #[test]
 fn truncated_file_has_the_first_events_or_an_error_with_file_and_line() {
-    for name in SAMPLES {
-        let bytes = sample(name);
-        let (_directory, path) = temporary(&bytes);
-        let format = Format::detect(&path).unwrap();
-        let whole = read_safely(&path, bytes.len(), None).unwrap();
-        for length in 0..bytes.len() {
-            fs::write(&path, &bytes[..length]).unwrap();
-            match read_safely_with(&path, length, options_of(name, format)) {
-                // The last value of a log or a table may be incomplete.
-                Ok(events) if matches!(format, Format::JepsenLog | Format::Csv) => {
-                    let before = events.len().saturating_sub(1);
-                    assert_eq!(events[..before], whole[..before], "{name} {length}");
-                }
-                Ok(events) => assert_eq!(events, whole[..events.len()], "{name} {length}"),
-                Err(message) => {
-                    let is_whole = matches!(format, Format::EtcdOperations | Format::Csv);
-                    assert!(is_whole, "{name} {length}: {message}");
-                }
-            }
-            if let Ok(events) = read_safely(&path, length, None) {
-                assert!(events.len() <= whole.len(), "{name} {length}");
-            }
+    for (name, format) in SAMPLES {
+        // Format and keys of a truncated sample cannot always be detected.
+        let read =
+            |path: &Path, bytes| read_safely(path, bytes, Some(format), Some(name == "independent.edn"));
+        let (plain, packed) = (sample(name), compressed(&sample(name)));
+        let whole = crate::events(&temporary(&packed));
+        for length in 0..plain.len() {
+            let path = temporary(&plain[..length]);
+            let may_fail = matches!(format, Format::EtcdOperations | Format::Csv);
+            let mut events = read(&path, length).or(may_fail.then(Vec::new)).expect(name);
+            // The last value of a log or a table may be incomplete.
+            events.pop_if(|_| matches!(format, Format::JepsenLog | Format::Csv));
+            assert_eq!(events, whole[..events.len()], "{name} {length}");
+            let detected = read_safely(&path, length, None, None).unwrap_or_default();
+            assert!(detected.len() <= whole.len(), "{name} {length}");
         }
-    }
-}
-
-#[test]
-fn truncated_gzip_file_has_the_first_events_or_an_error_with_file_and_line() {
-    for name in SAMPLES {
-        let plain = sample(name);
-        let bytes = compressed(&plain);
-        let (_directory, path) = temporary(&bytes);
-        let format = Format::detect(&path).unwrap();
-        let whole = read_safely(&path, plain.len(), None).unwrap();
-        for length in 2..bytes.len() {
-            fs::write(&path, &bytes[..length]).unwrap();
-            if let Ok(events) = read_safely_with(&path, plain.len(), options_of(name, format)) {
-                assert_eq!(events, whole[..events.len()], "{name} {length}");
-            }
+        for length in 2..packed.len() {
+            let events = read(&temporary(&packed[..length]), plain.len()).unwrap_or_default();
+            assert_eq!(events, whole[..events.len()], "{name} {length}, compressed");
         }
     }
 }
@@ -258,18 +189,9 @@ fn truncated_gzip_file_has_the_first_events_or_an_error_with_file_and_line() {
 #[test]
 fn sizes_are_limited() {
     let is_rejected = |start: &str, repeated: &str, count: usize, format: Format, reason: &str| {
-        let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-        encoder.write_all(start.as_bytes()).unwrap();
-        let chunk = repeated.repeat(1024);
-        for _ in 0..count / 1024 + 1 {
-            encoder.write_all(chunk.as_bytes()).unwrap();
-        }
-        let (_directory, path) = temporary(encoder.finish().unwrap());
-        let message = read_history_as(&path, Some(format)).unwrap_err().to_string();
-        assert!(
-            message.starts_with(&format!("{}:", path.display())) && message.contains(reason),
-            "{message}"
-        );
+        let members = compressed(repeated.repeat(1 << 16).as_bytes()).repeat((count >> 16) + 1);
+        let message = error_of([compressed(start.as_bytes()), members].concat(), format);
+        assert!(message.contains(reason), "{message}");
     };
     let bytes = usize::try_from(history::import::FORM_LIMIT_BYTES).unwrap();
     let values = usize::try_from(history::import::FORM_LIMIT_VALUES).unwrap();
@@ -281,23 +203,6 @@ fn sizes_are_limited() {
     is_rejected("{\"a\":\"", "x", bytes, Format::ElleJson, "longer than");
     is_rejected("{\"a\":", "[", 1024, Format::ElleJson, "nested deeper");
     is_rejected("INFO  jepsen.util - 0\t:invoke\t:write\t", "x", bytes, Format::JepsenLog, "longer than");
-}
-
-// Histories.
-
-/// A step of a simulated recorder.
-#[derive(Debug, Clone)]
-struct Step {
-    process: usize,
-    f: usize,
-    outcome: EventKind,
-    advance: u64,
-    key: String,
-    values: [Value; 2],
-    node: Option<String>,
-    error: Option<String>,
-    intended: Option<u64>,
-    is_final: bool,
 }
 
 const FUNCTIONS: [&str; 10] =
@@ -331,73 +236,47 @@ fn json() -> impl Strategy<Value = Value> {
 }
 
 prop_compose! {
+    /// A step of a simulated recorder: a completion, whose time is that since the previous event.
     fn step(advance: std::ops::Range<u64>)(
-        (process, f) in (0..4_usize, 0..FUNCTIONS.len()),
-        outcome in prop::sample::select(&[EventKind::Ok, EventKind::Ok, EventKind::Fail, EventKind::Info][..]),
-        advance in advance,
+        (process, time) in ((0..4_u32).prop_map(Process), advance.prop_map(Nanos)),
+        f in prop::sample::select(&FUNCTIONS[..]),
+        kind in prop::sample::select(&[EventKind::Ok, EventKind::Ok, EventKind::Fail, EventKind::Info][..]),
         key in prop_oneof![(-3..4_i64).prop_map(|key| key.to_string()), any::<String>()],
-        values in [json(), json()],
+        value in json(),
         [node, error] in [(); 2].map(|()| prop::option::weighted(0.1, any::<String>())),
-        intended in prop::option::weighted(0.1, any::<u64>()),
+        intended in prop::option::weighted(0.1, any::<u64>().prop_map(Nanos)),
         is_final in prop::bool::weighted(0.1),
-    ) -> Step {
-        Step { process, f, outcome, advance, key, values, node, error, intended, is_final }
+    ) -> Event {
+        let (node, f, key) = (node.map(NodeId), f.into(), Some(key));
+        Event { index: 0, time, kind, process, node, f, key, value, intended, is_final, error }
     }
 }
 
 /// A well-formed history; `advance` is the time between events.
 fn history(advance: std::ops::Range<u64>) -> impl Strategy<Value = Vec<Event>> {
-    (any::<bool>(), vec(step(advance), 1..30)).prop_map(|(is_keyed, steps)| recorded(is_keyed, &steps))
+    (any::<bool>(), vec(step(advance), 1..30)).prop_map(|(is_keyed, steps)| recorded(is_keyed, steps))
 }
 
-fn recorded(is_keyed: bool, steps: &[Step]) -> Vec<Event> {
-    let mut processes: Vec<u32> = (0..4).collect();
-    let mut open: [Option<Event>; 4] = [const { None }; 4];
-    let mut events: Vec<Event> = Vec::new();
-    let mut now = 1;
-    for step in steps {
-        now += step.advance;
-        let event = match open[step.process].take() {
-            None => {
-                let event = Event {
-                    index: 0,
-                    time: Nanos(now),
-                    kind: EventKind::Invoke,
-                    process: Process(processes[step.process]),
-                    node: step.node.clone().map(NodeId),
-                    f: FUNCTIONS[step.f].into(),
-                    key: is_keyed.then(|| step.key.clone()),
-                    value: step.values[0].clone(),
-                    intended: step.intended.map(Nanos),
-                    is_final: step.is_final,
-                    error: None,
-                };
-                open[step.process] = Some(event.clone());
-                event
-            }
-            Some(invoked) => {
-                if step.outcome == EventKind::Info {
-                    processes[step.process] += 4;
-                }
-                // Repeated arguments and mismatches are the difficult cases of the export.
-                let value = match step.advance % 3 {
-                    0 => invoked.value.clone(),
-                    1 => Value::Null,
-                    _ => step.values[1].clone(),
-                };
-                Event { time: Nanos(now), kind: step.outcome, value, error: step.error.clone(), ..invoked }
-            }
+/// A step becomes an invocation if its client has no open operation.
+fn recorded(is_keyed: bool, steps: Vec<Event>) -> Vec<Event> {
+    let (mut clients, mut time) = ([0, 1, 2, 3].map(|number| (Process(number), None)), Nanos(1));
+    let record = |(index, step): (u64, Event)| {
+        time = time + step.time;
+        let (process, open) = &mut clients[step.process.0 as usize];
+        let Some(invoked): Option<Event> = open.take() else {
+            let (kind, process, key) = (EventKind::Invoke, *process, step.key.filter(|_| is_keyed));
+            return open.insert(Event { index, time, kind, process, key, error: None, ..step }).clone();
         };
-        events.push(Event { index: events.len() as u64, ..event });
-    }
-    events
+        process.0 += if step.kind == EventKind::Info { 4 } else { 0 };
+        // Repeated arguments and mismatches are the difficult cases of the export.
+        let value = [invoked.value, Value::Null, step.value][step.time.0 as usize % 3].take();
+        Event { index, time, kind: step.kind, value, error: step.error, ..invoked }
+    };
+    (0..).zip(steps).map(record).collect()
 }
 
 fn through_edn(events: &[Event]) -> Vec<Event> {
-    let mut text = Vec::new();
-    write_edn(events.iter().cloned(), &mut text).unwrap();
-    let (_directory, path) = temporary(&text);
-    read_safely(&path, text.len(), Some(Format::Edn)).unwrap()
+    crate::read(&temporary(exported(events)), Some(Format::Edn), None).unwrap().0
 }
 
 /// The events of each process in order, without indices.

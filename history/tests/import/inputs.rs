@@ -3,12 +3,10 @@
 use std::fs;
 use std::io::Write;
 
-use history::{
-    Event, EventReader, Format, History, HistoryReader, ReadError, Truncation, read_history, read_history_as,
-};
+use history::{Event, Format, History, HistoryReader, ReadError, Truncation, read_history, read_history_as};
 use proptest::{collection::vec, prelude::*, sample::select};
 
-use crate::{compressed, temporary};
+use crate::{compressed, temporary, without_path};
 
 const EVENTS: &str = r#"{"index":0,"time":10,"type":"invoke","process":0,"f":"write","value":"é𝄞"}
 {"index":1,"time":20,"type":"ok","process":0,"f":"write"}
@@ -18,13 +16,8 @@ const EVENTS: &str = r#"{"index":0,"time":10,"type":"invoke","process":0,"f":"wr
 
 /// The events of a file with this content, and its truncation.
 fn read(bytes: &[u8]) -> Result<(Vec<Event>, Option<Truncation>), String> {
-    let (_directory, path) = temporary(bytes);
-    let named = |error: ReadError| error.to_string().replace(path.to_str().unwrap(), "h");
-    let mut reader = EventReader::open(&path, None).map_err(named)?;
-    let mut events = Vec::new();
-    while let Some(event) = reader.next_event().map_err(named)? {
-        events.push(event);
-    }
+    let path = temporary(bytes);
+    let (events, reader) = crate::read(&path, None, None).map_err(|error| without_path(&path, error))?;
     Ok((events, reader.truncation().cloned()))
 }
 
@@ -57,10 +50,7 @@ fn damaged_gzip_file_is_an_error() {
         let mut damaged = bytes.clone();
         damaged[bit / 8] ^= 1 << (bit % 8);
         match read(&damaged) {
-            Err(error) => assert!(
-                error.starts_with("h:") && error.contains("the gzip file is damaged"),
-                "{bit}: {error}"
-            ),
+            Err(error) => assert!(error.contains("the gzip file is damaged"), "{bit}: {error}"),
             // This is a padding bit in the last byte of the data.
             Ok(found) => assert_eq!(found, (whole(), None), "{bit}"),
         }
@@ -72,7 +62,7 @@ fn damage_is_detected_when_a_history_is_read() {
     let mut bytes = compressed(EVENTS.as_bytes());
     let checksum = bytes.len() - 8;
     bytes[checksum] ^= 1;
-    let (_directory, path) = temporary(&bytes);
+    let path = temporary(&bytes);
     let message = read_history(&path).unwrap_err().to_string();
     assert!(message.contains("checksum") && message.contains("copy it again"), "{message}");
 }
@@ -140,16 +130,16 @@ fn error_names_the_unsupported_encoding() {
         (broken, "not UTF-16"),
     ] {
         let message = read(&bytes).unwrap_err();
-        assert!(message.starts_with("h:1: ") && message.contains(named), "{message}");
+        assert!(message.starts_with("1: ") && message.contains(named), "{message}");
     }
 }
 
 #[test]
 fn growing_file_may_have_a_byte_order_mark() {
     let bytes = utf16(EVENTS, u16::to_le_bytes);
-    let (_directory, path) = temporary(&bytes[..1]);
+    let path = temporary(&bytes[..1]);
     // Appends a few bytes whenever the reader is at the end of the file.
-    let (mut written, growing) = (1, path.clone());
+    let (mut written, growing) = (1, path.to_path_buf());
     let wait = move || {
         let next = bytes.len().min(written + 7);
         let mut file = fs::OpenOptions::new().append(true).open(&growing).unwrap();
@@ -170,7 +160,7 @@ fn error_for_python_dicts_explains_the_conversion() {
         [format!("{dict}\n"), format!("[{dict}, {dict}]"), format!("{quoted}\n"), format!("[{quoted}]")]
     {
         let message = read(text.as_bytes()).unwrap_err();
-        assert!(message.starts_with("h:1: ") && message.contains("json.dumps(event)"), "{text}: {message}");
+        assert!(message.starts_with("1: ") && message.contains("json.dumps(event)"), "{text}: {message}");
     }
     let other = read(b"{\"index\":0,\"time\":1,\"type\":\"invoke\",\"process\":0,\"f\":\"read\",\"error\":\"a: None\",\"x\":1}\n");
     assert!(!other.is_err_and(|message| message.contains("json.dumps")));
@@ -179,20 +169,8 @@ fn error_for_python_dicts_explains_the_conversion() {
 /// A line without its index, and whether its time goes on.
 fn line() -> impl Strategy<Value = String> {
     let kind = select(vec!["invoke", "ok", "ok", "fail", "info"]);
-    let values = [
-        "1",
-        "-7",
-        "null",
-        "true",
-        "\"a\"",
-        "[1, [\"é\"]]",
-        "12345678901",
-        "1.0",
-        "{\"a\":1}",
-        "\"\\n\"",
-        "-0",
-        "01",
-    ];
+    let plain = ["1", "-7", "null", "true", "\"a\"", "[1, [\"é\"]]", "12345678901"];
+    let values = [&plain[..], &["1.0", "{\"a\":1}", "\"\\n\"", "-0", "01"]].concat();
     let rest = [
         r#","key":"k1""#,
         r#", "final": true"#,
@@ -201,17 +179,17 @@ fn line() -> impl Strategy<Value = String> {
         r#","x":1"#,
         "",
     ];
-    (kind, 0..3_u32, select(vec!["read", "write", "cas"]), select(values.to_vec()), select(rest.to_vec()))
-        .prop_map(|(kind, process, f, value, rest)| {
+    (kind, 0..3_u32, select(vec!["read", "write", "cas"]), select(values), select(rest.to_vec())).prop_map(
+        |(kind, process, f, value, rest)| {
             format!(r#""type":"{kind}","process":{process},"f":"{f}","value":{value}{rest}}}"#)
-        })
+        },
+    )
 }
 
 proptest! {
     #[test]
     fn history_does_not_depend_on_how_its_lines_are_read(lines in vec(line(), 0..8), cut in 0..2_usize) {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("h");
+        let path = temporary("");
         // Lines that end with a tab are read by `serde_json`.
         let [plain, other] = ["", "\t"].map(|end| {
             let numbered = lines.iter().enumerate();

@@ -1,22 +1,10 @@
 //! A table has the same history in every form in which programs save it.
 
-use history::{History, read_history_as};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use crate::temporary;
-
-/// An operation: client, function, key, values, and whether it succeeded. Operations of a client follow one another.
-#[derive(Debug, Clone)]
-struct Row {
-    client: u8,
-    f: &'static str,
-    key: u8,
-    values: [u8; 2],
-    is_true: bool,
-    is_successful: bool,
-}
+use crate::history_of;
 
 /// The forms that a program uses.
 #[derive(Debug, Clone)]
@@ -32,14 +20,17 @@ struct Style {
 }
 
 prop_compose! {
+    /// The cells of an operation, without its times.
     fn row()(
         (client, key) in (0..3_u8, 0..3_u8),
-        f in prop::sample::select(&["read", "write", "cas"][..]),
-        values in [10..14_u8, 10..14_u8],
-        is_true in any::<bool>(),
-        is_successful in prop::bool::weighted(0.8),
-    ) -> Row {
-        Row { client, f, key, values, is_true, is_successful }
+        (f, values) in (0..3, [10..14_u8, 10..14_u8]),
+        (is_true, is_successful) in (any::<bool>(), prop::bool::weighted(0.8)),
+    ) -> Value {
+        match f {
+            0 => json!([client, "read", key, null, values[0], 0, 0, is_successful]),
+            1 => json!([client, "write", key, values[0], null, 0, 0, is_successful]),
+            _ => json!([client, "cas", key, values, is_true, 0, 0, is_successful]),
+        }
     }
 }
 
@@ -61,35 +52,15 @@ prop_compose! {
 
 const NAMES: [&str; 8] = ["client", "op", "key", "input", "output", "start", "end", "success"];
 
-/// The cells of a row. Times are in milliseconds since the beginning.
-fn cells(at: usize, row: &Row) -> [Value; 8] {
-    let (input, output) = match row.f {
-        "read" => (Value::Null, json!(row.values[0])),
-        "write" => (json!(row.values[0]), Value::Null),
-        _ => (json!(row.values), json!(row.is_true)),
-    };
-    let (start, end) = (10 * at + 1, 10 * at + 5);
-    [
-        json!(row.client),
-        json!(row.f),
-        json!(row.key),
-        input,
-        output,
-        json!(start),
-        json!(end),
-        json!(row.is_successful),
-    ]
-}
-
-fn saved(rows: &[Row], style: &Style) -> String {
-    let cell = |column: usize, value: &Value| {
+fn saved(rows: &[Value], style: &Style) -> String {
+    let cell = |value: &Value| {
         let text = match value {
             Value::Null => style.missing.to_owned(),
             Value::Bool(value) => style.booleans[usize::from(!value)].to_owned(),
             // Seconds, with a decimal comma where the separator allows it.
-            Value::Number(ms) if column == 5 || column == 6 => {
+            Value::Number(time) if time.is_f64() => {
                 let point = if style.separator == ';' { "," } else { "." };
-                format!("{:.3}", ms.as_f64().unwrap() / 1e3).replace('.', point)
+                format!("{:.3}", time.as_f64().unwrap()).replace('.', point)
             }
             Value::Number(number) if style.is_float => format!("{number}.0"),
             Value::String(text) => text.clone(),
@@ -99,42 +70,24 @@ fn saved(rows: &[Row], style: &Style) -> String {
         if is_quoted { format!("\"{}\"", text.replace('"', "\"\"")) } else { text }
     };
     let separator = style.separator.to_string();
-    let line = |(at, row): (usize, &Row)| {
-        let cells = cells(at, row);
-        cells
-            .iter()
-            .enumerate()
-            .map(|(column, value)| cell(column, value))
-            .collect::<Vec<_>>()
-            .join(&separator)
-    };
-    let lines: Vec<String> =
-        [NAMES.join(&separator)].into_iter().chain(rows.iter().enumerate().map(line)).collect();
+    let line = |row: &Value| Vec::from_iter(row.as_array().unwrap().iter().map(cell)).join(&separator);
+    let lines: Vec<String> = [NAMES.join(&separator)].into_iter().chain(rows.iter().map(line)).collect();
     let end = if style.has_last_line_end { style.line_end } else { "" };
     format!("{}{}{end}", style.above.replace('\n', style.line_end), lines.join(style.line_end))
-}
-
-fn read(text: &str) -> History {
-    let (_directory, path) = temporary(text);
-    read_history_as(&path, None).unwrap_or_else(|error| panic!("{error}\n{text}")).0
 }
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn history_does_not_depend_on_the_program_that_saved_it(rows in vec(row(), 1..8), style in style()) {
-        let object = |(at, row): (usize, &Row)| {
-            let mut cells = cells(at, row);
-            // Times in seconds, as in the table.
-            for time in &mut cells[5..7] {
-                *time = json!(time.as_f64().unwrap() / 1e3);
-            }
-            Value::Object(NAMES.iter().map(|name| (*name).to_owned()).zip(cells).collect()).to_string()
-        };
-        let objects: Vec<String> = rows.iter().enumerate().map(object).collect();
-        let expected = read(&objects.join("\n"));
+    fn history_does_not_depend_on_the_program_that_saved_it(mut rows in vec(row(), 1..8), style in style()) {
+        let mut objects = String::new();
+        for (row, start_ms) in rows.iter_mut().zip((1..).step_by(10).map(|ms: u32| f64::from(ms))) {
+            // The operations follow one another.
+            (row[5], row[6]) = (json!(start_ms / 1e3), json!((start_ms + 4.0) / 1e3));
+            objects += &format!("{}\n", Value::from_iter(NAMES.into_iter().zip(row.as_array().unwrap().clone())));
+        }
         let text = saved(&rows, &style);
-        prop_assert_eq!(read(&text).operations, expected.operations, "{}", text);
+        prop_assert_eq!(history_of(&text).operations, history_of(&objects).operations, "{}", text);
     }
 }

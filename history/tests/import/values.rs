@@ -1,16 +1,9 @@
 //! Equality of values, and arguments that are taken from completions.
 
-use history::{Operation, read_history_as};
+use history::Operation;
 use serde_json::{Value, json};
 
-use crate::temporary;
-
-/// The operations of a history.
-fn operations(text: &str) -> Result<Vec<Operation>, String> {
-    let (_directory, path) = temporary(text);
-    let (history, _) = read_history_as(&path, None).map_err(|error| error.to_string())?;
-    Ok(history.operations.iter().collect())
-}
+use crate::{error_of, events, history_of, temporary};
 
 /// Whether a written and a read value are equal.
 fn is_equal(written: &str, read: &str) -> bool {
@@ -18,8 +11,8 @@ fn is_equal(written: &str, read: &str) -> bool {
         "{{:process 0, :type :invoke, :f :write, :value {written}}}\n{{:process 0, :type :ok, :f :write, :value {written}}}\n\
          {{:process 0, :type :invoke, :f :read, :value nil}}\n{{:process 0, :type :ok, :f :read, :value {read}}}\n"
     );
-    let found = operations(&text).unwrap();
-    found[0].input == found[1].output
+    let found = history_of(&text).operations;
+    found.input(0) == found.output(1)
 }
 
 #[test]
@@ -70,8 +63,8 @@ fn json_integers_are_equal_with_and_without_a_fraction() {
              {{\"index\":3,\"time\":4,\"type\":\"ok\",\"process\":0,\"f\":\"read\",\"value\":{read}}}\n"
         );
         for text in [own.clone(), own.replace("\"index\":", "\"id\":")] {
-            let found = operations(&text).unwrap();
-            assert_eq!(found[0].input, found[1].output, "{text}");
+            let found = history_of(&text).operations;
+            assert_eq!(found.input(0), found.output(1), "{text}");
         }
     }
 }
@@ -79,7 +72,7 @@ fn json_integers_are_equal_with_and_without_a_fraction() {
 /// The operations of a log as `function argument result`.
 fn shown(log: &str) -> Vec<String> {
     let shown = |operation: Operation| format!("{} {} {}", operation.f, operation.input, operation.output);
-    operations(log).unwrap().into_iter().map(shown).collect()
+    history_of(log).operations.iter().map(shown).collect()
 }
 
 #[test]
@@ -168,10 +161,7 @@ fn process_may_have_another_name_or_be_missing() {
     let event = |name: &str, kind: &str, f: &str| {
         format!("{{{name}\"type\":\"{kind}\",\"f\":\"{f}\",\"value\":1}}\n")
     };
-    let processes = |text: &str| {
-        let (_directory, path) = temporary(text);
-        crate::events(&path).unwrap().iter().map(|event| event.process.0).collect::<Vec<_>>()
-    };
+    let processes = |text: &str| Vec::from_iter(events(&temporary(text)).iter().map(|event| event.process.0));
     let names = [
         "\"process\":3,",
         "\"client\":\"3\",",
@@ -187,9 +177,9 @@ fn process_may_have_another_name_or_be_missing() {
         ["invoke", "ok", "invoke", "info", "invoke", "fail"].map(|kind| event("", kind, "write")).concat();
     assert_eq!(processes(&alone), [0, 0, 0, 0, 1, 1]);
     let overlapping = event("", "invoke", "write").repeat(2);
-    assert!(operations(&overlapping).unwrap_err().contains("h:2: operations overlap"), "{overlapping}");
+    assert!(error_of(&overlapping, None).starts_with("2: operations overlap"), "{overlapping}");
     for mixed in [["", "\"process\":1,"], ["\"process\":1,", ""]] {
         let text = mixed.map(|name| event(name, "invoke", "write")).concat();
-        assert!(operations(&text).unwrap_err().contains("h:2: some operations have a `process`"), "{text}");
+        assert!(error_of(&text, None).starts_with("2: some operations have a `process`"), "{text}");
     }
 }
