@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::edn::Entries;
-use super::jepsen::WITHOUT_ARGUMENT;
+use super::jepsen::{WITHOUT_ARGUMENT, may_echo};
 use super::{key_text, shortened};
 use crate::{Event, EventKind, Nanos, NodeId, Process, canonical, stamp};
 
@@ -41,11 +41,21 @@ pub(super) struct Marks {
 }
 
 impl Record {
-    /// For a completion on a last line without a line break, whose value may be incomplete. Returns whether the value is a result,
-    /// which becomes unknown if it `is_cut`. An argument that the completion repeats is removed.
+    /// For a completion on a last line without a line break. Returns whether it has a result that may be incomplete, which becomes
+    /// unknown if it `is_cut`. An argument that the completion repeats is removed.
     pub(super) fn doubt_value(&mut self, is_cut: bool) -> bool {
         let Event { kind, f, value, .. } = &mut self.event;
-        let is_result = *kind == EventKind::Ok && !value.is_null() && WITHOUT_ARGUMENT.contains(&f.as_str());
+        let is_result = match value {
+            _ if *kind != EventKind::Ok || value.is_null() => false,
+            _ if WITHOUT_ARGUMENT.contains(&f.as_str()) => true,
+            // These values show where they end.
+            Value::Bool(_) => return false,
+            Value::Array(_) | Value::Object(_) if !may_echo(f) => return false,
+            // The pair of a compare-and-set, or its beginning.
+            Value::Array(_) => false,
+            Value::String(text) if text.starts_with(['[', '(']) => false,
+            _ => matches!(f.as_str(), "cas" | "contains" | "generate" | "send"),
+        };
         if is_cut || !is_result {
             *value = Value::Null;
         }

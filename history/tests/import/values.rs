@@ -183,3 +183,16 @@ fn process_may_have_another_name_or_be_missing() {
         assert!(error_of(&text, None).starts_with("2: some operations have a `process`"), "{text}");
     }
 }
+
+#[test]
+fn last_result_needs_no_line_break() {
+    for text in [
+        "process,type,f,value\n0,invoke,cas,2->3\n0,ok,cas,false",
+        "process,type,f,value\n0,invoke,cas,2->3\n0,ok,cas,0",
+        "0 :invoke :contains 1\n0 :ok :contains true",
+        "0 :invoke :drain nil\n0 :ok :drain [1]",
+        "0 :invoke :txn [[:r 1 nil]]\n0 :ok :txn [[:r 1 2]]",
+    ] {
+        assert_eq!(shown(text), shown(&format!("{text}\n")), "{text}");
+    }
+}
