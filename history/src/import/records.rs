@@ -21,15 +21,16 @@ pub(super) enum Stream {
     Json(Objects),
     Log(LogLines),
     Table(Box<Table>),
-    /// All records of a file whose newest lines are first.
-    Reversed(Vec<(u64, Option<Record>)>),
+    /// A file whose newest lines are first, and all its records.
+    Reversed(Box<Self>, Vec<(u64, Option<Record>)>),
 }
 
 impl Stream {
     /// Reads all records, to return the last one first.
     pub(super) fn reversed(mut self) -> Result<Self, Stop> {
         let records = std::iter::from_fn(|| until_truncation(self.next(), &mut None).transpose());
-        Ok(Self::Reversed(records.collect::<Result<_, _>>()?))
+        let records = records.collect::<Result<_, _>>()?;
+        Ok(Self::Reversed(Box::new(self), records))
     }
 
     /// The line of the last value, if it may be incomplete.
@@ -43,7 +44,11 @@ impl Stream {
 
     /// The table, if the file is one.
     pub(super) fn table(&self) -> Option<&Table> {
-        if let Self::Table(table) = self { Some(table) } else { None }
+        match self {
+            Self::Table(table) => Some(table),
+            Self::Reversed(stream, _) => stream.table(),
+            _ => None,
+        }
     }
 
     /// The next record; `None` if it is not of a client.
@@ -57,7 +62,7 @@ impl Stream {
             }
             Self::Log(lines) => return lines.next(),
             Self::Table(table) => return table.next(),
-            Self::Reversed(records) => return Ok(records.pop()),
+            Self::Reversed(_, records) => return Ok(records.pop()),
         };
         next.map(|(line, record)| Ok((line, record.map_err(Stop::at(line))?))).transpose()
     }

@@ -196,3 +196,10 @@ fn last_result_needs_no_line_break() {
         assert_eq!(shown(text), shown(&format!("{text}\n")), "{text}");
     }
 }
+
+#[test]
+fn results_are_interpreted_in_a_table_with_the_newest_lines_first() {
+    let text =
+        "process,type,f,value,time\n0,ok,read,,4\n0,invoke,read,,3\n0,ok,cas,no,2\n0,invoke,cas,2->3,1\n";
+    assert_eq!(shown(text), ["cas [2,3] false", "read null null"]);
+}
