@@ -203,3 +203,8 @@ fn results_are_interpreted_in_a_table_with_the_newest_lines_first() {
         "process,type,f,value,time\n0,ok,read,,4\n0,invoke,read,,3\n0,ok,cas,no,2\n0,invoke,cas,2->3,1\n";
     assert_eq!(shown(text), ["cas [2,3] false", "read null null"]);
 }
+
+#[test]
+fn empty_messages_are_left_to_the_checker() {
+    assert_eq!(shown("0 :invoke :send []\n1 :ok :poll [[]]\n"), ["send [] null", "poll null [[]]"]);
+}

@@ -113,8 +113,8 @@ impl Workloads {
                 self.final_consumers.remove(&event.process);
                 self.final_consumers.extend(event.is_final.then_some(event.process));
             }
-            Kind::Messages if event.f == "send" => as_text(&mut event.value[0]),
-            Kind::Messages => parts.filter(|part| part.is_array()).for_each(|part| as_text(&mut part[0])),
+            Kind::Messages if event.f == "send" => parts.take(1).for_each(as_text),
+            Kind::Messages => parts.filter_map(|message| message.get_mut(0)).for_each(as_text),
             Kind::Kafka => {
                 event.is_final |= self.final_consumers.contains(&event.process);
                 kafka(event);
