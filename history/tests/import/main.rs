@@ -468,3 +468,11 @@ fn export_rejects_events_with_and_without_keys() {
     some[3].key = None;
     assert!(write_edn(some, Vec::new()).unwrap_err().to_string().contains("either all events have a key"));
 }
+
+#[test]
+fn lines_of_a_table_are_counted_with_both_line_ends() {
+    for end in ["\n", "\r\n"] {
+        let text = ["process,type,f", "0,invoke,read", "0,what,read", ""].join(end);
+        assert_eq!(error_of(text, None), "3: outcome `what` is none of ok, fail, info");
+    }
+}

@@ -128,7 +128,8 @@ impl CsvRows {
                 ReadRecordResult::Record | ReadRecordResult::End => return Ok(None),
             }
         };
-        let below = line_breaks(&text[..length]) + u64::from(!is_end);
+        // A row ends at a carriage return, before its line feed is counted.
+        let below = line_breaks(&text[..length]) + u64::from(!is_end && last == Some(b'\n'));
         let line = self.core.line().saturating_sub(below).max(1);
         if is_end && quotes % 2 == 1 {
             // It includes all following rows.
