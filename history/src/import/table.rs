@@ -62,10 +62,9 @@ pub(super) struct Table {
 impl Table {
     pub(super) fn of_csv(input: Box<dyn BufRead>, choices: Choices) -> Result<Self, Stop> {
         let mut rows = CsvRows::open(input)?;
-        let mut sample = rows.sample()?.into_iter();
         let mut columns = Columns::named(&rows.names, &rows.units).map_err(Stop::at(rows.heading_line))?;
         columns.has_decimal_commas = rows.separator != b',';
-        columns.has_seconds = sample.any(|row| columns.of_row(cells_of_text(row)).has_fraction());
+        columns.has_seconds = rows.sample().any(|row| columns.of_row(cells_of_text(row)).has_fraction());
         Self { csv: Some(rows), columns, choices, ..Self::default() }.with_operations()
     }
 

@@ -476,3 +476,11 @@ fn lines_of_a_table_are_counted_with_both_line_ends() {
         assert_eq!(error_of(text, None), "3: outcome `what` is none of ok, fail, info");
     }
 }
+
+#[test]
+fn character_of_a_table_may_span_two_buffers() {
+    for padding in ["", " "] {
+        let text = format!("process,type,f,value\n0,invoke,write,{padding}{}\n", "é".repeat(40_000));
+        assert_eq!(events(&temporary(text)).len(), 1);
+    }
+}

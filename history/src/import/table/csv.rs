@@ -77,7 +77,7 @@ impl CsvRows {
         }
         (rows.heading_line, rows.names) = until_truncation(rows.next(), &mut None)?.unwrap_or_default();
         // Some programs write the units below the names.
-        let first = rows.sample()?.into_iter().next().unwrap_or_default();
+        let first = rows.sample().next().unwrap_or_default();
         let units = units_of(first.iter().map(String::as_str));
         if !units.is_empty() {
             rows.units = units;
@@ -91,12 +91,11 @@ impl CsvRows {
         Self { input, core, separator, heading_line: 1, names, units: Vec::new(), is_cut: false }
     }
 
-    /// The next rows that are in memory. They are not consumed.
-    pub(super) fn sample(&mut self) -> Result<Vec<Vec<String>>, Stop> {
+    /// The next rows that are in memory. They are not consumed. The last one can end within a character, so errors are ignored.
+    pub(super) fn sample(&mut self) -> impl Iterator<Item = Vec<String>> + use<> {
         let text = self.input.fill_buf().unwrap_or_default().to_vec();
         let mut ahead = Self::new(Box::new(Cursor::new(text)), self.separator, self.names.clone());
-        let rows = std::iter::from_fn(|| until_truncation(ahead.next(), &mut None).transpose());
-        rows.map(|row| Ok(row?.1)).collect()
+        std::iter::from_fn(move || ahead.next().ok()?).map(|(_, row)| row)
     }
 
     /// The next row that is not empty, and its line.
@@ -173,7 +172,7 @@ mod tests {
             let mut rows = rows(&text);
             let expected = vec![(line, row.split(';').map(str::to_owned).collect::<Vec<_>>())];
             assert_eq!(rows.names.join(";"), names, "{text}");
-            assert_eq!(rows.sample().unwrap().len(), 1, "{text}");
+            assert_eq!(rows.sample().count(), 1, "{text}");
             assert_eq!(all(&mut rows), expected, "{text}");
             let has_units = rows.units.contains(&Some(1_000_000));
             assert_eq!(has_units, text.contains("ms"), "{text}");
