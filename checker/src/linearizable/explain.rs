@@ -190,7 +190,7 @@ impl Explanation<'_> {
         let returns = |at: usize| {
             let (output, input) = (operations.output(at), operations.input(at));
             let is_swap = output == ValueId::TRUE
-                && (input == value || values.list(input).is_some_and(|pair| pair[0] == value));
+                && (input == value || values.list(input).and_then(<[ValueId]>::first) == Some(&value));
             operations.outcome(at) == Outcome::Ok && (is_swap || contains(operations, output, value))
         };
         if !is_change || value.is_absent() || self.of_key().any(returns) {

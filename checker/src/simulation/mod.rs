@@ -52,7 +52,9 @@ use transactions::Transactions;
 
 pub(crate) use random::Random;
 #[cfg(test)]
-pub(crate) use steps::{Draw, Step, StepSimulation, cases, corrupt, invocation, long, play, script};
+pub(crate) use steps::{
+    Draw, Step, StepSimulation, cases, corrupt, invocation, long, play, script, sequence,
+};
 pub use transactions::Database;
 
 /// The mean duration of an operation, in nanoseconds.

@@ -214,6 +214,19 @@ pub(crate) fn long(
     simulation.finish()
 }
 
+/// Operations that follow each other, each by a process of its own: a list of `[function, argument, result, key]`. What is left out at
+/// the end is `null`, and the result `"?"` is an unknown outcome.
+pub(crate) fn sequence(operations: Value) -> Rows {
+    let mut rows = Rows::default();
+    for (at, written) in (0..).zip(operations.as_array().unwrap()) {
+        let call = (written[0].as_str().unwrap(), written[1].clone());
+        let outcome = if written[2] == "?" { Outcome::Info } else { Outcome::Ok };
+        rows.push(at as u32, call, (outcome, written[2].clone()), (10 * at, 10 * at + 5));
+        rows.operations[at as usize].key = written[3].as_str().map(str::to_owned);
+    }
+    rows
+}
+
 /// Replaces an observation by a different one of the same function, which may make the history invalid.
 pub(crate) fn corrupt(rows: &mut [Operation], which: usize, whose: usize) {
     let observes =

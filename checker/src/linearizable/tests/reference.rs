@@ -7,12 +7,13 @@ use std::collections::BTreeMap;
 use history::{History, Operation, Outcome};
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
+use serde_json::json;
 
 use crate::linearizable::stream::tests::streamed;
 use crate::oracle::is_linearizable;
 use crate::rows::Rows;
 use crate::simulation::tests::{history, objects, small};
-use crate::simulation::{SimulatedModel, Simulation, Step, cases, corrupt, play, script};
+use crate::simulation::{SimulatedModel, Simulation, Step, cases, corrupt, play, script, sequence};
 use crate::{Budget, CheckOutcome, Spec, linearizable};
 
 /// How often the clients wait for their answers. Then the outcomes of a register are those of etcd with 60 clients while nodes are
@@ -98,6 +99,12 @@ fn every_object_agrees_with_the_reference_object() {
             tally.assert_as_recorded();
         }
     }
+}
+
+#[test]
+fn violation_is_explained_beside_an_element_that_is_an_empty_list() {
+    let rows = json!([["add", []], ["contains", [], true], ["add", 1], ["read", null, [[]]]]);
+    assert_eq!(verdict(Spec::Set, &sequence(rows)), CheckOutcome::Violation);
 }
 
 /// Whether every key has a valid order.
