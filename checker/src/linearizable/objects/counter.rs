@@ -21,6 +21,9 @@ type CounterCall = Call<CounterOp, CounterRet>;
 /// The maximum number of possible sums that a sentence lists.
 const MAX_SUMS: usize = 8;
 
+/// The bounds before the first addition.
+const INITIAL: RangeStep = RangeStep { time: Nanos(0), least: 0, most: 0 };
+
 /// A counter per key.
 #[derive(Debug)]
 pub(crate) struct CounterObject;
@@ -50,9 +53,11 @@ impl Object for CounterObject {
     }
 
     fn shortcut(&self, calls: &[CounterCall], _poller: &mut Poller<'_>) -> Option<ShortcutOf<Self>> {
-        let bad = Bounds::of(calls).find(|read| read.value < read.least() || read.most() < read.value)?;
+        let bounds = Bounds::of(calls)?;
+        let outside = calls.iter().filter(|call| bounds.exceeded_by(call).is_some());
+        let bad = outside.min_by_key(|read| (read.end(), read.position))?;
         let matters = |call: &&CounterCall| match call.op {
-            CounterOp::Add(_) => call.start <= bad.end,
+            CounterOp::Add(_) => call.start <= bad.end_or_never(),
             CounterOp::Read => call.position == bad.position,
         };
         Some(Shortcut::Illegal(calls.iter().filter(matters).cloned().collect()))
@@ -80,107 +85,74 @@ impl Object for CounterObject {
     }
 
     fn contrast(&self, case: &Case<'_, Self>) -> Contrast {
-        let read = Bounds::of(case.core).find(|read| read.position == case.failing.position);
-        let bound = read.as_ref().and_then(|read| match read.value {
-            value if value < read.least() => Some(format!("must have been at least {}", read.least())),
-            value if value > read.most() => Some(format!("must have been at most {}", read.most())),
-            _ => None,
-        });
+        let bound = Bounds::of(case.core).and_then(|bounds| bounds.exceeded_by(case.failing));
+        let bound = bound.map(|(side, bound)| format!("must have been {side} {bound}"));
         let mut contrast = contrast(self, case);
         contrast.instead = contrast.instead.filter(|_| case.states.len() <= MAX_SUMS);
         let instead = if case.states.len() == 1 { contrast.instead } else { bound.or(contrast.instead) };
-        let range = read.map(|read| range(case.core, &read));
+        let range = range(case.core, case.failing);
         Contrast { instead, range, ..contrast }
     }
 }
 
-fn number(call: &CounterCall) -> Option<i64> {
-    match call.op {
-        CounterOp::Add(number) => Some(number),
-        CounterOp::Read => None,
-    }
-}
-
-/// A read, and the sums of the positive and of the negative additions: those that had certainly taken effect, and those that may have.
-struct Bounds {
-    position: u32,
-    end: Nanos,
-    value: i64,
-    gains: [i64; 2],
-    losses: [i64; 2],
-}
-
-impl Bounds {
-    /// The bounds of every completed read, by its end.
-    fn of(calls: &[CounterCall]) -> impl Iterator<Item = Self> {
-        // The sums of the additions that began and of those that ended, by time.
-        let sums = |is_meant: fn(i64) -> bool| {
-            let adds =
-                || calls.iter().filter_map(move |add| Some((add, number(add).filter(|n| is_meant(*n))?)));
-            let ended = adds().filter(|(add, _)| add.is_certain()).map(|(add, n)| (add.end_or_never(), n));
-            [summed(ended.collect()), summed(adds().map(|(add, n)| (add.start, n)).collect())]
-        };
-        let (gains, losses) = (sums(|n| n > 0), sums(|n| n < 0));
-        let read = |call: &CounterCall| {
-            let (Some(CounterRet::Read(value)), start, end) = (call.ret, call.start, call.end()?) else {
-                return None;
-            };
-            let until = |[ended, begun]: &[Vec<(Nanos, i64)>; 2]| {
-                [until(ended, |time| time < start), until(begun, |time| time <= end)]
-            };
-            Some(Self { position: call.position, end, value, gains: until(&gains), losses: until(&losses) })
-        };
-        let mut reads: Vec<Self> = calls.iter().filter_map(read).collect();
-        reads.sort_unstable_by_key(|read| (read.end, read.position));
-        reads.into_iter()
-    }
-
-    fn least(&self) -> i64 {
-        self.gains[0].saturating_add(self.losses[1])
-    }
-
-    fn most(&self) -> i64 {
-        self.gains[1].saturating_add(self.losses[0])
-    }
-}
-
-/// The possible values over time until the end of a read.
-fn range(calls: &[CounterCall], read: &Bounds) -> CounterRange {
-    let mut changes: Vec<(Nanos, [i64; 2])> = Vec::new();
-    for (add, number) in calls.iter().filter_map(|call| Some((call, number(call)?))) {
+/// How the additions change the bounds when they begin, and when they end; `None` if a sum can overflow, because the model then
+/// wraps around.
+fn changes(calls: &[CounterCall]) -> Option<[Vec<RangeStep>; 2]> {
+    let (mut begun, mut ended, mut gains, mut losses) = (Vec::new(), Vec::new(), 0, 0);
+    for call in calls {
+        let CounterOp::Add(number) = call.op else { continue };
+        let (gain, loss) = (number.max(0), number.min(0));
+        (gains, losses) = (gain.checked_add(gains)?, loss.checked_add(losses)?);
         // An addition raises the upper bound when it begins, and the lower one when it ends.
-        let (begin, end) = if number > 0 { ([0, number], [number, 0]) } else { ([number, 0], [0, number]) };
-        changes.push((add.start, begin));
-        changes.extend(add.end().filter(|_| add.is_certain()).map(|time| (time, end)));
-    }
-    changes.retain(|(time, _)| *time <= read.end);
-    changes.sort_unstable();
-    let mut last = RangeStep { time: Nanos(0), least: 0, most: 0 };
-    let mut steps = vec![last];
-    for (time, [least, most]) in changes {
-        last =
-            RangeStep { time, least: last.least.saturating_add(least), most: last.most.saturating_add(most) };
-        if steps.last().is_some_and(|step| step.time == time) {
-            steps.pop();
+        begun.push(RangeStep { time: call.start, least: loss, most: gain });
+        if call.is_certain() {
+            ended.push(RangeStep { time: call.end_or_never(), least: gain, most: loss });
         }
-        steps.push(last);
     }
-    CounterRange { read: read.value, steps: steps.split_off(steps.len().saturating_sub(MAX_TIMES)) }
+    Some([begun, ended])
 }
 
-/// For every time the sum of all steps up to then.
-fn summed(mut steps: Vec<(Nanos, i64)>) -> Vec<(Nanos, i64)> {
-    steps.sort_unstable();
-    let mut sum = 0_i64;
-    steps.iter_mut().for_each(|step| {
-        sum = sum.saturating_add(step.1);
-        step.1 = sum;
+/// For every time the sum of all changes up to then.
+fn summed(mut steps: Vec<RangeStep>) -> Vec<RangeStep> {
+    steps.sort_unstable_by_key(|step| step.time);
+    steps.dedup_by(|next, last| {
+        (next.least, next.most) = (last.least + next.least, last.most + next.most);
+        if next.time == last.time {
+            *last = *next;
+        }
+        next.time == last.time
     });
     steps
 }
 
-/// The sum at the end of a period.
-fn until(sums: &[(Nanos, i64)], is_inside: impl Fn(Nanos) -> bool) -> i64 {
-    let count = sums.partition_point(|(time, _)| is_inside(*time));
-    count.checked_sub(1).map_or(0, |last| sums[last].1)
+/// The sums of the [`changes`] by time.
+struct Bounds {
+    begun: Vec<RangeStep>,
+    ended: Vec<RangeStep>,
+}
+
+impl Bounds {
+    fn of(calls: &[CounterCall]) -> Option<Self> {
+        let [begun, ended] = changes(calls)?.map(summed);
+        Some(Self { begun, ended })
+    }
+
+    /// The bound that a completed read is outside of, with its side in words.
+    fn exceeded_by(&self, read: &CounterCall) -> Option<(&'static str, i64)> {
+        let (CounterRet::Read(sum), end) = (read.ret?, read.end()?) else { return None };
+        let begun = &self.begun[..self.begun.partition_point(|step| step.time <= end)];
+        let ended = &self.ended[..self.ended.partition_point(|step| step.time < read.start)];
+        let [begun, ended] = [begun, ended].map(|steps| steps.last().unwrap_or(&INITIAL));
+        let (least, most) = (begun.least + ended.least, begun.most + ended.most);
+        if sum < least { Some(("at least", least)) } else { (sum > most).then_some(("at most", most)) }
+    }
+}
+
+/// The possible values over time until the end of a read.
+fn range(calls: &[CounterCall], read: &CounterCall) -> Option<CounterRange> {
+    let (CounterRet::Read(sum), end) = (read.ret?, read.end()?) else { return None };
+    let [begun, ended] = changes(calls)?;
+    let mut steps = summed([vec![INITIAL], begun, ended].concat());
+    steps.retain(|step| step.time <= end);
+    Some(CounterRange { read: sum, steps: steps.split_off(steps.len().saturating_sub(MAX_TIMES)) })
 }

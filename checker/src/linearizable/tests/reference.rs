@@ -107,6 +107,15 @@ fn violation_is_explained_beside_an_element_that_is_an_empty_list() {
     assert_eq!(verdict(Spec::Set, &sequence(rows)), CheckOutcome::Violation);
 }
 
+#[test]
+fn counter_may_gain_more_in_total_than_it_can_hold() {
+    let large = i64::MAX - 1;
+    for (sum, expected) in [(large, CheckOutcome::Valid), (1, CheckOutcome::Violation)] {
+        let rows = json!([["add", large], ["add", -large], ["add", large], ["read", null, sum]]);
+        assert_eq!(verdict(Spec::Counter, &sequence(rows)), expected);
+    }
+}
+
 /// Whether every key has a valid order.
 fn has_valid_order(spec: Spec, history: &History) -> bool {
     let mut keys: BTreeMap<Option<String>, Rows> = BTreeMap::new();
