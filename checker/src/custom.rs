@@ -47,14 +47,14 @@ use std::iter;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::vec::IntoIter;
 
-use history::{History, NameId, Operations, Outcome, ValueId};
+use history::{History, NameId, Operations, ValueId, Values};
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::Value;
 
 use crate::linearizable::calls::call_of;
 use crate::linearizable::check;
 use crate::linearizable::numbers::{Table, as_returned};
-use crate::linearizable::object::{CallOf, Case, Contrast, Object, Removal, Step, contrast};
+use crate::linearizable::object::{CallOf, Case, Contrast, Object, Removal, Shape};
 use crate::meter::{Limit, Meter};
 use crate::model::Effect;
 use crate::text::show_value;
@@ -194,15 +194,6 @@ impl<'a, M: CustomModel> CustomObject<'a, M> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn question(&self, at: usize) -> Question {
-        let operations = self.operations;
-        Question {
-            function: operations.function(at),
-            key: operations.key(at),
-            argument: operations.input(at),
-        }
-    }
-
     fn invocation(&self, question: Question) -> Invocation<'a> {
         let names = self.operations.names();
         Invocation {
@@ -248,8 +239,7 @@ impl<'a, M: CustomModel> CustomObject<'a, M> {
         for at in 0..self.operations.len() {
             // The check rejects what is no call.
             if let Ok(Some(call)) = call_of(self, self.operations, at) {
-                let key = if self.has_keys { self.operations.key(at) } else { NameId::NONE };
-                by_key.entry(key).or_default().push(call);
+                by_key.entry(self.part(self.operations, at).0).or_default().push(call);
             }
         }
         let in_order = |calls: Vec<CallOf<Self>>| {
@@ -268,11 +258,7 @@ impl<'a, M: CustomModel> CustomObject<'a, M> {
             self.ask(&questions);
             open.retain_mut(|(states, rest)| {
                 let Some((question, result)) = rest.next() else { return false };
-                let after = self.step(states, &question, result.as_ref());
-                after.is_some_and(|after| {
-                    *states = after;
-                    true
-                })
+                self.step(states, &question, result.as_ref()).map(|after| *states = after).is_some()
             });
         }
         Ok(())
@@ -334,13 +320,17 @@ impl<M: CustomModel> Object for CustomObject<'_, M> {
         Some(likely)
     }
 
-    fn translate(&self, operations: &Operations, at: usize) -> Result<Step<Self>, CheckError> {
-        let ret = (operations.outcome(at) == Outcome::Ok).then(|| operations.output(at));
-        Ok(Step { op: self.question(at), ret })
+    fn op(&self, operations: &Operations, at: usize) -> Result<Question, CheckError> {
+        let (function, key, argument) = (operations.function(at), operations.key(at), operations.input(at));
+        Ok(Question { function, key, argument })
     }
 
-    fn is_whole(&self) -> bool {
-        !self.has_keys
+    fn ret(&self, _op: &Question, output: ValueId, _values: &Values) -> Result<ValueId, Shape> {
+        Ok(output)
+    }
+
+    fn part(&self, operations: &Operations, at: usize) -> (NameId, ValueId) {
+        (if self.has_keys { operations.key(at) } else { NameId::NONE }, ValueId::ABSENT)
     }
 
     /// Explanations leave out functions whose result has never changed a state. A result that the model has never given counts as a
@@ -355,7 +345,7 @@ impl<M: CustomModel> Object for CustomObject<'_, M> {
             let seen = known.changes.get(&(call.op.function, call.ret)).copied();
             call.ret.is_none() || seen.unwrap_or_else(|| known.changing.contains(&call.op.function))
         };
-        calls.iter().map(|call| if changes(call) { Removal::Kept } else { Removal::Alone }).collect()
+        calls.iter().map(|call| Removal::alone_if(!changes(call))).collect()
     }
 
     /// Two sales of a seat say more than a sale and a read that misses it.
@@ -391,26 +381,18 @@ impl<M: CustomModel> Object for CustomObject<'_, M> {
         format!("{function}{argument}{result}")
     }
 
-    fn show_result(&self, call: &CallOf<Self>) -> String {
-        let result = call.ret.map_or_else(String::new, |result| show_value(self.operations.values(), result));
-        format!("returned {result} to `{}`", self.show_call(&call.with(call.op, None)))
-    }
-
     /// The state, and what the operation returns in it.
-    fn contrast(&self, case: &Case<'_, Self>) -> Contrast {
-        let contrast = contrast(self, case);
-        let (values, question) = (self.operations.values(), case.failing.op);
-        let [states] = case.states else { return contrast };
-        let [state] = states[..] else { return contrast };
-        let answer = self.answer(state, question);
-        let [(Some(result), _)] = answer[..] else { return contrast };
-        let result = show_value(values, result);
-        let say = |state: String| match state.ends_with(&format!(" {result}")) {
-            true => state,
-            false => format!("{state} and had to return {result}"),
-        };
-        let instead = contrast.instead.map(say);
-        Contrast { instead, ..contrast }
+    fn contrast(&self, case: &Case<'_, Self>, contrast: &mut Contrast) {
+        let (call, show) = (case.failing, |result| show_value(self.operations.values(), result));
+        let returned = call.ret.map(show).unwrap_or_default();
+        contrast.result = format!("returned {returned} to `{}`", self.show_call(&call.with(call.op, None)));
+        if let ([states], Some(instead)) = (case.states, &mut contrast.instead)
+            && let [state] = states[..]
+            && let [(Some(result), _)] = self.answer(state, call.op)[..]
+            && !instead.ends_with(&format!(" {}", show(result)))
+        {
+            *instead += &format!(" and had to return {}", show(result));
+        }
     }
 }
 

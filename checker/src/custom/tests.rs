@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use expect_test::expect;
+use history::Outcome;
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
 use serde_json::json;

@@ -9,9 +9,9 @@ use super::object::{Contrast, function};
 use super::orders::{Orders, Prefix, Surroundings, orders, surroundings};
 use super::partition::Partition;
 use super::shrink::Core;
+use crate::Anomaly;
 use crate::model::Effect;
 use crate::text::{Precision, capitalized, count, grouped, noun, show_value, who};
-use crate::{Anomaly, Observation};
 
 /// The kind of the anomalies.
 pub(super) const KIND: &str = "nonlinearizable";
@@ -34,8 +34,8 @@ pub(super) fn explain(
     let mut contrast = object.contrast(core, &around.states);
     contrast.instead =
         contrast.instead.filter(|_| contrast.range.is_some() || around.states.len() <= MAX_STATES);
-    let failing = &core.calls[core.failing];
-    Explanation { object, operations, partition, core, failing }.anomaly(&around, contrast)
+    let (failing, seen) = (&core.calls[core.failing], contrast.seen.take());
+    Explanation { object, operations, partition, core, failing, seen }.anomaly(&around, contrast)
 }
 
 struct Explanation<'a> {
@@ -44,6 +44,8 @@ struct Explanation<'a> {
     partition: &'a Partition,
     core: &'a Core,
     failing: &'a NumberedCall,
+    /// See [`Contrast::seen`].
+    seen: Option<Vec<ValueId>>,
 }
 
 impl Explanation<'_> {
@@ -66,11 +68,7 @@ impl Explanation<'_> {
             contradiction: Some(index(self.failing.position)),
             key: key.map(str::to_owned),
             details: self.details(),
-            observations: contrast
-                .observations
-                .into_iter()
-                .map(|(at, shown)| self.observation(at, shown))
-                .collect(),
+            observations: contrast.observations,
             range: contrast.range,
             ..anomaly
         }
@@ -119,7 +117,7 @@ impl Explanation<'_> {
         let (end, operations) = (self.failing.end()?, self.operations);
         let writers = |value| self.of_key().filter(move |at| writes(operations, *at, value));
         let is_possible = |at: usize| operations.outcome(at) != Outcome::Fail && operations.call(at) <= end;
-        let seen = self.object.seen(self.failing)?;
+        let seen = self.seen.clone()?;
         let value = seen.into_iter().find(|value| !value.is_absent() && !writers(*value).any(is_possible))?;
         let shown = show_value(operations.values(), value);
         let Some(writer) = writers(value).min_by_key(|at| operations.call(*at)) else {
@@ -185,8 +183,7 @@ impl Explanation<'_> {
         let (operations, values) = (self.operations, self.operations.values());
         let input = operations.input(write.position as usize);
         let value = values.list(input).and_then(<[ValueId]>::last).copied().unwrap_or(input);
-        let is_change =
-            self.object.effect(write.op) != Effect::Pure && self.object.seen(self.failing).is_some();
+        let is_change = self.object.effect(write.op) != Effect::Pure && self.seen.is_some();
         let returns = |at: usize| {
             let (output, input) = (operations.output(at), operations.input(at));
             let is_swap = output == ValueId::TRUE
@@ -202,13 +199,6 @@ impl Explanation<'_> {
     /// The positions of the operations on the key.
     fn of_key(&self) -> impl Iterator<Item = usize> {
         self.partition.positions.iter().map(|at| *at as usize)
-    }
-
-    fn observation(&self, at: u32, shown: [Vec<ValueId>; 2]) -> Observation {
-        let values = self.operations.values();
-        let [has, lacks] =
-            shown.map(|shown| shown.into_iter().map(|value| show_value(values, value)).collect());
-        Observation { operation: self.operations.index(at as usize), has, lacks }
     }
 
     fn recorded(&self, call: &NumberedCall) -> Operation {

@@ -149,9 +149,6 @@ pub(crate) trait Numbered {
     /// What readers call the object.
     fn noun(&self) -> &'static str;
 
-    /// The values that are there according to a call; see [`Object::seen`].
-    fn seen(&self, call: &NumberedCall) -> Option<Vec<ValueId>>;
-
     /// What contradicts the failing call of a core, which can have taken effect in these states.
     fn contrast(&self, core: &Core, states: &[State]) -> Contrast;
 }
@@ -249,8 +246,7 @@ impl<O: Object> Numbered for Numbers<'_, O> {
 
     fn part(&self, operations: &Operations, at: usize) -> Result<(NameId, ValueId), CheckError> {
         self.object.translate(operations, at)?;
-        let key = if self.object.is_whole() { NameId::NONE } else { operations.key(at) };
-        Ok((key, self.object.part(operations, at)))
+        Ok(self.object.part(operations, at))
     }
 
     fn call(&self, operations: &Operations, at: usize) -> Result<Option<NumberedCall>, CheckError> {
@@ -274,10 +270,11 @@ impl<O: Object> Numbered for Numbers<'_, O> {
         self.object.simplify(&mut calls, &self.object.initial());
         let mut likely = None;
         if let Some(poller) = poller {
-            if let Some(found) = self.object.shortcut(&calls, poller) {
-                return Err(found.map(|proof| self.calls(proof)));
+            match self.object.shortcut(&calls, poller) {
+                Some(Shortcut::Legal) => return Err(Shortcut::Legal),
+                Some(Shortcut::Illegal(proof)) => return Err(Shortcut::Illegal(self.calls(proof))),
+                None => likely = self.object.likely(&calls),
             }
-            likely = self.object.likely(&calls);
             if self.is_legal_as_returned(likely.as_ref().unwrap_or(&calls)) {
                 return Err(Shortcut::Legal);
             }
@@ -360,12 +357,13 @@ impl<O: Object> Numbered for Numbers<'_, O> {
         self.object.noun()
     }
 
-    fn seen(&self, call: &NumberedCall) -> Option<Vec<ValueId>> {
-        self.object.seen(&self.typed(std::slice::from_ref(call))[0])
-    }
-
     fn contrast(&self, core: &Core, states: &[State]) -> Contrast {
         let (calls, states) = (self.typed(&core.calls), self.typed_states(states));
-        self.object.contrast(&Case { core: &calls, failing: &calls[core.failing], states: &states })
+        let case = Case { core: &calls, failing: &calls[core.failing], states: &states };
+        let result = format!("completed {}", self.object.show_call(case.failing));
+        let instead = (!states.is_empty()).then(|| self.object.show_states(&states));
+        let mut contrast = Contrast { result, instead, ..Contrast::default() };
+        self.object.contrast(&case, &mut contrast);
+        contrast
     }
 }

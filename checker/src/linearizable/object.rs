@@ -5,14 +5,13 @@
 use std::fmt::Debug;
 use std::hash::Hash;
 
-use history::{Operations, ValueId};
+use history::{NameId, Operations, Outcome, ValueId, Values};
 
 use super::calls::Call;
-use crate::CheckError;
-use crate::CounterRange;
 use crate::meter::Poller;
 use crate::model::Effect;
 use crate::text::shorten;
+use crate::{CheckError, CounterRange, Observation};
 
 /// An object whose histories can be checked. It borrows the history, so translating an operation is cheap and
 /// can be repeated.
@@ -53,17 +52,22 @@ pub(crate) trait Object: Sync {
     /// correct.
     fn effect(&self, op: &Self::Op, ret: Option<&Self::Ret>) -> Effect;
 
-    /// The input of an operation and, when its outcome is `ok`, its output.
-    fn translate(&self, operations: &Operations, at: usize) -> Result<Step<Self>, CheckError>;
+    /// The input of a recorded operation.
+    fn op(&self, operations: &Operations, at: usize) -> Result<Self::Op, CheckError>;
 
-    /// The part of its key that the operation concerns, for objects with independent parts per key.
-    fn part(&self, _operations: &Operations, _at: usize) -> ValueId {
-        ValueId::ABSENT
+    /// The meaning of a recorded result, or the shape that it should have.
+    fn ret(&self, op: &Self::Op, output: ValueId, values: &Values) -> Result<Self::Ret, Shape>;
+
+    /// The input of an operation and, when its outcome is `ok`, its output.
+    fn translate(&self, operations: &Operations, at: usize) -> Result<Step<Self>, CheckError> {
+        let (op, is_ok) = (self.op(operations, at)?, operations.outcome(at) == Outcome::Ok);
+        let ret = is_ok.then(|| self.ret(&op, operations.output(at), operations.values())).transpose();
+        Ok(Step { op, ret: ret.map_err(|expected| malformed_output(operations, at, expected))? })
     }
 
-    /// Whether all operations concern one object although some have a key.
-    fn is_whole(&self) -> bool {
-        false
+    /// The key of the object that an operation concerns, and its part if it has independent parts.
+    fn part(&self, operations: &Operations, at: usize) -> (NameId, ValueId) {
+        (operations.key(at), ValueId::ABSENT)
     }
 
     /// Leaves out operations that cannot change the verdict, and gives operations of unknown outcome the end that follows
@@ -88,7 +92,7 @@ pub(crate) trait Object: Sync {
     /// state and from those of [`Self::any_start`].
     fn removable(&self, calls: &[CallOf<Self>]) -> Vec<Removal> {
         let is_pure = |call: &CallOf<Self>| self.effect(&call.op, call.ret.as_ref()) == Effect::Pure;
-        calls.iter().map(|call| if is_pure(call) { Removal::Alone } else { Removal::Kept }).collect()
+        calls.iter().map(|call| Removal::alone_if(is_pure(call))).collect()
     }
 
     /// Whether operations that change the object explain a violation better than its reads do.
@@ -124,27 +128,8 @@ pub(crate) trait Object: Sync {
     /// The operation and its result, such as `read 3`.
     fn show_call(&self, call: &CallOf<Self>) -> String;
 
-    /// What the result of a call says about the object, after the noun: `returned 3`.
-    fn show_result(&self, call: &CallOf<Self>) -> String {
-        format!("completed {}", self.show_call(call))
-    }
-
-    /// The values that are there according to the result of a call; `None` when the object does not return what was
-    /// written.
-    fn seen(&self, _call: &CallOf<Self>) -> Option<Vec<ValueId>> {
-        None
-    }
-
-    /// What contradicts the result of the failing call.
-    fn contrast(&self, case: &Case<'_, Self>) -> Contrast {
-        contrast(self, case)
-    }
-}
-
-/// The result of the failing call, and the possible states.
-pub(crate) fn contrast<O: Object + ?Sized>(object: &O, case: &Case<'_, O>) -> Contrast {
-    let instead = (!case.states.is_empty()).then(|| object.show_states(case.states));
-    Contrast { result: object.show_result(case.failing), instead, ..Contrast::default() }
+    /// Makes the general description of a violation specific to the object.
+    fn contrast(&self, _case: &Case<'_, Self>, _contrast: &mut Contrast) {}
 }
 
 /// A result, and what contradicts it.
@@ -154,12 +139,17 @@ pub(crate) struct Contrast {
     pub result: String,
     /// After "but": `held 5`. `None` when the possible states are unknown.
     pub instead: Option<String>,
+    /// The values that are there according to the result; `None` when the object does not return what was written.
+    pub seen: Option<Vec<ValueId>>,
     /// The name of the violation, if the object has one.
     pub title: Option<&'static str>,
     pub range: Option<CounterRange>,
-    /// For reads that are shown in part: the position, and the elements that it has and lacks.
-    pub observations: Vec<(u32, [Vec<ValueId>; 2])>,
+    /// The reads that are shown in part.
+    pub observations: Vec<Observation>,
 }
+
+/// What a value has to be, in words: `an integer`.
+pub(crate) type Shape = &'static str;
 
 /// Maps the old number of a value to its new one.
 pub(crate) type Rename<'a> = dyn FnMut(ValueId) -> ValueId + 'a;
@@ -173,8 +163,14 @@ pub(crate) enum Removal {
     Kept,
     /// It can be left out; the others only become easier to explain.
     Alone,
-    /// The same, but only together with all other calls of the same number.
-    Together(u32),
+    /// The same, but only together with all other calls of the same value.
+    Together(ValueId),
+}
+
+impl Removal {
+    pub(crate) fn alone_if(is_removable: bool) -> Self {
+        if is_removable { Self::Alone } else { Self::Kept }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -188,19 +184,6 @@ pub(crate) enum Shortcut<P, R> {
 
 /// The shortcut result of an object.
 pub(crate) type ShortcutOf<O> = Shortcut<<O as Object>::Op, <O as Object>::Ret>;
-
-impl<P, R> Shortcut<P, R> {
-    /// The same result with other calls.
-    pub(crate) fn map<Q, S>(
-        self,
-        translate: impl FnOnce(Vec<Call<P, R>>) -> Vec<Call<Q, S>>,
-    ) -> Shortcut<Q, S> {
-        match self {
-            Self::Legal => Shortcut::Legal,
-            Self::Illegal(calls) => Shortcut::Illegal(translate(calls)),
-        }
-    }
-}
 
 impl<P: Clone, R: Clone> Shortcut<P, R> {
     /// Illegal, proven by the calls at some positions of the history.
@@ -227,23 +210,15 @@ pub(crate) struct Case<'a, O: Object + ?Sized> {
 }
 
 /// An input of the wrong shape.
-pub(crate) fn malformed_input(operations: &Operations, at: usize, expected: &'static str) -> CheckError {
-    CheckError::MalformedInput {
-        index: operations.index(at),
-        function: function(operations, at).to_owned(),
-        expected,
-        found: found(operations, operations.input(at)),
-    }
+pub(crate) fn malformed_input(operations: &Operations, at: usize, expected: Shape) -> CheckError {
+    let (function, found) = (function(operations, at).to_owned(), found(operations, operations.input(at)));
+    CheckError::MalformedInput { index: operations.index(at), function, expected, found }
 }
 
 /// An output of the wrong shape.
-pub(crate) fn malformed_output(operations: &Operations, at: usize, expected: &'static str) -> CheckError {
-    CheckError::MalformedOutput {
-        index: operations.index(at),
-        function: function(operations, at).to_owned(),
-        expected,
-        found: found(operations, operations.output(at)),
-    }
+pub(crate) fn malformed_output(operations: &Operations, at: usize, expected: Shape) -> CheckError {
+    let (function, found) = (function(operations, at).to_owned(), found(operations, operations.output(at)));
+    CheckError::MalformedOutput { index: operations.index(at), function, expected, found }
 }
 
 /// A function that the object does not have.
@@ -253,12 +228,8 @@ pub(crate) fn unknown_function(
     object: &'static str,
     known: &'static str,
 ) -> CheckError {
-    CheckError::UnknownFunction {
-        index: operations.index(at),
-        object,
-        function: function(operations, at).to_owned(),
-        known,
-    }
+    let function = function(operations, at).to_owned();
+    CheckError::UnknownFunction { index: operations.index(at), object, function, known }
 }
 
 /// The name of the function of an operation.

@@ -4,6 +4,7 @@
 pub(crate) mod append_list;
 pub(crate) mod collection;
 pub(crate) mod counter;
+mod elements;
 pub(crate) mod kv;
 pub(crate) mod mutex;
 pub(crate) mod permits;
@@ -11,9 +12,10 @@ pub(crate) mod register;
 pub(crate) mod set;
 pub(crate) mod versioned;
 
-use history::Operations;
+use history::{Operations, ValueId, Values};
 
 use super::numbers::AnyObject;
+use super::object::{function, malformed_input, unknown_function};
 use crate::Spec;
 use crate::model::collection::Kind;
 
@@ -30,7 +32,7 @@ pub(crate) fn object(spec: Spec, operations: &Operations) -> Option<Box<dyn AnyO
         Spec::UnorderedQueue => collection(Kind::Bag),
         Spec::Stack => collection(Kind::Stack),
         Spec::Mutex => Box::new(mutex::MutexObject),
-        Spec::AppendList => Box::new(append_list::AppendListObject::new(operations)),
+        Spec::AppendList => Box::new(append_list::AppendListObject(operations)),
         Spec::ListAppend | Spec::RwRegister => return None,
     })
 }
@@ -57,8 +59,12 @@ macro_rules! specified_by {
 }
 pub(super) use specified_by;
 
-use super::object::function;
+/// Several possible states in words: `held 3 or 5`.
+fn any_of(verb: &str, states: impl Iterator<Item = String>) -> String {
+    format!("{verb} {}", states.collect::<Vec<_>>().join(" or "))
+}
 
-fn is_ok(operations: &history::Operations, at: usize) -> bool {
-    operations.outcome(at) == history::Outcome::Ok
+/// A version, a token or another integer that is not negative.
+fn unsigned(values: &Values, id: ValueId) -> Option<u64> {
+    values.integer(id)?.try_into().ok()
 }

@@ -3,14 +3,11 @@
 //! Histories with unique values need no search: see [`super::super::collections`].
 
 use history::{Operations, ValueId, Values};
-use rustc_hash::FxHashMap;
 
 use super::super::calls::Call;
 use super::super::collections::{self, Decision};
-use super::super::object::{
-    CallOf, Case, Contrast, Object, Removal, Shortcut, ShortcutOf, Step, contrast, unknown_function,
-};
-use super::{function, is_ok};
+use super::super::object::{CallOf, Case, Contrast, Object, Removal, Shape, Shortcut, ShortcutOf};
+use super::{any_of, function, unknown_function};
 use crate::CheckError;
 use crate::meter::Poller;
 use crate::model::collection::Kind;
@@ -20,39 +17,24 @@ use crate::text::show_value;
 /// A call of a queue or a stack.
 pub(crate) type CollectionCall = Call<CollectionOp, CollectionRet>;
 
-/// The names of a collection and its functions.
-#[derive(Debug, Clone, Copy)]
-struct Words {
-    object: &'static str,
-    insert: &'static str,
-    remove: &'static str,
-    /// Both functions, for error messages.
-    known: &'static str,
-}
-
-impl Words {
-    fn of(kind: Kind) -> Self {
-        let queue =
-            Self { object: "queue", insert: "enqueue", remove: "dequeue", known: "`enqueue` and `dequeue`" };
-        match kind {
-            Kind::Fifo => queue,
-            Kind::Bag => Self { object: "unordered queue", ..queue },
-            Kind::Stack => Self { object: "stack", insert: "push", remove: "pop", known: "`push` and `pop`" },
-        }
-    }
-}
-
 /// A queue or a stack per key; a remove returns `null` when the collection is empty.
 #[derive(Debug)]
 pub(crate) struct CollectionObject<'a> {
     values: &'a Values,
     kind: Kind,
-    words: Words,
 }
 
 impl<'a> CollectionObject<'a> {
     pub(crate) fn new(operations: &'a Operations, kind: Kind) -> Self {
-        Self { values: operations.values(), kind, words: Words::of(kind) }
+        Self { values: operations.values(), kind }
+    }
+
+    /// The functions that insert and remove, and both for error messages.
+    fn functions(&self) -> [&'static str; 3] {
+        match self.kind {
+            Kind::Fifo | Kind::Bag => ["enqueue", "dequeue", "`enqueue` and `dequeue`"],
+            Kind::Stack => ["push", "pop", "`push` and `pop`"],
+        }
     }
 }
 
@@ -91,34 +73,28 @@ impl Object for CollectionObject<'_> {
         Collection::effect(op, ret)
     }
 
-    fn translate(&self, operations: &Operations, at: usize) -> Result<Step<Self>, CheckError> {
-        let Words { object, insert, remove, known } = self.words;
-        let op = match function(operations, at) {
-            name if name == insert => CollectionOp::Insert(operations.input(at)),
-            name if name == remove => CollectionOp::Remove,
-            _ => return Err(unknown_function(operations, at, object, known)),
-        };
-        let output = operations.output(at);
-        let ret = match op {
-            _ if !is_ok(operations, at) => None,
-            CollectionOp::Insert(_) => Some(CollectionRet::Inserted),
-            CollectionOp::Remove if output.is_absent() => Some(CollectionRet::Empty),
-            CollectionOp::Remove => Some(CollectionRet::Removed(output)),
-        };
-        Ok(Step { op, ret })
+    fn op(&self, operations: &Operations, at: usize) -> Result<CollectionOp, CheckError> {
+        let [insert, remove, known] = self.functions();
+        match function(operations, at) {
+            name if name == insert => Ok(CollectionOp::Insert(operations.input(at))),
+            name if name == remove => Ok(CollectionOp::Remove),
+            _ => Err(unknown_function(operations, at, self.noun(), known)),
+        }
+    }
+
+    fn ret(&self, op: &CollectionOp, output: ValueId, _values: &Values) -> Result<CollectionRet, Shape> {
+        Ok(match op {
+            CollectionOp::Insert(_) => CollectionRet::Inserted,
+            CollectionOp::Remove if output.is_absent() => CollectionRet::Empty,
+            CollectionOp::Remove => CollectionRet::Removed(output),
+        })
     }
 
     /// All operations on a value can be left out together: the others see the same elements in the same order.
     fn removable(&self, calls: &[CollectionCall]) -> Vec<Removal> {
-        let mut numbers: FxHashMap<ValueId, u32> = FxHashMap::default();
-        let mut together = |value| {
-            let next = numbers.len() as u32;
-            Removal::Together(*numbers.entry(value).or_insert(next))
-        };
         let removal = |call: &CollectionCall| match value(call) {
-            Some(value) => together(value),
-            None if call.ret == Some(CollectionRet::Empty) => Removal::Alone,
-            None => Removal::Kept,
+            Some(value) => Removal::Together(value),
+            None => Removal::alone_if(call.ret == Some(CollectionRet::Empty)),
         };
         calls.iter().map(removal).collect()
     }
@@ -132,52 +108,42 @@ impl Object for CollectionObject<'_> {
     }
 
     fn noun(&self) -> &'static str {
-        self.words.object
+        match self.kind {
+            Kind::Fifo => "queue",
+            Kind::Bag => "unordered queue",
+            Kind::Stack => "stack",
+        }
     }
 
     fn show_states(&self, states: &[Collection]) -> String {
         let show = |state: &Collection| match state.elements[..] {
             [] => "nothing".to_owned(),
-            _ => super::append_list::show_list(self.values, &state.elements),
+            _ => super::elements::show_list(self.values, &state.elements),
         };
-        format!("held {}", states.iter().map(show).collect::<Vec<_>>().join(" or "))
+        any_of("held", states.iter().map(show))
     }
 
     fn show_call(&self, call: &CallOf<Self>) -> String {
-        let Words { insert, remove, .. } = self.words;
+        let ([insert, remove, _], show) = (self.functions(), |value| show_value(self.values, value));
         match (call.op, call.ret) {
-            (CollectionOp::Insert(value), _) => format!("{insert} {}", show_value(self.values, value)),
+            (CollectionOp::Insert(value), _) => format!("{insert} {}", show(value)),
             (CollectionOp::Remove, Some(CollectionRet::Removed(value))) => {
-                format!("{remove} {}", show_value(self.values, value))
+                format!("{remove} {}", show(value))
             }
             (CollectionOp::Remove, Some(CollectionRet::Empty)) => format!("{remove} nothing"),
             (CollectionOp::Remove, _) => remove.to_owned(),
         }
     }
 
-    fn show_result(&self, call: &CallOf<Self>) -> String {
-        match call.ret {
-            Some(CollectionRet::Removed(value)) => format!("returned {}", show_value(self.values, value)),
-            Some(CollectionRet::Empty) => "was found empty".to_owned(),
-            _ => format!("completed {}", self.show_call(call)),
+    fn contrast(&self, case: &Case<'_, Self>, contrast: &mut Contrast) {
+        (contrast.title, contrast.seen) = (Some("wrongly empty"), Some(Vec::new()));
+        if let Some(CollectionRet::Removed(value)) = case.failing.ret {
+            let is_inside = case.states.iter().any(|state| state.elements.contains(&value));
+            contrast.title = Some(if is_inside { "wrong order" } else { "duplicate" });
+            contrast.result = format!("returned {}", show_value(self.values, value));
+            contrast.seen = Some(vec![value]);
+        } else if case.failing.ret == Some(CollectionRet::Empty) {
+            contrast.result = "was found empty".to_owned();
         }
-    }
-
-    fn seen(&self, call: &CallOf<Self>) -> Option<Vec<ValueId>> {
-        Some(match call.ret {
-            Some(CollectionRet::Removed(value)) => vec![value],
-            _ => Vec::new(),
-        })
-    }
-
-    fn contrast(&self, case: &Case<'_, Self>) -> Contrast {
-        let title = match case.failing.ret {
-            Some(CollectionRet::Removed(value)) => {
-                let is_inside = case.states.iter().any(|state| state.elements.contains(&value));
-                Some(if is_inside { "wrong order" } else { "duplicate" })
-            }
-            _ => Some("wrongly empty"),
-        };
-        Contrast { title, ..contrast(self, case) }
     }
 }

@@ -3,14 +3,11 @@
 //! The sum of some additions does not depend on their order, so every read has bounds: additions that had
 //! certainly taken effect, and additions that may have. A read outside its bounds needs no search.
 
-use history::{Nanos, Operations};
+use history::{Nanos, Operations, ValueId, Values};
 
 use super::super::calls::Call;
-use super::super::object::{
-    CallOf, Case, Contrast, Object, Shortcut, ShortcutOf, Step, contrast, malformed_input, malformed_output,
-    unknown_function,
-};
-use super::{function, is_ok, specified_by};
+use super::super::object::{CallOf, Case, Contrast, Object, Shape, Shortcut, ShortcutOf};
+use super::{any_of, function, malformed_input, specified_by, unknown_function};
 use crate::meter::Poller;
 use crate::model::{Counter, CounterOp, CounterRet};
 use crate::verdicts::anomaly::MAX_TIMES;
@@ -31,25 +28,20 @@ pub(crate) struct CounterObject;
 impl Object for CounterObject {
     specified_by!(Counter);
 
-    fn translate(&self, operations: &Operations, at: usize) -> Result<Step<Self>, CheckError> {
-        let integer = |id| operations.values().integer(id);
-        let op = match function(operations, at) {
-            "add" => integer(operations.input(at))
-                .map(CounterOp::Add)
-                .ok_or_else(|| malformed_input(operations, at, "an integer"))?,
-            "read" => CounterOp::Read,
-            _ => return Err(unknown_function(operations, at, "counter", "`add` and `read`")),
-        };
-        let ret = match op {
-            _ if !is_ok(operations, at) => None,
-            CounterOp::Add(_) => Some(CounterRet::Added),
-            CounterOp::Read => Some(
-                integer(operations.output(at))
-                    .map(CounterRet::Read)
-                    .ok_or_else(|| malformed_output(operations, at, "an integer"))?,
-            ),
-        };
-        Ok(Step { op, ret })
+    fn op(&self, operations: &Operations, at: usize) -> Result<CounterOp, CheckError> {
+        match (function(operations, at), operations.values().integer(operations.input(at))) {
+            ("add", Some(number)) => Ok(CounterOp::Add(number)),
+            ("add", None) => Err(malformed_input(operations, at, "an integer")),
+            ("read", _) => Ok(CounterOp::Read),
+            _ => Err(unknown_function(operations, at, "counter", "`add` and `read`")),
+        }
+    }
+
+    fn ret(&self, op: &CounterOp, output: ValueId, values: &Values) -> Result<CounterRet, Shape> {
+        match op {
+            CounterOp::Add(_) => Ok(CounterRet::Added),
+            CounterOp::Read => values.integer(output).map(CounterRet::Read).ok_or("an integer"),
+        }
     }
 
     fn shortcut(&self, calls: &[CounterCall], _poller: &mut Poller<'_>) -> Option<ShortcutOf<Self>> {
@@ -68,8 +60,7 @@ impl Object for CounterObject {
     }
 
     fn show_states(&self, states: &[Counter]) -> String {
-        let sums: Vec<String> = states.iter().map(|state| state.0.to_string()).collect();
-        format!("was {}", sums.join(" or "))
+        any_of("was", states.iter().map(|state| state.0.to_string()))
     }
 
     fn show_call(&self, call: &CallOf<Self>) -> String {
@@ -80,18 +71,13 @@ impl Object for CounterObject {
         }
     }
 
-    fn show_result(&self, call: &CallOf<Self>) -> String {
-        self.show_call(call)
-    }
-
-    fn contrast(&self, case: &Case<'_, Self>) -> Contrast {
+    fn contrast(&self, case: &Case<'_, Self>, contrast: &mut Contrast) {
         let bound = Bounds::of(case.core).and_then(|bounds| bounds.exceeded_by(case.failing));
         let bound = bound.map(|(side, bound)| format!("must have been {side} {bound}"));
-        let mut contrast = contrast(self, case);
-        contrast.instead = contrast.instead.filter(|_| case.states.len() <= MAX_SUMS);
-        let instead = if case.states.len() == 1 { contrast.instead } else { bound.or(contrast.instead) };
-        let range = range(case.core, case.failing);
-        Contrast { instead, range, ..contrast }
+        let sums = contrast.instead.take().filter(|_| case.states.len() <= MAX_SUMS);
+        contrast.instead = if case.states.len() == 1 { sums } else { bound.or(sums) };
+        contrast.result = self.show_call(case.failing);
+        contrast.range = range(case.core, case.failing);
     }
 }
 

@@ -3,20 +3,16 @@
 //! A state is an index into the sorted list of all observed strings ([`texts`]), so the search copies no
 //! strings. The sequential model is [`crate::model::Kv`].
 
-use history::{NameId, Names, Operations, ValueId, Values};
+use history::{Operations, ValueId, Values};
 use rustc_hash::FxHashSet;
 
 use super::super::calls::Call;
-use super::super::object::{
-    CallOf, Case, Contrast, Object, Removal, ShortcutOf, Step, contrast, malformed_input, malformed_output,
-    unknown_function,
-};
-use super::is_ok;
-use super::register::{self, RegisterCall};
+use super::super::object::{Case, Contrast, Object, Removal, Shape, Shortcut, ShortcutOf};
+use super::register::{RegisterCall, RegisterObject, matched};
+use super::{any_of, function, malformed_input, unknown_function};
 use crate::CheckError;
 use crate::meter::Poller;
 use crate::model::{Effect, Register, RegisterOp, RegisterRet};
-use crate::text::show_value;
 
 mod texts;
 
@@ -33,98 +29,49 @@ pub(crate) enum Input {
     Delete,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) enum Output {
-    Got(ValueId),
-    Done,
-    Swapped(bool),
+impl Input {
+    /// The input of a recorded operation.
+    pub(crate) fn of(
+        operations: &Operations,
+        at: usize,
+        is_text: impl Fn(ValueId) -> bool,
+    ) -> Result<Self, CheckError> {
+        let (input, malformed) = (operations.input(at), |shape| Err(malformed_input(operations, at, shape)));
+        match function(operations, at) {
+            "get" => Ok(Self::Get),
+            "put" if is_text(input) => Ok(Self::Put(input)),
+            "append" if is_text(input) => Ok(Self::Append(input)),
+            "put" | "append" => malformed("a string"),
+            "cas" => match operations.values().list(input) {
+                Some(&[expected, new]) if is_text(new) && (expected.is_absent() || is_text(expected)) => {
+                    Ok(Self::Cas { expected, new })
+                }
+                _ => malformed("a pair [expected, new] of strings; null expects nothing"),
+            },
+            "delete" => Ok(Self::Delete),
+            _ => Err(unknown_function(operations, at, "key", "`get`, `put`, `append`, `cas` and `delete`")),
+        }
+    }
 }
 
+/// The result of a get.
+pub(crate) const GOT: Shape = "a string or null";
+
 /// A call on a key.
-type KvCall = Call<Input, Output>;
+type KvCall = Call<Input, RegisterRet>;
 
 /// A string per key.
 #[derive(Debug)]
 pub(crate) struct KvObject<'a> {
     values: &'a Values,
     texts: Texts<'a>,
-    functions: Functions,
-}
-
-/// The ids of the functions that the history uses.
-#[derive(Debug)]
-pub(crate) struct Functions {
-    get: Option<NameId>,
-    put: Option<NameId>,
-    append: Option<NameId>,
-    cas: Option<NameId>,
-    delete: Option<NameId>,
-}
-
-impl Functions {
-    pub(crate) fn of(names: &Names) -> Self {
-        let find = |name| names.find(name);
-        Self {
-            get: find("get"),
-            put: find("put"),
-            append: find("append"),
-            cas: find("cas"),
-            delete: find("delete"),
-        }
-    }
-
-    /// The input of an operation and, when it is `ok`, its output.
-    pub(crate) fn translate(
-        &self,
-        operations: &Operations,
-        at: usize,
-        is_text: impl Fn(ValueId) -> bool,
-    ) -> Result<(Input, Option<Output>), CheckError> {
-        let (values, input, output) = (operations.values(), operations.input(at), operations.output(at));
-        let function = Some(operations.function(at));
-        let op = if function == self.get {
-            Input::Get
-        } else if function == self.delete {
-            Input::Delete
-        } else if function == self.put && is_text(input) {
-            Input::Put(input)
-        } else if function == self.append && is_text(input) {
-            Input::Append(input)
-        } else if function == self.put || function == self.append {
-            return Err(malformed_input(operations, at, "a string"));
-        } else if function == self.cas {
-            match values.list(input) {
-                Some(&[expected, new]) if is_text(new) && (expected.is_absent() || is_text(expected)) => {
-                    Input::Cas { expected, new }
-                }
-                _ => {
-                    let expected = "a pair [expected, new] of strings; null expects nothing";
-                    return Err(malformed_input(operations, at, expected));
-                }
-            }
-        } else {
-            let known = "`get`, `put`, `append`, `cas` and `delete`";
-            return Err(unknown_function(operations, at, "key", known));
-        };
-        let ret = match op {
-            _ if !is_ok(operations, at) => None,
-            Input::Get if output.is_absent() || is_text(output) => Some(Output::Got(output)),
-            Input::Get => return Err(malformed_output(operations, at, "a string or null")),
-            Input::Cas { .. } => {
-                let matched = values.bool(output);
-                Some(Output::Swapped(
-                    matched.ok_or_else(|| malformed_output(operations, at, "true (it matched) or false"))?,
-                ))
-            }
-            Input::Put(_) | Input::Append(_) | Input::Delete => Some(Output::Done),
-        };
-        Ok((op, ret))
-    }
+    /// Gets, puts and compare-and-sets are those of this register.
+    register: RegisterObject<'a>,
 }
 
 impl<'a> KvObject<'a> {
     pub(crate) fn new(operations: &'a Operations) -> Self {
-        let (values, functions) = (operations.values(), Functions::of(operations.names()));
+        let (values, cas) = (operations.values(), operations.names().find("cas"));
         let mut is_observed = vec![false; values.len()];
         let mut observe = |id: ValueId| {
             if let Some(is_observed) = is_observed.get_mut(id.0 as usize) {
@@ -133,13 +80,13 @@ impl<'a> KvObject<'a> {
         };
         for at in 0..operations.len() {
             observe(operations.output(at));
-            if Some(operations.function(at)) == functions.cas
+            if Some(operations.function(at)) == cas
                 && let Some([expected, _]) = values.list(operations.input(at))
             {
                 observe(*expected);
             }
         }
-        Self { values, texts: Texts::new(values, &is_observed), functions }
+        Self { values, texts: Texts::new(values, &is_observed), register: RegisterObject::new(operations) }
     }
 
     fn append(&self, state: Text, suffix: ValueId) -> Text {
@@ -159,10 +106,6 @@ impl<'a> KvObject<'a> {
             _ => None,
         }
     }
-
-    fn show(&self, id: ValueId) -> String {
-        show_value(self.values, id)
-    }
 }
 
 /// The maximum number of initial states when earlier operations are left out.
@@ -172,16 +115,26 @@ const MAX_STARTS: usize = 64;
 /// mismatch.
 fn observes(call: &KvCall) -> Option<ValueId> {
     match (call.op, call.ret) {
-        (_, Some(Output::Got(id))) => Some(id),
+        (_, Some(RegisterRet::Read(id))) => Some(id),
         (Input::Cas { expected, .. }, _) => Some(expected),
         _ => None,
     }
 }
 
+fn as_register(call: &KvCall) -> Option<RegisterCall> {
+    let op = match call.op {
+        Input::Get => RegisterOp::Read,
+        Input::Put(id) => RegisterOp::Write(id),
+        Input::Cas { expected, new } => RegisterOp::Cas { expected, new },
+        Input::Append(_) | Input::Delete => return None,
+    };
+    Some(call.with(op, call.ret))
+}
+
 impl Object for KvObject<'_> {
     type State = Text;
     type Op = Input;
-    type Ret = Output;
+    type Ret = RegisterRet;
 
     fn bytes(&self) -> u64 {
         self.texts.bytes()
@@ -191,42 +144,48 @@ impl Object for KvObject<'_> {
         Text::Absent
     }
 
-    fn step(&self, state: &Text, op: &Input, ret: Option<&Output>) -> Option<Text> {
+    fn step(&self, state: &Text, op: &Input, ret: Option<&RegisterRet>) -> Option<Text> {
         match (*op, ret) {
-            (Input::Get, Some(Output::Got(id))) => (*state == self.texts.of(*id)).then_some(*state),
+            (Input::Get, Some(RegisterRet::Read(id))) => (*state == self.texts.of(*id)).then_some(*state),
             (Input::Get, _) => Some(*state),
             (Input::Put(id), _) => Some(self.texts.of(id)),
             (Input::Append(suffix), _) => Some(self.append(*state, suffix)),
             (Input::Delete, _) => Some(Text::Absent),
             (Input::Cas { expected, new }, ret) => {
                 let matched = *state == self.texts.of(expected);
-                let fits = match ret {
-                    Some(Output::Swapped(swapped)) => *swapped == matched,
-                    _ => true,
-                };
+                let fits = ret != Some(&RegisterRet::Swapped(!matched));
                 fits.then_some(if matched { self.texts.of(new) } else { *state })
             }
         }
     }
 
-    fn effect(&self, op: &Input, ret: Option<&Output>) -> Effect {
+    fn effect(&self, op: &Input, ret: Option<&RegisterRet>) -> Effect {
         match (op, ret) {
-            (Input::Get, _) | (Input::Cas { .. }, Some(Output::Swapped(false))) => Effect::Pure,
+            (Input::Get, _) | (Input::Cas { .. }, Some(RegisterRet::Swapped(false))) => Effect::Pure,
             (Input::Put(_) | Input::Delete, _) => Effect::Overwrite,
             _ => Effect::General,
         }
     }
 
-    fn translate(&self, operations: &Operations, at: usize) -> Result<Step<Self>, CheckError> {
-        let (op, ret) = self.functions.translate(operations, at, |id| self.texts.is_text(id))?;
-        Ok(Step { op, ret })
+    fn op(&self, operations: &Operations, at: usize) -> Result<Input, CheckError> {
+        Input::of(operations, at, |id| self.texts.is_text(id))
+    }
+
+    fn ret(&self, op: &Input, output: ValueId, values: &Values) -> Result<RegisterRet, Shape> {
+        match op {
+            Input::Get if output.is_absent() || self.texts.is_text(output) => Ok(RegisterRet::Read(output)),
+            Input::Get => Err(GOT),
+            Input::Cas { .. } => matched(output, values).map(RegisterRet::Swapped),
+            Input::Put(_) | Input::Append(_) | Input::Delete => Ok(RegisterRet::Written),
+        }
     }
 
     /// Reads and mismatches change nothing. A string that is never observed can be left out as in a register,
     /// unless an append may make it observable or a mismatch requires another string.
     fn removable(&self, calls: &[KvCall]) -> Vec<Removal> {
-        let is_plain =
-            |call: &KvCall| !matches!(call.op, Input::Append(_)) && call.ret != Some(Output::Swapped(false));
+        let is_plain = |call: &KvCall| {
+            !matches!(call.op, Input::Append(_)) && call.ret != Some(RegisterRet::Swapped(false))
+        };
         let all_plain = calls.iter().all(is_plain);
         let observed = || calls.iter().filter_map(observes).collect();
         let seen: FxHashSet<ValueId> = if all_plain { observed() } else { FxHashSet::default() };
@@ -237,8 +196,7 @@ impl Object for KvObject<'_> {
         };
         let is_unseen = |call: &KvCall| all_plain && left(call).is_some_and(|id| !seen.contains(&id));
         let is_pure = |call: &KvCall| self.effect(&call.op, call.ret.as_ref()) == Effect::Pure;
-        let removal = |call| if is_pure(call) || is_unseen(call) { Removal::Alone } else { Removal::Kept };
-        calls.iter().map(removal).collect()
+        calls.iter().map(|call| Removal::alone_if(is_pure(call) || is_unseen(call))).collect()
     }
 
     /// All observed strings, with and without appended suffixes, and one string that is never observed.
@@ -275,26 +233,13 @@ impl Object for KvObject<'_> {
     }
 
     /// A history of only gets, puts and compare-and-sets is that of a register.
-    fn shortcut(&self, calls: &[KvCall], _poller: &mut Poller<'_>) -> Option<ShortcutOf<Self>> {
-        let as_register = |call: &KvCall| {
-            let (op, ret) = match (call.op, call.ret) {
-                (Input::Put(id), ret) => (RegisterOp::Write(id), ret.map(|_| RegisterRet::Written)),
-                (Input::Get, Some(Output::Got(id))) => (RegisterOp::Read, Some(RegisterRet::Read(id))),
-                (Input::Cas { expected, new }, None) => (RegisterOp::Cas { expected, new }, None),
-                (Input::Cas { expected, new }, Some(Output::Swapped(matched))) => {
-                    (RegisterOp::Cas { expected, new }, Some(RegisterRet::Swapped(matched)))
-                }
-                _ => return None,
-            };
-            Some(call.with(op, ret))
+    fn shortcut(&self, calls: &[KvCall], poller: &mut Poller<'_>) -> Option<ShortcutOf<Self>> {
+        let mut of_register = calls.iter().map(as_register).collect::<Option<Vec<_>>>()?;
+        self.register.simplify(&mut of_register, &Register::default());
+        let Shortcut::Illegal(proof) = self.register.shortcut(&of_register, poller)? else {
+            return Some(Shortcut::Legal);
         };
-        let mut calls_of_register = calls.iter().map(as_register).collect::<Option<Vec<RegisterCall>>>()?;
-        register::simplify(&mut calls_of_register, &Register::default());
-        let found = register::shortcut(&calls_of_register)?;
-        Some(found.map(|proof| {
-            let positions: Vec<u32> = proof.iter().map(|call| call.position).collect();
-            calls.iter().filter(|call| positions.contains(&call.position)).cloned().collect()
-        }))
+        Some(Shortcut::illegal(calls, &Vec::from_iter(proof.iter().map(|call| call.position))))
     }
 
     fn noun(&self) -> &'static str {
@@ -309,41 +254,26 @@ impl Object for KvObject<'_> {
             }
             Text::Dead => "another string".to_owned(),
         };
-        format!("held {}", states.iter().map(show).collect::<Vec<_>>().join(" or "))
+        any_of("held", states.iter().map(show))
     }
 
-    fn show_call(&self, call: &CallOf<Self>) -> String {
-        let invocation = match call.op {
-            Input::Get => "get".to_owned(),
-            Input::Put(id) => format!("put {}", self.show(id)),
-            Input::Append(id) => format!("append {}", self.show(id)),
-            Input::Cas { expected, new } => format!("cas {} to {}", self.show(expected), self.show(new)),
-            Input::Delete => "delete".to_owned(),
-        };
-        match call.ret {
-            Some(Output::Got(id)) => format!("{invocation} {}", self.show(id)),
-            Some(Output::Swapped(true)) => format!("{invocation} (matched)"),
-            Some(Output::Swapped(false)) => format!("{invocation} (not matched)"),
-            Some(Output::Done) | None => invocation,
-        }
-    }
-
-    fn show_result(&self, call: &CallOf<Self>) -> String {
+    fn show_call(&self, call: &KvCall) -> String {
         match (call.op, call.ret) {
-            (_, Some(Output::Got(id))) => format!("returned {}", self.show(id)),
-            (Input::Cas { expected, new }, Some(Output::Swapped(matched))) => {
-                register::swapped(matched, &self.show(expected), &self.show(new))
+            (Input::Get, Some(RegisterRet::Read(id))) => format!("get {}", self.register.show(id)),
+            (Input::Get, _) => "get".to_owned(),
+            (Input::Put(id), _) => format!("put {}", self.register.show(id)),
+            (Input::Append(id), _) => format!("append {}", self.register.show(id)),
+            (Input::Cas { expected, new }, ret) => {
+                self.register.show_call(&call.with(RegisterOp::Cas { expected, new }, ret))
             }
-            _ => format!("completed {}", self.show_call(call)),
+            (Input::Delete, _) => "delete".to_owned(),
         }
     }
 
-    fn seen(&self, call: &CallOf<Self>) -> Option<Vec<ValueId>> {
-        Some(observes(call).into_iter().collect())
-    }
-
-    fn contrast(&self, case: &Case<'_, Self>) -> Contrast {
-        let title = (case.failing.ret == Some(Output::Swapped(true))).then_some(register::LOST_UPDATE);
-        Contrast { title, ..contrast(self, case) }
+    fn contrast(&self, case: &Case<'_, Self>, contrast: &mut Contrast) {
+        if let Some(failing) = &as_register(case.failing) {
+            self.register.contrast(&Case { core: &[], failing, states: &[] }, contrast);
+        }
+        contrast.seen = Some(observes(case.failing).into_iter().collect());
     }
 }

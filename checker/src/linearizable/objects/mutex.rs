@@ -1,17 +1,11 @@
 //! The lock as a recorded object: `acquire` and `release`.
 
-use history::{Operations, ValueId};
-use serde_json::Value;
+use history::{Operations, ValueId, Values};
 
-use super::super::calls::Call;
-use super::super::object::{
-    CallOf, Case, Contrast, Object, Step, contrast, malformed_output, unknown_function,
-};
-use super::{function, is_ok, specified_by};
+use super::super::object::{CallOf, Case, Contrast, Object, Shape};
+use super::{any_of, function, specified_by, unknown_function, unsigned};
 use crate::CheckError;
 use crate::model::{Mutex, MutexOp, MutexRet};
-
-type LockCall = Call<MutexOp, MutexRet>;
 
 /// A lock per key. A refused operation returns `false`.
 #[derive(Debug)]
@@ -20,33 +14,25 @@ pub(crate) struct MutexObject;
 impl Object for MutexObject {
     specified_by!(Mutex);
 
-    fn translate(&self, operations: &Operations, at: usize) -> Result<Step<Self>, CheckError> {
-        let op = match function(operations, at) {
-            "acquire" => MutexOp::Acquire,
-            "release" => MutexOp::Release,
-            _ => return Err(unknown_function(operations, at, "lock", "`acquire` and `release`")),
-        };
-        let output = operations.output(at);
-        let ret = match op {
-            _ if !is_ok(operations, at) => None,
-            _ if output == ValueId::FALSE => Some(MutexRet::Refused),
-            MutexOp::Release => Some(MutexRet::Released),
-            MutexOp::Acquire if output.is_absent() || output == ValueId::TRUE => {
-                Some(MutexRet::Acquired(None))
+    fn op(&self, operations: &Operations, at: usize) -> Result<MutexOp, CheckError> {
+        match function(operations, at) {
+            "acquire" => Ok(MutexOp::Acquire),
+            "release" => Ok(MutexOp::Release),
+            _ => Err(unknown_function(operations, at, "lock", "`acquire` and `release`")),
+        }
+    }
+
+    fn ret(&self, op: &MutexOp, output: ValueId, values: &Values) -> Result<MutexRet, Shape> {
+        let is_plain = output.is_absent() || output == ValueId::TRUE;
+        match (op, unsigned(values, output)) {
+            _ if output == ValueId::FALSE => Ok(MutexRet::Refused),
+            (MutexOp::Release, _) => Ok(MutexRet::Released),
+            (MutexOp::Acquire, token) if is_plain || token.is_some() => Ok(MutexRet::Acquired(token)),
+            _ if values.get(output).is_some_and(|output| output.is_object()) => {
+                Err("no map as a mutex, but `--model` fenced-mutex, reentrant-mutex and semaphore:N do")
             }
-            MutexOp::Acquire => {
-                let token = operations.values().integer(output).and_then(|token| u64::try_from(token).ok());
-                let expected = match operations.values().get(output) {
-                    Some(Value::Object(_)) => {
-                        "no map as a mutex, but `--model` fenced-mutex, reentrant-mutex and semaphore:N do"
-                    }
-                    _ => "a fencing token (a positive integer), null, or false (it was refused)",
-                };
-                let token = token.ok_or_else(|| malformed_output(operations, at, expected))?;
-                Some(MutexRet::Acquired(Some(token)))
-            }
-        };
-        Ok(Step { op, ret })
+            _ => Err("a fencing token (a positive integer), null, or false (it was refused)"),
+        }
     }
 
     /// Free and held, without a token: everything that a larger token allows is also allowed by a smaller one.
@@ -67,7 +53,7 @@ impl Object for MutexObject {
                 token => format!("{held} (last token {token})"),
             }
         };
-        format!("was {}", states.iter().map(show).collect::<Vec<_>>().join(" or "))
+        any_of("was", states.iter().map(show))
     }
 
     fn show_call(&self, call: &CallOf<Self>) -> String {
@@ -80,37 +66,29 @@ impl Object for MutexObject {
         }
     }
 
-    fn show_result(&self, call: &CallOf<Self>) -> String {
-        match (call.op, call.ret) {
-            (MutexOp::Acquire, Some(MutexRet::Acquired(Some(token)))) => {
-                format!("was acquired with token {token}")
-            }
-            (MutexOp::Acquire, Some(MutexRet::Refused)) => "could not be acquired".to_owned(),
-            (MutexOp::Acquire, _) => "was acquired".to_owned(),
-            (MutexOp::Release, Some(MutexRet::Refused)) => "could not be released".to_owned(),
-            (MutexOp::Release, _) => "was released".to_owned(),
-        }
-    }
-
-    fn contrast(&self, case: &Case<'_, Self>) -> Contrast {
+    fn contrast(&self, case: &Case<'_, Self>, contrast: &mut Contrast) {
         let is_held = case.states.iter().all(|state| state.is_held);
-        let contrast = contrast(self, case);
-        let token = case.states.iter().map(|state| state.token).min();
-        let is_old =
-            |token: &u64| matches!(case.failing.ret, Some(MutexRet::Acquired(Some(mine))) if mine <= *token);
-        let issued = token.filter(|token| !is_held && is_old(token));
-        let instead = issued.map(|token| format!("token {token} had been issued before"));
-        let title = Some(title(case.failing, is_held));
-        Contrast { title, instead: instead.or(contrast.instead), ..contrast }
+        describe(case.failing.op, case.failing.ret, is_held, contrast);
+        if let Some(MutexRet::Acquired(Some(own))) = case.failing.ret
+            && let Some(token) = case.states.iter().map(|state| state.token).min()
+            && !is_held
+            && own <= token
+        {
+            contrast.instead = Some(format!("token {token} had been issued before"));
+        }
     }
 }
 
-/// The name of an impossible result of a lock that was held, or free.
-pub(super) fn title(call: &LockCall, is_held: bool) -> &'static str {
-    match (call.op, call.ret) {
-        (_, Some(MutexRet::Refused)) => "wrong refusal",
-        (MutexOp::Acquire, _) if is_held => "two holders",
-        (MutexOp::Acquire, _) => "old token",
-        (MutexOp::Release, _) => "release of a free lock",
+/// Names an impossible result of a lock that was held, or free.
+pub(super) fn describe(op: MutexOp, ret: Option<MutexRet>, is_held: bool, contrast: &mut Contrast) {
+    let (result, title) = match (op, ret) {
+        (MutexOp::Acquire, Some(MutexRet::Refused)) => ("could not be acquired", "wrong refusal"),
+        (MutexOp::Release, Some(MutexRet::Refused)) => ("could not be released", "wrong refusal"),
+        (MutexOp::Acquire, _) => ("was acquired", if is_held { "two holders" } else { "old token" }),
+        (MutexOp::Release, _) => ("was released", "release of a free lock"),
+    };
+    (contrast.result, contrast.title) = (result.to_owned(), Some(title));
+    if let Some(MutexRet::Acquired(Some(token))) = ret {
+        contrast.result += &format!(" with token {token}");
     }
 }

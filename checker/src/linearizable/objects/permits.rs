@@ -1,16 +1,14 @@
 //! Locks and semaphores with known holders as recorded objects: `acquire` and `release`, with the number of the client as
 //! argument.
 
-use history::{Nanos, Operations, Outcome, Process, ValueId};
+use history::{Nanos, Operation, Operations, Outcome, Process, ValueId, Values};
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 
 use super::super::check;
-use super::super::object::{
-    CallOf, Case, Contrast, Object, Shortcut, ShortcutOf, Step, contrast, unknown_function,
-};
+use super::super::object::{CallOf, Case, Contrast, Object, Shape, Shortcut, ShortcutOf};
 use super::mutex::{self, MutexObject};
-use super::{function, is_ok};
+use super::unsigned;
 use crate::meter::{Meter, Poller};
 use crate::model::permits::{ANYONE, Client};
 use crate::model::{Effect, Model, MutexOp, MutexRet, Permits, PermitsOp};
@@ -28,7 +26,7 @@ pub(crate) struct Clients {
     all: Vec<KnownClient>,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Default)]
 struct KnownClient {
     name: String,
     is_named: bool,
@@ -39,14 +37,9 @@ struct KnownClient {
 
 impl Clients {
     pub(crate) fn of(operations: &Operations) -> Self {
-        let mut names: FxHashMap<Process, Value> = FxHashMap::default();
-        for row in operations.iter() {
-            if let Some(name) = row.output.get("client") {
-                names.insert(row.process, name.clone());
-            }
-        }
-        let unknown =
-            KnownClient { name: String::new(), is_named: false, begin: Nanos(0), crash: Some(Nanos(0)) };
+        let name = |row: Operation| Some((row.process, row.output.get("client")?.clone()));
+        let names: FxHashMap<Process, Value> = operations.iter().filter_map(name).collect();
+        let unknown = KnownClient { crash: Some(Nanos(0)), ..KnownClient::default() };
         let mut clients = Self { numbers: FxHashMap::default(), all: vec![unknown] };
         let mut named: FxHashMap<&Value, Client> = FxHashMap::default();
         for at in (0..operations.len()).filter(|at| operations.outcome(*at) != Outcome::Fail) {
@@ -58,16 +51,10 @@ impl Clients {
                 None => next,
             });
             if number == next {
-                let shown = name.map_or_else(
-                    || format!("process {process}"),
-                    |name| name.as_str().map_or_else(|| name.to_string(), str::to_owned),
-                );
-                clients.all.push(KnownClient {
-                    name: shown,
-                    is_named: name.is_some(),
-                    begin: operations.call(at),
-                    crash: None,
-                });
+                let (is_named, begin) = (name.is_some(), operations.call(at));
+                let shown = |name: &Value| name.as_str().map_or_else(|| name.to_string(), str::to_owned);
+                let name = name.map_or_else(|| format!("process {process}"), shown);
+                clients.all.push(KnownClient { name, is_named, begin, crash: None });
             }
             if operations.outcome(at) == Outcome::Info {
                 clients.all[number as usize].crash = operations.ret(at).or(Some(operations.call(at)));
@@ -137,21 +124,14 @@ impl Object for PermitsObject<'_> {
         Permits::effect(op, ret)
     }
 
-    fn translate(&self, operations: &Operations, at: usize) -> Result<Step<Self>, CheckError> {
-        let op = match function(operations, at) {
-            "acquire" => MutexOp::Acquire,
-            "release" => MutexOp::Release,
-            _ => return Err(unknown_function(operations, at, "lock", "`acquire` and `release`")),
-        };
-        let number = |value| operations.values().integer(value).and_then(|number| u64::try_from(number).ok());
-        let client = number(operations.input(at)).map_or(ANYONE, |client| client as Client);
-        let output = operations.output(at);
-        let ret = match op {
-            _ if output == ValueId::FALSE => MutexRet::Refused,
-            MutexOp::Acquire => MutexRet::Acquired(number(output)),
-            MutexOp::Release => MutexRet::Released,
-        };
-        Ok(Step { op: PermitsOp { client, op }, ret: is_ok(operations, at).then_some(ret) })
+    fn op(&self, operations: &Operations, at: usize) -> Result<PermitsOp, CheckError> {
+        let client = unsigned(operations.values(), operations.input(at));
+        let client = client.map_or(ANYONE, |client| client as Client);
+        Ok(PermitsOp { client, op: MutexObject.op(operations, at)? })
+    }
+
+    fn ret(&self, op: &PermitsOp, output: ValueId, values: &Values) -> Result<MutexRet, Shape> {
+        Ok(MutexObject.ret(&op.op, output, values).unwrap_or(MutexRet::Acquired(None)))
     }
 
     /// Tokens that shrink are a violation, whichever client holds the lock.
@@ -203,16 +183,13 @@ impl Object for PermitsObject<'_> {
         format!("was {}{after}", shown.join(" or "))
     }
 
-    fn show_result(&self, call: &CallOf<Self>) -> String {
-        let result = MutexObject.show_result(&call.with(call.op.op, call.ret));
-        let client = &self.clients.all[call.op.client as usize];
-        if client.is_named { format!("{result} by {}", client.name) } else { result }
-    }
-
-    fn contrast(&self, case: &Case<'_, Self>) -> Contrast {
-        let is_held = case.states.iter().all(|state| state.total() > 0);
-        let call = case.failing.with(case.failing.op.op, case.failing.ret);
-        Contrast { title: Some(mutex::title(&call, is_held)), ..contrast(self, case) }
+    fn contrast(&self, case: &Case<'_, Self>, contrast: &mut Contrast) {
+        let (PermitsOp { client, op }, ret) = (case.failing.op, case.failing.ret);
+        mutex::describe(op, ret, case.states.iter().all(|state| state.total() > 0), contrast);
+        let client = &self.clients.all[client as usize];
+        if client.is_named {
+            contrast.result += &format!(" by {}", client.name);
+        }
     }
 
     fn show_call(&self, call: &CallOf<Self>) -> String {

@@ -1,14 +1,11 @@
 //! The register as a recorded object: `read`, `write`, `cas` and `delete`, which writes the absent value.
 
-use history::{Nanos, Operations, Outcome, ValueId};
+use history::{Nanos, Operations, ValueId, Values};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::super::calls::Call;
-use super::super::object::{
-    Case, Contrast, Object, Removal, Rename, Shortcut, ShortcutOf, Step, contrast, function, malformed_input,
-    malformed_output, unknown_function,
-};
-use super::specified_by;
+use super::super::object::{Case, Contrast, Object, Removal, Rename, Shape, Shortcut};
+use super::{any_of, function, malformed_input, specified_by, unknown_function};
 use crate::CheckError;
 use crate::meter::Poller;
 use crate::model::{Effect, Model, Register, RegisterOp, RegisterRet};
@@ -26,35 +23,82 @@ type Found = Shortcut<RegisterOp, RegisterRet>;
 /// A register per key. A read of an unwritten or deleted register returns `null`, which can be expected but not written.
 #[derive(Debug)]
 pub(crate) struct RegisterObject<'a> {
-    operations: &'a Operations,
+    values: &'a Values,
 }
 
 impl<'a> RegisterObject<'a> {
     pub(crate) fn new(operations: &'a Operations) -> Self {
-        Self { operations }
+        Self { values: operations.values() }
+    }
+
+    pub(super) fn show(&self, value: ValueId) -> String {
+        show_value(self.values, value)
     }
 }
 
 impl Object for RegisterObject<'_> {
     specified_by!(Register);
 
-    fn translate(&self, operations: &Operations, at: usize) -> Result<Step<Self>, CheckError> {
-        let op = op(operations, at)?;
-        let is_ok = operations.outcome(at) == Outcome::Ok;
-        let ret = is_ok.then(|| ret(op, operations, at)).transpose()?;
-        Ok(Step { op, ret })
+    fn op(&self, operations: &Operations, at: usize) -> Result<RegisterOp, CheckError> {
+        let (input, malformed) = (operations.input(at), |shape| Err(malformed_input(operations, at, shape)));
+        match function(operations, at) {
+            "read" => Ok(RegisterOp::Read),
+            "write" if input.is_absent() => malformed("a value other than null"),
+            "write" => Ok(RegisterOp::Write(input)),
+            "delete" => Ok(RegisterOp::Write(ValueId::ABSENT)),
+            "cas" => match operations.values().list(input) {
+                Some(&[expected, new]) if !new.is_absent() => Ok(RegisterOp::Cas { expected, new }),
+                _ => malformed("a pair [expected, new] whose second value is not null"),
+            },
+            _ => Err(unknown_function(operations, at, "register", "`read`, `write`, `cas` and `delete`")),
+        }
     }
 
+    fn ret(&self, op: &RegisterOp, output: ValueId, values: &Values) -> Result<RegisterRet, Shape> {
+        match op {
+            RegisterOp::Read => Ok(RegisterRet::Read(output)),
+            RegisterOp::Write(_) => Ok(RegisterRet::Written),
+            RegisterOp::Cas { .. } => matched(output, values).map(RegisterRet::Swapped),
+        }
+    }
+
+    /// Leaves out operations that cannot matter, and gives writes of unknown outcome that were read an end.
     fn simplify(&self, calls: &mut Vec<RegisterCall>, start: &Register) {
-        simplify(calls, start);
+        if calls.iter().all(RegisterCall::is_certain) {
+            return;
+        }
+        let are_costly = mismatches::are_costly(calls);
+        if are_costly {
+            mismatches::leave_out_fitting(calls, start.0);
+        }
+        let mut removable = self.removable(calls).into_iter();
+        calls.retain(|call| removable.next() != Some(Removal::Alone) || call.is_certain());
+        if are_costly {
+            mismatches::leave_out_equivalent(calls);
+        }
+        if !calls.iter().any(is_cas) {
+            give_ends(calls, start.0);
+        }
     }
 
-    fn shortcut(&self, calls: &[RegisterCall], _poller: &mut Poller<'_>) -> Option<ShortcutOf<Self>> {
-        shortcut(calls)
+    /// Decides simplified calls if no search is needed.
+    fn shortcut(&self, calls: &[RegisterCall], _poller: &mut Poller<'_>) -> Option<Found> {
+        clusters::from_nowhere(calls).or_else(|| clusters::decide(calls))
     }
 
+    /// Reads and mismatches change nothing. A write can be left out when no operation needs its value: only blind
+    /// writes and operations of unknown outcome can follow it then, and they are also possible without it. A
+    /// mismatch needs the *absence* of a value, so it forbids that for writes that began before its end.
     fn removable(&self, calls: &[RegisterCall]) -> Vec<Removal> {
-        removable(calls)
+        let observed: FxHashSet<ValueId> = calls.iter().filter_map(observes).collect();
+        let last_mismatch =
+            calls.iter().filter(|call| is_mismatch(call)).map(RegisterCall::end_or_never).max();
+        let is_unseen = |call: &RegisterCall| {
+            last_mismatch.is_none_or(|last| call.start > last)
+                && written(call).is_some_and(|value| !observed.contains(&value))
+        };
+        let is_pure = |call: &RegisterCall| Register::effect(&call.op, call.ret.as_ref()) == Effect::Pure;
+        calls.iter().map(|call| Removal::alone_if(is_pure(call) || is_unseen(call))).collect()
     }
 
     fn any_start(&self, calls: &[RegisterCall]) -> Vec<Register> {
@@ -74,9 +118,7 @@ impl Object for RegisterObject<'_> {
         match op {
             RegisterOp::Read => {}
             RegisterOp::Write(value) => *value = new(*value),
-            RegisterOp::Cas { expected, new: value } => {
-                (*expected, *value) = (new(*expected), new(*value));
-            }
+            RegisterOp::Cas { expected, new: value } => (*expected, *value) = (new(*expected), new(*value)),
         }
         if let Some(RegisterRet::Read(value)) = ret {
             *value = new(*value);
@@ -88,8 +130,7 @@ impl Object for RegisterObject<'_> {
     }
 
     fn show_states(&self, states: &[Register]) -> String {
-        let values: Vec<String> = states.iter().map(|state| self.show(state.0)).collect();
-        format!("held {}", values.join(" or "))
+        any_of("held", states.iter().map(|state| self.show(state.0)))
     }
 
     fn show_call(&self, call: &RegisterCall) -> String {
@@ -108,109 +149,27 @@ impl Object for RegisterObject<'_> {
         }
     }
 
-    fn show_result(&self, call: &RegisterCall) -> String {
-        match (call.op, call.ret) {
-            (_, Some(RegisterRet::Read(value))) => format!("returned {}", self.show(value)),
+    fn contrast(&self, case: &Case<'_, Self>, contrast: &mut Contrast) {
+        contrast.seen = Some(observes(case.failing).into_iter().collect());
+        match (case.failing.op, case.failing.ret) {
+            (_, Some(RegisterRet::Read(value))) => contrast.result = format!("returned {}", self.show(value)),
             (RegisterOp::Cas { expected, new }, Some(RegisterRet::Swapped(matched))) => {
-                swapped(matched, &self.show(expected), &self.show(new))
+                let verb = if matched { "replaced" } else { "did not replace" };
+                contrast.result = format!("{verb} {} by {}", self.show(expected), self.show(new));
+                // It matched a value that had been replaced.
+                contrast.title = matched.then_some("lost update");
             }
-            _ => format!("completed {}", self.show_call(call)),
+            _ => {}
         }
     }
-
-    fn seen(&self, call: &RegisterCall) -> Option<Vec<ValueId>> {
-        Some(observes(call).into_iter().collect())
-    }
-
-    fn contrast(&self, case: &Case<'_, Self>) -> Contrast {
-        let title = (case.failing.ret == Some(RegisterRet::Swapped(true))).then_some(LOST_UPDATE);
-        Contrast { title, ..contrast(self, case) }
-    }
-}
-
-/// The name of a compare-and-set that matched a value which had been replaced.
-pub(super) const LOST_UPDATE: &str = "lost update";
-
-/// The result of a compare-and-set.
-pub(super) fn swapped(matched: bool, expected: &str, new: &str) -> String {
-    format!("{} {expected} by {new}", if matched { "replaced" } else { "did not replace" })
 }
 
 /// A value that does not occur in the history.
 const OTHER: ValueId = ValueId(u32::MAX >> 1);
 
-impl RegisterObject<'_> {
-    fn show(&self, value: ValueId) -> String {
-        show_value(self.operations.values(), value)
-    }
-}
-
-fn op(operations: &Operations, at: usize) -> Result<RegisterOp, CheckError> {
-    let (values, input) = (operations.values(), operations.input(at));
-    match function(operations, at) {
-        "read" => Ok(RegisterOp::Read),
-        "write" if input.is_absent() => Err(malformed_input(operations, at, "a value other than null")),
-        "write" => Ok(RegisterOp::Write(input)),
-        "delete" => Ok(RegisterOp::Write(ValueId::ABSENT)),
-        "cas" => match values.list(input) {
-            Some(&[expected, new]) if !new.is_absent() => Ok(RegisterOp::Cas { expected, new }),
-            _ => {
-                Err(malformed_input(operations, at, "a pair [expected, new] whose second value is not null"))
-            }
-        },
-        _ => Err(unknown_function(operations, at, "register", "`read`, `write`, `cas` and `delete`")),
-    }
-}
-
-fn ret(op: RegisterOp, operations: &Operations, at: usize) -> Result<RegisterRet, CheckError> {
-    let output = operations.output(at);
-    match op {
-        RegisterOp::Read => Ok(RegisterRet::Read(output)),
-        RegisterOp::Write(_) => Ok(RegisterRet::Written),
-        RegisterOp::Cas { .. } => match operations.values().bool(output) {
-            Some(matched) => Ok(RegisterRet::Swapped(matched)),
-            None => Err(malformed_output(operations, at, "true (it matched) or false")),
-        },
-    }
-}
-
-/// Leaves out operations that cannot matter, and gives writes of unknown outcome that were read an end.
-pub(super) fn simplify(calls: &mut Vec<RegisterCall>, start: &Register) {
-    if calls.iter().all(RegisterCall::is_certain) {
-        return;
-    }
-    let are_costly = mismatches::are_costly(calls);
-    if are_costly {
-        mismatches::leave_out_fitting(calls, start.0);
-    }
-    let mut removable = removable(calls).into_iter();
-    calls.retain(|call| removable.next() != Some(Removal::Alone) || call.is_certain());
-    if are_costly {
-        mismatches::leave_out_equivalent(calls);
-    }
-    if !calls.iter().any(is_cas) {
-        give_ends(calls, start.0);
-    }
-}
-
-/// Decides simplified calls if no search is needed.
-pub(super) fn shortcut(calls: &[RegisterCall]) -> Option<Found> {
-    clusters::from_nowhere(calls).or_else(|| clusters::decide(calls))
-}
-
-/// Reads and mismatches change nothing. A write can be left out when no operation needs its value: only blind
-/// writes and operations of unknown outcome can follow it then, and they are also possible without it. A
-/// mismatch needs the *absence* of a value, so it forbids that for writes that began before its end.
-fn removable(calls: &[RegisterCall]) -> Vec<Removal> {
-    let observed: FxHashSet<ValueId> = calls.iter().filter_map(observes).collect();
-    let last_mismatch = calls.iter().filter(|call| is_mismatch(call)).map(RegisterCall::end_or_never).max();
-    let is_unseen = |call: &RegisterCall| {
-        last_mismatch.is_none_or(|last| call.start > last)
-            && written(call).is_some_and(|value| !observed.contains(&value))
-    };
-    let is_pure = |call: &RegisterCall| Register::effect(&call.op, call.ret.as_ref()) == Effect::Pure;
-    let removal = |call| if is_pure(call) || is_unseen(call) { Removal::Alone } else { Removal::Kept };
-    calls.iter().map(removal).collect()
+/// The result of a compare-and-set.
+pub(crate) fn matched(output: ValueId, values: &Values) -> Result<bool, Shape> {
+    values.bool(output).ok_or("true (it matched) or false")
 }
 
 /// The value that the register holds after the call has changed it.

@@ -4,19 +4,18 @@
 //! partition per element. A set that only grows and is read as a whole is decided by `known_order`: reads are ordered
 //! by inclusion.
 
-use history::{NameId, Operations, ValueId};
+use history::{NameId, Operations, Outcome, ValueId, Values};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::super::calls::Call;
 use super::super::known_order::{self, LAST_GROUP, Link};
-use super::super::object::{
-    CallOf, Case, Contrast, Object, Removal, Shortcut, ShortcutOf, Step, malformed_output, unknown_function,
-};
-use super::append_list::{contrast, show_list, show_read, shown_in_part};
-use super::{function, is_ok, specified_by};
+use super::super::object::{CallOf, Case, Contrast, Object, Removal, Shape, Shortcut, ShortcutOf};
+use super::elements::{Elements, describe, show_list, show_read};
+use super::{any_of, function, specified_by, unknown_function};
 use crate::CheckError;
 use crate::meter::Poller;
 use crate::model::{Set, SetOp, SetRet};
+use crate::sorting::sort_by_key;
 use crate::text::show_value;
 
 type SetCall = Call<SetOp, SetRet>;
@@ -32,8 +31,9 @@ pub(crate) struct SetObject<'a> {
 impl<'a> SetObject<'a> {
     pub(crate) fn new(operations: &'a Operations) -> Self {
         let read = operations.names().find("read");
-        let is_read = |at: &usize| Some(operations.function(*at)) == read && is_ok(operations, *at);
-        let read_whole = (0..operations.len()).filter(is_read).map(|at| operations.key(at)).collect();
+        let reads = (0..operations.len()).filter(|at| Some(operations.function(*at)) == read);
+        let answered = reads.filter(|at| operations.outcome(*at) == Outcome::Ok);
+        let read_whole = answered.map(|at| operations.key(at)).collect();
         Self { operations, read_whole }
     }
 }
@@ -45,41 +45,31 @@ impl Object for SetObject<'_> {
         size_of_val(&*state.0)
     }
 
-    fn translate(&self, operations: &Operations, at: usize) -> Result<Step<Self>, CheckError> {
-        let op = match function(operations, at) {
-            "add" => SetOp::Add(operations.input(at)),
-            "remove" => SetOp::Remove(operations.input(at)),
-            "contains" => SetOp::Contains(operations.input(at)),
-            "read" => SetOp::Read,
-            _ => {
-                let known = "`add`, `remove`, `contains` and `read`";
-                return Err(unknown_function(operations, at, "set", known));
-            }
-        };
-        let (values, output) = (operations.values(), operations.output(at));
-        let ret = match op {
-            _ if !is_ok(operations, at) => None,
-            SetOp::Add(_) | SetOp::Remove(_) => Some(SetRet::Done),
-            SetOp::Contains(_) => values.bool(output).map(SetRet::Contained),
-            SetOp::Read => values.list(output).map(|list| {
-                let mut list = list.to_vec();
-                list.sort_unstable();
-                SetRet::Read(list)
-            }),
-        };
-        if ret.is_none() && is_ok(operations, at) {
-            let expected = if op == SetOp::Read { "a list of elements" } else { "true or false" };
-            return Err(malformed_output(operations, at, expected));
+    fn op(&self, operations: &Operations, at: usize) -> Result<SetOp, CheckError> {
+        match function(operations, at) {
+            "add" => Ok(SetOp::Add(operations.input(at))),
+            "remove" => Ok(SetOp::Remove(operations.input(at))),
+            "contains" => Ok(SetOp::Contains(operations.input(at))),
+            "read" => Ok(SetOp::Read),
+            _ => Err(unknown_function(operations, at, "set", "`add`, `remove`, `contains` and `read`")),
         }
-        Ok(Step { op, ret })
     }
 
-    fn part(&self, operations: &Operations, at: usize) -> ValueId {
-        if self.read_whole.contains(&operations.key(at)) || function(operations, at) == "read" {
-            ValueId::ABSENT
-        } else {
-            operations.input(at)
+    fn ret(&self, op: &SetOp, output: ValueId, values: &Values) -> Result<SetRet, Shape> {
+        match op {
+            SetOp::Add(_) | SetOp::Remove(_) => Ok(SetRet::Done),
+            SetOp::Contains(_) => values.bool(output).map(SetRet::Contained).ok_or("true or false"),
+            SetOp::Read => {
+                let mut list = values.list(output).ok_or("a list of elements")?.to_vec();
+                list.sort_unstable();
+                Ok(SetRet::Read(list))
+            }
         }
+    }
+
+    fn part(&self, operations: &Operations, at: usize) -> (NameId, ValueId) {
+        let is_whole = self.read_whole.contains(&operations.key(at)) || function(operations, at) == "read";
+        (operations.key(at), if is_whole { ValueId::ABSENT } else { operations.input(at) })
     }
 
     fn shortcut(&self, calls: &[SetCall], _poller: &mut Poller<'_>) -> Option<ShortcutOf<Self>> {
@@ -89,34 +79,21 @@ impl Object for SetObject<'_> {
 
     /// Changes of an element can be left out when the element is never observed.
     fn removable(&self, calls: &[SetCall]) -> Vec<Removal> {
-        let mut seen: FxHashSet<ValueId> = FxHashSet::default();
-        for call in calls {
-            match (&call.op, &call.ret) {
-                (SetOp::Contains(element), _) => _ = seen.insert(*element),
-                (_, Some(SetRet::Read(list))) => seen.extend(list),
-                _ => {}
-            }
-        }
-        let mut numbers: FxHashMap<ValueId, u32> = FxHashMap::default();
-        let mut removal = |call: &SetCall| match call.op {
+        let lookups = calls.iter().filter(|call| matches!(call.op, SetOp::Contains(_)));
+        let mut seen: FxHashSet<ValueId> = lookups.filter_map(Self::element).collect();
+        seen.extend(calls.iter().filter_map(Self::read).flatten());
+        let removal = |call: &SetCall| match call.op {
             SetOp::Contains(_) | SetOp::Read => Removal::Alone,
             SetOp::Add(element) | SetOp::Remove(element) if seen.contains(&element) => Removal::Kept,
-            SetOp::Add(element) | SetOp::Remove(element) => {
-                let next = numbers.len() as u32;
-                Removal::Together(*numbers.entry(element).or_insert(next))
-            }
+            SetOp::Add(element) | SetOp::Remove(element) => Removal::Together(element),
         };
-        calls.iter().map(&mut removal).collect()
+        calls.iter().map(removal).collect()
     }
 
     fn any_start(&self, calls: &[SetCall]) -> Vec<Set> {
-        let mut elements = calls.iter().map(element);
-        match elements.next().flatten() {
-            Some(only) if elements.all(|element| element == Some(only)) => {
-                vec![Set::default(), Set(vec![only])]
-            }
-            _ => Vec::new(),
-        }
+        let mut elements = calls.iter().map(Self::element);
+        let only = elements.next().flatten().filter(|first| elements.all(|element| element == Some(*first)));
+        only.map_or_else(Vec::new, |only| vec![Set::default(), Set(vec![only])])
     }
 
     fn noun(&self) -> &'static str {
@@ -124,9 +101,7 @@ impl Object for SetObject<'_> {
     }
 
     fn show_states(&self, states: &[Set]) -> String {
-        let sets: Vec<String> =
-            states.iter().map(|state| show_list(self.operations.values(), &state.0)).collect();
-        format!("was {}", sets.join(" or "))
+        any_of("was", states.iter().map(|state| show_list(self.operations.values(), &state.0)))
     }
 
     fn show_call(&self, call: &CallOf<Self>) -> String {
@@ -143,45 +118,34 @@ impl Object for SetObject<'_> {
         }
     }
 
-    fn seen(&self, call: &CallOf<Self>) -> Option<Vec<ValueId>> {
-        Some(found(call).map_or_else(Vec::new, <[ValueId]>::to_vec))
-    }
-
-    fn contrast(&self, case: &Case<'_, Self>) -> Contrast {
+    fn contrast(&self, case: &Case<'_, Self>, contrast: &mut Contrast) {
+        let found = match (&case.failing.op, &case.failing.ret) {
+            (SetOp::Contains(element), Some(SetRet::Contained(true))) => std::slice::from_ref(element),
+            _ => Self::read(case.failing).unwrap_or_default(),
+        };
         let states: Vec<&[ValueId]> = case.states.iter().map(|state| &*state.0).collect();
-        let named = case.core.iter().filter_map(element);
-        let reads = case.core.iter().filter(|call| call.op == SetOp::Read);
-        let reads = reads.filter_map(|call| Some((call.position, found(call)?)));
-        let observations = shown_in_part(self.operations, reads, named);
-        Contrast {
-            observations,
-            ..contrast(self.operations, found(case.failing).unwrap_or_default(), &states)
+        describe(self.operations.values(), found, &states, contrast);
+        contrast.observations = Self::shown_in_part(self.operations, case.core);
+    }
+}
+
+impl Elements for SetObject<'_> {
+    const READ: fn(Vec<ValueId>) -> SetRet = SetRet::Read;
+
+    fn element(call: &SetCall) -> Option<ValueId> {
+        match call.op {
+            SetOp::Add(element) | SetOp::Remove(element) | SetOp::Contains(element) => Some(element),
+            SetOp::Read => None,
         }
     }
-}
 
-/// The element that an operation is about, if it is not about the whole set.
-fn element(call: &SetCall) -> Option<ValueId> {
-    match call.op {
-        SetOp::Add(element) | SetOp::Remove(element) | SetOp::Contains(element) => Some(element),
-        SetOp::Read => None,
+    fn read(call: &SetCall) -> Option<&[ValueId]> {
+        if let Some(SetRet::Read(list)) = &call.ret { Some(list) } else { None }
     }
 }
-
-/// The elements that an operation found.
-fn found(call: &SetCall) -> Option<&[ValueId]> {
-    match (&call.op, &call.ret) {
-        (SetOp::Contains(element), Some(SetRet::Contained(true))) => Some(std::slice::from_ref(element)),
-        (_, Some(SetRet::Read(list))) => Some(list),
-        _ => None,
-    }
-}
-
-/// The result of checking the order of the reads.
-type Found = Shortcut<SetOp, SetRet>;
 
 /// Decides a set that only grows by the order of its reads; `None` when an element was added more than once.
-fn decide_growing(calls: &[SetCall]) -> Option<Found> {
+fn decide_growing(calls: &[SetCall]) -> Option<Shortcut<SetOp, SetRet>> {
     let mut adds: FxHashMap<ValueId, &SetCall> = FxHashMap::default();
     let mut reads: Vec<(&SetCall, &[ValueId])> = Vec::new();
     for call in calls {
@@ -191,90 +155,46 @@ fn decide_growing(calls: &[SetCall]) -> Option<Found> {
             _ => {}
         }
     }
-    reads.sort_by_key(|(call, list)| (list.len(), call.position));
-    // For every element the smallest read that contains it.
-    let mut first_reads: FxHashMap<ValueId, (u64, u32)> = FxHashMap::default();
+    sort_by_key(&mut reads, |(call, list)| (list.len(), call.position));
+    // For every element the number of the smallest read that contains it.
+    let mut first_reads: FxHashMap<ValueId, usize> = FxHashMap::default();
     let mut links = Vec::with_capacity(calls.len());
-    let mut before: &[ValueId] = &[];
-    for (call, list) in reads {
+    for (number, (call, list)) in reads.iter().enumerate() {
         for (at, element) in list.iter().enumerate() {
             if at > 0 && list[at - 1] == *element || !adds.contains_key(element) {
-                return Some(about(calls, &[*element], &[call.position]));
+                return Some(SetObject::about(calls, &[*element], &[call.position]));
             }
-            first_reads.entry(*element).or_insert((list.len() as u64, call.position));
+            first_reads.entry(*element).or_insert(number);
         }
         if first_reads.len() != list.len() {
-            return Some(missing(calls, before, call, list, &first_reads));
+            // It lacks an element of a smaller read. Each of the two has an element that the other one has not.
+            let lost = only_in(reads[number - 1].1, list)?;
+            let (other, smaller) = reads[first_reads[&lost]];
+            let elements = [lost, only_in(list, smaller)?];
+            return Some(SetObject::about(calls, &elements, &[other.position, call.position]));
         }
         links.push(Link::of(2 * list.len() as u64, call));
-        before = list;
     }
+    let first_read = |element: ValueId| Some(reads[*first_reads.get(&element)?]);
     for (element, call) in &adds {
-        match first_reads.get(element) {
-            Some((size, _)) => links.push(Link::of(2 * size - 1, call)),
-            None if call.is_certain() => links.push(Link::of(LAST_GROUP, call)),
-            None => {}
+        match first_read(*element) {
+            Some((_, list)) => links.push(Link::of(2 * list.len() as u64 - 1, call)),
+            None => links.extend(call.is_certain().then(|| Link::of(LAST_GROUP, call))),
         }
     }
+    let Some(both) = known_order::conflict(links) else { return Some(Shortcut::Legal) };
+    let call = |position| calls.iter().find(|call| call.position == position);
+    let (earlier, later) = (call(both[0])?, call(both[1])?);
+    // These elements distinguish the two operations: the added ones, and one that only one of two reads contains.
+    let difference = || only_in(SetObject::read(later)?, SetObject::read(earlier)?);
+    let elements = [SetObject::element(earlier), SetObject::element(later), difference()];
     // Of two adds, the first read of the earlier group's element contains it without the other.
-    let witness = |add: u32| {
-        let element = element(calls.iter().find(|call| call.position == add)?)?;
-        first_reads.get(&element).map(|(_, read)| *read)
-    };
-    let proof = |both: [u32; 2]| {
-        let reads: Vec<u32> = both.into_iter().chain(witness(both[0])).collect();
-        about(calls, &elements_between(calls, both), &reads)
-    };
-    Some(known_order::conflict(links).map_or(Shortcut::Legal, proof))
+    let witness = elements[0].and_then(first_read).map(|(read, _)| read.position);
+    let reads = Vec::from_iter(both.into_iter().chain(witness));
+    Some(SetObject::about(calls, &Vec::from_iter(elements.into_iter().flatten()), &reads))
 }
 
-/// A read lacks an element that a smaller read contains: both reads, with one element that only each of them
-/// contains.
-fn missing(
-    calls: &[SetCall],
-    before: &[ValueId],
-    read: &SetCall,
-    list: &[ValueId],
-    first_reads: &FxHashMap<ValueId, (u64, u32)>,
-) -> Found {
-    let lacks = |list: &[ValueId], element: &ValueId| list.binary_search(element).is_err();
-    let lost = before.iter().copied().find(|element| lacks(list, element));
-    let other = lost.and_then(|element| Some(first_reads.get(&element)?.1));
-    let seen_by = |list: &[ValueId]| match other.and_then(|at| calls.iter().find(|call| call.position == at))
-    {
-        Some(SetCall { ret: Some(SetRet::Read(smaller)), .. }) => {
-            list.iter().copied().find(|element| lacks(smaller, element))
-        }
-        _ => None,
-    };
-    let elements: Vec<ValueId> = lost.into_iter().chain(seen_by(list)).collect();
-    let reads: Vec<u32> = other.into_iter().chain([read.position]).collect();
-    about(calls, &elements, &reads)
-}
-
-/// Elements that distinguish two operations: the added ones, and one that only one of two reads contains.
-fn elements_between(calls: &[SetCall], both: [u32; 2]) -> Vec<ValueId> {
-    let meant: Vec<&SetCall> = calls.iter().filter(|call| both.contains(&call.position)).collect();
-    let mut elements: Vec<ValueId> = meant.iter().copied().filter_map(element).collect();
-    if let [SetCall { ret: Some(SetRet::Read(one)), .. }, SetCall { ret: Some(SetRet::Read(other)), .. }] =
-        meant[..]
-    {
-        let (small, large) = if one.len() < other.len() { (one, other) } else { (other, one) };
-        elements.extend(large.iter().find(|element| small.binary_search(element).is_err()));
-    }
-    elements
-}
-
-/// The history of some elements: their adds, and some reads restricted to them. Leaving out all operations on
-/// an element never makes a history harder to explain.
-fn about(calls: &[SetCall], elements: &[ValueId], reads: &[u32]) -> Found {
-    let restricted = calls.iter().filter_map(|call| match (&call.op, &call.ret) {
-        (SetOp::Add(element), _) => elements.contains(element).then(|| call.clone()),
-        (SetOp::Read, Some(SetRet::Read(list))) if reads.contains(&call.position) => {
-            let list = list.iter().copied().filter(|element| elements.contains(element)).collect();
-            Some(call.with(call.op, Some(SetRet::Read(list))))
-        }
-        _ => None,
-    });
-    Shortcut::Illegal(restricted.collect())
+/// The first element of a sorted list that another one lacks.
+fn only_in(one: &[ValueId], other: &[ValueId]) -> Option<ValueId> {
+    one.iter().copied().find(|element| other.binary_search(element).is_err())
 }

@@ -9,11 +9,8 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::super::calls::Call;
 use super::super::known_order::{self, Link};
-use super::super::object::{
-    CallOf, Object, Removal, Rename, Shortcut, ShortcutOf, Step, malformed_input, malformed_output,
-    unknown_function,
-};
-use super::{function, is_ok, specified_by};
+use super::super::object::{CallOf, Case, Contrast, Object, Removal, Rename, Shape, Shortcut, ShortcutOf};
+use super::{any_of, function, malformed_input, specified_by, unknown_function, unsigned};
 use crate::CheckError;
 use crate::meter::Poller;
 use crate::model::versioned::Version;
@@ -38,6 +35,11 @@ impl<'a> VersionedObject<'a> {
         Self { operations }
     }
 
+    /// The input of a call in the history: a proof may have relaxed a compare-and-set to a write.
+    fn recorded(&self, call: &VersionedCall) -> VersionedOp {
+        self.op(self.operations, call.position as usize).unwrap_or(call.op)
+    }
+
     fn show(&self, value: ValueId) -> String {
         show_value(self.operations.values(), value)
     }
@@ -46,10 +48,30 @@ impl<'a> VersionedObject<'a> {
 impl Object for VersionedObject<'_> {
     specified_by!(VersionedRegister);
 
-    fn translate(&self, operations: &Operations, at: usize) -> Result<Step<Self>, CheckError> {
-        let op = op(operations, at)?;
-        let ret = is_ok(operations, at).then(|| ret(op, operations, at)).transpose()?;
-        Ok(Step { op, ret })
+    fn op(&self, operations: &Operations, at: usize) -> Result<VersionedOp, CheckError> {
+        let (values, input) = (operations.values(), operations.input(at));
+        match function(operations, at) {
+            "read" => Ok(VersionedOp::Read),
+            "write" => Ok(VersionedOp::Write(input)),
+            "cas" => pair(values, input)
+                .and_then(|[expected, new]| {
+                    Some(VersionedOp::Cas { expected: unsigned(values, expected)?, new })
+                })
+                .ok_or_else(|| malformed_input(operations, at, "a pair [expected version, new]")),
+            _ => Err(unknown_function(operations, at, "versioned register", "`read`, `write` and `cas`")),
+        }
+    }
+
+    fn ret(&self, op: &VersionedOp, output: ValueId, values: &Values) -> Result<VersionedRet, Shape> {
+        let read =
+            |[value, version]: [ValueId; 2]| Some(VersionedRet::Read(value, unsigned(values, version)?));
+        let written = || unsigned(values, output).map(VersionedRet::Written);
+        match op {
+            VersionedOp::Read => pair(values, output).and_then(read).ok_or("a pair [value, version]"),
+            VersionedOp::Write(_) => written().ok_or("the version that was written"),
+            VersionedOp::Cas { .. } if output == ValueId::FALSE => Ok(VersionedRet::Mismatched),
+            VersionedOp::Cas { .. } => written().ok_or("the version that was written, or false"),
+        }
     }
 
     /// A write of unknown outcome has the version that was read with its value, when no other operation can
@@ -76,15 +98,11 @@ impl Object for VersionedObject<'_> {
 
     /// Mismatches and reads only restrict the possible orders, so they can be left out.
     fn removable(&self, calls: &[VersionedCall]) -> Vec<Removal> {
-        let only_restricts = |call: &VersionedCall| written(call).is_none();
-        calls.iter().map(|call| if only_restricts(call) { Removal::Alone } else { Removal::Kept }).collect()
+        calls.iter().map(|call| Removal::alone_if(written(call).is_none())).collect()
     }
 
     fn shortcut(&self, calls: &[VersionedCall], _poller: &mut Poller<'_>) -> Option<ShortcutOf<Self>> {
-        decide(calls).or_else(|| {
-            let guessed = decide(&with_guesses(calls)?)?;
-            (guessed == Shortcut::Legal).then_some(guessed)
-        })
+        decide(calls).or_else(|| decide(&with_guesses(calls)?).filter(|guessed| *guessed == Shortcut::Legal))
     }
 
     /// A write can be deferred when its value was never read and its version was never replaced. It has none of
@@ -102,12 +120,7 @@ impl Object for VersionedObject<'_> {
             _ => false,
         });
         let seen: FxHashSet<ValueId> = calls.iter().filter_map(|call| Some(read(call)?.0)).collect();
-        let can_defer = |call: &CallOf<Self>| match call.op {
-            VersionedOp::Write(value) | VersionedOp::Cas { new: value, .. } => {
-                !needs_any && !seen.contains(&value)
-            }
-            VersionedOp::Read => true,
-        };
+        let can_defer = |call| written(call).is_none_or(|value| !needs_any && !seen.contains(&value));
         calls.iter().map(can_defer).collect()
     }
 
@@ -137,18 +150,13 @@ impl Object for VersionedObject<'_> {
                 format!("{} (a version above {bound}{})", self.show(state.value), except.concat())
             }
         };
-        format!("held {}", states.iter().map(show).collect::<Vec<_>>().join(" or "))
+        any_of("held", states.iter().map(show))
     }
 
     fn show_call(&self, call: &CallOf<Self>) -> String {
-        let invocation = match call.op {
+        let invocation = match self.recorded(call) {
             VersionedOp::Read => "read".to_owned(),
-            VersionedOp::Write(value) => match op(self.operations, call.position as usize) {
-                Ok(VersionedOp::Cas { expected, .. }) => {
-                    format!("cas version {expected} to {}", self.show(value))
-                }
-                _ => format!("write {}", self.show(value)),
-            },
+            VersionedOp::Write(value) => format!("write {}", self.show(value)),
             VersionedOp::Cas { expected, new } => format!("cas version {expected} to {}", self.show(new)),
         };
         match call.ret {
@@ -161,24 +169,19 @@ impl Object for VersionedObject<'_> {
         }
     }
 
-    fn show_result(&self, call: &CallOf<Self>) -> String {
-        let replaced = match op(self.operations, call.position as usize) {
-            Ok(VersionedOp::Cas { expected, .. }) => format!("replaced version {expected} by"),
-            _ => "stored".to_owned(),
-        };
-        match (call.ret, written(call)) {
-            (Some(VersionedRet::Read(value, version)), _) => {
-                format!("returned {} (version {version})", self.show(value))
+    fn contrast(&self, case: &Case<'_, Self>, contrast: &mut Contrast) {
+        let call = case.failing;
+        contrast.seen = Some(read(call).map(|(value, _)| value).into_iter().collect());
+        contrast.result = match (self.recorded(call), read(call), new_version(call)) {
+            (_, Some((value, version)), _) => format!("returned {} (version {version})", self.show(value)),
+            (VersionedOp::Write(value), _, Some(version)) => {
+                format!("stored {} as version {version}", self.show(value))
             }
-            (Some(VersionedRet::Written(version)), Some(value)) => {
-                format!("{replaced} {} as version {version}", self.show(value))
+            (VersionedOp::Cas { expected, new }, _, Some(version)) => {
+                format!("replaced version {expected} by {} as version {version}", self.show(new))
             }
             _ => format!("did not allow {}", self.show_call(call)),
-        }
-    }
-
-    fn seen(&self, call: &CallOf<Self>) -> Option<Vec<ValueId>> {
-        Some(read(call).map(|(value, _)| value).into_iter().collect())
+        };
     }
 }
 
@@ -198,41 +201,8 @@ fn new_version(call: &VersionedCall) -> Option<u64> {
     }
 }
 
-fn op(operations: &Operations, at: usize) -> Result<VersionedOp, CheckError> {
-    let (values, input) = (operations.values(), operations.input(at));
-    match function(operations, at) {
-        "read" => Ok(VersionedOp::Read),
-        "write" => Ok(VersionedOp::Write(input)),
-        "cas" => match values.list(input) {
-            Some(&[expected, new]) if version(values, expected).is_some() => {
-                Ok(VersionedOp::Cas { expected: version(values, expected).unwrap_or_default(), new })
-            }
-            _ => Err(malformed_input(operations, at, "a pair [expected version, new]")),
-        },
-        _ => Err(unknown_function(operations, at, "versioned register", "`read`, `write` and `cas`")),
-    }
-}
-
-fn ret(op: VersionedOp, operations: &Operations, at: usize) -> Result<VersionedRet, CheckError> {
-    let (values, output) = (operations.values(), operations.output(at));
-    let found = match op {
-        VersionedOp::Read => match values.list(output) {
-            Some(&[value, of]) => version(values, of).map(|version| VersionedRet::Read(value, version)),
-            _ => None,
-        },
-        VersionedOp::Cas { .. } if output == ValueId::FALSE => Some(VersionedRet::Mismatched),
-        VersionedOp::Write(_) | VersionedOp::Cas { .. } => version(values, output).map(VersionedRet::Written),
-    };
-    let expected = match op {
-        VersionedOp::Read => "a pair [value, version]",
-        VersionedOp::Write(_) => "the version that was written",
-        VersionedOp::Cas { .. } => "the version that was written, or false",
-    };
-    found.ok_or_else(|| malformed_output(operations, at, expected))
-}
-
-fn version(values: &Values, id: ValueId) -> Option<u64> {
-    values.integer(id).and_then(|integer| u64::try_from(integer).ok())
+fn pair(values: &Values, id: ValueId) -> Option<[ValueId; 2]> {
+    values.list(id)?.try_into().ok()
 }
 
 fn written(call: &VersionedCall) -> Option<ValueId> {

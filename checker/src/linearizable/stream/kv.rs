@@ -3,11 +3,12 @@
 
 use std::sync::Arc;
 
-use history::Operations;
+use history::{Operations, ValueId, Values};
 use rustc_hash::FxHashSet;
 
-use super::super::object::{CallOf, Object, Step};
-use super::super::objects::kv::{Functions, Input, Output};
+use super::super::object::{CallOf, Object, Shape};
+use super::super::objects::kv::{GOT, Input};
+use super::super::objects::register::matched;
 use super::super::objects::specified_by;
 use crate::CheckError;
 use crate::model::{Kv, KvOp, KvRet};
@@ -19,25 +20,26 @@ pub(in crate::linearizable) struct PlainKv;
 impl Object for PlainKv {
     specified_by!(Kv);
 
-    fn translate(&self, operations: &Operations, at: usize) -> Result<Step<Self>, CheckError> {
+    fn op(&self, operations: &Operations, at: usize) -> Result<KvOp, CheckError> {
         let values = operations.values();
-        let functions = Functions::of(operations.names());
-        let (op, ret) = functions.translate(operations, at, |id| values.str(id).is_some())?;
         let text = |id| values.str(id).map(Arc::from);
         let certain = |id| text(id).unwrap_or_default();
-        let op = match op {
+        Ok(match Input::of(operations, at, |id| values.str(id).is_some())? {
             Input::Get => KvOp::Get,
             Input::Put(id) => KvOp::Put(certain(id)),
             Input::Append(id) => KvOp::Append(certain(id)),
             Input::Cas { expected, new } => KvOp::Cas { expected: text(expected), new: certain(new) },
             Input::Delete => KvOp::Delete,
-        };
-        let ret = ret.map(|output| match output {
-            Output::Got(id) => KvRet::Got(text(id)),
-            Output::Done => KvRet::Done,
-            Output::Swapped(matched) => KvRet::Swapped(matched),
-        });
-        Ok(Step { op, ret })
+        })
+    }
+
+    fn ret(&self, op: &KvOp, output: ValueId, values: &Values) -> Result<KvRet, Shape> {
+        match op {
+            KvOp::Get if output.is_absent() => Ok(KvRet::Got(None)),
+            KvOp::Get => Ok(KvRet::Got(Some(values.str(output).ok_or(GOT)?.into()))),
+            KvOp::Cas { .. } => matched(output, values).map(KvRet::Swapped),
+            KvOp::Put(_) | KvOp::Append(_) | KvOp::Delete => Ok(KvRet::Done),
+        }
     }
 
     /// A string that is never observed, unless an append may change it into another or a mismatch requires

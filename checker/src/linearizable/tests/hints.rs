@@ -125,7 +125,7 @@ impl<O: Object> Hints<'_, O> {
     /// Operations on different parts are independent.
     fn parts_are_independent(&mut self, operations: &Operations) -> Result<(), TestCaseError> {
         let object = self.object;
-        let of_part = |at: usize| (object.part(operations, at), object.translate(operations, at).unwrap());
+        let of_part = |at: usize| (object.part(operations, at).1, object.translate(operations, at).unwrap());
         let steps: Vec<(ValueId, Step<O>)> = (0..operations.len()).map(of_part).collect();
         let mut states = vec![object.initial()];
         for at in 0..MAX_STATES {
@@ -257,7 +257,7 @@ fn test_model(spec: Spec, operations: &Operations, seen: &mut Seen) -> Result<()
         Spec::UnorderedQueue => test(&CollectionObject::new(operations, Kind::Bag), operations, seen),
         Spec::Stack => test(&CollectionObject::new(operations, Kind::Stack), operations, seen),
         Spec::Mutex => test(&MutexObject, operations, seen),
-        Spec::AppendList => test(&AppendListObject::new(operations), operations, seen),
+        Spec::AppendList => test(&AppendListObject(operations), operations, seen),
         Spec::ListAppend | Spec::RwRegister => unreachable!("transactions are no objects"),
     }
 }
