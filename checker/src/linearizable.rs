@@ -40,7 +40,7 @@ use explain::explain;
 use numbers::AnyObject;
 use objects::object;
 use partition::{IllegalPart, Partition, split};
-use rounds::{PartitionResult, Violation, decide};
+use rounds::{PartitionResult, Violation, decide, is_illegal};
 use shrink::{shrink, without_reads};
 
 mod antichain;
@@ -104,6 +104,8 @@ const SEARCH_PERCENT: u32 = 90;
 /// What to do when the time was too short for some keys. A check repeats what an earlier one decided, and no more.
 const ADVICE: &str = "; a longer --check-time-limit spends the additional time on the undecided keys";
 
+const NOTHING_COMPLETED: &str = "no operation completed, so there is nothing to check";
+
 /// The maximum number of violated keys in a finding.
 const MAX_ANOMALIES: usize = 5;
 
@@ -123,8 +125,14 @@ pub(crate) fn check(
         Err(limit) => partitions.iter().map(|_| Err(limit)).collect(),
     };
     let anomalies = explain_all(operations, &partitions, &results, &meter);
-    let are_legal = results.into_iter().map(|result| result.map(|violation| violation.is_none())).collect();
-    Ok(Checked { operations, partitions, are_legal }.conclude(anomalies, budget, &meter))
+    let violated = results.iter().filter(|result| is_illegal(result)).count();
+    let shown = (violated > MAX_ANOMALIES)
+        .then(|| format!("{violated} keys are violated, {MAX_ANOMALIES} of them are shown"));
+    let nothing_completed = (0..operations.len()).all(|at| operations.outcome(at) != Outcome::Ok);
+    let doubt = undecided_note(operations, &partitions, &results, budget)
+        .or_else(|| nothing_completed.then(|| NOTHING_COMPLETED.to_owned()));
+    let note = shown.into_iter().chain(doubt).reduce(|shown, doubt| format!("{shown}; {doubt}"));
+    Ok(Finding::new(NAME, operations.len() as u64, anomalies, note).measured_by(&meter))
 }
 
 /// The memory of the partitions and their results, in bytes.
@@ -158,69 +166,35 @@ fn explain_all(
     });
     let mut explained: Vec<(bool, Anomaly)> = explained.collect();
     sort_by_key(&mut explained, |(has_reads, anomaly)| (anomaly.operations.len(), *has_reads));
-    explained.into_iter().map(|(_, anomaly)| anomaly).collect()
+    explained.into_iter().take(MAX_ANOMALIES).map(|(_, anomaly)| anomaly).collect()
 }
 
-/// The results of all partitions.
-struct Checked<'a> {
-    operations: &'a Operations,
-    partitions: Vec<Partition>,
-    /// For each partition whether it is linearizable, or the limit that was reached.
-    are_legal: Vec<Result<bool, Limit>>,
-}
-
-impl Checked<'_> {
-    /// The finding with the anomalies that have the shortest proofs.
-    fn conclude(&self, mut anomalies: Vec<Anomaly>, budget: &Budget, meter: &Meter) -> Finding {
-        anomalies.truncate(MAX_ANOMALIES);
-        let examined = self.operations.len() as u64;
-        Finding::new(NAME, examined, anomalies, self.note(budget)).measured_by(meter)
+/// Why some keys are undecided, and the numbers of keys by result: `999 of 1,000 keys are valid, 1 undecided`.
+fn undecided_note(
+    operations: &Operations,
+    partitions: &[Partition],
+    results: &[PartitionResult<'_>],
+    budget: &Budget,
+) -> Option<String> {
+    let mut all = partitions.iter().zip(results);
+    let (first, limit) = all.find_map(|(partition, result)| Some((partition, result.as_ref().err()?)))?;
+    let (reason, advice) = match limit {
+        Limit::Steps => ("the search ended when a violation was found".to_owned(), ""),
+        Limit::Time => (limit.note(budget), ADVICE),
+        Limit::Memory => (limit.note(budget), ""),
+    };
+    let name = first.key(operations).map_or_else(|| "the object".to_owned(), |key| format!("key {key}"));
+    let first = format!("{name} with {}", count(first.positions.len(), "operation"));
+    if results.len() == 1 {
+        return Some(format!("{first} is undecided: {reason}"));
     }
-
-    /// Why some keys are undecided or not shown, or why there is nothing to check.
-    fn note(&self, budget: &Budget) -> Option<String> {
-        let violated = self.are_legal.iter().filter(|is_legal| **is_legal == Ok(false)).count();
-        let shown = (violated > MAX_ANOMALIES)
-            .then(|| format!("{violated} keys are violated, {MAX_ANOMALIES} of them are shown"));
-        let nothing_completed =
-            (0..self.operations.len()).all(|at| self.operations.outcome(at) != Outcome::Ok);
-        let doubt = self.undecided_note(budget).or_else(|| {
-            nothing_completed.then(|| "no operation completed, so there is nothing to check".to_owned())
-        });
-        let notes: Vec<String> = shown.into_iter().chain(doubt).collect();
-        (!notes.is_empty()).then(|| notes.join("; "))
-    }
-
-    fn undecided_note(&self, budget: &Budget) -> Option<String> {
-        let undecided = self.partitions.iter().zip(&self.are_legal);
-        let mut undecided = undecided.filter_map(|(partition, is_legal)| Some((partition, is_legal.err()?)));
-        let (first, limit) = undecided.next()?;
-        let reason = match limit {
-            Limit::Steps => "the search ended when a violation was found".to_owned(),
-            Limit::Time | Limit::Memory => limit.note(budget),
-        };
-        let key = first.key(self.operations);
-        let name = key.map_or_else(|| "the object".to_owned(), |key| format!("key {key}"));
-        let calls = count(first.positions.len(), "operation");
-        Some(match self.are_legal.len() {
-            1 => format!("{name} with {calls} is undecided: {reason}"),
-            keys => {
-                let tally = self.tally(keys, 1 + undecided.count());
-                let advice = if limit == Limit::Time { ADVICE } else { "" };
-                format!("{tally}, first {name} with {calls}: {reason}{advice}")
-            }
-        })
-    }
-
-    /// The numbers of keys by result: `999 of 1,000 keys are valid, 1 undecided`.
-    fn tally(&self, keys: usize, undecided: usize) -> String {
-        let valid = self.are_legal.iter().filter(|is_legal| **is_legal == Ok(true)).count();
-        let (are, violated) = (if valid == 1 { "is" } else { "are" }, keys - valid - undecided);
-        let violated =
-            if violated > 0 { format!("{} violated, ", grouped(violated as u64)) } else { String::new() };
-        let [valid, keys, undecided] = [valid, keys, undecided].map(|number| grouped(number as u64));
-        format!("{valid} of {keys} keys {are} valid, {violated}{undecided} undecided")
-    }
+    let (keys, decided) = (results.len() as u64, results.iter().flatten().count() as u64);
+    let violated = results.iter().filter(|result| is_illegal(result)).count() as u64;
+    let are = if decided - violated == 1 { "is" } else { "are" };
+    let [valid, undecided, keys] = [decided - violated, keys - decided, keys].map(grouped);
+    let violated = if violated > 0 { format!("{} violated, ", grouped(violated)) } else { String::new() };
+    let tally = format!("{valid} of {keys} keys {are} valid, {violated}{undecided} undecided");
+    Some(format!("{tally}, first {first}: {reason}{advice}"))
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ use super::numbers::{NumberedCall, Numbers, State};
 use super::object::{CallOf, Object};
 use super::problem::{Event, EventKind, Problem};
 use super::successors::Successors;
-use super::window::{Configuration, Rules, Window};
+use super::window::{Configuration, Window};
 
 /// The maximum number of configurations after a return.
 const MAX_CONFIGURATIONS: usize = 64;
@@ -110,7 +110,7 @@ struct BreadthSearch<'a, B> {
 
 impl<'a, B: Bits> BreadthSearch<'a, B> {
     fn new(problem: &'a Problem<'a>, frontier: &Frontier<State>) -> Self {
-        let mut window = Window::<B>::new(problem, Rules::ALL);
+        let mut window = Window::<B>::new(problem);
         let carried = frontier.configurations.first().map_or(0, |saved| saved.obligations.len());
         // Calls that were open at the previous moment come first.
         let places = &problem.events[..carried];

@@ -53,18 +53,11 @@ pub(crate) struct Prepared {
 
 /// Any object, independent of its types.
 pub(crate) trait AnyObject: Sync {
-    /// See [`Object::is_remote`].
-    fn is_remote(&self) -> bool;
-
     /// The object with numbers, for one thread.
     fn numbered(&self) -> Box<dyn Numbered + Send + '_>;
 }
 
 impl<O: Object> AnyObject for O {
-    fn is_remote(&self) -> bool {
-        Object::is_remote(self)
-    }
-
     fn numbered(&self) -> Box<dyn Numbered + Send + '_> {
         Box::new(Numbers::new(self))
     }
@@ -231,7 +224,7 @@ impl<'a, O: Object> Numbers<'a, O> {
 
 impl<O: Object> Numbered for Numbers<'_, O> {
     fn is_remote(&self) -> bool {
-        Object::is_remote(self.object)
+        self.object.is_remote()
     }
 
     fn object_bytes(&self) -> u64 {

@@ -4,7 +4,7 @@
 //! Splitting is exact for independent objects (Herlihy and Wing's locality; Horn and Kroening's
 //! P-compositionality). Partitions are lists of positions; calls are created when they are needed.
 
-use history::{NameId, Nanos, Operations, ValueId};
+use history::{NameId, Operations, ValueId};
 
 use super::calls::completion;
 use super::numbers::{Numbered, NumberedCall};
@@ -50,13 +50,17 @@ const CALL_BYTES: usize = 72;
 const ALLOCATION_BYTES: usize = 16;
 
 /// The part of a partition that is known to have no legal order.
-#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum IllegalPart {
-    /// The recorded calls up to this time, with later returns left out.
-    Until(Nanos),
-    /// The recorded calls within a time slice, from every state.
+    /// The recorded calls within a time slice; from every state, unless it begins with the history.
     TimeSlice(TimeSlice),
     Calls(Vec<NumberedCall>),
+}
+
+impl IllegalPart {
+    /// The recorded calls up to the return of one.
+    pub(crate) fn until(call: &NumberedCall) -> Self {
+        Self::TimeSlice(TimeSlice { after: None, last: call.end_or_never() })
+    }
 }
 
 /// Splits a history into partitions, sorted by key and part.

@@ -15,7 +15,9 @@ use rustc_hash::FxHashMap;
 
 use super::bits::{COUNTERS_PER_WORD, WORD_BITS};
 use super::numbers::{Kind, Numbered, NumberedCall, Transitions};
+use super::window::Rules;
 use crate::model::Effect;
+use crate::sorting::sort_by_key;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum EventKind {
@@ -69,6 +71,7 @@ impl Operation {
 pub(super) struct Problem<'a> {
     /// See [`Object::is_remote`](super::object::Object::is_remote).
     pub is_remote: bool,
+    pub rules: Rules,
     pub transitions: Transitions<'a>,
     /// The calls, by index.
     pub operations: Vec<Operation>,
@@ -95,7 +98,8 @@ impl<'a> Problem<'a> {
         let (counter_of, counters) = assign_counters(&operations);
         let (events, slots) = assign_slots(&order, &counter_of);
         let transitions = Transitions::new(object, calls.len(), slots + counters.len());
-        Self { is_remote: object.is_remote(), transitions, operations, events, slots, counters }
+        let (is_remote, rules) = (object.is_remote(), Rules::ALL);
+        Self { is_remote, rules, transitions, operations, events, slots, counters }
     }
 
     pub(super) fn slot_words(&self) -> usize {
@@ -138,7 +142,7 @@ fn assign_counters(operations: &[Operation]) -> (Vec<u32>, Vec<Operation>) {
         members.entry(operation.kind).or_default().push(at);
     }
     let mut groups: Vec<Vec<u32>> = members.into_values().filter(|group| group.len() > 1).collect();
-    groups.sort_unstable();
+    sort_by_key(&mut groups, |group| group[0]);
     let mut counters = Vec::new();
     for chunk in groups.iter().flat_map(|group| group.chunks(MAX_COUNT as usize)) {
         chunk.iter().for_each(|at| counter_of[*at as usize] = counters.len() as u32);

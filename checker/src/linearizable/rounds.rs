@@ -11,13 +11,12 @@
 use history::{Operations, Outcome};
 
 use super::NAME;
-use super::numbers::{AnyObject, Numbered, NumberedCall, Prepared, State};
+use super::numbers::{AnyObject, Numbered, NumberedCall, Prepared};
 use super::object::Shortcut;
 use super::partition::{IllegalPart, Partition};
 use super::problem::Problem;
 use super::search::{Answer, search};
 use super::time_slices;
-use super::window::Rules;
 use crate::meter::{Limit, Meter, Poller};
 use crate::parallel::{OPERATIONS_PER_THREAD, in_parallel};
 
@@ -61,20 +60,25 @@ pub(crate) fn decide<'a>(
     meter: &Meter,
 ) -> Vec<PartitionResult<'a>> {
     let mut results: Vec<PartitionResult<'a>> = partitions.iter().map(|_| Err(Limit::Steps)).collect();
-    let progress = meter.progress();
+    let (progress, is_remote) = (meter.progress(), object.numbered().is_remote());
     progress.begin(NAME, partitions.len(), operations.len());
     for round in 0.. {
         progress.enter_round(round);
         let mut open: Vec<usize> = (0..results.len()).filter(|at| is_open(&results[*at])).collect();
+        // A thread uses its numbers again for the next partition, unless a violation needs them.
         let work = |at: usize, numbered: &mut Box<dyn Numbered + Send + 'a>| {
-            let result = decide_one(object, numbered, operations, &partitions[at], round, meter);
-            if result.is_ok() {
-                progress.settle(partitions[at].positions.len(), is_illegal(&result));
-            }
-            result
+            meter.check_time()?;
+            let mut meter = meter.holding(partitions[at].bytes())?;
+            let part = illegal_part(&**numbered, operations, &partitions[at], round, &mut meter);
+            let violation = part.inspect_err(|_| numbered.forget())?.map(|part| {
+                numbered.forget_states(0);
+                Violation { part, object: std::mem::replace(numbered, object.numbered()) }
+            });
+            numbered.forget();
+            progress.settle(partitions[at].positions.len(), violation.is_some());
+            Ok(violation)
         };
-        let mut threads =
-            if object.is_remote() { open.len().min(REMOTE_THREADS) } else { threads(partitions, &open) };
+        let mut threads = if is_remote { open.len().min(REMOTE_THREADS) } else { threads(partitions, &open) };
         while !open.is_empty() {
             let decided = in_parallel(threads, &open, || object.numbered(), work);
             decided.into_iter().for_each(|(at, result)| results[at] = result);
@@ -89,29 +93,7 @@ pub(crate) fn decide<'a>(
     results
 }
 
-/// Decides a partition with an object that has no numbers yet, and leaves one behind.
-fn decide_one<'a>(
-    object: &'a dyn AnyObject,
-    numbered: &mut Box<dyn Numbered + Send + 'a>,
-    operations: &Operations,
-    partition: &Partition,
-    round: u32,
-    meter: &Meter,
-) -> PartitionResult<'a> {
-    meter.check_time()?;
-    let mut meter = meter.holding(partition.bytes())?;
-    let part = illegal_part(&**numbered, operations, partition, round, &mut meter);
-    let result = part.map(|part| {
-        part.map(|part| {
-            numbered.forget_states(0);
-            Violation { part, object: std::mem::replace(numbered, object.numbered()) }
-        })
-    });
-    numbered.forget();
-    result
-}
-
-/// Tries a shortcut and a guess in round 0, then searches.
+/// Tries a shortcut and a guess in round 0, then searches from the beginning, and in later rounds slice by slice.
 fn illegal_part(
     object: &dyn Numbered,
     operations: &Operations,
@@ -131,50 +113,25 @@ fn illegal_part(
             return Ok(Some(IllegalPart::Calls(as_recorded(proof, operations))));
         }
     };
-    if let Some(likely) = likely
-        && matches!(search_whole(object, &likely, round, meter)?, Ok(None))
-    {
-        return Ok(None);
-    }
-    match search_whole(object, &calls, round, meter)? {
-        Ok(part) => Ok(part),
-        Err(_) if round == 0 => Err(Limit::Steps),
-        Err(width) => {
-            let mut meter = meter.holding(partition.bytes())?;
-            search_slices(object, &partition.calls(object, operations), width, round, &mut meter)
+    if let Some(likely) = likely {
+        match search(&Problem::new(object, &likely), object.initial(), share(likely.len(), round), meter) {
+            Ok(Answer::Legal) => return Ok(None),
+            Ok(Answer::Illegal { .. }) | Err(Limit::Steps) => {}
+            Err(limit) => return Err(limit),
         }
     }
-}
-
-/// Searches from the beginning. `Ok(Err(width))` when the step limit was reached: the number of completed
-/// operations per time slice.
-fn search_whole(
-    object: &dyn Numbered,
-    simplified: &[NumberedCall],
-    round: u32,
-    meter: &mut Meter,
-) -> Result<Result<Option<IllegalPart>, usize>, Limit> {
-    let problem = Problem::new(object, simplified);
-    match search(&problem, object.initial(), Rules::ALL, share(simplified.len(), round), meter) {
-        Ok(Answer::Legal) => Ok(Ok(None)),
-        Ok(Answer::Illegal { call }) => Ok(Ok(Some(IllegalPart::Until(simplified[call].end_or_never())))),
-        Err(Limit::Steps) => {
-            let growth = SLICE_GROWTH.saturating_pow(round.saturating_sub(1));
-            Ok(Err(MIN_SLICE.max(problem.slots).saturating_mul(growth)))
-        }
-        Err(limit) => Err(limit),
-    }
-}
-
-fn search_slices(
-    object: &dyn Numbered,
-    calls: &[NumberedCall],
-    width: usize,
-    round: u32,
-    meter: &mut Meter,
-) -> Result<Option<IllegalPart>, Limit> {
-    for width in (0..SLICE_SIZES).map(|power| width * SLICE_GROWTH.pow(power)) {
-        match time_slices::find(object, calls, width, share(calls.len(), round), meter) {
+    let problem = Problem::new(object, &calls);
+    let width = match search(&problem, object.initial(), share(calls.len(), round), meter) {
+        Ok(Answer::Legal) => return Ok(None),
+        Ok(Answer::Illegal { call }) => return Ok(Some(IllegalPart::until(&calls[call]))),
+        Err(Limit::Steps) if round > 0 => MIN_SLICE.max(problem.slots),
+        Err(limit) => return Err(limit),
+    };
+    drop(problem);
+    let (mut meter, calls) = (meter.holding(partition.bytes())?, partition.calls(object, operations));
+    for size in 0..SLICE_SIZES {
+        let width = width.saturating_mul(SLICE_GROWTH.saturating_pow(round - 1 + size));
+        match time_slices::find(object, &calls, width, share(calls.len(), round), &mut meter) {
             Ok(Some(slice)) => return Ok(Some(IllegalPart::TimeSlice(slice))),
             Ok(None) | Err(Limit::Steps) => {}
             Err(limit) => return Err(limit),
@@ -204,22 +161,6 @@ fn is_open(result: &PartitionResult<'_>) -> bool {
     matches!(result, Err(Limit::Steps))
 }
 
-fn is_illegal(result: &PartitionResult<'_>) -> bool {
+pub(super) fn is_illegal(result: &PartitionResult<'_>) -> bool {
     matches!(result, Ok(Some(_)))
-}
-
-/// Searches some calls with at most `steps` steps.
-pub(crate) fn judge(
-    object: &dyn Numbered,
-    calls: &[NumberedCall],
-    start: State,
-    rules: Rules,
-    steps: u64,
-    meter: &mut Meter,
-) -> Result<Answer, Limit> {
-    meter.check_time()?;
-    let states = object.states();
-    let answer = search(&Problem::new(object, calls), start, rules, steps, meter);
-    object.forget_states(states);
-    answer
 }

@@ -12,10 +12,10 @@
 
 use super::antichain::{Antichain, projected_bytes};
 use super::bits::Bits;
-use super::numbers::State;
+use super::numbers::{Numbered, NumberedCall, State};
 use super::problem::{Event, Problem};
 use super::successors::Successors;
-use super::window::{Configuration, Rules, Window};
+use super::window::{Configuration, Window};
 use crate::meter::{Limit, Meter};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,19 +29,62 @@ pub(crate) enum Answer {
 /// Steps between two checks of time and memory; the memory estimate includes as many steps.
 const STEPS_PER_CHECK: u64 = 64;
 
+/// Steps for one check whether calls are illegal from a state. A check that exceeds them counts as legal.
+const STEPS_PER_START: u64 = 2_000_000;
+
+/// The call whose return no configuration survives, when no order explains the calls from any of the states; `None` also when a
+/// search exceeds its steps. No search begins after the meter has counted `last_step`.
+pub(super) fn failing_from(
+    object: &dyn Numbered,
+    calls: &[NumberedCall],
+    starts: &[State],
+    last_step: u64,
+    meter: &mut Meter,
+) -> Result<Option<usize>, Limit> {
+    let mut failing = None;
+    for start in starts {
+        if meter.steps() > last_step {
+            return Err(Limit::Steps);
+        }
+        let simple = object.simplified(calls, *start);
+        match judge(object, &simple, *start, STEPS_PER_START, meter) {
+            Ok(Answer::Illegal { call }) => {
+                failing = failing.max(Some((simple[call].end(), simple[call].position)))
+            }
+            Ok(Answer::Legal) | Err(Limit::Steps) => return Ok(None),
+            Err(limit) => return Err(limit),
+        }
+    }
+    Ok(failing.and_then(|(_, position)| calls.iter().position(|call| call.position == position)))
+}
+
+/// Searches some calls with at most `steps` steps.
+pub(super) fn judge(
+    object: &dyn Numbered,
+    calls: &[NumberedCall],
+    start: State,
+    steps: u64,
+    meter: &mut Meter,
+) -> Result<Answer, Limit> {
+    meter.check_time()?;
+    let states = object.states();
+    let answer = search(&Problem::new(object, calls), start, steps, meter);
+    object.forget_states(states);
+    answer
+}
+
 /// Searches with the narrowest sets of slots that fit the history. There are few widths, because the search is
 /// compiled once for each width.
 pub(super) fn search(
     problem: &Problem<'_>,
     start: State,
-    rules: Rules,
     steps: u64,
     meter: &mut Meter,
 ) -> Result<Answer, Limit> {
     match problem.words() {
-        1..=2 => Search::<[u64; 2]>::new(problem, start, rules, steps, meter).run(),
-        3..=8 => Search::<[u64; 8]>::new(problem, start, rules, steps, meter).run(),
-        _ => Search::<Vec<u64>>::new(problem, start, rules, steps, meter).run(),
+        1..=2 => Search::<[u64; 2]>::new(problem, start, steps, meter).run(),
+        3..=8 => Search::<[u64; 8]>::new(problem, start, steps, meter).run(),
+        _ => Search::<Vec<u64>>::new(problem, start, steps, meter).run(),
     }
 }
 
@@ -72,8 +115,8 @@ struct SearchCost<'a> {
 }
 
 impl<'a, B: Bits> Search<'a, B> {
-    fn new(problem: &'a Problem<'a>, start: State, rules: Rules, limit: u64, meter: &'a mut Meter) -> Self {
-        let window = Window::new(problem, rules);
+    fn new(problem: &'a Problem<'a>, start: State, limit: u64, meter: &'a mut Meter) -> Self {
+        let window = Window::new(problem);
         let branches = vec![Branch { at: 0, configuration: window.start(start), reach: 1 }];
         let visited = Antichain::with_capacity(problem.events.len() / 2);
         let spent = SearchCost { meter, steps: 0, counted: 0, next_check: 0, limit };
@@ -109,7 +152,8 @@ impl<'a, B: Bits> Search<'a, B> {
         while let Some(event) = self.window.event() {
             self.spend_step()?;
             if !event.is_return() {
-                self.window.process_call(event, configuration);
+                self.window.advance();
+                self.window.open_in(event, configuration);
             } else if configuration.masks.linearized.has(event.place) {
                 self.window.advance();
                 configuration.masks.forget(event.place);

@@ -21,18 +21,13 @@ use super::numbers::{Numbered, NumberedCall, State};
 use super::object::Removal;
 use super::orders::{Orders, orders};
 use super::partition::IllegalPart;
-use super::rounds::judge;
-use super::search::Answer;
+use super::search::{Answer, failing_from, judge};
 use super::time_slices::{TimeSlice, inside};
-use super::window::Rules;
 use crate::delta_debugging::reduce;
 use crate::meter::{Limit, Meter};
 
 /// How many more operations a core from the beginning may have than one without the past.
 const MAX_PROLOGUE: usize = 3;
-
-/// Steps for one check whether calls are still illegal. A check that exceeds them counts as legal.
-const STEPS_PER_QUESTION: u64 = 2_000_000;
 
 /// Steps for the question whether a violation shows without reads. They are few, because a program of the user may answer each.
 const STEPS_WITHOUT_READS: u64 = 20_000;
@@ -63,24 +58,25 @@ pub(super) fn shrink(
     illegal_part: &IllegalPart,
     meter: &mut Meter,
 ) -> Core {
-    let whole = Core::whole(illegal_calls(object, calls, illegal_part), vec![object.initial()]);
+    let illegal = match illegal_part {
+        IllegalPart::Calls(proof) => proof.clone(),
+        IllegalPart::TimeSlice(slice) => inside(object, calls, TimeSlice { after: None, ..*slice }),
+    };
+    let certain = (0..illegal.len()).filter(|at| illegal[*at].is_certain());
+    let failing = certain.max_by_key(|at| illegal[*at].end()).unwrap_or(0);
+    let whole = Core { calls: illegal, starts: vec![object.initial()], from_any_state: false, failing };
     let last_step = meter.steps().saturating_add(STEPS_PER_VIOLATION);
     let mut shrinker = Shrinker { object, meter, last_step };
     let recent = match illegal_part {
-        IllegalPart::TimeSlice(slice) => shrinker.without_past(inside(object, calls, *slice)),
+        IllegalPart::TimeSlice(slice) if slice.after.is_some() => shrinker.without_past(calls, *slice),
         _ => shrinker.forget_past(&whole.calls),
     };
-    let recent = recent.ok().flatten().map(|recent| shrinker.reduce(recent));
-    let guided = recent.as_ref().and_then(|recent| shrinker.guided(&whole, recent).ok().flatten());
-    let full = match (&recent, guided) {
-        (_, Some(guided)) => Some(shrinker.reduce(guided)),
-        (None, None) => Some(shrinker.reduce(whole.clone())),
-        (Some(_), None) => None,
-    };
-    let mut best = match (recent, full) {
-        (Some(recent), Some(full)) if full.calls.len() <= recent.calls.len() + MAX_PROLOGUE => full,
-        (Some(recent), _) => recent,
-        (None, full) => full.unwrap_or_else(|| whole.clone()),
+    let mut best = if let Ok(Some(recent)) = recent {
+        let recent = shrinker.reduce(recent);
+        let full = shrinker.guided(&whole, &recent).map(|guided| shrinker.reduce(guided));
+        full.filter(|full| full.calls.len() <= recent.calls.len() + MAX_PROLOGUE).unwrap_or(recent)
+    } else {
+        shrinker.reduce(whole.clone())
     };
     if shrinker.confirm(&mut best) { best } else { whole }
 }
@@ -98,40 +94,10 @@ pub(super) fn without_reads(
     let mut removable = object.removable(calls).into_iter();
     let mut changes = calls.to_vec();
     changes.retain(|_| removable.next() == Some(Removal::Kept));
-    let answer = judge(object, &changes, object.initial(), Rules::ALL, STEPS_WITHOUT_READS, meter);
+    let answer = judge(object, &changes, object.initial(), STEPS_WITHOUT_READS, meter);
     let Ok(Answer::Illegal { call }) = answer else { return None };
-    let last = changes[call].end_or_never();
-    Some((changes, IllegalPart::Until(last)))
-}
-
-/// The calls up to a moment. Operations that are open then may never take effect, but if they do, they have the
-/// recorded result.
-fn illegal_calls(
-    object: &dyn Numbered,
-    calls: &[NumberedCall],
-    illegal_part: &IllegalPart,
-) -> Vec<NumberedCall> {
-    let last = match illegal_part {
-        IllegalPart::Calls(_) => return calls.to_vec(),
-        IllegalPart::Until(last) => *last,
-        IllegalPart::TimeSlice(slice) => slice.last,
-    };
-    let mut illegal_calls: Vec<NumberedCall> =
-        calls.iter().filter(|call| call.start <= last).cloned().collect();
-    for call in illegal_calls.iter_mut().filter(|call| call.end_or_never() > last) {
-        call.may_happen();
-    }
-    illegal_calls.retain(|call| call.matters(object.effect(call.op)));
-    illegal_calls
-}
-
-impl Core {
-    fn whole(calls: Vec<NumberedCall>, starts: Vec<State>) -> Self {
-        let certain = calls.iter().enumerate().filter(|(_, call)| call.is_certain());
-        let latest = certain.max_by_key(|(_, call)| call.end());
-        let failing = latest.map_or(0, |(at, _)| at);
-        Self { calls, starts, from_any_state: false, failing }
-    }
+    let part = IllegalPart::until(&changes[call]);
+    Some((changes, part))
 }
 
 struct Shrinker<'a> {
@@ -141,30 +107,13 @@ struct Shrinker<'a> {
 }
 
 impl Shrinker<'_> {
-    /// The call whose return no configuration survives, when no order explains the calls; `None` also when the
-    /// search exceeds its steps.
     fn find_failing(&mut self, calls: &[NumberedCall], starts: &[State]) -> Result<Option<usize>, Limit> {
-        let mut failing = None;
-        for start in starts {
-            if self.meter.steps() > self.last_step {
-                return Err(Limit::Steps);
-            }
-            let simplified = self.object.simplified(calls, *start);
-            match judge(self.object, &simplified, *start, Rules::ALL, STEPS_PER_QUESTION, self.meter) {
-                Ok(Answer::Illegal { call }) => {
-                    let call = &simplified[call];
-                    failing = failing.max(Some((call.end(), call.position)));
-                }
-                Ok(Answer::Legal) | Err(Limit::Steps) => return Ok(None),
-                Err(limit) => return Err(limit),
-            }
-        }
-        Ok(failing.and_then(|(_, position)| calls.iter().position(|call| call.position == position)))
+        failing_from(self.object, calls, starts, self.last_step, self.meter)
     }
 
     /// The whole core without all removable calls that are not part of `recent`; `None` when that is not
     /// illegal.
-    fn guided(&mut self, whole: &Core, recent: &Core) -> Result<Option<Core>, Limit> {
+    fn guided(&mut self, whole: &Core, recent: &Core) -> Option<Core> {
         let is_guide = |call: &NumberedCall| recent.calls.iter().any(|guide| guide.position == call.position);
         let mut calls = whole.calls.clone();
         loop {
@@ -172,11 +121,10 @@ impl Shrinker<'_> {
             let mut removable = self.object.removable(&calls).into_iter();
             calls.retain(|call| removable.next() != Some(Removal::Alone) || is_guide(call));
             if calls.len() == before {
-                break;
+                let failing = self.find_failing(&calls, &whole.starts).ok()??;
+                return Some(Core { calls, failing, starts: whole.starts.clone(), ..*whole });
             }
         }
-        let failing = self.find_failing(&calls, &whole.starts)?;
-        Ok(failing.map(|failing| Core { calls, failing, ..whole.clone() }))
     }
 
     /// Leaves out operations while the rest stays illegal.
@@ -188,8 +136,7 @@ impl Shrinker<'_> {
             let failing = if calls.is_empty() { None } else { self.find_failing(&calls, &core.starts)? };
             Ok::<_, Limit>(failing.map(|failing| {
                 let removable = self.object.removable(&calls);
-                let (starts, from_any_state) = (core.starts.clone(), core.from_any_state);
-                (Core { calls, starts, from_any_state, failing }, removable)
+                (Core { calls, failing, starts: core.starts.clone(), ..*core }, removable)
             }))
         });
         core
@@ -202,17 +149,17 @@ impl Shrinker<'_> {
         ends.sort_unstable();
         ends.dedup();
         ends.reverse();
-        let mut kept = 1;
-        let mut found = None;
+        let recent = |kept: usize| TimeSlice { after: Some(ends[kept]), last: Nanos(u64::MAX) };
+        let (mut kept, mut found) = (1, None);
         while found.is_none() && kept < ends.len() {
-            found = self.recent(calls, ends[kept])?;
+            found = self.without_past(calls, recent(kept))?;
             kept *= 2;
         }
         let Some(mut core) = found else { return Ok(None) };
         let (mut too_few, mut enough) = (kept / 4, kept / 2);
         while enough - too_few > 1 {
             let middle = usize::midpoint(too_few, enough);
-            match self.recent(calls, ends[middle])? {
+            match self.without_past(calls, recent(middle))? {
                 Some(smaller) => (core, enough) = (smaller, middle),
                 None => too_few = middle,
             }
@@ -220,12 +167,9 @@ impl Shrinker<'_> {
         Ok(Some(core))
     }
 
-    fn recent(&mut self, calls: &[NumberedCall], moment: Nanos) -> Result<Option<Core>, Limit> {
-        self.without_past(inside(self.object, calls, TimeSlice { after: moment, last: Nanos(u64::MAX) }))
-    }
-
-    /// A core of these calls, when they are illegal from every state.
-    fn without_past(&mut self, calls: Vec<NumberedCall>) -> Result<Option<Core>, Limit> {
+    /// A core of the calls within a slice, when they are illegal from every state.
+    fn without_past(&mut self, calls: &[NumberedCall], slice: TimeSlice) -> Result<Option<Core>, Limit> {
+        let calls = inside(self.object, calls, slice);
         let starts = self.object.any_start(&calls);
         let failing = self.find_failing(&calls, &starts)?;
         Ok(failing.map(|failing| Core { calls, starts, from_any_state: true, failing }))

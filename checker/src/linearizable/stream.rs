@@ -24,11 +24,11 @@ use history::operation::{PairError, Pairing};
 use history::{Event, Nanos, Operations};
 
 use self::keys::{Judge, Keys};
-use super::NAME;
 use super::objects::counter::CounterObject;
 use super::objects::mutex::MutexObject;
 use super::objects::register::RegisterObject;
 use super::objects::versioned::VersionedObject;
+use super::{NAME, NOTHING_COMPLETED};
 use crate::meter::Meter;
 use crate::text::count;
 use crate::{Anomaly, Budget, CheckError, Counts, Finding, Spec};
@@ -174,10 +174,7 @@ impl Stream {
         let anomalies: Vec<Anomaly> = broken.iter().map(Broken::anomaly).collect();
         let doubt = match lost {
             Some((keys, why)) => Some(format!("{} could not be followed: {why}", count(keys, "key"))),
-            None if self.counts.ok == 0 => {
-                Some("no operation completed, so there is nothing to check".to_owned())
-            }
-            None => None,
+            None => (self.counts.ok == 0).then(|| NOTHING_COMPLETED.to_owned()),
         };
         let doubt = doubt.filter(|_| anomalies.is_empty());
         Finding::new(NAME, self.counts.all(), anomalies, doubt).measured_by(&self.meter)

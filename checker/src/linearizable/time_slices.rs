@@ -8,22 +8,19 @@
 //! take effect. So a slice that is illegal from every state proves that the history is illegal. A legal slice proves
 //! nothing.
 
+use std::iter::from_fn;
+
 use history::Nanos;
 
 use super::calls::by_start;
 use super::numbers::{Numbered, NumberedCall};
-use super::rounds::judge;
-use super::search::Answer;
-use super::window::Rules;
+use super::search::failing_from;
 use crate::meter::{Limit, Meter};
-
-/// The maximum number of steps for one slice and one initial state.
-const STEPS_PER_SLICE: u64 = 2_000_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct TimeSlice {
-    /// Operations that ended by then are left out.
-    pub after: Nanos,
+    /// Operations that ended by then are left out; `None` is the beginning of the history.
+    pub after: Option<Nanos>,
     /// Operations that ended later count as pending.
     pub last: Nanos,
 }
@@ -39,20 +36,16 @@ pub(super) fn find(
 ) -> Result<Option<TimeSlice>, Limit> {
     let mut ends: Vec<Nanos> = calls.iter().filter_map(NumberedCall::end).collect();
     ends.sort_unstable();
-    let by_start = by_start(calls);
+    let mut by_start = by_start(calls).into_iter().peekable();
     let last_step = meter.steps().saturating_add(steps);
-    let mut open: Vec<&NumberedCall> = Vec::new();
-    let mut next = 0;
+    let mut open: Vec<NumberedCall> = Vec::new();
     for first in (0..ends.len().saturating_sub(width / 2)).step_by(width.div_ceil(2)) {
-        let slice = TimeSlice { after: ends[first], last: ends[(first + width).min(ends.len() - 1)] };
-        while let Some(call) = by_start.get(next).filter(|call| call.start <= slice.after) {
-            open.push(call);
-            next += 1;
-        }
-        open.retain(|call| call.end_or_never() > slice.after);
-        let begins_inside = by_start[next..].iter().take_while(|call| call.start <= slice.last);
-        let inside = cut(object, open.iter().chain(begins_inside).copied(), slice);
-        if is_illegal(object, &inside, meter)? {
+        let (after, last) = (ends[first], ends[(first + width).min(ends.len() - 1)]);
+        let slice = TimeSlice { after: Some(after), last };
+        open.retain(|call| call.end_or_never() > after);
+        open.extend(from_fn(|| by_start.next_if(|call| call.start <= last)).cloned());
+        let inside = inside(object, &open, slice);
+        if failing_from(object, &inside, &object.any_start(&inside), u64::MAX, meter)?.is_some() {
             return Ok(Some(slice));
         }
         if meter.steps() > last_step {
@@ -62,38 +55,18 @@ pub(super) fn find(
     Ok(None)
 }
 
+/// The calls as far as they matter within a slice. Those that are open at its end may never take effect, but if they do, they have the
+/// recorded result.
 pub(super) fn inside(object: &dyn Numbered, calls: &[NumberedCall], slice: TimeSlice) -> Vec<NumberedCall> {
-    let overlaps = |call: &&NumberedCall| call.end_or_never() > slice.after && call.start <= slice.last;
-    cut(object, calls.iter().filter(overlaps), slice)
-}
-
-/// The calls as far as they matter within a slice.
-fn cut<'a>(
-    object: &dyn Numbered,
-    calls: impl Iterator<Item = &'a NumberedCall>,
-    slice: TimeSlice,
-) -> Vec<NumberedCall> {
-    let mut calls: Vec<NumberedCall> = calls.cloned().collect();
+    let overlaps = |call: &&NumberedCall| Some(call.end_or_never()) > slice.after && call.start <= slice.last;
+    let mut calls: Vec<NumberedCall> = calls.iter().filter(overlaps).cloned().collect();
     for call in &mut calls {
         if call.end_or_never() > slice.last {
             call.may_happen();
-        } else if call.start <= slice.after {
+        } else if Some(call.start) <= slice.after {
             call.make_optional();
         }
     }
     calls.retain(|call| call.matters(object.effect(call.op)));
     calls
-}
-
-/// Whether the calls are illegal from every state; `false` also when the search exceeds its steps.
-fn is_illegal(object: &dyn Numbered, calls: &[NumberedCall], meter: &mut Meter) -> Result<bool, Limit> {
-    let starts = object.any_start(calls);
-    for start in &starts {
-        match judge(object, &object.simplified(calls, *start), *start, Rules::ALL, STEPS_PER_SLICE, meter) {
-            Ok(Answer::Illegal { .. }) => {}
-            Ok(Answer::Legal) | Err(Limit::Steps) => return Ok(false),
-            Err(limit) => return Err(limit),
-        }
-    }
-    Ok(!starts.is_empty())
 }

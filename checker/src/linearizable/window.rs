@@ -80,12 +80,12 @@ pub(super) struct Window<'a, B> {
 }
 
 impl<'a, B: Bits> Window<'a, B> {
-    pub(super) fn new(problem: &'a Problem<'a>, rules: Rules) -> Self {
+    pub(super) fn new(problem: &'a Problem<'a>) -> Self {
         let words = problem.words();
         let empty = || B::empty(words);
         Self {
             problem,
-            rules,
+            rules: problem.rules,
             slot_words: problem.slot_words(),
             at: 0,
             open: empty(),
@@ -99,7 +99,8 @@ impl<'a, B: Bits> Window<'a, B> {
 
     /// The configuration before the first event.
     pub(super) fn start(&self, state: State) -> Configuration<B> {
-        Configuration { state, masks: Masks::empty(self.problem.words()) }
+        let empty = || B::empty(self.problem.words());
+        Configuration { state, masks: Masks { linearized: empty(), optional: empty() } }
     }
 
     pub(super) fn event(&self) -> Option<Event> {
@@ -126,12 +127,6 @@ impl<'a, B: Bits> Window<'a, B> {
             }
             self.at += 1;
         }
-    }
-
-    /// Processes a call, and opens it in the configuration.
-    pub(super) fn process_call(&mut self, event: Event, configuration: &mut Configuration<B>) {
-        self.advance();
-        self.open_in(event, configuration);
     }
 
     /// Processes the next event. After a return, configurations must release the slot: [`Masks::forget`].
@@ -294,10 +289,6 @@ impl<'a, B: Bits> Window<'a, B> {
 }
 
 impl<B: Bits> Masks<B> {
-    fn empty(words: usize) -> Self {
-        Self { linearized: B::empty(words), optional: B::empty(words) }
-    }
-
     /// Releases the slot of an operation that returned.
     pub(super) fn forget(&mut self, slot: u32) {
         self.linearized.erase(slot);

@@ -12,8 +12,8 @@ use crate::linearizable::object::{Object, Shortcut};
 use crate::linearizable::objects::register::RegisterObject;
 use crate::linearizable::partition::split;
 use crate::linearizable::pieces;
-use crate::linearizable::rounds::judge;
-use crate::linearizable::search::Answer;
+use crate::linearizable::problem::Problem;
+use crate::linearizable::search::{Answer, judge, search};
 use crate::linearizable::window::Rules;
 use crate::meter::{Meter, Poller};
 use crate::model::{Register, RegisterOp};
@@ -63,7 +63,8 @@ fn verdict_with(history: &Rows, rules: Rules, simplified: bool) -> bool {
     split(&object, operations).unwrap().iter().all(|partition| {
         let calls = partition.calls(&object, operations);
         let calls = if simplified { object.simplified(&calls, object.initial()) } else { calls };
-        judge(&object, &calls, object.initial(), rules, u64::MAX, &mut meter) == Ok(Answer::Legal)
+        let problem = Problem { rules, ..Problem::new(&object, &calls) };
+        search(&problem, object.initial(), u64::MAX, &mut meter) == Ok(Answer::Legal)
     })
 }
 
@@ -111,7 +112,7 @@ fn zones_and_search(history: &Rows) -> Vec<(Option<Shortcut<Kind, ()>>, bool)> {
     let partitions = split(&object, operations).unwrap();
     let both = partitions.iter().map(|partition| {
         let calls = object.prepare(operations, &partition.positions, None).unwrap().calls;
-        let answer = judge(&object, &calls, object.initial(), Rules::ALL, u64::MAX, &mut meter);
+        let answer = judge(&object, &calls, object.initial(), u64::MAX, &mut meter);
         let shortcut = object.prepare(operations, &partition.positions, Some(&mut Poller::new(&meter))).err();
         (shortcut, answer == Ok(Answer::Legal))
     });
