@@ -9,18 +9,17 @@
 //! When a moment has too many configurations, or too many sequences lead to a return, only the best
 //! configurations are kept and the frontier is no longer *complete*. A surviving configuration is still a
 //! witness that the history is legal so far. When none survives from an incomplete frontier, the result is
-//! unknown ([`Advanced::TooHard`]).
+//! unknown.
 
 use history::Nanos;
 use rustc_hash::FxHashMap;
 
 use super::antichain::Antichain;
-use super::bits::{Bits, read_counter};
-use super::numbers::{NumberedCall, Numbers, State};
-use super::object::{CallOf, Object};
+use super::bits::Bits;
+use super::numbers::{Numbered, NumberedCall, State};
 use super::problem::{Event, EventKind, Problem};
 use super::successors::Successors;
-use super::window::{Configuration, Window};
+use super::window::{Configuration, Masks, Window};
 
 /// The maximum number of configurations after a return.
 const MAX_CONFIGURATIONS: usize = 64;
@@ -31,17 +30,9 @@ const MAX_PER_STATE: usize = 4;
 /// The maximum number of steps at a return before the frontier becomes incomplete.
 const STEPS_PER_RETURN: u64 = 4_096;
 
-/// A configuration between two moments, independent of slots.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct FrontierConfiguration<S> {
-    pub state: S,
-    /// For every open call, whether it has to take effect.
-    pub obligations: Vec<Obligation>,
-}
-
 /// Whether an open call has to take effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Obligation {
+enum Obligation {
     /// It must take effect before it returns.
     Required,
     /// It may.
@@ -50,75 +41,83 @@ pub(super) enum Obligation {
     Linearized,
 }
 
-/// The possible configurations at a moment.
-#[derive(Debug, Clone)]
-pub(super) struct Frontier<S> {
-    pub configurations: Vec<FrontierConfiguration<S>>,
+/// The possible configurations at a moment, independent of slots. Their states depend on the object, so the caller keeps them.
+pub(super) struct Frontier {
+    /// For every configuration and every open call, whether the call has to take effect.
+    obligations: Vec<Vec<Obligation>>,
     /// Whether no other configuration is possible.
     pub is_complete: bool,
 }
 
-pub(super) enum Advanced<S> {
-    /// The frontier at the new moment. Its obligations belong to these open calls, by number.
-    Reached { frontier: Frontier<S>, open: Vec<usize> },
-    /// No configuration survives the return of this call, so the history is illegal.
-    Illegal { call: usize },
-    /// The frontier was incomplete and no configuration survived, so the result is unknown.
-    TooHard,
-}
+/// The states of the configurations at the new moment and the calls that are open there, or the call whose return no configuration
+/// survives. Calls are given by number.
+type Advanced = Result<(Vec<State>, Vec<usize>), usize>;
 
-/// Processes every event before a moment. The obligations of the frontier belong to the first calls, which were open at
-/// the previous moment; all other calls begin later.
-pub(super) fn advance<O: Object>(
-    object: &O,
-    calls: &[CallOf<O>],
-    frontier: &Frontier<O::State>,
-    until: Nanos,
-) -> Advanced<O::State> {
-    let numbers = Numbers::new(object);
-    let frontier = frontier.map(|state| numbers.state(state.clone()));
-    let calls = numbers.calls(calls.to_vec());
-    match advance_numbers(&Problem::new(&numbers, &calls), &frontier, until_event(&calls, until)) {
-        Advanced::Reached { frontier, open } => {
-            Advanced::Reached { frontier: frontier.map(|state| numbers.typed_state(*state)), open }
-        }
-        Advanced::Illegal { call } => Advanced::Illegal { call },
-        Advanced::TooHard => Advanced::TooHard,
+impl Frontier {
+    /// A single configuration without open calls.
+    pub(super) fn initial() -> Self {
+        Self { obligations: vec![Vec::new()], is_complete: true }
     }
-}
 
-/// The number of events before a moment.
-fn until_event(calls: &[NumberedCall], until: Nanos) -> usize {
-    let starts = calls.iter().filter(|call| call.start < until).count();
-    starts + calls.iter().filter(|call| call.end_or_never() < until).count()
-}
+    /// Processes every event before a moment. The obligations belong to the first calls, which were open at the previous moment; all
+    /// other calls begin later.
+    pub(super) fn advance(
+        &mut self,
+        object: &dyn Numbered,
+        calls: &[NumberedCall],
+        states: &[State],
+        until: Nanos,
+    ) -> Advanced {
+        let times = calls.iter().flat_map(|call| [call.start, call.end_or_never()]);
+        let (problem, events) = (Problem::new(object, calls), times.filter(|time| *time < until).count());
+        match problem.words() {
+            1..=2 => BreadthSearch::<[u64; 2]>::new(&problem, self, states).run(events),
+            3..=8 => BreadthSearch::<[u64; 8]>::new(&problem, self, states).run(events),
+            _ => BreadthSearch::<Vec<u64>>::new(&problem, self, states).run(events),
+        }
+    }
 
-fn advance_numbers(problem: &Problem<'_>, frontier: &Frontier<State>, until: usize) -> Advanced<State> {
-    match problem.words() {
-        1..=2 => BreadthSearch::<[u64; 2]>::new(problem, frontier).run(until),
-        3..=8 => BreadthSearch::<[u64; 8]>::new(problem, frontier).run(until),
-        _ => BreadthSearch::<Vec<u64>>::new(problem, frontier).run(until),
+    /// Whether a call has taken effect in some configuration.
+    pub(super) fn has_linearized(&self, call: usize) -> bool {
+        self.obligations.iter().any(|obligations| obligations.get(call) == Some(&Obligation::Linearized))
+    }
+
+    /// Removes the obligations of some open calls.
+    pub(super) fn remove(&mut self, is_removed: &[bool]) {
+        for obligations in &mut self.obligations {
+            let mut is_removed = is_removed.iter();
+            obligations.retain(|_| is_removed.next() == Some(&false));
+        }
+    }
+
+    /// Adds open calls that have not taken effect in any configuration, and need not.
+    pub(super) fn add_optional(&mut self, calls: usize) {
+        self.obligations.iter_mut().for_each(|all| all.resize(all.len() + calls, Obligation::Optional));
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.obligations.iter().map(|all| size_of_val(all) + size_of_val(&all[..])).sum()
     }
 }
 
 struct BreadthSearch<'a, B> {
     window: Window<'a, B>,
     configurations: Vec<Configuration<B>>,
-    is_complete: bool,
+    frontier: &'a mut Frontier,
     successors: Successors<B>,
 }
 
 impl<'a, B: Bits> BreadthSearch<'a, B> {
-    fn new(problem: &'a Problem<'a>, frontier: &Frontier<State>) -> Self {
+    fn new(problem: &'a Problem<'a>, frontier: &'a mut Frontier, states: &[State]) -> Self {
         let mut window = Window::<B>::new(problem);
-        let carried = frontier.configurations.first().map_or(0, |saved| saved.obligations.len());
+        let carried = frontier.obligations[0].len();
         // Calls that were open at the previous moment come first.
         let places = &problem.events[..carried];
-        let configuration = |saved: &FrontierConfiguration<State>| {
-            let mut configuration = window.start(saved.state);
+        let configuration = |(state, obligations): (&State, &Vec<Obligation>)| {
+            let mut configuration = window.start(*state);
             let masks = &mut configuration.masks;
             for event in places {
-                match (event.kind, saved.obligations[event.call as usize]) {
+                match (event.kind, obligations[event.call as usize]) {
                     (EventKind::Pending, Obligation::Linearized) => {
                         masks.linearized.count_up(problem.slot_words(), event.place);
                     }
@@ -129,13 +128,13 @@ impl<'a, B: Bits> BreadthSearch<'a, B> {
             }
             configuration
         };
-        let configurations = frontier.configurations.iter().map(configuration).collect();
+        let configurations = states.iter().zip(&frontier.obligations).map(configuration).collect();
         window.move_to(carried);
-        Self { window, configurations, is_complete: frontier.is_complete, successors: Successors::default() }
+        Self { window, configurations, frontier, successors: Successors::default() }
     }
 
     /// Processes the events before the one with the index `until`.
-    fn run(mut self, until: usize) -> Advanced<State> {
+    fn run(mut self, until: usize) -> Advanced {
         while let Some(event) = self.window.event().filter(|_| self.window.at < until) {
             if event.is_return() {
                 self.process_return(event);
@@ -144,47 +143,40 @@ impl<'a, B: Bits> BreadthSearch<'a, B> {
                 self.configurations.iter_mut().for_each(|one| self.window.open_in(event, one));
             }
             if self.configurations.is_empty() {
-                let call = event.call as usize;
-                return if self.is_complete { Advanced::Illegal { call } } else { Advanced::TooHard };
+                return Err(event.call as usize);
             }
         }
-        self.stop()
+        Ok(self.stop())
     }
 
     /// Replaces the configurations by all those in which the operation has returned.
     fn process_return(&mut self, event: Event) {
         self.successors.begin();
-        let (done, waiting): (Vec<_>, Vec<_>) = self
-            .configurations
-            .drain(..)
-            .partition(|configuration| configuration.masks.linearized.has(event.place));
-        for configuration in waiting {
+        let is_waiting = |one: &mut Configuration<B>| !one.masks.linearized.has(event.place);
+        for configuration in self.configurations.extract_if(.., is_waiting) {
             self.successors.add_source(&self.window, event.place, configuration);
         }
         let mut steps = 0;
-        while self.successors.has_frontier() {
+        while self.successors.has_frontier() && steps < STEPS_PER_RETURN {
             self.successors.lengthen();
             while let Some(configuration) = self.successors.next_source() {
                 if steps >= STEPS_PER_RETURN {
-                    self.is_complete = false;
+                    self.frontier.is_complete = false;
                     break;
                 }
                 steps += 1 + self.successors.step_from(&self.window, event.place, &configuration);
             }
-            if steps >= STEPS_PER_RETURN {
-                self.is_complete &= !self.successors.has_frontier();
-                break;
-            }
         }
+        self.frontier.is_complete &= !self.successors.has_frontier();
         self.window.advance();
-        let mut survivors = done;
-        survivors.append(&mut self.successors.survivors);
-        survivors.iter_mut().for_each(|survivor| survivor.masks.forget(event.place));
-        self.configurations = self.best(survivors);
+        self.configurations.append(&mut self.successors.survivors);
+        self.configurations.iter_mut().for_each(|survivor| survivor.masks.forget(event.place));
+        self.keep_best();
     }
 
-    /// The configurations that no other one dominates, within the limits.
-    fn best(&mut self, mut configurations: Vec<Configuration<B>>) -> Vec<Configuration<B>> {
+    /// Keeps the configurations that no other one dominates, within the limits.
+    fn keep_best(&mut self) {
+        let configurations = &mut self.configurations;
         configurations.sort_by_cached_key(|configuration| self.window.cost(configuration));
         let mut visited: Antichain<B> = Antichain::default();
         configurations.retain(|one| visited.insert(&self.window, one));
@@ -196,81 +188,42 @@ impl<'a, B: Bits> BreadthSearch<'a, B> {
                 *per_state <= MAX_PER_STATE
             });
             configurations.truncate(MAX_CONFIGURATIONS);
-            self.is_complete = false;
+            self.frontier.is_complete = false;
         }
-        configurations
     }
 
-    /// The frontier at the moment that was reached.
-    fn stop(&self) -> Advanced<State> {
+    /// Makes the frontier that of the moment that was reached.
+    fn stop(self) -> (Vec<State>, Vec<usize>) {
         let (problem, at) = (self.window.problem, self.window.at);
         let is_open = |event: &&Event| {
             !event.is_return() && problem.operations[event.call as usize].returns as usize >= at
         };
-        let mut places: Vec<Event> = problem.events[..at].iter().filter(is_open).copied().collect();
-        let mut obligations: Vec<Vec<Obligation>> =
-            self.configurations.iter().map(|one| obligations(problem, &places, one)).collect();
+        let places: Vec<Event> = problem.events[..at].iter().filter(is_open).copied().collect();
+        let all = Vec::from_iter(self.configurations.iter().map(|one| self.obligations(&places, &one.masks)));
         // Calls that took effect in every configuration need no obligation.
-        let is_settled: Vec<bool> = (0..places.len())
-            .map(|at| obligations.iter().all(|obligations| obligations[at] == Obligation::Linearized))
-            .collect();
-        keep_unsettled(&mut places, &is_settled);
-        obligations.iter_mut().for_each(|obligations| keep_unsettled(obligations, &is_settled));
-        let configurations = self.configurations.iter().zip(obligations);
-        let configurations = configurations
-            .map(|(one, obligations)| FrontierConfiguration { state: one.state, obligations })
-            .collect();
-        let open = places.iter().map(|event| event.call as usize).collect();
-        Advanced::Reached { frontier: Frontier { configurations, is_complete: self.is_complete }, open }
-    }
-}
-
-/// The obligations of a configuration. Of equivalent pending operations, the first ones are counted as
-/// linearized.
-fn obligations<B: Bits>(
-    problem: &Problem<'_>,
-    places: &[Event],
-    configuration: &Configuration<B>,
-) -> Vec<Obligation> {
-    let masks = &configuration.masks;
-    let counter_word = |counter| masks.linearized.word(B::counter_word(problem.slot_words(), counter));
-    let mut linearized: Vec<u16> = (0..problem.counters.len() as u32)
-        .map(|counter| read_counter(counter_word(counter), counter))
-        .collect();
-    let mut obligation = |event: &Event| match event.kind {
-        EventKind::Pending if linearized[event.place as usize] > 0 => {
-            linearized[event.place as usize] -= 1;
-            Obligation::Linearized
-        }
-        EventKind::Pending => Obligation::Optional,
-        _ if masks.linearized.has(event.place) => Obligation::Linearized,
-        _ if masks.optional.has(event.place) => Obligation::Optional,
-        _ => Obligation::Required,
-    };
-    places.iter().map(&mut obligation).collect()
-}
-
-fn keep_unsettled<T>(list: &mut Vec<T>, is_settled: &[bool]) {
-    let mut is_settled = is_settled.iter();
-    list.retain(|_| is_settled.next() == Some(&false));
-}
-
-impl<S> Frontier<S> {
-    /// A single configuration without open calls.
-    pub(super) fn starting_with(state: S) -> Self {
-        Self {
-            configurations: vec![FrontierConfiguration { state, obligations: Vec::new() }],
-            is_complete: true,
-        }
+        let is_settled = |at: usize| all.iter().all(|obligations| obligations[at] == Obligation::Linearized);
+        let is_settled: Vec<bool> = (0..places.len()).map(is_settled).collect();
+        self.frontier.obligations = all;
+        self.frontier.remove(&is_settled);
+        let open = (0..places.len()).filter(|at| !is_settled[*at]).map(|at| places[at].call as usize);
+        (self.configurations.iter().map(|one| one.state).collect(), open.collect())
     }
 
-    /// The same frontier with other states.
-    fn map<T>(&self, mut translate: impl FnMut(&S) -> T) -> Frontier<T> {
-        let translate = |one: &FrontierConfiguration<S>| FrontierConfiguration {
-            state: translate(&one.state),
-            obligations: one.obligations.clone(),
+    /// The obligations of a configuration. Of equivalent pending operations, the first ones are counted as
+    /// linearized.
+    fn obligations(&self, places: &[Event], masks: &Masks<B>) -> Vec<Obligation> {
+        let counters = 0..self.window.problem.counters.len() as u32;
+        let mut linearized: Vec<u16> = counters.map(|at| self.window.linearized_count(masks, at)).collect();
+        let obligation = |event: &Event| match event.kind {
+            EventKind::Pending if linearized[event.place as usize] > 0 => {
+                linearized[event.place as usize] -= 1;
+                Obligation::Linearized
+            }
+            EventKind::Pending => Obligation::Optional,
+            _ if masks.linearized.has(event.place) => Obligation::Linearized,
+            _ if masks.optional.has(event.place) => Obligation::Optional,
+            _ => Obligation::Required,
         };
-        let configurations = self.configurations.iter().map(translate).collect();
-        Frontier { configurations, is_complete: self.is_complete }
+        places.iter().map(obligation).collect()
     }
 }

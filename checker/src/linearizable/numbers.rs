@@ -182,13 +182,9 @@ impl<'a, O: Object> Numbers<'a, O> {
         State(states.number(state))
     }
 
-    /// The state with a number.
-    pub(crate) fn typed_state(&self, State(number): State) -> O::State {
-        self.states.borrow().get(number).clone()
-    }
-
-    fn typed_states(&self, states: &[State]) -> Vec<O::State> {
-        states.iter().map(|state| self.typed_state(*state)).collect()
+    /// The states with some numbers.
+    pub(crate) fn typed_states(&self, states: &[State]) -> Vec<O::State> {
+        states.iter().map(|state| self.states.borrow().get(state.0).clone()).collect()
     }
 
     fn number(&self, call: CallOf<O>) -> NumberedCall {
@@ -322,7 +318,7 @@ impl<O: Object> Numbered for Numbers<'_, O> {
             return calls.to_vec();
         }
         let mut typed = self.typed(calls);
-        self.object.simplify(&mut typed, &self.typed_state(start));
+        self.object.simplify(&mut typed, self.states.borrow().get(start.0));
         self.calls(typed)
     }
 

@@ -135,14 +135,16 @@ impl Stream {
             let until = self.settled_until();
             self.keys.judge_due(until);
         }
-        self.forget();
+        let len = self.pairing.operations().len();
+        if len >= DISCARD_AT_ONCE && len >= 2 * self.pairing.open().len() {
+            self.forget_completed();
+        }
         Ok(())
     }
 
     /// Checks everything that can be checked so far.
     pub fn judge(&mut self) {
-        let until = self.settled_until();
-        self.judge_until(until);
+        self.judge_until(self.settled_until());
     }
 
     /// Ends the history and checks everything. Open operations are of unknown outcome.
@@ -194,13 +196,6 @@ impl Stream {
         if self.meter.check_memory(held).is_err() {
             let limit = self.memory_bytes;
             self.keys.mark_all_lost(&format!("the memory budget of {limit} bytes is exhausted"));
-        }
-    }
-
-    fn forget(&mut self) {
-        let len = self.pairing.operations().len();
-        if len >= DISCARD_AT_ONCE && len >= 2 * self.pairing.open().len() {
-            self.forget_completed();
         }
     }
 

@@ -226,7 +226,7 @@ impl<'a, B: Bits> Window<'a, B> {
         u64::from(required) << 32 | u64::from(linearized + counters.sum::<u32>())
     }
 
-    fn linearized_count(&self, masks: &Masks<B>, counter: u32) -> u16 {
+    pub(super) fn linearized_count(&self, masks: &Masks<B>, counter: u32) -> u16 {
         read_counter(masks.linearized.word(B::counter_word(self.slot_words, counter)), counter)
     }
 

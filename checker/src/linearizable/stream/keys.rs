@@ -4,7 +4,8 @@ use history::{Nanos, Operations};
 use rustc_hash::FxHashMap;
 
 use super::super::calls::call_of;
-use super::super::frontier::{Advanced, Frontier, FrontierConfiguration, Obligation, advance};
+use super::super::frontier::Frontier;
+use super::super::numbers::Numbers;
 use super::super::object::{CallOf, Object, Rename};
 use super::{Broken, Standing};
 use crate::CheckError;
@@ -52,14 +53,10 @@ impl<O: Object> Judge for Keys<O> {
         let Some(mut call) = call_of(&self.object, operations, at)? else { return Ok(false) };
         call.position = u32::try_from(operations.index(at)).expect("invariant: fewer than 2^32 events");
         let name = operations.names().get(operations.key(at)).map(str::to_owned);
-        self.last = match self.places.get(&name) {
-            Some(place) => *place,
-            None => {
-                self.keys.push(Key::new(name.clone(), &self.object));
-                self.places.insert(name, self.keys.len() - 1);
-                self.keys.len() - 1
-            }
-        };
+        self.last = *self.places.entry(name).or_insert_with_key(|name| {
+            self.keys.push(Key::new(name.clone(), &self.object));
+            self.keys.len() - 1
+        });
         Ok(self.keys[self.last].take(call))
     }
 
@@ -79,7 +76,11 @@ impl<O: Object> Judge for Keys<O> {
     }
 
     fn rename(&mut self, new: &mut Rename<'_>) {
-        self.keys.iter_mut().for_each(|key| key.rename(new));
+        for key in &mut self.keys {
+            let calls = key.open.iter_mut().chain(&mut key.waiting);
+            calls.for_each(|call| O::rename_call(&mut call.op, &mut call.ret, new));
+            key.states.iter_mut().for_each(|state| O::rename_state(state, new));
+        }
     }
 
     fn standing(&self) -> Standing {
@@ -88,13 +89,8 @@ impl<O: Object> Judge for Keys<O> {
             standing.held_bytes += key.bytes();
             match &key.status {
                 Status::Legal => {}
-                Status::Broken(broken) => {
-                    standing.broken.get_or_insert_with(|| broken.clone());
-                }
-                Status::Lost(why) => {
-                    let lost = standing.lost.get_or_insert_with(|| (0, why.clone()));
-                    lost.0 += 1;
-                }
+                Status::Broken(broken) => _ = standing.broken.get_or_insert_with(|| broken.clone()),
+                Status::Lost(why) => standing.lost.get_or_insert_with(|| (0, why.clone())).0 += 1,
             }
         }
         standing
@@ -121,7 +117,9 @@ struct Key<O: Object> {
     until: Nanos,
     /// Calls before that time that can still take effect. The obligations of the frontier belong to them.
     open: Vec<CallOf<O>>,
-    frontier: Frontier<O::State>,
+    frontier: Frontier,
+    /// The state of each configuration of the frontier.
+    states: Vec<O::State>,
     /// Calls since that time.
     waiting: Vec<CallOf<O>>,
     /// The number of waiting calls that triggers the next check.
@@ -135,7 +133,8 @@ impl<O: Object> Key<O> {
             status: Status::Legal,
             until: Nanos(0),
             open: Vec::new(),
-            frontier: Frontier::starting_with(object.initial()),
+            frontier: Frontier::initial(),
+            states: vec![object.initial()],
             waiting: Vec::new(),
             due_at: BATCH,
         }
@@ -144,10 +143,8 @@ impl<O: Object> Key<O> {
     /// Adds an operation; `true` when the key should be checked.
     fn take(&mut self, call: CallOf<O>) -> bool {
         if call.start < self.until {
-            self.mark_lost(format!(
-                "operation {} was recorded long after it began, at {}",
-                call.position, call.start
-            ));
+            let (index, start) = (call.position, call.start);
+            self.mark_lost(format!("operation {index} was recorded long after it began, at {start}"));
         }
         if matches!(self.status, Status::Legal) {
             self.waiting.push(call);
@@ -167,95 +164,50 @@ impl<O: Object> Key<O> {
     }
 
     fn end(&mut self, status: Status) {
-        self.status = status;
-        (self.open, self.waiting) = (Vec::new(), Vec::new());
-        self.frontier.configurations = Vec::new();
-        self.due_at = usize::MAX;
+        (self.status, self.frontier) = (status, Frontier::initial());
+        (self.open, self.states, self.waiting) = Default::default();
     }
 
     /// Checks everything before a moment; all calls before it must have been added.
     fn judge(&mut self, object: &O, until: Nanos) {
-        let (new, later): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut self.waiting).into_iter().partition(|call| call.start < until);
-        self.waiting = later;
         if matches!(self.status, Status::Legal) && until > self.until {
             self.until = until;
-            self.advance(object, new);
+            self.open.extend(self.waiting.extract_if(.., |call| call.start < until));
+            self.waiting.shrink_to_fit();
+            self.advance(object).unwrap_or_else(|status| self.end(status));
         }
         // Pending operations are processed in every check, so the more there are, the larger the next batch.
-        if matches!(self.status, Status::Legal) {
-            self.due_at = self.waiting.len() + BATCH.max(self.open.len() / 2);
-        }
+        self.due_at = self.waiting.len() + BATCH.max(self.open.len() / 2);
     }
 
-    fn advance(&mut self, object: &O, new: Vec<CallOf<O>>) {
-        let states: Vec<O::State> =
-            self.frontier.configurations.iter().map(|configuration| configuration.state.clone()).collect();
-        let carried = self.open.len();
-        let mut calls = std::mem::take(&mut self.open);
-        calls.extend(new);
-        let can_defer = object.can_defer(&calls, &states);
-        let is_unused = |at: usize| {
-            at >= carried
-                || self
-                    .frontier
-                    .configurations
-                    .iter()
-                    .all(|configuration| configuration.obligations[at] != Obligation::Linearized)
-        };
-        let is_deferred: Vec<bool> =
-            (0..calls.len()).map(|at| can_defer[at] && !calls[at].is_certain() && is_unused(at)).collect();
+    /// Carries the frontier past the open calls, without the pending ones that can be deferred.
+    fn advance(&mut self, object: &O) -> Result<(), Status> {
+        let mut is_deferred = object.can_defer(&self.open, &self.states);
         let (mut deferred, mut active) = (Vec::new(), Vec::new());
-        for (at, call) in calls.into_iter().enumerate() {
+        for (at, call) in std::mem::take(&mut self.open).into_iter().enumerate() {
+            is_deferred[at] = is_deferred[at] && !call.is_certain() && !self.frontier.has_linearized(at);
             if is_deferred[at] { deferred.push(call) } else { active.push(call) }
         }
-        for configuration in &mut self.frontier.configurations {
-            let mut is_deferred = is_deferred.iter();
-            configuration.obligations.retain(|_| is_deferred.next() == Some(&false));
-        }
-        match advance(object, &active, &self.frontier, self.until) {
-            Advanced::Reached { frontier, open } => {
-                self.frontier = frontier;
-                self.open = open.into_iter().map(|at| active[at].clone()).collect();
-                self.restore(deferred);
+        self.frontier.remove(&is_deferred);
+        let numbers = Numbers::new(object);
+        let states: Vec<_> = self.states.drain(..).map(|state| numbers.state(state)).collect();
+        let calls = numbers.calls(active.clone());
+        let (states, open) = match self.frontier.advance(&numbers, &calls, &states, self.until) {
+            Ok(reached) => reached,
+            Err(call) if self.frontier.is_complete => {
+                let (index, time) = (calls[call].position.into(), calls[call].end_or_never());
+                return Err(Status::Broken(Broken { key: self.name.clone(), index, time }));
             }
-            Advanced::Illegal { call } => {
-                let call = &active[call];
-                self.end(Status::Broken(Broken {
-                    key: self.name.clone(),
-                    index: u64::from(call.position),
-                    time: call.end_or_never(),
-                }));
-            }
-            Advanced::TooHard => {
-                let why = format!("too many orders are possible at {}", self.until);
-                self.mark_lost(why);
-            }
-        }
-    }
-
-    /// Adds the deferred calls again, as optional: they have not taken effect in any configuration.
-    fn restore(&mut self, deferred: Vec<CallOf<O>>) {
-        for FrontierConfiguration { obligations, .. } in &mut self.frontier.configurations {
-            obligations.extend(deferred.iter().map(|_| Obligation::Optional));
-        }
-        self.open.extend(deferred);
-    }
-
-    fn rename(&mut self, new: &mut Rename<'_>) {
-        for call in self.open.iter_mut().chain(&mut self.waiting) {
-            O::rename_call(&mut call.op, &mut call.ret, new);
-        }
-        self.frontier
-            .configurations
-            .iter_mut()
-            .for_each(|configuration| O::rename_state(&mut configuration.state, new));
+            Err(_) => return Err(Status::Lost(format!("too many orders are possible at {}", self.until))),
+        };
+        self.frontier.add_optional(deferred.len());
+        self.open = open.into_iter().map(|at| active[at].clone()).chain(deferred).collect();
+        self.states = numbers.typed_states(&states);
+        Ok(())
     }
 
     fn bytes(&self) -> u64 {
         let calls = (self.open.capacity() + self.waiting.capacity()) * size_of::<CallOf<O>>();
-        let per_configuration =
-            size_of::<FrontierConfiguration<O::State>>() + self.open.len() * size_of::<Obligation>();
-        (size_of::<Self>() + calls + self.frontier.configurations.len() * per_configuration) as u64
+        (size_of::<Self>() + calls + size_of_val(&self.states[..]) + self.frontier.bytes()) as u64
     }
 }
