@@ -244,7 +244,7 @@ impl<'a, M: CustomModel> CustomObject<'a, M> {
         }
         let in_order = |calls: Vec<CallOf<Self>>| {
             let calls = self.likely(&calls).unwrap_or(calls);
-            let order: Vec<_> = as_returned(&calls).into_iter().map(|call| (call.op, call.ret)).collect();
+            let order: Vec<_> = as_returned(&calls).map(|call| (call.op, call.ret)).collect();
             (self.initial(), order.into_iter())
         };
         let mut open: Vec<(StateSet, IntoIter<Content>)> = by_key.into_values().map(in_order).collect();
@@ -338,8 +338,8 @@ impl<M: CustomModel> Object for CustomObject<'_, M> {
     fn removable(&self, calls: &[CallOf<Self>]) -> Vec<Removal> {
         // The search has not asked about the operations after the first wrong one.
         let after =
-            |states, call: &&CallOf<Self>| self.step(&states, &call.op, call.ret.as_ref()).unwrap_or(states);
-        as_returned(calls).iter().take(ASKED_FOR_EXPLANATIONS).fold(self.initial(), after);
+            |states, call: &CallOf<Self>| self.step(&states, &call.op, call.ret.as_ref()).unwrap_or(states);
+        as_returned(calls).take(ASKED_FOR_EXPLANATIONS).fold(self.initial(), after);
         let known = self.known();
         let changes = |call: &CallOf<Self>| {
             let seen = known.changes.get(&(call.op.function, call.ret)).copied();

@@ -153,10 +153,12 @@ const FEW: usize = 1000;
 type Content<O> = (<O as Object>::Op, Option<<O as Object>::Ret>);
 
 /// The calls that certainly take effect, in the order in which they returned.
-pub(crate) fn as_returned<P, R>(calls: &[Call<P, R>]) -> Vec<&Call<P, R>> {
-    let mut returned: Vec<&Call<P, R>> = calls.iter().filter(|call| call.is_certain()).collect();
-    returned.sort_by_key(|call| call.end_or_never());
-    returned
+pub(crate) fn as_returned<P, R>(calls: &[Call<P, R>]) -> impl Iterator<Item = &Call<P, R>> {
+    // With pairs, one sorting routine serves all objects.
+    let certain = (0..calls.len()).filter(|at| calls[*at].is_certain());
+    let mut returned: Vec<_> = certain.map(|at| (calls[at].end_or_never(), at)).collect();
+    returned.sort();
+    returned.into_iter().map(|(_, at)| &calls[at])
 }
 
 /// The numbers of an object's states and calls.
@@ -201,11 +203,8 @@ impl<'a, O: Object> Numbers<'a, O> {
     /// Whether the results are those of the order in which the calls returned, when pending ones have no effect. That decides most
     /// keys with few operations, faster than a search.
     fn is_legal_as_returned(&self, calls: &[CallOf<O>]) -> bool {
-        if calls.len() > FEW {
-            return false;
-        }
         let after = |state, call: &CallOf<O>| self.object.step(&state, &call.op, call.ret.as_ref());
-        as_returned(calls).into_iter().try_fold(self.object.initial(), after).is_some()
+        calls.len() <= FEW && as_returned(calls).try_fold(self.object.initial(), after).is_some()
     }
 
     fn typed(&self, calls: &[NumberedCall]) -> Vec<CallOf<O>> {
@@ -339,7 +338,7 @@ impl<O: Object> Numbered for Numbers<'_, O> {
     }
 
     fn show_call(&self, call: &NumberedCall) -> String {
-        self.typed(std::slice::from_ref(call)).iter().map(|call| self.object.show_call(call)).collect()
+        self.object.show_call(&self.typed(std::slice::from_ref(call))[0])
     }
 
     fn noun(&self) -> &'static str {

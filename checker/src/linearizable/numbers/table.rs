@@ -40,7 +40,9 @@ impl<T: Eq + Hash> Table<T> {
             return *number;
         }
         let new = u32::try_from(values.len()).expect("invariant: the memory budget ends before 2^32 values");
-        numbers.insert_unique(hash, new, |number| values[*number as usize].0);
+        // With `dyn`, the growth of the table is compiled once for all types.
+        let hash_of: &dyn Fn(&u32) -> u64 = &|number| values[*number as usize].0;
+        numbers.insert_unique(hash, new, hash_of);
         values.push((hash, value));
         new
     }

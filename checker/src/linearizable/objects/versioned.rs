@@ -15,6 +15,7 @@ use crate::CheckError;
 use crate::meter::Poller;
 use crate::model::versioned::Version;
 use crate::model::{VersionedOp, VersionedRegister, VersionedRet};
+use crate::sorting::sort_by_key;
 use crate::text::show_value;
 
 mod mismatches;
@@ -264,7 +265,7 @@ fn with_guesses(calls: &[VersionedCall]) -> Option<Vec<VersionedCall>> {
     let mut guessed = calls.to_vec();
     let is_free = |call: &VersionedCall| written(call).is_some() && call.ret.is_none();
     let mut free: Vec<usize> = (0..calls.len()).filter(|at| is_free(&calls[*at])).collect();
-    free.sort_by_key(|at| calls[*at].start);
+    sort_by_key(&mut free, |at| calls[*at].start);
     for orphan in orphans {
         let before = *known.range(..orphan).next_back()?;
         let fits = |at: &usize| match calls[*at].op {
