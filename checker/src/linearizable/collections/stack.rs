@@ -18,7 +18,7 @@ mod deadlines;
 mod peel;
 mod pending;
 mod stays;
-mod trees;
+mod tree;
 
 pub(super) fn decide(spans: &mut Spans<'_>, poller: &mut Poller<'_>) -> Result<Option<Decision>, Limit> {
     if spans.has_choice() {

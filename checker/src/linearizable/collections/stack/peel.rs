@@ -19,7 +19,7 @@
 use super::super::STEP;
 use super::super::spans::Span;
 use super::stays::{Segment, Stays};
-use super::trees::{Depths, Keys, Range};
+use super::tree::{TAKEN, Tree};
 use crate::delta_debugging::reduce;
 use crate::meter::{Limit, Poller};
 
@@ -49,11 +49,11 @@ pub(super) struct Peeling<'a> {
     stays: &'a Stays,
     segments: Vec<Segment>,
     /// For every position, how many remaining stays reach from it to the next one.
-    depths: Depths,
+    depths: Tree,
     /// The starts of pushes that do not fit yet.
-    push_starts: Keys,
+    push_starts: Tree,
     /// The ends of pops that do not fit yet, counted backwards from the last position.
-    pop_ends: Keys,
+    pop_ends: Tree,
     /// For every value, how many of its two ends allow it to be the bottom of its segment.
     fitting_ends: Vec<u8>,
     bottoms: Vec<usize>,
@@ -67,19 +67,16 @@ impl<'a> Peeling<'a> {
         let mut peeling = Self {
             stays,
             segments: Vec::new(),
-            depths: Depths::new(&depths),
-            push_starts: Keys::new(stays.len(), |stay| stays.push_starts[stay]),
-            pop_ends: Keys::new(stays.len(), |stay| positions - stays.pop_ends[stay]),
+            // The initial zeros are found here, not by the tree.
+            depths: Tree::new(depths.len(), |at| if depths[at] == 0 { TAKEN } else { depths[at] }),
+            push_starts: Tree::new(stays.len(), |stay| stays.push_starts[stay]),
+            pop_ends: Tree::new(stays.len(), |stay| positions - stays.pop_ends[stay]),
             fitting_ends: vec![0; stays.len()],
             bottoms: Vec::new(),
             zeros: (0..).zip(depths).filter(|(_, depth)| *depth == 0).map(|(position, _)| position).collect(),
         };
         peeling.split(Segment { begin: 0, end: positions.saturating_sub(1) });
         peeling
-    }
-
-    fn is_left(&self, stay: usize) -> bool {
-        self.fitting_ends[stay] < 2
     }
 
     /// The next stuck segment. Segments that are not stuck are split on the way.
@@ -108,12 +105,12 @@ impl<'a> Peeling<'a> {
 
     /// The fewest stays that cover a stuck segment.
     pub(super) fn chain(&self, segment: Segment) -> Vec<usize> {
-        self.stays.chain(segment, |stay| self.is_left(stay))
+        self.stays.chain(segment, |stay| self.fitting_ends[stay] < 2)
     }
 
     fn take_out(&mut self, stay: usize) {
         let (from, to) = (self.stays.begins[stay] as usize, self.stays.ends[stay] as usize);
-        self.depths.lower(Range { from, to }, &mut self.zeros);
+        self.depths.lower(&(from..to), &mut |position| self.zeros.push(position as u32));
     }
 
     fn find_bottoms(&mut self, segment: Segment) {
@@ -126,8 +123,8 @@ impl<'a> Peeling<'a> {
                 bottoms.push(stay);
             }
         };
-        push_starts.take(range, segment.begin, &mut fits);
-        pop_ends.take(range, after_end, &mut fits);
+        push_starts.take(&range, segment.begin, &mut fits);
+        pop_ends.take(&range, after_end, &mut fits);
     }
 
     /// Keeps the segments between the uncovered positions.

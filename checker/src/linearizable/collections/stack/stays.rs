@@ -1,8 +1,9 @@
 //! The stays of values: when each is certainly inside a stack, as positions in the order of time.
 
+use std::ops::Range;
+
 use super::super::STEP;
 use super::super::spans::Span;
-use super::trees::Range;
 use crate::meter::{Limit, Poller};
 
 /// A time at which a stay begins (`true`) or ends, and the span. At equal timestamps ends come first, because
@@ -43,8 +44,12 @@ impl Stays {
         for (position, (_, begins, at)) in (0..).zip(&marks) {
             poller.spend(STEP)?;
             if *begins {
-                let end = ends[*at as usize];
-                stays.push(*at, &spans[*at as usize], Segment { begin: position, end }, &marks);
+                let (span, end) = (&spans[*at as usize], ends[*at as usize]);
+                stays.spans.push(*at);
+                stays.begins.push(position);
+                stays.ends.push(end);
+                stays.push_starts.push(first_position(&marks, position, |time| time >= span.insert_start));
+                stays.pop_ends.push(first_position(&marks, end, |time| time > span.remove_end));
             }
         }
         Ok(stays)
@@ -53,14 +58,6 @@ impl Stays {
     fn with_capacity(stays: usize) -> Self {
         let room = || Vec::with_capacity(stays);
         Self { spans: room(), begins: room(), ends: room(), push_starts: room(), pop_ends: room() }
-    }
-
-    fn push(&mut self, at: u32, span: &Span, stay: Segment, marks: &[Mark]) {
-        self.spans.push(at);
-        self.begins.push(stay.begin);
-        self.ends.push(stay.end);
-        self.push_starts.push(first_position(marks, stay.begin, |time| time >= span.insert_start));
-        self.pop_ends.push(first_position(marks, stay.end, |time| time > span.remove_end));
     }
 
     /// The index of the span of a stay.
@@ -79,33 +76,25 @@ impl Stays {
 
     /// For every position, how many stays reach from it to the next one.
     pub(super) fn depths(&self) -> Vec<u32> {
-        let mut is_begin = vec![false; 2 * self.len()];
-        for begin in &self.begins {
-            is_begin[*begin as usize] = true;
-        }
-        let mut depth = 0;
-        let depth_after = |is_begin| {
-            if is_begin {
-                depth += 1;
-            } else {
-                depth -= 1;
-            }
-            depth
+        let mut begun = 0;
+        let depth = |position| {
+            begun += u32::from(self.begins.get(begun as usize) == Some(&position));
+            // At all other positions so far a stay has ended.
+            begun - (position + 1 - begun)
         };
-        is_begin.into_iter().map(depth_after).collect()
+        (0..self.positions()).map(depth).collect()
     }
 
-    pub(super) fn within(&self, segment: Segment) -> Range {
+    pub(super) fn within(&self, segment: Segment) -> Range<usize> {
         let before = |position| self.begins.partition_point(|begin| *begin < position);
-        Range { from: before(segment.begin), to: before(segment.end) }
+        before(segment.begin)..before(segment.end)
     }
 
     /// The fewest stays that cover a segment, of those that `are_left`.
     pub(super) fn chain(&self, segment: Segment, are_left: impl Fn(usize) -> bool) -> Vec<usize> {
         let mut chain = Vec::new();
         let (mut filled, mut longest) = (segment.begin, (0, 0));
-        let Range { from, to } = self.within(segment);
-        for stay in (from..to).filter(|stay| are_left(*stay)) {
+        for stay in self.within(segment).filter(|stay| are_left(*stay)) {
             if self.begins[stay] > filled {
                 filled = longest.0;
                 chain.push(longest.1);
