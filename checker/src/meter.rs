@@ -179,16 +179,8 @@ impl<'a> Poller<'a> {
 
 impl Clone for Meter {
     fn clone(&self) -> Self {
-        Self {
-            start: self.start,
-            deadline: self.deadline,
-            memory_limit_bytes: self.memory_limit_bytes,
-            held: Arc::clone(&self.held),
-            base_bytes: 0,
-            mine_bytes: 0,
-            steps: self.steps,
-            progress: Arc::clone(&self.progress),
-        }
+        let (held, progress) = (Arc::clone(&self.held), Arc::clone(&self.progress));
+        Self { held, progress, base_bytes: 0, mine_bytes: 0, ..*self }
     }
 }
 

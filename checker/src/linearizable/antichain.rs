@@ -10,6 +10,7 @@ use super::window::{Configuration, Masks, Window};
 const END: u32 = u32::MAX;
 
 /// Sets of configurations, by moment and state.
+#[derive(Default)]
 pub(super) struct Antichain<B> {
     heads: FxHashMap<(u32, State), u32>,
     nodes: Vec<Node<B>>,
@@ -23,12 +24,6 @@ const COMPARISONS_PER_STEP: u64 = 8;
 struct Node<B> {
     masks: Masks<B>,
     next: u32,
-}
-
-impl<B> Default for Antichain<B> {
-    fn default() -> Self {
-        Self { heads: FxHashMap::default(), nodes: Vec::new(), compared: 0 }
-    }
 }
 
 impl<B: Bits> Antichain<B> {

@@ -19,7 +19,7 @@ fn counter_shift(counter: u32) -> usize {
 }
 
 /// A set of slots with a number of words fixed for a whole search.
-pub(crate) trait Bits: Clone + std::fmt::Debug + Eq + AsRef<[u64]> + AsMut<[u64]> {
+pub(crate) trait Bits: Clone + Default + std::fmt::Debug + Eq + AsRef<[u64]> + AsMut<[u64]> {
     fn empty(words: usize) -> Self;
 
     /// Bytes outside the value itself.
@@ -56,7 +56,10 @@ pub(crate) trait Bits: Clone + std::fmt::Debug + Eq + AsRef<[u64]> + AsMut<[u64]
     }
 }
 
-impl<const N: usize> Bits for [u64; N] {
+impl<const N: usize> Bits for [u64; N]
+where
+    Self: Default,
+{
     fn empty(words: usize) -> Self {
         assert!(words <= N, "invariant: the width of a search is chosen by the size of its window");
         [0; N]

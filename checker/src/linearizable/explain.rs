@@ -4,7 +4,7 @@
 use history::{Nanos, Operation, Operations, Outcome, ValueId};
 
 use super::calls::by_start;
-use super::numbers::{Numbered, NumberedCall, State};
+use super::numbers::{Numbered, NumberedCall};
 use super::object::{Contrast, function};
 use super::orders::{Orders, Prefix, Surroundings, orders, surroundings};
 use super::partition::Partition;
@@ -67,7 +67,7 @@ impl Explanation<'_> {
             definition: Some(self.definition()),
             contradiction: Some(index(self.failing.position)),
             key: key.map(str::to_owned),
-            details: self.details(),
+            details: self.details().unwrap_or_default(),
             observations: contrast.observations,
             range: contrast.range,
             ..anomaly
@@ -124,11 +124,8 @@ impl Explanation<'_> {
             return Some((format!("No operation ever wrote {shown}. {}", self.ended()), "garbage read"));
         };
         let [begin, end] = Precision::show_all([operations.call(writer), end]);
-        let write = format!(
-            "The {} of {shown} by {}",
-            noun(function(operations, writer)),
-            who(&operations.get(writer))
-        );
+        let (function, by) = (noun(function(operations, writer)), who(&operations.get(writer)));
+        let write = format!("The {function} of {shown} by {by}");
         let result = format!("{} ended at {end}", self.name());
         Some(match operations.outcome(writer) {
             Outcome::Fail => (format!("{write} at {begin} had failed, and {result}"), "aborted read"),
@@ -205,36 +202,23 @@ impl Explanation<'_> {
         self.operations.get(call.position as usize)
     }
 
-    fn details(&self) -> Vec<String> {
-        if self.core.calls.len() > MAX_LISTED {
-            return Vec::new();
-        }
-        match orders(self.object, &self.core.calls, &self.core.starts, self.core.failing) {
-            Some(Orders::Stuck(prefix)) => self.stuck(&prefix),
-            Some(Orders::Explained) | None => Vec::new(),
-        }
-    }
-
-    fn stuck(&self, prefix: &Prefix) -> Vec<String> {
+    /// The longest legal prefix of a core whose operations are all listed.
+    fn details(&self) -> Option<Vec<String>> {
+        let Core { calls, starts, failing, .. } = self.core;
+        let found = (calls.len() <= MAX_LISTED).then(|| orders(self.object, calls, starts, *failing))?;
+        let Some(Orders::Stuck(prefix)) = &found else { return None };
         let total = count(self.core.calls.len(), "operation");
-        let states = self.states(&prefix.states);
+        let states = format!("the {} {}", self.object.noun(), self.object.show_states(&prefix.states));
         let mut lines = if prefix.order.is_empty() {
             vec![format!("longest legal prefix: empty, 0 of {total}"), format!("at first {states}")]
         } else {
             let steps: Vec<String> = prefix.order.iter().map(|at| self.short(*at)).collect();
-            let steps = steps.join(", then ");
-            vec![
-                format!("longest legal prefix, {} of {total}: {steps}", prefix.order.len()),
-                format!("then {states}"),
-            ]
+            let (length, steps) = (steps.len(), steps.join(", then "));
+            vec![format!("longest legal prefix, {length} of {total}: {steps}"), format!("then {states}")]
         };
         let candidates = prefix.candidates.iter().take(MAX_LISTED);
         lines.extend(candidates.map(|at| self.candidate(prefix, *at, &states)));
-        lines
-    }
-
-    fn states(&self, states: &[State]) -> String {
-        format!("the {} {}", self.object.noun(), self.object.show_states(states))
+        Some(lines)
     }
 
     fn candidate(&self, prefix: &Prefix, at: usize, states: &str) -> String {

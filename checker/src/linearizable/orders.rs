@@ -109,28 +109,28 @@ struct Node {
 }
 
 impl<'a> Walk<'a> {
-    fn new(object: &'a dyn Numbered, calls: &'a [NumberedCall]) -> Self {
-        let completed = calls.iter().enumerate().filter(|(_, call)| call.is_certain());
-        let completed = completed.fold(0, |set, (at, _)| set | 1 << at);
-        let transitions = Transitions::new(object, calls.len(), calls.len());
-        Self { transitions, calls, completed, nodes: Vec::new(), visited: FxHashMap::default() }
-    }
-
     /// All orders from each of the states; `None` when there are too many.
     fn through(object: &'a dyn Numbered, calls: &'a [NumberedCall], starts: &[State]) -> Option<Self> {
         if calls.len() > MAX_CALLS {
             return None;
         }
-        let mut walk = Self::new(object, calls);
+        let completed = (0..calls.len()).filter(|at| calls[*at].is_certain()).map(|at| 1 << at).sum();
+        let transitions = Transitions::new(object, calls.len(), calls.len());
+        let mut walk =
+            Self { transitions, calls, completed, nodes: Vec::new(), visited: FxHashMap::default() };
         for start in starts {
             walk.add(0, *start, None);
         }
         let mut at = 0;
-        while at < walk.nodes.len() {
+        while let Some(&Node { done, state, .. }) = walk.nodes.get(at) {
             if walk.nodes.len() > MAX_NODES {
                 return None;
             }
-            walk.grow(at);
+            for call in walk.candidates(done) {
+                if let Some(next) = walk.transitions.next(state, calls[call].op) {
+                    walk.add(done | 1 << call, next, Some((at, call)));
+                }
+            }
             at += 1;
         }
         Some(walk)
@@ -157,15 +157,6 @@ impl<'a> Walk<'a> {
             self.nodes.push(Node { done, state, from });
             self.nodes.len() - 1
         });
-    }
-
-    fn grow(&mut self, at: usize) {
-        let Node { done, state, .. } = self.nodes[at];
-        for call in self.candidates(done) {
-            if let Some(next) = self.transitions.next(state, self.calls[call].op) {
-                self.add(done | 1 << call, next, Some((at, call)));
-            }
-        }
     }
 
     /// The calls that real time allows next: no remaining call returned before they were invoked. An optional
@@ -201,20 +192,9 @@ impl<'a> Walk<'a> {
                 states.push(node.state);
             }
         }
-        Orders::Stuck(Prefix {
-            order: self.order(best),
-            states,
-            candidates: self.candidates(self.nodes[best].done),
-        })
-    }
-
-    fn order(&self, mut at: usize) -> Vec<usize> {
-        let mut order = Vec::new();
-        while let Some((before, call)) = self.nodes[at].from {
-            order.push(call);
-            at = before;
-        }
+        let backwards = successors(self.nodes[best].from, |(before, _)| self.nodes[*before].from);
+        let mut order: Vec<usize> = backwards.map(|(_, call)| call).collect();
         order.reverse();
-        order
+        Orders::Stuck(Prefix { order, states, candidates: self.candidates(self.nodes[best].done) })
     }
 }

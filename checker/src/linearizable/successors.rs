@@ -8,6 +8,7 @@ use super::bits::Bits;
 use super::window::{Candidate, Configuration, Window};
 
 /// The sequences that are tried at one return.
+#[derive(Default)]
 pub(super) struct Successors<B> {
     seen: Antichain<B>,
     /// The configurations in which the longest sequences end.
@@ -16,12 +17,6 @@ pub(super) struct Successors<B> {
     sources: Vec<Configuration<B>>,
     /// The configurations in which the operation may return.
     pub survivors: Vec<Configuration<B>>,
-}
-
-impl<B> Default for Successors<B> {
-    fn default() -> Self {
-        Self { seen: Antichain::default(), frontier: Vec::new(), sources: Vec::new(), survivors: Vec::new() }
-    }
 }
 
 impl<B: Bits> Successors<B> {

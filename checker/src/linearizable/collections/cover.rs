@@ -15,10 +15,9 @@
 //! removes start by the `k`-th deadline, so assigning the `k`-th pending remove to the `k`-th value meets them
 //! as well. That assignment is therefore sufficient.
 
-use super::spans::{Span, Spans};
+use super::spans::{Span, Spans, sorted};
 use super::{Interval, STEP};
 use crate::meter::{Limit, Poller};
-use crate::sorting::sort_by_number;
 
 /// The proof for the first remove, by its end, that found nothing although some of the spans were inside all
 /// the time.
@@ -31,54 +30,28 @@ pub(super) fn filled(
     if empty_removes.is_empty() {
         return Ok(None);
     }
-    let mut inside: Vec<u32> =
-        (0..).zip(some).filter(|(_, span)| span.is_inside()).map(|(at, _)| at).collect();
     poller.check()?;
-    sort_by_number(&mut inside, |at| some[at as usize].insert_end);
+    let inside = sorted(some, Span::is_inside, |span| span.insert_end);
     let in_order = || inside.iter().map(|at| &some[*at as usize]);
-    let covered = covered(in_order(), poller)?;
-    let Some(empty) = first_covered(&covered, empty_removes, poller)? else { return Ok(None) };
-    let mut proof = spans.proof(&chain(in_order(), empty), empty.end);
-    proof.push(empty.id);
-    Ok(Some(proof))
-}
-
-/// The longest open intervals during which some value is certainly inside. The spans are sorted by the end of
-/// their insert.
-fn covered<'a>(
-    spans: impl Iterator<Item = &'a Span>,
-    poller: &mut Poller<'_>,
-) -> Result<Vec<(u64, u64)>, Limit> {
+    // The longest open intervals during which some value is certainly inside.
     let mut covered: Vec<(u64, u64)> = Vec::new();
-    for span in spans {
+    for span in in_order() {
         poller.spend(STEP)?;
         match covered.last_mut() {
             Some((_, until)) if span.insert_end < *until => *until = span.remove_start.max(*until),
             _ => covered.push((span.insert_end, span.remove_start)),
         }
     }
-    Ok(covered)
-}
-
-fn first_covered<'a>(
-    covered: &[(u64, u64)],
-    empty_removes: &'a [Interval],
-    poller: &mut Poller<'_>,
-) -> Result<Option<&'a Interval>, Limit> {
-    let mut first: Option<&Interval> = None;
-    for empty in empty_removes {
-        poller.spend(STEP)?;
-        let is_earlier = first.is_none_or(|first| (empty.end, empty.id) < (first.end, first.id));
-        if is_earlier && is_covered(covered, empty) {
-            first = Some(empty);
-        }
-    }
-    Ok(first)
-}
-
-fn is_covered(covered: &[(u64, u64)], empty: &Interval) -> bool {
-    let begun = covered.partition_point(|(after, _)| *after < empty.start);
-    begun > 0 && empty.end < covered[begun - 1].1
+    let is_covered = |empty: &&Interval| {
+        let begun = covered.partition_point(|(after, _)| *after < empty.start);
+        begun > 0 && empty.end < covered[begun - 1].1
+    };
+    poller.check()?;
+    let first = empty_removes.iter().filter(is_covered).min_by_key(|empty| (empty.end, empty.id));
+    let Some(empty) = first else { return Ok(None) };
+    let mut proof = spans.proof(&chain(in_order(), empty), empty.end);
+    proof.push(empty.id);
+    Ok(Some(proof))
 }
 
 /// The fewest spans that together cover an interval. They are sorted by the end of their insert.

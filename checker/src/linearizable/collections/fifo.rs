@@ -18,27 +18,19 @@
 //! ended later, as in [`cover`](super::cover), so the same assignment is sufficient.
 
 use super::STEP;
-use super::spans::{Span, Spans};
+use super::spans::{Span, Spans, sorted};
 use crate::meter::{Limit, Poller};
-use crate::sorting::sort_by_number;
 
 /// The proof that a value was removed before one that had been inserted earlier.
+/// Of all such pairs it has the one that shows it first.
 pub(super) fn out_of_order(spans: &Spans<'_>, poller: &mut Poller<'_>) -> Result<Option<Vec<u32>>, Limit> {
-    let pair = first_overtaken(&spans.all, poller)?;
-    Ok(pair.map(|[earlier, later]| spans.proof(&[earlier, later], later.remove_end)))
-}
-
-/// Of all values that another one overtook, with that one, the pair that shows it first.
-fn first_overtaken(spans: &[Span], poller: &mut Poller<'_>) -> Result<Option<[Span; 2]>, Limit> {
-    let mut by_end: Vec<u32> = (0..).zip(spans).map(|(at, _)| at).collect();
-    let mut by_start = by_end.clone();
-    sort_by_number(&mut by_end, |at| spans[at as usize].insert_end);
+    let by_end = sorted(&spans.all, |_| true, |span| span.insert_end);
     poller.check()?;
-    sort_by_number(&mut by_start, |at| spans[at as usize].insert_start);
-    let mut later = by_start.iter().rev().map(|at| &spans[*at as usize]).peekable();
+    let by_start = sorted(&spans.all, |_| true, |span| span.insert_start);
+    let mut later = by_start.iter().rev().map(|at| &spans.all[*at as usize]).peekable();
     let mut first_to_leave: Option<&Span> = None;
     let mut found: Option<[Span; 2]> = None;
-    for span in by_end.iter().rev().map(|at| &spans[*at as usize]) {
+    for span in by_end.iter().rev().map(|at| &spans.all[*at as usize]) {
         poller.spend(STEP)?;
         while let Some(other) = later.next_if(|other| span.insert_end < other.insert_start) {
             if first_to_leave.is_none_or(|first| other.remove_end < first.remove_end) {
@@ -52,5 +44,5 @@ fn first_overtaken(spans: &[Span], poller: &mut Poller<'_>) -> Result<Option<[Sp
             found = Some([*span, *left_first]);
         }
     }
-    Ok(found)
+    Ok(found.map(|pair| spans.proof(&pair, pair[1].remove_end)))
 }

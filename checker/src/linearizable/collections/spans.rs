@@ -15,7 +15,7 @@
 //! **Proofs** name whole values. A proof that contains an unremoved value must contain the pending removes that
 //! start by the time which the proof is about; later ones can be left out.
 
-use super::{Interval, Lifetimes, UNKNOWN};
+use super::{Interval, Lifetime, Lifetimes, UNKNOWN};
 use crate::sorting::{sort_by_key, sort_by_number};
 
 /// A value that was certainly inserted, with the intervals of its insert and remove.
@@ -35,20 +35,13 @@ pub(super) struct Span {
 const REMOVED: u32 = u32::MAX;
 
 impl Span {
-    fn removed(value: u32, insert: Interval, remove: Interval) -> Self {
-        Self {
-            insert_start: insert.start,
-            insert_end: insert.end.min(remove.end),
-            remove_start: remove.start,
-            remove_end: remove.end,
-            value,
-            rank: REMOVED,
-        }
-    }
-
-    fn unremoved(value: u32, insert: Interval) -> Self {
-        let (remove_start, remove_end) = (UNKNOWN, UNKNOWN);
-        Self { insert_start: insert.start, insert_end: insert.end, remove_start, remove_end, value, rank: 0 }
+    /// `None` for a value that may never have been inserted.
+    fn new((value, lifetime): (u32, &Lifetime)) -> Option<Self> {
+        let (insert, remove) = (lifetime.insert?, lifetime.remove);
+        let (remove_start, remove_end) = remove.map_or((UNKNOWN, UNKNOWN), |of| (of.start, of.end));
+        let (insert_end, rank) = (insert.end.min(remove_end), if remove.is_some() { REMOVED } else { 0 });
+        let span = Self { insert_start: insert.start, insert_end, remove_start, remove_end, value, rank };
+        (remove.is_some() || insert.end != UNKNOWN).then_some(span)
     }
 
     /// Whether the value is certainly inside at some time, after the end of its insert and before the start of
@@ -63,11 +56,18 @@ impl Span {
     }
 }
 
+/// The indices of some spans, by one of their times.
+pub(super) fn sorted(spans: &[Span], keep: impl Fn(&Span) -> bool, time: impl Fn(&Span) -> u64) -> Vec<u32> {
+    let mut indices: Vec<u32> = (0..).zip(spans).filter(|(_, span)| keep(span)).map(|(at, _)| at).collect();
+    sort_by_number(&mut indices, |at| time(&spans[at as usize]));
+    indices
+}
+
 pub(super) struct Spans<'a> {
     lifetimes: &'a Lifetimes,
     pub(super) all: Vec<Span>,
     /// The unremoved spans by rank, initially by the end of their insert.
-    unremoved: Vec<u32>,
+    pub(super) unremoved: Vec<u32>,
     /// Sorted by start.
     pending_removes: Vec<Interval>,
 }
@@ -75,16 +75,8 @@ pub(super) struct Spans<'a> {
 impl<'a> Spans<'a> {
     pub(super) fn new(lifetimes: &'a Lifetimes) -> Self {
         let mut all = Vec::with_capacity(lifetimes.values.len());
-        for (value, lifetime) in (0..).zip(&lifetimes.values) {
-            match (lifetime.insert, lifetime.remove) {
-                (Some(insert), Some(remove)) => all.push(Span::removed(value, insert, remove)),
-                (Some(insert), None) if insert.end != UNKNOWN => all.push(Span::unremoved(value, insert)),
-                _ => {}
-            }
-        }
-        let mut unremoved: Vec<u32> =
-            (0..).zip(&all).filter(|(_, span)| span.is_unremoved()).map(|(at, _)| at).collect();
-        sort_by_number(&mut unremoved, |at| all[at as usize].insert_end);
+        all.extend((0..).zip(&lifetimes.values).filter_map(Span::new));
+        let unremoved = sorted(&all, Span::is_unremoved, |span| span.insert_end);
         let mut pending_removes = lifetimes.pending_removes.clone();
         sort_by_key(&mut pending_removes, |remove| (remove.start, remove.id));
         let mut spans = Self { lifetimes, all, unremoved: Vec::new(), pending_removes };
@@ -97,20 +89,14 @@ impl<'a> Spans<'a> {
         for (rank, at) in (0..).zip(&unremoved) {
             let span = &mut self.all[*at as usize];
             span.rank = rank;
-            span.remove_start = self
-                .pending_removes
-                .get(rank as usize)
-                .map_or(UNKNOWN, |pending_remove| pending_remove.start);
+            span.remove_start =
+                self.pending_removes.get(rank as usize).map_or(UNKNOWN, |remove| remove.start);
         }
         self.unremoved = unremoved;
     }
 
     pub(super) fn empty_removes(&self) -> &'a [Interval] {
         &self.lifetimes.empty_removes
-    }
-
-    pub(super) fn unremoved(&self) -> &[u32] {
-        &self.unremoved
     }
 
     /// Whether some pending remove may have taken some value.
@@ -120,7 +106,7 @@ impl<'a> Spans<'a> {
 
     /// The number of pending removes that start at this time or before.
     pub(super) fn pending_until(&self, time: u64) -> usize {
-        self.pending_removes.partition_point(|pending_remove| pending_remove.start <= time)
+        self.pending_removes.partition_point(|remove| remove.start <= time)
     }
 
     /// The spans that a known remove ended.
@@ -137,9 +123,7 @@ impl<'a> Spans<'a> {
             let pending_removes = self.pending_until(time);
             let before = &self.unremoved[..pending_removes.min(rank as usize)];
             ids.extend(before.iter().flat_map(|at| self.ids(&self.all[*at as usize])));
-            ids.extend(
-                self.pending_removes[..pending_removes].iter().map(|pending_remove| pending_remove.id),
-            );
+            ids.extend(self.pending_removes[..pending_removes].iter().map(|remove| remove.id));
         }
         ids
     }

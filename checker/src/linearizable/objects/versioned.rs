@@ -202,6 +202,12 @@ fn new_version(call: &VersionedCall) -> Option<u64> {
     }
 }
 
+/// The version that a compare-and-set is known to have replaced.
+fn replaced(call: &VersionedCall) -> Option<u64> {
+    let VersionedOp::Cas { expected, .. } = call.op else { return None };
+    new_version(call).and(Some(expected))
+}
+
 fn pair(values: &Values, id: ValueId) -> Option<[ValueId; 2]> {
     values.list(id)?.try_into().ok()
 }
@@ -246,7 +252,19 @@ fn decide(calls: &[VersionedCall]) -> Option<Found> {
         }
     }
     let conflict = || Some(with_writers(calls, &writers, known_order::conflict(links)?));
-    skipped(calls, &writers).or_else(conflict).or_else(|| mismatches::decide(calls, &writers))
+    let mut versions: Vec<u64> = writers.keys().copied().collect();
+    versions.sort_unstable();
+    skipped(calls, &writers, &versions).or_else(conflict).or_else(|| {
+        // A write of unknown outcome whose version was never observed may be left out, unless a replaced version has no known write.
+        if calls.iter().filter_map(replaced).any(|version| !writers.contains_key(&version)) {
+            return None;
+        }
+        match mismatches::have_places(calls, versions)? {
+            true => Some(Shortcut::Legal),
+            // A write of unknown outcome may have taken effect in between.
+            false => (!has_unknown).then(|| Shortcut::Illegal(calls.to_vec())),
+        }
+    })
 }
 
 /// The calls with guessed versions: each version that was replaced but has no known write is assigned to the
@@ -257,11 +275,9 @@ fn decide(calls: &[VersionedCall]) -> Option<Found> {
 /// --seed 3` is undecided after 9 s of it (without optimization).
 fn with_guesses(calls: &[VersionedCall]) -> Option<Vec<VersionedCall>> {
     let mut known: BTreeSet<u64> = calls.iter().filter_map(new_version).chain([0]).collect();
-    let replaced = |call: &VersionedCall| match (call.op, new_version(call)) {
-        (VersionedOp::Cas { expected, .. }, Some(_)) if !known.contains(&expected) => Some(expected),
-        _ => None,
-    };
-    let orphans: BTreeSet<u64> = calls.iter().filter_map(replaced).collect();
+    let mut orphans = Vec::from_iter(calls.iter().filter_map(replaced).filter(|old| !known.contains(old)));
+    orphans.sort_unstable();
+    orphans.dedup();
     let mut guessed = calls.to_vec();
     let is_free = |call: &VersionedCall| written(call).is_some() && call.ret.is_none();
     let mut free: Vec<usize> = (0..calls.len()).filter(|at| is_free(&calls[*at])).collect();
@@ -280,12 +296,9 @@ fn with_guesses(calls: &[VersionedCall]) -> Option<Vec<VersionedCall>> {
 }
 
 /// Finds a compare-and-set whose expected version was not the one directly before its own.
-fn skipped(calls: &[VersionedCall], writers: &Writers) -> Option<Found> {
-    let mut versions: Vec<u64> = writers.keys().copied().collect();
-    versions.sort_unstable();
+fn skipped(calls: &[VersionedCall], writers: &Writers, versions: &[u64]) -> Option<Found> {
     calls.iter().find_map(|call| {
-        let VersionedOp::Cas { expected, .. } = call.op else { return None };
-        let version = new_version(call)?;
+        let (expected, version) = (replaced(call)?, new_version(call)?);
         let before = *versions[..versions.partition_point(|known| *known < version)].last()?;
         let writer = |version| writers.get(&version).map_or(NOWHERE, |writer| writer.1);
         let positions = [writer(expected), writer(before), call.position];

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::super::spans::{Span, Spans};
+use super::super::spans::{Span, Spans, sorted};
 use super::super::{Interval, STEP};
 use crate::meter::{Limit, Poller};
 use crate::sorting::sort_by_number;
@@ -35,12 +35,10 @@ pub(super) enum Reason {
 
 pub(super) fn of_unremoved(spans: &Spans<'_>, poller: &mut Poller<'_>) -> Result<Vec<Deadline>, Limit> {
     let span = |at: &u32| &spans.all[*at as usize];
-    let mut unremoved = spans.unremoved().to_vec();
+    let mut unremoved = spans.unremoved.clone();
     sort_by_number(&mut unremoved, |at| span(&at).insert_start);
-    let mut removed: Vec<u32> =
-        (0..).zip(&spans.all).filter(|(_, span)| !span.is_unremoved()).map(|(at, _)| at).collect();
     poller.check()?;
-    sort_by_number(&mut removed, |at| span(&at).insert_end);
+    let removed = sorted(&spans.all, |span| !span.is_unremoved(), |span| span.insert_end);
     let mut removed = removed.iter().map(span).peekable();
     let mut below = ValuesBelow::default();
     let empty_removes = EmptyRemoves::new(spans.empty_removes());

@@ -12,8 +12,7 @@
 
 use history::Nanos;
 
-use super::{Found, VersionedCall, Writers, written};
-use crate::linearizable::object::Shortcut;
+use super::VersionedCall;
 use crate::model::{VersionedOp, VersionedRet};
 
 /// One version, with the earliest and the latest time of its write.
@@ -24,32 +23,16 @@ struct Version {
     latest: Nanos,
 }
 
-/// Decides a history whose versions are consistent; `None` when the result is uncertain.
-///
-/// A write of unknown outcome whose version was never observed may be left out, unless an expected or read
-/// version has no known write.
-pub(super) fn decide(calls: &[VersionedCall], writers: &Writers) -> Option<Found> {
-    let is_orphan = |call: &VersionedCall| match (call.op, call.ret) {
-        (VersionedOp::Cas { expected, .. }, Some(VersionedRet::Written(_))) => {
-            !writers.contains_key(&expected)
-        }
-        (VersionedOp::Read, Some(VersionedRet::Read(_, version))) => !writers.contains_key(&version),
-        _ => false,
+/// Whether every mismatch has a moment, given the written versions in ascending order; `None` if a result has another version.
+pub(super) fn have_places(calls: &[VersionedCall], written: Vec<u64>) -> Option<bool> {
+    let mut versions = versions(calls, written)?;
+    let expected = |call: &VersionedCall| {
+        let (VersionedOp::Cas { expected, .. }, VersionedRet::Mismatched) = (call.op, call.ret?) else {
+            return None;
+        };
+        versions.binary_search_by_key(&expected, |version| version.number).ok()
     };
-    let is_unread = |call: &VersionedCall| written(call).is_some() && call.ret.is_none();
-    if calls.iter().any(is_orphan) {
-        return None;
-    }
-    let mut versions = versions(calls, writers)?;
-    let mut mismatches: Vec<(usize, &VersionedCall)> = calls
-        .iter()
-        .filter_map(|call| match (call.op, call.ret) {
-            (VersionedOp::Cas { expected, .. }, Some(VersionedRet::Mismatched)) => {
-                Some((versions.binary_search_by_key(&expected, |version| version.number).ok()?, call))
-            }
-            _ => None,
-        })
-        .collect();
+    let mut mismatches: Vec<_> = calls.iter().filter_map(|call| Some((expected(call)?, call))).collect();
     loop {
         let (mut moved, mut stuck) = (false, false);
         for (at, call) in &mismatches {
@@ -61,11 +44,10 @@ pub(super) fn decide(calls: &[VersionedCall], writers: &Writers) -> Option<Found
             }
         }
         if stuck || versions.iter().any(|version| version.earliest > version.latest) {
-            // A write of unknown outcome may have taken effect in between.
-            return if calls.iter().any(is_unread) { None } else { Some(Shortcut::Illegal(calls.to_vec())) };
+            return Some(false);
         }
         if !moved {
-            return Some(Shortcut::Legal);
+            return Some(true);
         }
         // Mismatches that end before the write keep their moment.
         mismatches.retain(|(at, call)| call.end_or_never() >= versions[*at].earliest);
@@ -73,9 +55,7 @@ pub(super) fn decide(calls: &[VersionedCall], writers: &Writers) -> Option<Found
 }
 
 /// The written versions, each with the range of times that all operations allow for its write.
-fn versions(calls: &[VersionedCall], writers: &Writers) -> Option<Vec<Version>> {
-    let mut numbers: Vec<u64> = writers.keys().copied().collect();
-    numbers.sort_unstable();
+fn versions(calls: &[VersionedCall], numbers: Vec<u64>) -> Option<Vec<Version>> {
     let unbounded = |number| Version { number, earliest: Nanos(0), latest: Nanos(u64::MAX) };
     let mut versions: Vec<Version> = numbers.into_iter().map(unbounded).collect();
     for call in calls {
