@@ -103,21 +103,11 @@ pub(crate) fn steps(spec: Spec, operation: &Operation, state: &Value) -> Vec<Val
     let mut after = state.clone();
     let output = apply(spec, f, input, &mut after);
     match (spec, f) {
-        (Spec::UnorderedQueue, "dequeue") if known && operation.output.is_null() => {
-            if after == json!([]) && *state == json!([]) { vec![after] } else { vec![] }
-        }
-        (Spec::UnorderedQueue, "dequeue") => {
+        (Spec::UnorderedQueue, "dequeue") if !known || !operation.output.is_null() => {
             let list = state.as_array().unwrap();
-            let mut nexts = Vec::new();
-            for (at, element) in list.iter().enumerate() {
-                if !known || operation.output == *element {
-                    nexts.push(json!([&list[..at], &list[at + 1..]].concat()));
-                }
-            }
-            if !known {
-                nexts.push(state.clone())
-            }
-            nexts
+            let removed = (0..list.len()).filter(|at| !known || operation.output == list[*at]);
+            let nexts = removed.map(|at| json!([&list[..at], &list[at + 1..]].concat()));
+            nexts.chain((!known).then(|| state.clone())).collect()
         }
         (Spec::Set, "read") if known => {
             let sorted = |value: &Value| {

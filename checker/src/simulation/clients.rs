@@ -136,8 +136,14 @@ impl<'a, M: Model> Clients<'a, M> {
             self.plan(0, Step::Invoke { client });
         }
         while let Some(((time, _), step)) = self.agenda.pop_first() {
-            if let Some(event) = self.step(time, step) {
-                sink(event)?;
+            match step {
+                Step::Invoke { .. } if self.summary.operations == self.simulation.operations => {}
+                Step::Invoke { client } => sink(self.invoke(client, time))?,
+                Step::TakeEffect(open) => {
+                    let open = &mut *open.borrow_mut();
+                    open.result = self.model.take_effect(&open.call, &mut self.random);
+                }
+                Step::Complete(open) => sink(self.complete(&open.borrow(), time))?,
             }
         }
         Ok(self.summary)
@@ -148,20 +154,6 @@ impl<'a, M: Model> Clients<'a, M> {
         self.agenda.insert((time, self.planned), step);
     }
 
-    fn step(&mut self, time: u64, step: Step<M::Call>) -> Option<Event> {
-        match step {
-            Step::Invoke { client } => {
-                (self.summary.operations < self.simulation.operations).then(|| self.invoke(client, time))
-            }
-            Step::TakeEffect(open) => {
-                let open = &mut *open.borrow_mut();
-                open.result = self.model.take_effect(&open.call, &mut self.random);
-                None
-            }
-            Step::Complete(open) => Some(self.complete(&open.borrow(), time)),
-        }
-    }
-
     fn invoke(&mut self, client: usize, time: u64) -> Event {
         let (index, now) = self.stamp(time);
         let (key, effect) = (self.random.below(self.simulation.keys), self.draw_effect());
@@ -170,19 +162,8 @@ impl<'a, M: Model> Clients<'a, M> {
         self.summary.operations += 1;
         self.summary.unknown += u64::from(effect != Effect::Certain);
         let (function, key, value) = self.model.describe(&call);
-        let invocation = Event {
-            index,
-            time: now,
-            kind: EventKind::Invoke,
-            process: self.processes[client],
-            node: None,
-            f: function.to_owned(),
-            key,
-            value,
-            intended: None,
-            is_final: false,
-            error: None,
-        };
+        let (f, process) = (function.to_owned(), self.processes[client]);
+        let invocation = Event { index, time: now, process, f, key, value, ..Event::default() };
         let open = Open { client, invocation: invocation.clone(), effect, call, result: None };
         self.plan_operation(Rc::new(RefCell::new(open)), time, effect);
         invocation
@@ -227,11 +208,9 @@ impl<'a, M: Model> Clients<'a, M> {
     fn recorded(&mut self, open: &Open<M::Call>, result: &Value, now: Nanos) -> Value {
         let times = (open.invocation.time.0, now.0);
         let (invoked, patience) = (self.summary.operations, self.simulation.operations / PATIENCE_PART);
-        let falsified = self
-            .positions
-            .front()
-            .filter(|at| invoked >= **at)
-            .and_then(|at| self.model.falsify(&open.call, result, times, invoked >= at + patience));
+        let due = self.positions.front().filter(|at| invoked >= **at);
+        let falsified =
+            due.and_then(|at| self.model.falsify(&open.call, result, times, invoked >= at + patience));
         let Some((falsified, what)) = falsified else {
             self.model.returned(&open.call, result, times);
             return result.clone();

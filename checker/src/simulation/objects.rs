@@ -39,6 +39,7 @@ pub(super) struct Objects {
 }
 
 /// An object, or one element of a set. Open operations keep it after it was replaced.
+#[derive(Default)]
 struct Object {
     key: u64,
     /// The number of objects that it replaced.
@@ -88,13 +89,11 @@ impl Objects {
             generation,
             element: generation * elements + element + 1,
             state: empty(self.model.spec()),
-            invoked: 0,
-            returned: 0,
-            is_orphaned: false,
             evidence: match self.model {
                 SimulatedModel::Of(Spec::Set) => Evidence::initially(json!(false)),
                 _ => Evidence::default(),
             },
+            ..Object::default()
         };
         let shared = |generation| Rc::new(RefCell::new(new(generation)));
         let object = self.objects.entry(key * elements + element).or_insert_with(|| shared(0));

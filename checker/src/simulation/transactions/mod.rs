@@ -50,7 +50,6 @@ pub(super) struct Transactions {
     sessions: Vec<View>,
 }
 
-#[derive(Debug, Clone)]
 pub(super) struct Call {
     serial: u64,
     client: usize,
@@ -65,7 +64,6 @@ pub(super) struct Call {
     begun: Vec<Value>,
 }
 
-#[derive(Debug, Clone)]
 struct Statement {
     row: Rc<RefCell<Row>>,
     /// The element that it writes; `None` for a read.
@@ -157,7 +155,7 @@ impl Transactions {
     }
 
     /// The snapshot of a transaction at this time. Transactions that write see all commits, unless there are several sites.
-    fn view(&mut self, call: &Call) -> View {
+    fn view(&self, call: &Call) -> View {
         let has_sites = self.database == Database::Causal;
         let lag = if has_sites || call.only_reads() { call.lag } else { 0 };
         let late = self.now.before(lag);
@@ -218,20 +216,15 @@ impl Transactions {
     fn execute(&mut self, call: &Call, at: usize) -> Option<Value> {
         let Statement { row, element, .. } = &call.statements[at];
         let mut row = row.borrow_mut();
-        match (self.database, element) {
-            (Database::ReadCommitted, None) if !row.is_locked_by(call.serial) => {
-                Some(row.read(self.has_lists, self.now, std::iter::empty()))
-            }
-            (_, None) => Some(row.read(self.has_lists, View::DIRTY, std::iter::empty())),
-            (Database::DirtyWrite, Some(element)) => {
-                row.write(*element);
-                Some(Value::Null)
-            }
-            (_, Some(element)) => row.lock(call.serial).then(|| {
-                row.write(*element);
-                Value::Null
-            }),
-        }
+        let Some(element) = element else {
+            let is_dirty = self.database != Database::ReadCommitted || row.is_locked_by(call.serial);
+            let view = if is_dirty { View::DIRTY } else { self.now };
+            return Some(row.read(self.has_lists, view, std::iter::empty()));
+        };
+        (self.database == Database::DirtyWrite || row.lock(call.serial)).then(|| {
+            row.install(*element, Commit::OPEN);
+            Value::Null
+        })
     }
 
     /// Executes the remaining statements, and commits or aborts.
@@ -279,10 +272,7 @@ impl Model for Transactions {
 
     fn take_effect(&mut self, call: &Call, _random: &mut Random) -> Option<Value> {
         let reads = match self.database.scheme() {
-            Scheme::AtOnce => {
-                let view = self.view(call);
-                self.execute_at_once(call, view)
-            }
+            Scheme::AtOnce => self.execute_at_once(call, self.view(call)),
             Scheme::Snapshot => self.execute_at_once(call, call.view),
             Scheme::Statements => self.execute_rest(call),
         };

@@ -43,7 +43,7 @@ pub(super) struct Commit {
 
 impl Commit {
     /// Marks uncommitted versions, which only the dirty view contains.
-    const OPEN: Self = Self { site: 0, number: u64::MAX };
+    pub(super) const OPEN: Self = Self { site: 0, number: u64::MAX };
 }
 
 #[derive(Debug)]
@@ -72,22 +72,11 @@ impl Row {
         Rc::new(RefCell::new(Self { name, ..Self::default() }))
     }
 
-    /// The elements in a view, oldest first.
-    fn seen(&self, view: View) -> impl Iterator<Item = u64> {
-        self.versions
-            .iter()
-            .take_while(move |version| view.sees(version.commit))
-            .map(|version| version.element)
-    }
-
     /// The result of a read, including earlier writes of its own transaction.
     pub(super) fn read(&self, is_list: bool, view: View, own: impl Iterator<Item = u64>) -> Value {
-        let elements = self.seen(view).chain(own);
-        if is_list {
-            elements.map(Value::from).collect()
-        } else {
-            elements.last().map_or(Value::Null, Value::from)
-        }
+        let seen = self.versions.iter().take_while(|version| view.sees(version.commit));
+        let elements = seen.map(|version| version.element).chain(own);
+        if is_list { elements.collect() } else { elements.last().into() }
     }
 
     /// Whether the view contains all committed versions.
@@ -95,7 +84,7 @@ impl Row {
         self.versions.last().is_none_or(|version| view.sees(version.commit))
     }
 
-    /// Adds a committed version.
+    /// Adds a version.
     pub(super) fn install(&mut self, element: u64, commit: Commit) {
         self.versions.push(Version { element, commit });
     }
@@ -108,11 +97,6 @@ impl Row {
     /// Whether the transaction holds the write lock.
     pub(super) fn is_locked_by(&self, transaction: u64) -> bool {
         self.holder == Some(transaction)
-    }
-
-    /// Adds a version that is not committed.
-    pub(super) fn write(&mut self, element: u64) {
-        self.install(element, Commit::OPEN);
     }
 
     /// Ends a transaction: commits its versions or removes them, and releases its lock.
