@@ -3,7 +3,6 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use expect_test::expect;
-use history::Outcome;
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
 use serde_json::json;
@@ -13,7 +12,7 @@ use crate::oracle::is_linearizable;
 use crate::plain::{empty, take_effect};
 use crate::rows::Rows;
 use crate::simulation::tests::history;
-use crate::simulation::{SimulatedModel, Simulation, cases, corrupt, play, script};
+use crate::simulation::{SimulatedModel, Simulation, cases, corrupted, corruption, play, script, sequence};
 use crate::{CheckOutcome, Spec};
 
 /// A reference object as a user would write it.
@@ -53,25 +52,16 @@ fn outcome(model: &impl CustomModel, rows: &Rows) -> CheckOutcome {
 
 #[test]
 fn models_of_users_agree_with_the_oracle() {
-    let objects = [
-        Spec::Register,
-        Spec::Kv,
-        Spec::Set,
-        Spec::Counter,
-        Spec::Queue,
-        Spec::UnorderedQueue,
-        Spec::Stack,
-        Spec::AppendList,
-    ];
-    for spec in objects {
-        let lied = proptest::option::weighted(0.8, (0..20_usize, 0..20_usize));
+    // Versions and tokens can grow by any amount, so their results cannot be listed.
+    for spec in
+        Spec::OBJECTS.into_iter().filter(|spec| ![Spec::VersionedRegister, Spec::Mutex].contains(spec))
+    {
+        let lied = corruption(0.8);
         let drawn = (script(30), proptest::bool::weighted(0.85), lied);
         let result = TestRunner::new(cases(300, 3000)).run(&drawn, |(steps, waits, lied)| {
-            let mut rows = play(spec, steps, waits);
+            let rows = play(spec, steps, waits);
             prop_assume!(rows.operations.len() <= 12);
-            if let Some((which, whose)) = lied {
-                corrupt(&mut rows.operations, which, whose);
-            }
+            let mut rows = corrupted(rows, lied);
             let expected = is_linearizable(spec, &rows);
             rows.operations.iter_mut().for_each(|row| row.output = sorted(spec, row.output.take()));
             let remote = Remote(Reference(spec), AtomicUsize::new(0));
@@ -84,37 +74,18 @@ fn models_of_users_agree_with_the_oracle() {
     }
 }
 
-/// A register whose writes on the given keys follow each other.
-fn writes(keys: &[Option<&str>]) -> Rows {
-    let mut rows = Rows::default();
-    for (at, key) in (0..).zip(keys) {
-        let function = if at == 0 { ("write", json!(1)) } else { ("read", Value::Null) };
-        let output = if at == 0 { Value::Null } else { json!(1) };
-        rows.push(0, function, (Outcome::Ok, output), (10 * at, 10 * at + 5));
-        rows.operations[at as usize].key = key.map(str::to_owned);
-    }
-    rows
-}
-
 #[test]
 fn history_is_split_by_key_only_if_every_operation_has_one() {
-    let model = Reference(Spec::Register);
-    assert_eq!(outcome(&model, &writes(&[Some("a"), Some("a")])), CheckOutcome::Valid);
-    assert_eq!(outcome(&model, &writes(&[Some("a"), Some("b")])), CheckOutcome::Violation);
-    assert_eq!(outcome(&model, &writes(&[Some("a"), Some("b"), None])), CheckOutcome::Valid);
+    let outcome = |operations| outcome(&Reference(Spec::Register), &sequence(operations));
+    let write = json!(["write", 1, null, "a"]);
+    assert_eq!(outcome(json!([write, ["read", null, 1, "a"]])), CheckOutcome::Valid);
+    assert_eq!(outcome(json!([write, ["read", null, 1, "b"]])), CheckOutcome::Violation);
+    assert_eq!(outcome(json!([write, ["read", null, 1, "b"], ["read", null, 1]])), CheckOutcome::Valid);
 }
 
 #[test]
 fn explanation_has_the_state_and_the_result_that_the_model_returns() {
-    let mut rows = Rows::default();
-    for (at, (f, input, output)) in (0..).zip([
-        ("write", json!(5), Value::Null),
-        ("read", Value::Null, json!(5)),
-        ("write", json!(7), Value::Null),
-        ("read", Value::Null, json!(5)),
-    ]) {
-        rows.push(at, (f, input), (Outcome::Ok, output), (10 * u64::from(at), 10 * u64::from(at) + 5));
-    }
+    let rows = sequence(json!([["write", 5], ["read", null, 5], ["write", 7], ["read", null, 5]]));
     let finding = linearizable_as(&Reference(Spec::Register), &rows.history(), &Budget::default()).unwrap();
     let anomaly = &finding.anomalies[0];
     expect![[r#"The object returned 5 to `read`, but was "7" and had to return 7. Process 2 (via n3) had completed write 7 at 0.000000025 s, before the read by process 3 (via n1) began at 0.000000030 s."#]].assert_eq(&anomaly.explanation);
@@ -144,14 +115,8 @@ impl CustomModel for Remote {
 #[test]
 fn model_is_asked_little_more_than_once_for_each_operation() {
     for spec in [Spec::Register, Spec::Set, Spec::Queue] {
-        let model = SimulatedModel::Of(spec);
-        let simulation = Simulation {
-            operations: 10_000,
-            concurrency: 2,
-            keys: 100,
-            unknown_percent: 2.0,
-            ..Simulation::new(model)
-        };
+        let usual = Simulation { operations: 10_000, ..Simulation::new(SimulatedModel::Of(spec)) };
+        let simulation = Simulation { concurrency: 2, keys: 100, unknown_percent: 2.0, ..usual };
         let model = Remote(Reference(spec), AtomicUsize::new(0));
         let finding = linearizable_as(&model, &history(&simulation).0, &Budget::default()).unwrap();
         assert_eq!(finding.result.outcome, CheckOutcome::Valid, "{spec}: {:?}", finding.result.note);
@@ -182,16 +147,7 @@ impl CustomModel for Seat {
 
 /// The explanation of operations on a seat that follow each other. Those with the result `"?"` have no answer.
 fn explained(operations: Value) -> String {
-    let mut rows = Rows::default();
-    for (at, operation) in (0..).zip(operations.as_array().unwrap()) {
-        let call = (operation[0].as_str().unwrap(), operation[1].clone());
-        let end = if operation[2] == "?" {
-            (Outcome::Info, Value::Null)
-        } else {
-            (Outcome::Ok, operation[2].clone())
-        };
-        rows.push(at, call, end, (10 * u64::from(at), 10 * u64::from(at) + 5));
-    }
+    let rows = sequence(operations);
     linearizable_as(&Seat, &rows.history(), &Budget::default()).unwrap().anomalies.remove(0).explanation
 }
 

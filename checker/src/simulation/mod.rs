@@ -53,7 +53,8 @@ use transactions::Transactions;
 pub(crate) use random::Random;
 #[cfg(test)]
 pub(crate) use steps::{
-    Draw, Step, StepSimulation, cases, corrupt, invocation, long, play, script, sequence,
+    Draw, Step, StepSimulation, cases, corrupt, corrupted, corruption, invocation, long, play, script,
+    sequence,
 };
 pub use transactions::Database;
 

@@ -185,6 +185,20 @@ pub(crate) fn play(spec: Spec, steps: impl IntoIterator<Item = Step>, waits: boo
     simulation.finish()
 }
 
+/// The arguments of [`corrupt`], for histories that get a false result.
+pub(crate) type Corruption = Option<(usize, usize)>;
+
+pub(crate) fn corruption(probability: f64) -> impl Strategy<Value = Corruption> {
+    proptest::option::weighted(probability, (0..20_usize, 0..20_usize))
+}
+
+pub(crate) fn corrupted(mut rows: Rows, corruption: Corruption) -> Rows {
+    if let Some((which, whose)) = corruption {
+        corrupt(&mut rows.operations, which, whose);
+    }
+    rows
+}
+
 /// The configuration of property tests with this many cases in a debug and in a release build, or with `SHAKEDOWN_CASES`.
 pub(crate) fn cases(in_debug: u32, in_release: u32) -> ProptestConfig {
     let asked = std::env::var("SHAKEDOWN_CASES").ok().map(|cases| cases.parse().expect("a number of cases"));

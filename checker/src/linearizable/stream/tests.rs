@@ -12,7 +12,6 @@ use crate::rows::{self, Rows};
 /// The events of operations by time; invocations come first.
 fn events(rows: &Rows) -> Vec<Event> {
     let event = |row: &Operation, kind, time, value: &Value| Event {
-        index: 0,
         time,
         kind,
         process: row.process,
@@ -20,9 +19,7 @@ fn events(rows: &Rows) -> Vec<Event> {
         f: row.f.clone(),
         key: row.key.clone(),
         value: value.clone(),
-        intended: None,
-        is_final: false,
-        error: None,
+        ..Event::default()
     };
     let mut events = Vec::new();
     for row in &rows.operations {
@@ -63,15 +60,18 @@ pub(in crate::linearizable) fn streamed(
 
 /// Writes i, then reads it, on one key; with `stale`, the last read is stale.
 fn writes_and_reads(count: u64, stale: bool) -> Rows {
-    let mut rows = Rows::default();
-    for i in 0..count {
+    let pair = |i: u64| {
         let value = if stale && i == count - 1 { i - 1 } else { i };
-        rows.operations.extend([
-            row(2 * i, "write", json!(i), json!(null)),
-            row(2 * i + 1, "read", json!(null), json!(value)),
-        ]);
-    }
-    rows
+        [row(2 * i, "write", json!(i), json!(null)), row(2 * i + 1, "read", json!(null), json!(value))]
+    };
+    Rows { operations: (0..count).flat_map(pair).collect() }
+}
+
+/// A stream of registers after some events.
+fn after(events: Vec<Event>, budget: &Budget) -> Stream {
+    let mut stream = Stream::new(Spec::Register, budget).unwrap();
+    (0..).zip(events).for_each(|(index, event)| stream.push(Event { index, ..event }).unwrap());
+    stream
 }
 
 /// The `i`-th operation, a millisecond after the previous one.
@@ -114,10 +114,7 @@ fn values_keep_their_meaning_after_renumbering() {
 #[test]
 fn violation_is_reported_before_the_end() {
     let rows = writes_and_reads(1000, true);
-    let mut stream = Stream::new(Spec::Register, &Budget::default()).unwrap();
-    for event in events(&rows) {
-        stream.push(event).unwrap();
-    }
+    let mut stream = after(events(&rows), &Budget::default());
     assert_eq!(stream.standing().broken, None, "the last moments are held back");
     stream.end().unwrap();
     let last = &rows.operations[1999];
@@ -133,18 +130,10 @@ fn violation_is_reported_before_the_end() {
 
 #[test]
 fn late_operation_makes_only_its_own_key_lost() {
-    let mut stream = Stream::new(Spec::Register, &Budget::default()).unwrap();
-    let mut rows = writes_and_reads(2000, false);
     let late = Operation { process: Process(2), ..row(4, "read", json!(null), json!(77)) };
-    let mut all = events(&rows);
-    rows.operations = vec![late];
-    all.extend(events(&rows));
-    rows.operations =
-        vec![Operation { key: Some("other".to_owned()), ..row(4000, "read", json!(null), json!(null)) }];
-    all.extend(events(&rows));
-    for (event, index) in all.into_iter().zip(0..) {
-        stream.push(Event { index, ..event }).unwrap();
-    }
+    let other = Operation { key: Some("other".to_owned()), ..row(4000, "read", json!(null), json!(null)) };
+    let parts = [writes_and_reads(2000, false), Rows { operations: vec![late, other] }];
+    let mut stream = after(parts.iter().flat_map(events).collect(), &Budget::default());
     stream.end().unwrap();
     assert_eq!(stream.standing().lost.map(|(keys, _)| keys), Some(1));
     let result = stream.finding().result;
@@ -177,10 +166,8 @@ fn unread_pending_writes_are_deferred_until_they_are_read() {
 
 #[test]
 fn memory_is_a_limit() {
-    let mut stream = Stream::new(Spec::Register, &Budget { memory_bytes: 1, ..Budget::default() }).unwrap();
-    for event in events(&writes_and_reads(10, false)) {
-        stream.push(event).unwrap();
-    }
+    let budget = Budget { memory_bytes: 1, ..Budget::default() };
+    let mut stream = after(events(&writes_and_reads(10, false)), &budget);
     stream.end().unwrap();
     let result = stream.finding().result;
     assert_eq!(result.outcome, CheckOutcome::Unknown);

@@ -5,7 +5,7 @@ use history::Outcome;
 use proptest::prelude::*;
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
 
-use super::registers::{Mix, long, mix, play, stale_read};
+use super::registers::{Mix, check, long, small, stale_read};
 use crate::linearizable::calls::calls_of;
 use crate::linearizable::numbers::{Kind, Numbered, Numbers};
 use crate::linearizable::object::{Object, Shortcut};
@@ -19,8 +19,8 @@ use crate::meter::{Meter, Poller};
 use crate::model::{Register, RegisterOp};
 use crate::oracle::is_linearizable;
 use crate::rows::Rows;
-use crate::simulation::{Step, cases, corrupt, script};
-use crate::{Budget, CheckOutcome, Spec, linearizable_register};
+use crate::simulation::cases;
+use crate::{Budget, CheckOutcome, Spec};
 
 /// Asks stateright's tester, with one thread per operation.
 pub(super) fn stateright(history: &Rows) -> bool {
@@ -28,11 +28,8 @@ pub(super) fn stateright(history: &Rows) -> bool {
     let object = RegisterObject::new(operations);
     let mut events = Vec::new();
     for (at, operation) in history.operations.iter().enumerate() {
-        if operation.outcome == Outcome::Fail {
-            continue;
-        }
         let step = object.translate(operations, at).unwrap();
-        if step.op == RegisterOp::Read && step.ret.is_none() {
+        if operation.outcome == Outcome::Fail || step.op == RegisterOp::Read && step.ret.is_none() {
             continue;
         }
         events.push((operation.call, false, at, step.op, None));
@@ -51,10 +48,6 @@ pub(super) fn stateright(history: &Rows) -> bool {
     tester.is_consistent()
 }
 
-fn verdict(history: &Rows) -> CheckOutcome {
-    linearizable_register(&history.history(), &Budget::default()).unwrap().result.outcome
-}
-
 /// The verdict with some rules only, with or without simplifying the calls.
 fn verdict_with(history: &Rows, rules: Rules, simplified: bool) -> bool {
     let operations = &history.history().operations;
@@ -66,42 +59,6 @@ fn verdict_with(history: &Rows, rules: Rules, simplified: bool) -> bool {
         let problem = Problem { rules, ..Problem::new(&object, &calls) };
         search(&problem, object.initial(), u64::MAX, &mut meter) == Ok(Answer::Legal)
     })
-}
-
-fn broken(mix: Mix, script: &[Step], corruption: Option<(usize, usize)>) -> Rows {
-    let mut history = play(mix, script);
-    if let Some((which, whose)) = corruption {
-        corrupt(&mut history.operations, which, whose);
-    }
-    history
-}
-
-fn corruption() -> impl Strategy<Value = Option<(usize, usize)>> {
-    proptest::option::weighted(0.7, (0..20_usize, 0..20_usize))
-}
-
-proptest! {
-    #![proptest_config(cases(500, 20_000))]
-
-    #[test]
-    fn search_agrees_with_both_oracles(mix in mix(), script in script(28), corruption in corruption()) {
-        let history = broken(mix, &script, corruption);
-        prop_assume!(history.operations.len() <= 10);
-        let expected = is_linearizable(Spec::Register, &history);
-        prop_assert_eq!(stateright(&history), expected);
-        prop_assert_eq!(verdict(&history) != CheckOutcome::Violation, expected);
-    }
-
-    #[test]
-    fn every_combination_of_rules_gives_the_same_verdict(mix in mix(), script in script(36), corruption in corruption()) {
-        let history = broken(mix, &script, corruption);
-        let expected = is_linearizable(Spec::Register, &history);
-        for bits in 0..32_u8 {
-            let on = |bit: u8| bits >> bit & 1 == 1;
-            let rules = Rules { pure_greedy: on(0), unobserved: on(1), equivalence: on(2), dominance: on(3) };
-            prop_assert_eq!(verdict_with(&history, rules, on(4)), expected, "{:?}", rules);
-        }
-    }
 }
 
 /// The results of zones, where they apply, and of the search.
@@ -130,8 +87,26 @@ proptest! {
     #![proptest_config(cases(500, 20_000))]
 
     #[test]
-    fn shortcuts_agree_with_the_search(mix in mix(), script in script(80), corruption in corruption()) {
-        for (shortcut, legal) in zones_and_search(&broken(mix, &script, corruption)) {
+    fn search_agrees_with_both_oracles((_, history) in small(28)) {
+        prop_assume!(history.operations.len() <= 10);
+        let expected = is_linearizable(Spec::Register, &history);
+        prop_assert_eq!(stateright(&history), expected);
+        prop_assert_eq!(check(&history).result.outcome != CheckOutcome::Violation, expected);
+    }
+
+    #[test]
+    fn every_combination_of_rules_gives_the_same_verdict((_, history) in small(36)) {
+        let expected = is_linearizable(Spec::Register, &history);
+        for bits in 0..32_u8 {
+            let on = |bit: u8| bits >> bit & 1 == 1;
+            let rules = Rules { pure_greedy: on(0), unobserved: on(1), equivalence: on(2), dominance: on(3) };
+            prop_assert_eq!(verdict_with(&history, rules, on(4)), expected, "{:?}", rules);
+        }
+    }
+
+    #[test]
+    fn shortcuts_agree_with_the_search((mix, history) in small(80)) {
+        for (shortcut, legal) in zones_and_search(&history) {
             prop_assert!(shortcut.is_some() || mix != Mix::Unique);
             if let Some(shortcut) = shortcut {
                 prop_assert_eq!(shortcut == Shortcut::Legal, legal);
@@ -140,8 +115,7 @@ proptest! {
     }
 
     #[test]
-    fn pieces_agree_with_the_search(mix in mix(), script in script(80), corruption in corruption()) {
-        let history = broken(mix, &script, corruption);
+    fn pieces_agree_with_the_search((_, history) in small(80)) {
         let is_legal = zones_and_search(&history).iter().all(|(_, is_legal)| *is_legal);
         prop_assert!(is_legal || !(2..20).any(|size| is_legal_in_pieces(&history, size)));
     }
@@ -151,10 +125,9 @@ proptest! {
 fn zones_and_search_agree_on_long_histories() {
     assert!(is_legal_in_pieces(&long(Mix::UniqueCas, 2, 6000, 0, 3), 300));
     for clients in [3, 6, 12] {
-        let mut history = long(Mix::Unique, clients, 6000, 40, 3);
+        let history = long(Mix::Unique, clients, 6000, 40, 3);
         assert_eq!(zones_and_search(&history), vec![(Some(Shortcut::Legal), true)]);
-        assert!(stale_read(&mut history, 0.5));
-        let found = zones_and_search(&history);
+        let found = zones_and_search(&stale_read(history, 0.5));
         assert!(matches!(found[..], [(Some(Shortcut::Illegal(_)), false)]), "{found:?}");
     }
 }

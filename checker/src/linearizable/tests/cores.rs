@@ -4,20 +4,12 @@ use history::{Operation, Outcome};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::registers::{Mix, long, mix, play, stale_read};
+use super::registers::{Mix, check, long, mix, play, stale_read};
 use crate::oracle::explains;
 use crate::plain::steps;
 use crate::rows::Rows;
 use crate::simulation::{Random, cases, corrupt, script};
-use crate::{Anomaly, Budget, CheckOutcome, Spec, linearizable_register};
-
-/// The operations that an anomaly names, as a history.
-fn named(history: &Rows, anomaly: &Anomaly) -> Rows {
-    let is_named = |index: u64| anomaly.operations.contains(&index);
-    let operations =
-        history.operations.iter().filter(|operation| is_named(operation.index)).cloned().collect();
-    Rows { operations }
-}
+use crate::{Anomaly, CheckOutcome, Spec};
 
 /// Whether an anomaly names all operations of its proof, at most 24. Otherwise it must say that it names only
 /// the last ones.
@@ -38,7 +30,9 @@ fn is_proof(history: &Rows, anomaly: &Anomaly) -> bool {
     if anomaly.definition.as_ref().unwrap().ends_with("whatever happened before.") {
         states.extend((0..10).map(|value| json!(value)));
     }
-    !explains(&named(history, anomaly), &states, |operation, state| steps(Spec::Register, operation, state))
+    let mut named = history.clone();
+    named.operations.retain(|operation| anomaly.operations.contains(&operation.index));
+    !explains(&named, &states, |operation, state| steps(Spec::Register, operation, state))
 }
 
 proptest! {
@@ -48,7 +42,7 @@ proptest! {
     fn named_operations_prove_the_violation(mix in mix(), script in script(120), which in 0..99_usize, whose in 0..99_usize) {
         let mut history = play(mix, &script);
         corrupt(&mut history.operations, which, whose);
-        let finding = linearizable_register(&history.history(), &Budget::default()).unwrap();
+        let finding = check(&history);
         prop_assert_eq!(finding.anomalies.is_empty(), finding.result.outcome != CheckOutcome::Violation);
         for anomaly in &finding.anomalies {
             has_small_proof(&history, anomaly);
@@ -59,9 +53,8 @@ proptest! {
 #[test]
 fn stale_read_among_thousands_of_operations_is_explained_by_a_handful() {
     for seed in 0..5 {
-        let mut history = long(Mix::Unique, 10, 6000, 50, seed);
-        assert!(stale_read(&mut history, 0.6));
-        let finding = linearizable_register(&history.history(), &Budget::default()).unwrap();
+        let history = stale_read(long(Mix::Unique, 10, 6000, 50, seed), 0.6);
+        let finding = check(&history);
         let anomaly = &finding.anomalies[0];
         assert!(anomaly.operations.len() <= 4, "{anomaly:?}");
         assert!(is_proof(&history, anomaly), "{anomaly:?}");
@@ -80,7 +73,7 @@ fn corrupted_repeated_values_are_explained_by_a_few_operations() {
             let is_read = |row: &&mut Operation| row.f == "read" && row.outcome == Outcome::Ok;
             history.operations.iter_mut().filter(is_read).nth(100).expect("a read").output = Value::Null;
         }
-        let finding = linearizable_register(&history.history(), &Budget::default()).unwrap();
+        let finding = check(&history);
         for anomaly in &finding.anomalies {
             violations += 1;
             if has_small_proof(&history, anomaly) {

@@ -1,7 +1,7 @@
 //! The information that objects give to the search holds in every reachable state: effects, parts, removable
 //! calls, simplified calls, and initial states.
 
-use history::{Operations, Outcome, ValueId};
+use history::{Operations, ValueId};
 use proptest::prelude::*;
 use proptest::test_runner::{TestError, TestRunner};
 use serde_json::{Value, json};
@@ -23,8 +23,7 @@ use crate::linearizable::stream::kv::PlainKv;
 use crate::meter::{Meter, Poller};
 use crate::model::Effect;
 use crate::model::collection::Kind;
-use crate::rows::Rows;
-use crate::simulation::{cases, corrupt, play, script};
+use crate::simulation::{cases, corrupted, corruption, play, script, sequence};
 use crate::{Budget, Spec};
 
 /// The maximum number of operations per history.
@@ -49,8 +48,10 @@ struct Seen {
     illegal_by_shortcut: u32,
 }
 
+type Tested = Result<(), TestCaseError>;
+
 /// Tests all information about the operations of a history.
-fn test<O: Object>(object: &O, operations: &Operations, seen: &mut Seen) -> Result<(), TestCaseError> {
+fn test<O: Object>(object: &O, operations: &Operations, seen: &mut Seen) -> Tested {
     let mut hints = Hints { object, seen };
     hints.parts_are_independent(operations)?;
     for partition in split(&Numbers::new(object), operations).unwrap() {
@@ -102,7 +103,7 @@ impl<O: Object> Hints<'_, O> {
         states
     }
 
-    fn effects_hold(&mut self, calls: &[CallOf<O>], states: &[O::State]) -> Result<(), TestCaseError> {
+    fn effects_hold(&mut self, calls: &[CallOf<O>], states: &[O::State]) -> Tested {
         for step in steps::<O>(calls) {
             let effect = self.object.effect(&step.op, step.ret.as_ref());
             self.seen.overwrite += u32::from(effect == Effect::Overwrite && states.len() > 1);
@@ -123,7 +124,7 @@ impl<O: Object> Hints<'_, O> {
     }
 
     /// Operations on different parts are independent.
-    fn parts_are_independent(&mut self, operations: &Operations) -> Result<(), TestCaseError> {
+    fn parts_are_independent(&mut self, operations: &Operations) -> Tested {
         let object = self.object;
         let of_part = |at: usize| (object.part(operations, at).1, object.translate(operations, at).unwrap());
         let steps: Vec<(ValueId, Step<O>)> = (0..operations.len()).map(of_part).collect();
@@ -157,11 +158,7 @@ impl<O: Object> Hints<'_, O> {
         }
     }
 
-    fn removable_calls_never_help(
-        &mut self,
-        calls: &[CallOf<O>],
-        start: &O::State,
-    ) -> Result<(), TestCaseError> {
+    fn removable_calls_never_help(&mut self, calls: &[CallOf<O>], start: &O::State) -> Tested {
         if !self.is_legal(calls, start)? {
             return Ok(());
         }
@@ -186,11 +183,7 @@ impl<O: Object> Hints<'_, O> {
         Ok(())
     }
 
-    fn simplified_calls_are_equivalent(
-        &mut self,
-        calls: &[CallOf<O>],
-        start: &O::State,
-    ) -> Result<(), TestCaseError> {
+    fn simplified_calls_are_equivalent(&mut self, calls: &[CallOf<O>], start: &O::State) -> Tested {
         let mut simple = calls.to_vec();
         self.object.simplify(&mut simple, start);
         if simple != calls {
@@ -202,11 +195,7 @@ impl<O: Object> Hints<'_, O> {
     }
 
     /// If any state explains the later calls, one of `any_start` does.
-    fn any_start_covers_every_state(
-        &mut self,
-        late: &[CallOf<O>],
-        states: &[O::State],
-    ) -> Result<(), TestCaseError> {
+    fn any_start_covers_every_state(&mut self, late: &[CallOf<O>], states: &[O::State]) -> Tested {
         let mut late = late.to_vec();
         late.retain(|call| call.matters(self.object.effect(&call.op, call.ret.as_ref())));
         let starts = self.object.any_start(&late);
@@ -222,7 +211,7 @@ impl<O: Object> Hints<'_, O> {
         Ok(())
     }
 
-    fn shortcut_is_correct(&mut self, calls: &[CallOf<O>]) -> Result<(), TestCaseError> {
+    fn shortcut_is_correct(&mut self, calls: &[CallOf<O>]) -> Tested {
         let start = self.object.initial();
         let mut simple = calls.to_vec();
         self.object.simplify(&mut simple, &start);
@@ -243,7 +232,7 @@ impl<O: Object> Hints<'_, O> {
     }
 }
 
-fn test_model(spec: Spec, operations: &Operations, seen: &mut Seen) -> Result<(), TestCaseError> {
+fn test_model(spec: Spec, operations: &Operations, seen: &mut Seen) -> Tested {
     match spec {
         Spec::Register => test(&RegisterObject::new(operations), operations, seen),
         Spec::VersionedRegister => test(&VersionedObject::new(operations), operations, seen),
@@ -264,14 +253,12 @@ fn test_model(spec: Spec, operations: &Operations, seen: &mut Seen) -> Result<()
 
 /// Tests the information of a model on random histories.
 fn seen_in(spec: Spec) -> Seen {
-    let lied = proptest::option::weighted(0.5, (0..20_usize, 0..20_usize));
+    let lied = corruption(0.5);
     let seen = std::cell::RefCell::new(Seen::default());
     let outcome = TestRunner::new(cases(4000, 4000)).run(&(script(30), lied), |(steps, lied)| {
         let mut rows = play(spec, steps, false);
         rows.operations.truncate(MAX_OPERATIONS);
-        if let Some((which, whose)) = lied {
-            corrupt(&mut rows.operations, which, whose);
-        }
+        let rows = corrupted(rows, lied);
         test_model(spec, &rows.history().operations, &mut seen.borrow_mut())
     });
     match outcome {
@@ -307,20 +294,8 @@ fn object_information_holds_in_every_reachable_state() {
 /// token than they suggest.
 #[test]
 fn smallest_observed_token_is_no_bound_for_earlier_states() {
-    let outputs = [
-        ("acquire", json!(1)),
-        ("release", Value::Null),
-        ("acquire", json!(5)),
-        ("release", Value::Null),
-        ("acquire", Value::Null),
-        ("release", Value::Null),
-        ("acquire", json!(7)),
-    ];
-    let mut rows = Rows::default();
-    for (at, (f, output)) in (0..).zip(outputs) {
-        let outcome = if at == 4 { Outcome::Info } else { Outcome::Ok };
-        rows.push(at, (f, Value::Null), (outcome, output), (10 * u64::from(at), 10 * u64::from(at) + 5));
-    }
-    let mut seen = Seen::default();
-    test_model(Spec::Mutex, &rows.history().operations, &mut seen).unwrap();
+    let (acquire, release) = (|token: Value| json!(["acquire", null, token]), json!(["release"]));
+    let [first, second, unknown, last] = [json!(1), json!(5), json!("?"), json!(7)].map(acquire);
+    let rows = sequence(json!([first, release, second, release, unknown, release, last]));
+    test_model(Spec::Mutex, &rows.history().operations, &mut Seen::default()).unwrap();
 }

@@ -2,17 +2,14 @@
 
 use std::time::Duration;
 
+use expect_test::expect;
 use history::Outcome;
 use serde_json::json;
 
-use super::registers::{Mix, long, stale_read};
+use super::registers::{Mix, check, long, stale_read};
 use crate::rows::Rows;
 use crate::simulation::{Random, corrupt};
-use crate::{Budget, CheckOutcome, Finding, linearizable_register};
-
-fn check(history: &Rows) -> Finding {
-    linearizable_register(&history.history(), &Budget::default()).unwrap()
-}
+use crate::{Budget, CheckOutcome, linearizable_register};
 
 fn outcome(history: &Rows) -> CheckOutcome {
     check(history).result.outcome
@@ -36,22 +33,17 @@ fn merged(histories: Vec<Rows>) -> Rows {
 #[test]
 fn refused_compare_and_sets_do_not_prevent_a_verdict() {
     for (clients, seed) in [(20, 1), (60, 2), (120, 3), (200, 4)] {
-        let mut history = long(Mix::UniqueCas, clients, 4500, 4, seed);
+        let history = long(Mix::UniqueCas, clients, 4500, 4, seed);
         let refused = history.operations.iter().filter(|operation| operation.output == false).count();
         assert!(refused > 100, "{refused} of {} with {clients} clients", history.operations.len());
         assert_eq!(outcome(&history), CheckOutcome::Valid, "{clients} clients");
-        assert!(stale_read(&mut history, 0.5));
-        assert_eq!(outcome(&history), CheckOutcome::Violation, "{clients} clients");
+        assert_eq!(outcome(&stale_read(history, 0.5)), CheckOutcome::Violation, "{clients} clients");
     }
 }
 
 #[test]
 fn several_violated_keys_are_explained_smallest_first() {
-    let stale = |seed| {
-        let mut history = long(Mix::Unique, 5, 2000, 0, seed);
-        assert!(stale_read(&mut history, 0.5));
-        history
-    };
+    let stale = |seed| stale_read(long(Mix::Unique, 5, 2000, 0, seed), 0.5);
     let finding = check(&merged((0..7).map(stale).collect()));
     let sizes: Vec<usize> = finding.anomalies.iter().map(|anomaly| anomaly.operations.len()).collect();
     assert_eq!(sizes.len(), 5);
@@ -67,12 +59,8 @@ fn many_open(writes: u32) -> Rows {
         history.push(write, ("write", json!(write)), unknown.clone(), (1, 1));
     }
     for (place, seen) in (1..).zip((0..writes).step_by(7)) {
-        history.push(
-            100_000,
-            ("read", json!(null)),
-            (Outcome::Ok, json!(seen)),
-            (10 * place, 10 * place + 5),
-        );
+        let times = (10 * place, 10 * place + 5);
+        history.push(100_000, ("read", json!(null)), (Outcome::Ok, json!(seen)), times);
     }
     // A compare-and-set disables the shortcuts for plain reads and writes.
     history.push(200_000, ("cas", json!([-1, -2])), unknown, (5, 5));
@@ -117,13 +105,11 @@ fn exhausted_limit_is_unknown_and_named_in_the_note() {
 
 #[test]
 fn hard_key_does_not_hide_a_violation_of_another() {
-    let mut bad = long(Mix::Unique, 5, 2000, 0, 5);
-    assert!(stale_read(&mut bad, 0.5));
+    let bad = stale_read(long(Mix::Unique, 5, 2000, 0, 5), 0.5);
     let finding = check(&merged(vec![hard(60, 9), bad]));
     assert_eq!(finding.result.outcome, CheckOutcome::Violation);
     assert_eq!(finding.anomalies[0].key.as_deref(), Some("k1"));
-    let note = finding.result.note.unwrap();
-    assert!(note.contains("0 of 2 keys are valid, 1 violated, 1 undecided, first key k0"), "{note}");
+    expect!["0 of 2 keys are valid, 1 violated, 1 undecided, first key k0 with 61 operations: the search ended when a violation was found"].assert_eq(&finding.result.note.unwrap());
 }
 
 #[test]
@@ -132,8 +118,7 @@ fn undecided_keys_are_counted_beside_valid_ones() {
     let history = merged(easy.chain([hard(60, 9)]).collect()).history();
     let budget = Budget { time: Duration::from_secs(1), ..Budget::default() };
     let note = linearizable_register(&history, &budget).unwrap().result.note.unwrap();
-    assert!(note.starts_with("999 of 1,000 keys are valid, 1 undecided, first key k999 with 61"), "{note}");
-    assert!(note.ends_with("spends the additional time on the undecided keys"), "{note}");
+    expect!["999 of 1,000 keys are valid, 1 undecided, first key k999 with 61 operations: the time budget of 1s is exhausted; a longer --check-time-limit spends the additional time on the undecided keys"].assert_eq(&note);
 }
 
 #[test]

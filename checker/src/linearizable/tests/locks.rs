@@ -1,12 +1,12 @@
 //! Compares locks and semaphores that belong to their clients with an exhaustive search over [`crate::plain::permits`].
 
-use history::{NodeId, Outcome};
+use history::{Nanos, NodeId, Operation, Outcome};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use crate::oracle::explains;
 use crate::plain::permits;
-use crate::rows::Rows;
+use crate::rows::{Rows, operation};
 use crate::simulation::cases;
 use crate::{Budget, CheckOutcome, OwnedLock};
 
@@ -30,13 +30,8 @@ fn output(client: u32, is_named: bool, result: Value) -> Value {
     match result {
         Value::Bool(_) => result,
         _ if is_named => json!({"client": format!("c{client}"), "fence": result}),
-        _ => {
-            if result == 0 {
-                Value::Null
-            } else {
-                result
-            }
-        }
+        _ if result == 0 => Value::Null,
+        _ => result,
     }
 }
 
@@ -57,26 +52,24 @@ fn play((_, rules): Lock, draws: &[Draw], are_named: bool) -> Rows {
         let f = if acquires { "acquire" } else { "release" };
         let process = client + crashes[who] * CLIENTS as u32;
         let next = state[0].as_u64().unwrap() + 1 + u64::from(roll % 2);
-        let mut results = [json!(next), state[0].clone(), Value::Null, json!(false)]
-            .into_iter()
-            .skip(usize::from(roll % 3));
+        let row = |outcome, output| {
+            let (node, call, ret) =
+                (Some(NodeId(format!("c{client}"))), Nanos(times.0), Some(Nanos(times.1)));
+            Operation { node, call, ret, outcome, output, ..operation(at as u64, process, f, Value::Null) }
+        };
         if roll >= 40 {
             // The first result that is possible.
-            let possible = results.find_map(|result| {
-                rows.push(process, (f, Value::Null), (Outcome::Ok, output(client, are_named, result)), times);
-                let row = rows.operations.last_mut().unwrap();
-                row.node = Some(NodeId(format!("c{client}")));
-                let after = permits(rules, row, &state);
-                if after.is_none() {
-                    rows.operations.pop();
-                }
-                after
-            });
-            state = possible.unwrap_or(state);
+            for result in &[json!(next), state[0].clone(), Value::Null, json!(false)][usize::from(roll % 3)..]
+            {
+                let row = row(Outcome::Ok, output(client, are_named, result.clone()));
+                let Some(after) = permits(rules, &row, &state) else { continue };
+                state = after;
+                rows.operations.push(row);
+                break;
+            }
             continue;
         }
-        rows.push(process, (f, Value::Null), (Outcome::Info, Value::Null), times);
-        rows.operations.last_mut().unwrap().node = Some(NodeId(format!("c{client}")));
+        rows.operations.push(row(Outcome::Info, Value::Null));
         crashes[who] += 1;
         match roll % 3 {
             0 => state = permits(rules, rows.operations.last().unwrap(), &state).unwrap(),

@@ -7,11 +7,11 @@
 use std::time::Duration;
 
 use history::{Nanos, Operation, Outcome, Process};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::linearizable::stream::tests::streamed;
 use crate::rows::Rows;
-use crate::simulation::{Random, corrupt, long};
+use crate::simulation::{Random, corrupt, long, sequence};
 use crate::{Budget, CheckOutcome, Finding, Spec, linearizable};
 
 /// The process of injected operations; simulated ones have smaller names.
@@ -52,10 +52,10 @@ fn simulate(
 }
 
 /// A change that must not change the verdict.
-type Change = fn(Vec<Operation>, &mut Random) -> Vec<Operation>;
+type Change = fn(&mut Vec<Operation>, Spec, &mut Random);
 
 const CHANGES: [(&str, Change); 6] = [
-    ("nothing changed", |rows, _| rows),
+    ("nothing changed", |_, _, _| {}),
     ("intervals widened", widened),
     ("processes renamed", renamed),
     ("merged with other keys", merged),
@@ -64,61 +64,53 @@ const CHANGES: [(&str, Change); 6] = [
 ];
 
 /// The history after each change. One that takes long to check has all changes at once.
-fn changed(rows: &[Operation], random: &mut Random) -> Vec<(&'static str, Vec<Operation>)> {
-    if rows.len() < LONG {
-        return CHANGES.map(|(name, change)| (name, change(rows.to_vec(), random))).into();
-    }
-    let all = CHANGES.iter().fold(rows.to_vec(), |rows, (_, change)| change(rows, random));
-    vec![("all changes", all)]
+fn changed(spec: Spec, rows: &[Operation], random: &mut Random) -> Vec<(String, Vec<Operation>)> {
+    let apply = |changes: &[(&str, Change)]| {
+        let mut rows = rows.to_vec();
+        changes.iter().for_each(|(_, change)| change(&mut rows, spec, random));
+        (Vec::from_iter(changes.iter().map(|(name, _)| *name)).join(", "), rows)
+    };
+    CHANGES.chunks(if rows.len() < LONG { 1 } else { CHANGES.len() }).map(apply).collect()
 }
 
-fn widened(mut rows: Vec<Operation>, random: &mut Random) -> Vec<Operation> {
-    for row in &mut rows {
+fn widened(rows: &mut Vec<Operation>, _: Spec, random: &mut Random) {
+    for row in rows {
         row.call = row.call.saturating_sub(Nanos(random.below(20)));
         row.ret = row.ret.map(|ret| ret + Nanos(random.below(20)));
     }
-    rows
 }
 
 /// Removes half of the operations that changed nothing: reads, and those that found nothing to do.
-fn without_pure(mut rows: Vec<Operation>, random: &mut Random) -> Vec<Operation> {
+fn without_pure(rows: &mut Vec<Operation>, _: Spec, random: &mut Random) {
     let is_pure = |row: &Operation| match row.f.as_str() {
         "read" | "get" | "contains" => true,
         "dequeue" | "pop" => row.outcome == Outcome::Ok && row.output.is_null(),
         _ => row.outcome == Outcome::Ok && row.output == false,
     };
     rows.retain(|row| is_injected(row) || !is_pure(row) || random.below(2) == 0);
-    rows
 }
 
-fn renamed(mut rows: Vec<Operation>, _: &mut Random) -> Vec<Operation> {
-    for row in rows.iter_mut().filter(|row| !is_injected(row)) {
-        row.process = Process(INJECTED - 1 - row.process.0);
+fn renamed(rows: &mut Vec<Operation>, _: Spec, _: &mut Random) {
+    for row in rows {
+        if !is_injected(row) {
+            row.process = Process(INJECTED - 1 - row.process.0);
+        }
     }
-    rows
 }
 
-fn merged(mut rows: Vec<Operation>, random: &mut Random) -> Vec<Operation> {
-    let spec = spec_of(&rows);
+fn merged(rows: &mut Vec<Operation>, spec: Spec, random: &mut Random) {
     for key in 0..4 {
         rows.extend(simulate(spec, &format!("other {key}"), 1_500_000 + key * 1000, PER_KEY, random));
     }
-    rows
 }
 
 /// The times of a file without timestamps: its line numbers.
-fn on_lines(mut rows: Vec<Operation>, _: &mut Random) -> Vec<Operation> {
+fn on_lines(rows: &mut Vec<Operation>, _: Spec, _: &mut Random) {
     let line = |time: Nanos| Nanos::of_line(time.0, 0).expect("a line of a file");
-    for row in &mut rows {
+    for row in rows {
         row.call = line(row.call);
         row.ret = row.ret.map(line);
     }
-    rows
-}
-
-/// The model, which [`large`] stores in the error of the first operation: checkers do not read it.
-fn spec_of(rows: &[Operation]) -> Spec {
-    rows[0].error.as_deref().expect("the name of the model").parse().unwrap()
 }
 
 fn is_injected(row: &Operation) -> bool {
@@ -126,67 +118,38 @@ fn is_injected(row: &Operation) -> bool {
 }
 
 /// Sequential operations that contradict each other in every history.
-fn contradiction(spec: Spec) -> Vec<(&'static str, Value, Value)> {
-    let done = Value::Null;
-    let (x, y) = (json!("x!"), json!("y!"));
-    match spec {
-        Spec::Register => {
-            vec![("write", x.clone(), done.clone()), ("write", y, done.clone()), ("read", done, x)]
+fn contradiction(spec: Spec) -> Rows {
+    let (x, y, late) = ("x!", "y!", 1_000_000);
+    sequence(match spec {
+        Spec::Register => json!([["write", x], ["write", y], ["read", null, x]]),
+        Spec::VersionedRegister => {
+            json!([["write", x, late], ["write", y, late + 1], ["read", null, [x, late]]])
         }
-        Spec::VersionedRegister => vec![
-            ("write", x.clone(), json!(1_000_000)),
-            ("write", y, json!(1_000_001)),
-            ("read", done, json!([x, 1_000_000])),
-        ],
-        Spec::Kv => vec![("put", x.clone(), done.clone()), ("put", y, done.clone()), ("get", done, x)],
-        Spec::Set => vec![("add", x.clone(), done), ("contains", x, json!(false))],
-        Spec::Counter => vec![("add", json!(1), done.clone()), ("read", done, json!(1_000_000_000))],
-        Spec::Queue => vec![
-            ("enqueue", x.clone(), done.clone()),
-            ("enqueue", y.clone(), done.clone()),
-            ("dequeue", done.clone(), y),
-            ("dequeue", done, x),
-        ],
-        Spec::UnorderedQueue => vec![
-            ("enqueue", x.clone(), done.clone()),
-            ("dequeue", done.clone(), x.clone()),
-            ("dequeue", done, x),
-        ],
-        Spec::Stack => vec![
-            ("push", x.clone(), done.clone()),
-            ("push", y.clone(), done.clone()),
-            ("pop", done.clone(), x),
-            ("pop", done, y),
-        ],
-        Spec::Mutex => {
-            vec![("acquire", done.clone(), json!(1_000_000)), ("acquire", done, json!(1_000_000))]
-        }
-        Spec::AppendList => vec![("append", x, done.clone()), ("read", done, json!([]))],
+        Spec::Kv => json!([["put", x], ["put", y], ["get", null, x]]),
+        Spec::Set => json!([["add", x], ["contains", x, false]]),
+        Spec::Counter => json!([["add", 1], ["read", null, 1_000_000_000]]),
+        Spec::Queue => json!([["enqueue", x], ["enqueue", y], ["dequeue", null, y], ["dequeue", null, x]]),
+        Spec::UnorderedQueue => json!([["enqueue", x], ["dequeue", null, x], ["dequeue", null, x]]),
+        Spec::Stack => json!([["push", x], ["push", y], ["pop", null, x], ["pop", null, y]]),
+        Spec::Mutex => json!([["acquire", null, late], ["acquire", null, late]]),
+        Spec::AppendList => json!([["append", x], ["read", null, []]]),
         Spec::ListAppend | Spec::RwRegister => unreachable!("transactions have tests of their own"),
-    }
+    })
 }
 
 /// Inserts a contradiction into the middle of the first key. Its operations stay sequential when intervals widen.
 fn inject(spec: Spec, rows: &mut Vec<Operation>) {
     let last = rows.iter().map(|row| row.call).max().unwrap();
-    let mut at = Nanos(last.0 / 2);
-    for (f, input, output) in contradiction(spec) {
-        let mut row = rows[0].clone();
-        (row.f, row.input, row.output) = (f.to_owned(), input, output);
-        (row.process, row.call, row.ret) = (Process(INJECTED), at, Some(at + Nanos(10)));
-        row.outcome = Outcome::Ok;
-        rows.push(row);
-        at = at + Nanos(100);
+    for row in contradiction(spec).operations {
+        let (key, call) = (rows[0].key.clone(), Nanos(last.0 / 2 + 100 * row.index));
+        rows.push(Operation { key, process: Process(INJECTED), call, ret: Some(call + Nanos(10)), ..row });
     }
 }
 
 fn large(spec: Spec, operations: usize, random: &mut Random) -> Vec<Operation> {
     let keys = operations.div_ceil(PER_KEY) as u32;
-    let mut rows: Vec<Operation> = (0..keys)
-        .flat_map(|key| simulate(spec, &format!("k{key}"), key * 100, operations / keys as usize, random))
-        .collect();
-    rows[0].error = Some(spec.name().to_owned());
-    rows
+    let of_key = |key| simulate(spec, &format!("k{key}"), key * 100, operations / keys as usize, random);
+    (0..keys).flat_map(of_key).collect()
 }
 
 fn judge(spec: Spec, rows: &[Operation]) -> (Rows, Finding) {
@@ -219,11 +182,8 @@ fn valid_history_stays_valid_under_changes() {
             let mut random = Random::new(size as u64);
             let rows = large(spec, size, &mut random);
             let unknown = rows.iter().filter(|row| row.outcome == Outcome::Info).count();
-            assert!(
-                unknown * 100 >= size,
-                "{unknown} of {size} operations on a {spec} are of unknown outcome"
-            );
-            for (name, rows) in changed(&rows, &mut random) {
+            assert!(unknown * 100 >= size, "{spec}: {unknown} of {size} outcomes are unknown");
+            for (name, rows) in changed(spec, &rows, &mut random) {
                 let (rows, finding) = judge(spec, &rows);
                 let what = format!("{spec}, {size} operations, {name}: {finding:?}");
                 assert_eq!(finding.result.outcome, CheckOutcome::Valid, "{what}");
@@ -240,7 +200,7 @@ fn violation_stays_a_violation_under_changes() {
             let mut random = Random::new(size as u64);
             let mut rows = large(spec, size, &mut random);
             inject(spec, &mut rows);
-            for (name, rows) in changed(&rows, &mut random) {
+            for (name, rows) in changed(spec, &rows, &mut random) {
                 let (rows, finding) = judge(spec, &rows);
                 let what = format!("{spec}, {size} operations, {name}: {finding:?}");
                 assert_eq!(finding.result.outcome, CheckOutcome::Violation, "{what}");
@@ -274,10 +234,7 @@ fn operations_of_an_explanation_are_a_violation_by_themselves() {
                 }
             }
         }
-        assert!(
-            violations * 4 >= seeds,
-            "{violations} of {seeds} corrupted histories of {spec} are violations"
-        );
+        assert!(violations * 4 >= seeds, "{spec}: {violations} violations in {seeds} corrupted histories");
     }
 }
 

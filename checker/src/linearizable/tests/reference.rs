@@ -13,7 +13,9 @@ use crate::linearizable::stream::tests::streamed;
 use crate::oracle::is_linearizable;
 use crate::rows::Rows;
 use crate::simulation::tests::{history, objects, small};
-use crate::simulation::{SimulatedModel, Simulation, Step, cases, corrupt, play, script, sequence};
+use crate::simulation::{
+    SimulatedModel, Simulation, Step, cases, corrupted, corruption, play, script, sequence,
+};
 use crate::{Budget, CheckOutcome, Spec, linearizable};
 
 /// How often the clients wait for their answers. Then the outcomes of a register are those of etcd with 60 clients while nodes are
@@ -80,16 +82,14 @@ fn agrees(
 fn every_object_agrees_with_the_reference_object() {
     for spec in Spec::OBJECTS {
         let tally = RefCell::new(Tally::default());
-        let lied = proptest::option::weighted(0.8, (0..20_usize, 0..20_usize));
+        let lied = corruption(0.8);
         let drawn = (script(30), proptest::bool::weighted(WAITING), lied);
         let outcome = TestRunner::new(cases(4000, 4000)).run(&drawn, |(steps, waits, lied)| {
-            let mut rows = play(spec, steps.iter().copied(), waits);
+            let rows = play(spec, steps.iter().copied(), waits);
             prop_assume!(rows.operations.len() <= 12);
             let mut tally = tally.borrow_mut();
             tally.add(&rows);
-            if let Some((which, whose)) = lied {
-                corrupt(&mut rows.operations, which, whose);
-            }
+            let rows = corrupted(rows, lied);
             agrees(spec, &steps, &rows, lied.is_some(), &mut tally)
         });
         assert!(outcome.is_ok(), "{spec}: {}", outcome.unwrap_err());

@@ -4,9 +4,9 @@ use history::{Nanos, Operation, Outcome};
 use proptest::prelude::*;
 use serde_json::Value;
 
-use crate::Spec;
 use crate::rows::Rows;
-use crate::simulation::{self, Draw, Random, Step};
+use crate::simulation::{self, Draw, Random, Step, corrupted, corruption, script};
+use crate::{Budget, Finding, Spec, linearizable_register};
 
 /// The operations on a register.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,6 +49,16 @@ pub(super) fn play(mix: Mix, steps: &[Step]) -> Rows {
     history
 }
 
+/// Small histories of up to so many steps, most of them with a false result.
+pub(super) fn small(steps: usize) -> impl Strategy<Value = (Mix, Rows)> {
+    let drawn = (mix(), script(steps), corruption(0.7));
+    drawn.prop_map(|(mix, script, corruption)| (mix, corrupted(play(mix, &script), corruption)))
+}
+
+pub(super) fn check(history: &Rows) -> Finding {
+    linearizable_register(&history.history(), &Budget::default()).unwrap()
+}
+
 /// Takes every third value for the absent one, so that its write is a deletion.
 fn with_deletions(operation: &mut Operation) {
     let is_absent = |value: &Value| value.as_u64().is_some_and(|value| value.is_multiple_of(3));
@@ -67,9 +77,8 @@ pub(super) fn long(mix: Mix, clients: usize, steps: usize, abandoned_one_in: u64
     simulation::long(Spec::Register, (clients, steps), abandoned_one_in, &mut Random::new(seed), adjusted)
 }
 
-/// Makes a read at about `place` (0 to 1) of a history of unique values return an overwritten value; `false`
-/// when no read is suitable.
-pub(super) fn stale_read(history: &mut Rows, place: f64) -> bool {
+/// Makes a read at about `place` (0 to 1) of a history of unique values return an overwritten value.
+pub(super) fn stale_read(mut history: Rows, place: f64) -> Rows {
     let operations = &history.operations;
     let from = (operations.len() as f64 * place) as usize;
     let reads = (from..operations.len()).filter(|at| operations[*at].f == "read");
@@ -78,9 +87,9 @@ pub(super) fn stale_read(history: &mut Rows, place: f64) -> bool {
         let older = last_write_before(operations, newer.call)?;
         Some((read, older.input.clone()))
     });
-    let Some((read, value)) = stale else { return false };
+    let (read, value) = stale.expect("a suitable read");
     history.operations[read].output = value;
-    true
+    history
 }
 
 fn last_write_before(operations: &[Operation], moment: Nanos) -> Option<&Operation> {

@@ -48,12 +48,9 @@ fn legal_history_stays_legal_and_a_violation_is_found_whatever_the_resolution() 
             let (events, has_violation) = events(spec, violations, seed);
             found += u64::from(has_violation);
             for resolution in RESOLUTIONS {
-                let history = read(&events, |event| event.time.0 / resolution * resolution);
-                assert_eq!(
-                    is_violation(spec, &history),
-                    has_violation,
-                    "{spec}, seed {seed}, {resolution} ns"
-                );
+                let is_found =
+                    is_violation(spec, &read(&events, |event| event.time.0 / resolution * resolution));
+                assert_eq!(is_found, has_violation, "{spec}, seed {seed}, {resolution} ns");
             }
         }
     }
