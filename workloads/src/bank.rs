@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 
 use crate::generator::mix;
 use crate::keys::Distribution;
-use crate::{Decision, Observation, Properties, Rng, Step, Template, Update, Workload};
+use crate::update::Decide;
+use crate::{Decision, Properties, Rng, Step, Template, Update, Workload};
 
 /// How many accounts there are.
 const ACCOUNTS: u64 = 8;
@@ -69,11 +70,7 @@ fn accounts() -> Vec<String> {
     (0..ACCOUNTS).map(account).collect()
 }
 
-fn over_all(
-    function: &'static str,
-    argument: Value,
-    decide: fn(&Update, &[Option<i64>]) -> Decision,
-) -> Template {
+fn over_all(function: &'static str, argument: Value, decide: Decide) -> Template {
     Update { function, key: None, argument, reads: accounts(), decide }.into()
 }
 
@@ -88,7 +85,7 @@ fn open(update: &Update, balances: &[Option<i64>]) -> Decision {
         return Decision::Observe(Value::Null);
     }
     let first = |account: &String| Step::Write { key: account.clone(), value: FIRST_BALANCE };
-    Decision::Change(update.reads.iter().map(first).collect(), Observation::Known(Value::Null))
+    Decision::Change(update.reads.iter().map(first).collect(), Value::Null)
 }
 
 fn transfer(update: &Update, balances: &[Option<i64>]) -> Decision {
@@ -98,5 +95,5 @@ fn transfer(update: &Update, balances: &[Option<i64>]) -> Decision {
         return Decision::Observe(json!(false));
     }
     let write = |place: usize, value| Step::Write { key: update.reads[place].clone(), value };
-    Decision::Change(vec![write(0, from - amount), write(1, to + amount)], Observation::Known(Value::Null))
+    Decision::Change(vec![write(0, from - amount), write(1, to + amount)], Value::Null)
 }

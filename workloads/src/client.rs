@@ -81,3 +81,11 @@ pub trait Client: Send {
         Transcript::default()
     }
 }
+
+/// The result of one of the requests of an operation. If it does not succeed, the operation ends with its completion.
+pub(crate) async fn ask(client: &mut dyn Client, request: Request) -> Result<Value, Completion> {
+    match client.invoke(&request).await {
+        Completion::Ok(result) => Ok(result),
+        other => Err(other),
+    }
+}

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::generator::mix;
 use crate::keys::{Distribution, Keys};
-use crate::{Decision, Observation, Properties, Rng, Step, Template, Update, Workload};
+use crate::{Decision, Properties, Rng, Step, Template, Update, Workload};
 
 const KEYS: Keys = Keys { prefix: "c", busy: 6, templates_each: 12, distribution: Distribution::Uniform };
 /// The mix of operations in percent.
@@ -44,14 +44,7 @@ impl Workload for Counter {
             return read(key);
         }
         let number = NUMBERS[rng.below(NUMBERS.len() as u64) as usize];
-        let update = Update {
-            function: "add",
-            reads: vec![key.clone()],
-            key: Some(key),
-            argument: json!(number),
-            decide: add,
-        };
-        update.into()
+        Update::of("add", key, json!(number), add).into()
     }
 
     fn final_templates(&self, used: u64) -> Vec<Template> {
@@ -61,12 +54,10 @@ impl Workload for Counter {
 
 fn read(key: String) -> Template {
     let decide = |_: &Update, sum: &[Option<i64>]| Decision::Observe(json!(sum[0].unwrap_or(0)));
-    Update { function: "read", reads: vec![key.clone()], key: Some(key), argument: Value::Null, decide }
-        .into()
+    Update::of("read", key, Value::Null, decide).into()
 }
 
 fn add(update: &Update, sum: &[Option<i64>]) -> Decision {
-    let number = update.argument.as_i64().expect("invariant: numbers are added");
-    let sum = Step::Write { key: update.object().to_owned(), value: sum[0].unwrap_or(0) + number };
-    Decision::Change(vec![sum], Observation::Known(Value::Null))
+    let sum = Step::Write { key: update.object().to_owned(), value: sum[0].unwrap_or(0) + update.number() };
+    Decision::Change(vec![sum], Value::Null)
 }

@@ -48,5 +48,5 @@ pub use generator::Rng;
 pub use prefixed::Prefixed;
 pub use request::{Call, Feature, Guard, Request, Shape, Step};
 pub use template::{Invocation, Template};
-pub use update::{Decision, Observation, Update};
+pub use update::{Decision, Update};
 pub use workload::{Check, Promised, Properties, Run, Workload, all, find};

@@ -65,9 +65,7 @@ impl Workload for ListAppend {
 
 /// Transactions that together read all keys.
 pub(crate) fn read_together(keys: Vec<String>) -> Vec<Template> {
-    let read = |key: &String| Step::Read { key: key.clone() };
-    let together = |keys: &[String]| Request::transaction(keys.iter().map(read).collect()).into();
-    keys.chunks(READ_TOGETHER).map(together).collect()
+    keys.chunks(READ_TOGETHER).map(|keys| Request::read_together(keys).into()).collect()
 }
 
 #[cfg(test)]

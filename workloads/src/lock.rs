@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::generator::unique;
 use crate::keys::{Distribution, Keys};
-use crate::{Decision, Observation, Properties, Rng, Step, Template, Update, Workload};
+use crate::{Decision, Properties, Rng, Step, Template, Update, Workload};
 
 const KEYS: Keys = Keys { prefix: "m", busy: 4, templates_each: 12, distribution: Distribution::Uniform };
 /// The value of a free lock in place of its holder.
@@ -57,14 +57,7 @@ fn acquire(key: String, holder: i64) -> Template {
 }
 
 fn release(key: String, holder: i64) -> Template {
-    Update {
-        function: "release",
-        reads: vec![key.clone()],
-        key: Some(key),
-        argument: json!(holder),
-        decide: release_if_held,
-    }
-    .into()
+    Update::of("release", key, json!(holder), release_if_held).into()
 }
 
 /// The key of the last token.
@@ -77,22 +70,15 @@ fn take(update: &Update, found: &[Option<i64>]) -> Decision {
     if holder != FREE {
         return Decision::Observe(json!(false));
     }
-    let steps = vec![
-        hold(update, own_number(update)),
-        Step::Write { key: token(update.object()), value: token_before + 1 },
-    ];
-    Decision::Change(steps, Observation::Known(json!(token_before + 1)))
+    let token = Step::Write { key: token(update.object()), value: token_before + 1 };
+    Decision::Change(vec![hold(update, update.number()), token], json!(token_before + 1))
 }
 
 fn release_if_held(update: &Update, found: &[Option<i64>]) -> Decision {
-    if found[0] != Some(own_number(update)) {
+    if found[0] != Some(update.number()) {
         return Decision::Refuse("not held: it was not acquired");
     }
-    Decision::Change(vec![hold(update, FREE)], Observation::Known(Value::Null))
-}
-
-fn own_number(update: &Update) -> i64 {
-    update.argument.as_i64().expect("invariant: holders are numbers")
+    Decision::Change(vec![hold(update, FREE)], Value::Null)
 }
 
 fn hold(update: &Update, holder: i64) -> Step {

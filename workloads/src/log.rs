@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
+use crate::client::ask;
 use crate::keys::{Distribution, Keys};
 use crate::workload::only_reads;
 use crate::{Client, Completion, Feature, Properties, Request, Rng, Step, Template, Workload};
@@ -141,15 +142,12 @@ impl Action {
         }
     }
 
-    pub(crate) async fn perform(&self, client: &mut dyn Client) -> Completion {
+    pub(crate) async fn perform(&self, client: &mut dyn Client) -> Result<Value, Completion> {
         match (self, self.request()) {
             // The old client may have received messages that are not recorded.
-            (Self::Crash, _) => Completion::Info("the client was replaced".to_owned()),
-            (_, None) => Completion::Ok(Value::Null),
-            (_, Some(request)) => match client.invoke(&request).await {
-                Completion::Ok(steps) => Completion::Ok(self.observed(&steps)),
-                other => other,
-            },
+            (Self::Crash, _) => Err(Completion::Info("the client was replaced".to_owned())),
+            (_, None) => Ok(Value::Null),
+            (_, Some(request)) => Ok(self.observed(&ask(client, request).await?)),
         }
     }
 
@@ -291,12 +289,9 @@ mod tests {
     /// Performs an action as a worker does.
     fn perform(store: &mut Store, consumer: &mut Consumer, action: &Action) -> Value {
         let action = consumer.resolve(action);
-        let completion = now(action.perform(store));
-        consumer.learn(action.function(), &completion);
-        match completion {
-            Completion::Ok(observed) => observed,
-            Completion::Fail(_) | Completion::Info(_) => Value::Null,
-        }
+        let result = now(action.perform(store));
+        consumer.learn(action.function(), &result.clone().map_or_else(|end| end, Completion::Ok));
+        result.unwrap_or_default()
     }
 
     #[test]

@@ -8,7 +8,7 @@
 use checker::{causal_reverse, long_fork};
 use serde_json::{Value, json};
 
-use crate::{Decision, Observation, Properties, Rng, Step, Template, Update, Workload};
+use crate::{Decision, Properties, Rng, Step, Template, Update, Workload};
 
 /// The elements of a group, the same number from each of its rounds.
 const GROUP: u64 = 4;
@@ -67,7 +67,7 @@ fn name(element: u64) -> String {
 fn insert(element: u64) -> Template {
     let decide = |update: &Update, _: &[Option<i64>]| {
         let element = update.argument.as_u64().expect("invariant: elements are numbers");
-        Decision::Change(vec![Step::Write { key: name(element), value: 1 }], Observation::Known(Value::Null))
+        Decision::Change(vec![Step::Write { key: name(element), value: 1 }], Value::Null)
     };
     Update { function: "insert", key: None, argument: json!(element), reads: Vec::new(), decide }.into()
 }

@@ -13,8 +13,9 @@
 //! only afterwards.
 
 use checker::{delivery_order, message_queue};
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use crate::client::ask;
 use crate::generator::{mix, unique};
 use crate::keys::{Distribution, Keys};
 use crate::queue::{append, head, tail};
@@ -61,7 +62,7 @@ impl Workload for MessageQueue {
         let mut rng = Rng::of(seed, worker, i);
         let key = KEYS.name(KEYS.draw(&mut rng, i));
         match mix(&mut rng, &MIX) {
-            "publish" => append("publish", key, json!(unique(worker, workers, i))),
+            "publish" => append("publish", key, unique(worker, workers, i)).into(),
             function => Delivery { key, acknowledges: function == "receive" }.into(),
         }
     }
@@ -87,28 +88,21 @@ impl Delivery {
     }
 
     /// The same on a key-value store. The message was delivered, whatever becomes of the acknowledgement.
-    pub(crate) async fn perform(&self, client: &mut dyn Client) -> Completion {
-        let (head, read) = (head(&self.key), |key: String| Step::Read { key });
-        let ends = Request::transaction(vec![read(head.clone()), read(tail(&self.key))]);
-        let (expected, free) = match client.invoke(&ends).await {
-            Completion::Ok(ends) => (ends[0][2].as_i64(), ends[1][2].as_i64().unwrap_or(0)),
-            other => return other,
-        };
+    pub(crate) async fn perform(&self, client: &mut dyn Client) -> Result<Value, Completion> {
+        let head = head(&self.key);
+        let ends = ask(client, Request::read_together(&[head.clone(), tail(&self.key)])).await?;
+        let (expected, free) = (ends[0][2].as_i64(), ends[1][2].as_i64().unwrap_or(0));
         let oldest = expected.unwrap_or(0);
         if oldest == free {
-            return Completion::Ok(Value::Null);
+            return Ok(Value::Null);
         }
-        let message = read(format!("{}.{oldest}", self.key));
-        let message = match client.invoke(&Request::transaction(vec![message])).await {
-            Completion::Ok(steps) => steps[0][2].clone(),
-            other => return other,
-        };
+        let read = ask(client, Request::read_together(&[format!("{}.{oldest}", self.key)])).await?;
         if self.acknowledges {
             let guards = vec![Guard { key: head.clone(), expected }];
             let steps = vec![Step::Write { key: head, value: oldest + 1 }];
             client.invoke(&Request::Transaction { guards, steps }).await;
         }
-        Completion::Ok(message)
+        Ok(read[0][2].clone())
     }
 }
 
@@ -121,19 +115,10 @@ mod tests {
     fn message_is_delivered_until_it_is_acknowledged() {
         let mut store = Store::default();
         for value in [7, 8] {
-            let Template::Known(publish) = append("publish", "q1".into(), json!(value)) else {
-                unreachable!()
-            };
-            assert_eq!(now(publish.perform(&mut store)), Completion::Ok(Value::Null));
+            assert_eq!(now(append("publish", "q1".into(), value).perform(&mut store)), Ok(Value::Null));
         }
-        let mut take = |acknowledges| {
-            let delivery = Delivery { key: "q1".into(), acknowledges };
-            match now(delivery.perform(&mut store)) {
-                Completion::Ok(message) => message.as_i64(),
-                other => panic!("{other:?}"),
-            }
-        };
-        let taken = [false, true, false, true, true].map(&mut take);
+        let mut take = |acknowledges| now(Delivery { key: "q1".into(), acknowledges }.perform(&mut store));
+        let taken = [false, true, false, true, true].map(|acknowledges| take(acknowledges).unwrap().as_i64());
         assert_eq!(taken, [Some(7), Some(7), Some(8), Some(8), None]);
     }
 }

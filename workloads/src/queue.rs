@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::generator::{mix, unique};
 use crate::keys::{Distribution, Keys};
-use crate::{Decision, Feature, Observation, Properties, Rng, Step, Template, Update, Workload};
+use crate::{Decision, Feature, Properties, Rng, Step, Template, Update, Workload};
 
 const KEYS: Keys = Keys { prefix: "q", busy: 6, templates_each: 12, distribution: Distribution::Uniform };
 /// The mix of operations in percent.
@@ -45,7 +45,7 @@ impl Workload for Queue {
         if mix(&mut rng, &MIX) == "dequeue" {
             return dequeue(key);
         }
-        append("enqueue", key, json!(unique(worker, workers, i)))
+        append("enqueue", key, unique(worker, workers, i)).into()
     }
 
     fn final_templates(&self, used: u64) -> Vec<Template> {
@@ -54,8 +54,8 @@ impl Workload for Queue {
 }
 
 /// Adds an element to a queue, by an operation with this name.
-pub(crate) fn append(function: &'static str, key: String, argument: Value) -> Template {
-    Update { function, reads: vec![tail(&key)], key: Some(key), argument, decide: put_in }.into()
+pub(crate) fn append(function: &'static str, key: String, element: i64) -> Update {
+    Update { function, reads: vec![tail(&key)], key: Some(key), argument: json!(element), decide: put_in }
 }
 
 fn dequeue(key: String) -> Template {
@@ -75,12 +75,8 @@ pub(crate) fn tail(queue: &str) -> String {
 
 fn put_in(update: &Update, tail_found: &[Option<i64>]) -> Decision {
     let (queue, place) = (update.object(), tail_found[0].unwrap_or(0));
-    let value = update.argument.as_i64().expect("invariant: numbers are enqueued");
-    let steps = vec![
-        Step::Write { key: format!("{queue}.{place}"), value },
-        Step::Write { key: tail(queue), value: place + 1 },
-    ];
-    Decision::Change(steps, Observation::Known(Value::Null))
+    let element = Step::Write { key: format!("{queue}.{place}"), value: update.number() };
+    Decision::Change(vec![element, Step::Write { key: tail(queue), value: place + 1 }], Value::Null)
 }
 
 fn take_out(update: &Update, ends: &[Option<i64>]) -> Decision {
@@ -88,9 +84,6 @@ fn take_out(update: &Update, ends: &[Option<i64>]) -> Decision {
     if oldest == free {
         return Decision::Observe(Value::Null);
     }
-    let steps = vec![
-        Step::Read { key: format!("{queue}.{oldest}") },
-        Step::Write { key: head(queue), value: oldest + 1 },
-    ];
-    Decision::Change(steps, Observation::FirstStep)
+    let element = Step::Read { key: format!("{queue}.{oldest}") };
+    Decision::Take(vec![element, Step::Write { key: head(queue), value: oldest + 1 }])
 }

@@ -352,6 +352,11 @@ impl Request {
         Self::Transaction { guards: Vec::new(), steps }
     }
 
+    /// A transaction that reads some keys.
+    pub(crate) fn read_together(keys: &[String]) -> Self {
+        Self::transaction(keys.iter().map(|key| Step::Read { key: key.clone() }).collect())
+    }
+
     /// Changes every key that it names.
     pub(crate) fn change_keys(&mut self, change: impl Fn(&mut String)) {
         match self {

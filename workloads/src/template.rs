@@ -217,12 +217,13 @@ impl Invocation {
 
     /// Performs it through the connection of a process.
     pub async fn perform(&self, client: &mut dyn Client) -> Completion {
-        match self {
-            Self::Request(request) => client.invoke(request).await,
+        let result = match self {
+            Self::Request(request) => return client.invoke(request).await,
             Self::Update(update) => update.perform(client).await,
             Self::Delivery(delivery) => delivery.perform(client).await,
             Self::Log(action) => action.perform(client).await,
-        }
+        };
+        result.map_or_else(|unsuccessful| unsuccessful, Completion::Ok)
     }
 }
 

@@ -6,7 +6,7 @@
 use checker::growing_ids;
 use serde_json::{Value, json};
 
-use crate::{Decision, Observation, Properties, Step, Template, Update, Workload};
+use crate::{Decision, Properties, Step, Template, Update, Workload};
 
 /// The key of the last identifier.
 const KEY: &str = "id";
@@ -43,10 +43,7 @@ impl Workload for UniqueIds {
 fn generate() -> Template {
     let decide = |_: &Update, last: &[Option<i64>]| {
         let next = last[0].unwrap_or(0) + 1;
-        Decision::Change(
-            vec![Step::Write { key: KEY.to_owned(), value: next }],
-            Observation::Known(json!(next)),
-        )
+        Decision::Change(vec![Step::Write { key: KEY.to_owned(), value: next }], json!(next))
     };
     Update { function: "generate", key: None, argument: Value::Null, reads: vec![KEY.to_owned()], decide }
         .into()

@@ -4,17 +4,16 @@
 //! atomic by the target's own guarded transactions: it depends only on the values that it read, and the guards expect these
 //! values when it writes. If a concurrent update came first, nothing is written, and the update starts over.
 
-use std::fmt;
-
 use serde_json::Value;
 
+use crate::client::ask;
 use crate::{Client, Completion, Feature, Guard, Request, Step};
 
 /// How often an update starts over before it fails.
 const ATTEMPTS: u32 = 8;
 
 /// An operation that reads, decides and writes.
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub struct Update {
     /// The function, as recorded.
     pub function: &'static str,
@@ -25,32 +24,37 @@ pub struct Update {
     /// The keys that it reads; none if it overwrites unconditionally.
     pub reads: Vec<String>,
     /// The decision, given the values of these keys. Pure.
-    pub decide: fn(&Update, &[Option<i64>]) -> Decision,
+    pub decide: Decide,
 }
 
+/// See [`Update::decide`].
+pub type Decide = fn(&Update, &[Option<i64>]) -> Decision;
+
 /// What an update does after its reads.
-#[derive(Debug, Clone, PartialEq)]
 pub enum Decision {
     /// Changes nothing; the result is this.
     Observe(Value),
     /// Fails without effect, for this reason.
     Refuse(&'static str),
     /// Executes these steps; the result is this.
-    Change(Vec<Step>, Observation),
-}
-
-/// The result of an update that writes.
-#[derive(Debug, Clone, PartialEq)]
-pub enum Observation {
-    /// This value, which follows from the reads.
-    Known(Value),
-    /// The result of its first step.
-    FirstStep,
+    Change(Vec<Step>, Value),
+    /// Executes these steps; the result is that of the first.
+    Take(Vec<Step>),
 }
 
 impl Update {
     /// The features that every update needs.
     pub const FEATURES: [Feature; 3] = [Feature::Registers, Feature::Transactions, Feature::Guards];
+
+    /// An update of an object that reads the key of the same name.
+    pub(crate) fn of(function: &'static str, key: String, argument: Value, decide: Decide) -> Self {
+        Self { function, reads: vec![key.clone()], key: Some(key), argument, decide }
+    }
+
+    /// Its argument, if the workload has made that a number.
+    pub(crate) fn number(&self) -> i64 {
+        self.argument.as_i64().expect("invariant: the argument is a number")
+    }
 
     /// The name of its object; empty where there is only one.
     pub(crate) fn object(&self) -> &str {
@@ -68,58 +72,30 @@ impl Update {
         }
     }
 
-    pub(crate) async fn perform(&self, client: &mut dyn Client) -> Completion {
-        let look = self.look();
+    pub(crate) async fn perform(&self, client: &mut dyn Client) -> Result<Value, Completion> {
         for _ in 0..ATTEMPTS {
-            let found = match &look {
-                None => Vec::new(),
-                Some(look) => match client.invoke(look).await {
-                    Completion::Ok(observed) => self.values(&observed),
-                    other => return other,
-                },
-            };
-            let (steps, observation) = match (self.decide)(self, &found) {
-                Decision::Observe(value) => return Completion::Ok(value),
-                Decision::Refuse(why) => return Completion::Fail(why.to_owned()),
-                Decision::Change(steps, observation) => (steps, observation),
-            };
-            let guard =
-                |(key, expected): (&String, &Option<i64>)| Guard { key: key.clone(), expected: *expected };
-            let guards = self.reads.iter().zip(&found).map(guard).collect();
-            match (client.invoke(&Request::Transaction { guards, steps }).await, observation) {
-                (Completion::Ok(Value::Bool(false)), _) => {}
-                (Completion::Ok(_), Observation::Known(value)) => return Completion::Ok(value),
-                (Completion::Ok(steps), Observation::FirstStep) => {
-                    return Completion::Ok(steps[0][2].clone());
+            let found = match &self.reads[..] {
+                [] => Vec::new(),
+                // A single key is read by an ordinary read, with the read consistency of the run.
+                [key] => vec![ask(client, Request::Read { key: key.clone() }).await?.as_i64()],
+                keys => {
+                    let steps = ask(client, Request::read_together(keys)).await?;
+                    (0..keys.len()).map(|step| steps[step][2].as_i64()).collect()
                 }
-                (other, _) => return other,
+            };
+            let (steps, result) = match (self.decide)(self, &found) {
+                Decision::Observe(value) => return Ok(value),
+                Decision::Refuse(why) => return Err(Completion::Fail(why.to_owned())),
+                Decision::Change(steps, result) => (steps, Some(result)),
+                Decision::Take(steps) => (steps, None),
+            };
+            let guards = self.reads.iter().cloned().zip(found).map(|(key, expected)| Guard { key, expected });
+            let done = ask(client, Request::Transaction { guards: guards.collect(), steps }).await?;
+            if done != false {
+                return Ok(result.unwrap_or_else(|| done[0][2].clone()));
             }
         }
-        Completion::Fail(format!("concurrent updates came first {ATTEMPTS} times"))
-    }
-
-    /// Its reads. A single key is read by an ordinary read, with the read consistency of the run.
-    fn look(&self) -> Option<Request> {
-        let read = |key: &String| Step::Read { key: key.clone() };
-        match &self.reads[..] {
-            [] => None,
-            [key] => Some(Request::Read { key: key.clone() }),
-            keys => Some(Request::transaction(keys.iter().map(read).collect())),
-        }
-    }
-
-    /// The values that the reads returned.
-    fn values(&self, observed: &Value) -> Vec<Option<i64>> {
-        match &self.reads[..] {
-            [_] => vec![observed.as_i64()],
-            keys => (0..keys.len()).map(|step| observed[step][2].as_i64()).collect(),
-        }
-    }
-}
-
-impl fmt::Debug for Update {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {} {}", self.function, self.object(), self.argument)
+        Err(Completion::Fail(format!("concurrent updates came first {ATTEMPTS} times")))
     }
 }
 
@@ -133,18 +109,11 @@ mod tests {
     fn increment(update: &Update, found: &[Option<i64>]) -> Decision {
         let next = found[0].unwrap_or(0) + 1;
         let write = Step::Write { key: update.reads[0].clone(), value: next };
-        Decision::Change(vec![write], Observation::Known(json!(next)))
+        Decision::Change(vec![write], json!(next))
     }
 
     fn update() -> Update {
-        let key = String::from("k");
-        Update {
-            function: "next",
-            reads: vec![key.clone()],
-            key: Some(key),
-            argument: Value::Null,
-            decide: increment,
-        }
+        Update::of("next", "k".into(), Value::Null, increment)
     }
 
     /// A store in which a concurrent update comes first, so many times.
@@ -157,9 +126,8 @@ mod tests {
         fn invoke<'a>(&'a mut self, request: &'a Request) -> crate::client::Pending<'a> {
             if !request.is_read() && self.others > 0 {
                 self.others -= 1;
-                now(self
-                    .store
-                    .invoke(&Request::Write { key: "k".into(), value: i64::from(self.others) + 10 }));
+                let other = Request::Write { key: "k".into(), value: i64::from(self.others) + 10 };
+                now(self.store.invoke(&other));
             }
             self.store.invoke(request)
         }
@@ -168,13 +136,13 @@ mod tests {
     #[test]
     fn update_starts_over_after_a_concurrent_update() {
         let mut client = Contended { store: Store::default(), others: 2 };
-        assert_eq!(now(update().perform(&mut client)), Completion::Ok(json!(11)));
+        assert_eq!(now(update().perform(&mut client)), Ok(json!(11)));
     }
 
     #[test]
     fn update_that_never_succeeds_has_no_effect() {
         let mut client = Contended { store: Store::default(), others: ATTEMPTS };
-        assert!(matches!(now(update().perform(&mut client)), Completion::Fail(_)));
+        assert!(matches!(now(update().perform(&mut client)), Err(Completion::Fail(_))));
         assert_eq!(now(client.store.invoke(&Request::Read { key: "k".into() })), Completion::Ok(json!(10)));
     }
 }

@@ -6,7 +6,7 @@
 use checker::write_skew;
 use serde_json::{Value, json};
 
-use crate::{Decision, Observation, Properties, Step, Template, Update, Workload};
+use crate::{Decision, Properties, Step, Template, Update, Workload};
 
 /// The tables. A row is inserted into one of them after a look into both.
 const TABLES: [&str; 2] = ["left", "right"];
@@ -54,7 +54,7 @@ fn insert(pair: u64, table: usize) -> Template {
         }
         let table = TABLES.iter().position(|table| update.argument == *table);
         let row = update.reads[table.expect("invariant: a row is of one of the tables")].clone();
-        Decision::Change(vec![Step::Write { key: row, value: 1 }], Observation::Known(Value::Null))
+        Decision::Change(vec![Step::Write { key: row, value: 1 }], Value::Null)
     };
     Update { function: "insert", key: Some(key), argument: json!(TABLES[table]), reads, decide }.into()
 }
