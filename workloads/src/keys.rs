@@ -99,15 +99,8 @@ impl TransactionKeys {
     }
 
     fn window(&self, parity: u64) -> Keys {
-        match parity {
-            0 => self.0,
-            _ => Keys {
-                busy: SHORT_LIVED_BUSY,
-                templates_each: 1,
-                distribution: Distribution::Uniform,
-                ..self.0
-            },
-        }
+        let (busy, distribution) = (SHORT_LIVED_BUSY, Distribution::Uniform);
+        if parity == 0 { self.0 } else { Keys { busy, templates_each: 1, distribution, ..self.0 } }
     }
 }
 

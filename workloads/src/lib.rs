@@ -49,4 +49,43 @@ pub use prefixed::Prefixed;
 pub use request::{Call, Feature, Guard, Request, Shape, Step};
 pub use template::{Invocation, Template};
 pub use update::{Decision, Update};
-pub use workload::{Check, Promised, Properties, Run, Workload, all, find};
+pub use workload::{Check, Promised, Properties, Run, Workload};
+
+/// Every workload, in the order of `list workloads`.
+pub fn all() -> Vec<Box<dyn Workload>> {
+    vec![
+        Box::new(mixed::mixed()),
+        Box::new(register::Register),
+        Box::new(set::Set),
+        Box::new(list_append::ListAppend),
+        Box::new(rw_register::RwRegister),
+        Box::new(bank::Bank),
+        Box::new(counter::Counter),
+        Box::new(queue::Queue),
+        Box::new(message_queue::MessageQueue { is_ordered: false }),
+        Box::new(message_queue::MessageQueue { is_ordered: true }),
+        Box::new(lock::Lock),
+        Box::new(lease::Lease),
+        Box::new(unique_ids::UniqueIds),
+        Box::new(long_fork::LongFork),
+        Box::new(write_skew::WriteSkew),
+        Box::new(watch::Watch),
+        Box::new(log::Log),
+        Box::new(sessions::Sessions),
+        Box::new(exactly_once::ExactlyOnce),
+        Box::new(membership::Membership),
+        Box::new(agreement::agreement()),
+        Box::new(availability::Availability),
+        Box::new(calls::echo()),
+        Box::new(calls::unordered_ids()),
+        Box::new(calls::broadcast()),
+        Box::new(calls::g_set()),
+        Box::new(calls::g_counter()),
+        Box::new(calls::pn_counter()),
+    ]
+}
+
+/// The workload of that name.
+pub fn find(name: &str) -> Option<Box<dyn Workload>> {
+    all().into_iter().find(|workload| workload.name() == name)
+}

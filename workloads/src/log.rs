@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use crate::client::ask;
+use crate::generator::{mix, unique};
 use crate::keys::{Distribution, Keys};
 use crate::workload::only_reads;
 use crate::{Client, Completion, Feature, Properties, Request, Rng, Step, Template, Workload};
@@ -31,12 +32,8 @@ const ASSIGNED_PARTITIONS: u64 = 2;
 const MOST_MESSAGES: u64 = 3;
 /// How many partitions a final poll reads.
 const READ_TOGETHER: usize = 8;
-/// The share of sends in the operations of a sending worker, in percent …
-const SEND_PERCENT: u64 = 45;
-/// … the share of transactions …
-const TRANSACTION_PERCENT: u64 = 20;
-/// … and the share of crashes. The rest are polls.
-const CRASH_PERCENT: u64 = 1;
+/// The mix of operations of sending workers in percent.
+const MIX: [(u64, &str); 4] = [(45, "send"), (20, "txn"), (1, "crash"), (34, "poll")];
 
 /// The workload `log`.
 #[derive(Debug, Clone, Copy)]
@@ -184,8 +181,7 @@ pub(crate) struct Consumer {
 
 impl Consumer {
     /// Fills the next offsets into an action.
-    pub(crate) fn resolve(&self, action: &Action) -> Action {
-        let mut action = action.clone();
+    pub(crate) fn resolve(&self, mut action: Action) -> Action {
         if let Action::Poll(positions) | Action::Transact(positions, _) = &mut action {
             positions.iter_mut().for_each(|(partition, next)| {
                 *next = self.next.get(partition).copied().unwrap_or_default();
@@ -233,11 +229,8 @@ impl Workload for Log {
 
     fn template(&self, seed: u64, worker: u32, workers: u32, i: u64) -> Template {
         let assigned_at = i - i % ASSIGNED_TEMPLATES;
-        let partitions = PARTITIONS.draw_different(
-            &mut Rng::of(seed, worker, assigned_at),
-            assigned_at,
-            ASSIGNED_PARTITIONS,
-        );
+        let rng = &mut Rng::of(seed, worker, assigned_at);
+        let partitions = PARTITIONS.draw_different(rng, assigned_at, ASSIGNED_PARTITIONS);
         let partitions = partitions.into_iter().map(|partition| PARTITIONS.name(partition));
         if i == assigned_at {
             return Action::Assign(partitions.collect()).into();
@@ -245,18 +238,17 @@ impl Workload for Log {
         let positions = partitions.map(|partition| (partition, 0)).collect();
         let mut rng = Rng::of(seed, worker, i);
         let message = |rng: &mut Rng, place: u64| {
-            let value = 1 + u64::from(worker) + (i * MOST_MESSAGES + place) * u64::from(workers);
-            let value = i64::try_from(value).expect("invariant: runs are short");
+            let value = unique(worker, workers, i * MOST_MESSAGES + place);
             Message { partition: PARTITIONS.name(PARTITIONS.draw(rng, i)), value }
         };
-        match rng.below(100) {
+        match mix(&mut rng, &MIX) {
             _ if only_reads(worker, workers) => Action::Poll(positions),
-            0..SEND_PERCENT => Action::Send(message(&mut rng, 0)),
-            n if n < SEND_PERCENT + TRANSACTION_PERCENT => {
+            "send" => Action::Send(message(&mut rng, 0)),
+            "txn" => {
                 let messages = 1 + rng.below(MOST_MESSAGES);
                 Action::Transact(positions, (0..messages).map(|place| message(&mut rng, place)).collect())
             }
-            n if n < SEND_PERCENT + TRANSACTION_PERCENT + CRASH_PERCENT => Action::Crash,
+            "crash" => Action::Crash,
             _ => Action::Poll(positions),
         }
         .into()
@@ -288,7 +280,7 @@ mod tests {
 
     /// Performs an action as a worker does.
     fn perform(store: &mut Store, consumer: &mut Consumer, action: &Action) -> Value {
-        let action = consumer.resolve(action);
+        let action = consumer.resolve(action.clone());
         let result = now(action.perform(store));
         consumer.learn(action.function(), &result.clone().map_or_else(|end| end, Completion::Ok));
         result.unwrap_or_default()

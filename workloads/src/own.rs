@@ -35,7 +35,7 @@ const LEAST_OPERATIONS: u64 = 10;
 /// Functions with a meaning for shakedown or for the client itself.
 const RESERVED: [&str; 3] = ["leader", "text", "txn"];
 /// Numbers an operation that belongs to no load, so that its unique number is not used by one.
-const OUTSIDE: u64 = 2_000_000_000;
+const OUTSIDE: Draw = Draw { seed: 0, worker: 0, workers: 1, i: 2_000_000_000 };
 
 /// A text that lives as long as the process, like the names of all other workloads. Equal texts are kept once.
 pub fn interned(text: &str) -> &'static str {
@@ -97,6 +97,12 @@ impl Operation {
     pub fn has_argument(&self) -> bool {
         !self.argument.is_absent()
     }
+
+    /// The request; `None` if its argument depends on an operation that the worker has not performed.
+    fn request(&self, key: Option<&str>, draw: Draw, last: &LastResults) -> Option<Request> {
+        let value = self.argument.value(draw, |name, part| last.get(name, key, part))?;
+        Some(Request::Own { function: self.function(), key: key.map(str::to_owned), value })
+    }
 }
 
 /// The program that decides what the results mean, with its arguments.
@@ -157,19 +163,10 @@ impl Definition {
     /// One request for each operation that needs no earlier one, on a key of the caller; the final operations come first. There are none
     /// without keys, because they would change the object that the clients use.
     pub fn requests_on(&self, key: &str) -> Vec<Request> {
-        let draw = Draw { seed: 0, worker: 0, workers: 1, i: OUTSIDE };
-        let request = |operation: &Operation| operation.request(Some(key), draw, &LastResults::default());
+        let request = |operation: &Operation| operation.request(Some(key), OUTSIDE, &LastResults::default());
         let (last, others): (Vec<&Operation>, Vec<&Operation>) =
             self.operations.iter().filter(|_| self.keys.is_some()).partition(|operation| operation.is_final);
         last.into_iter().chain(others).filter_map(request).collect()
-    }
-}
-
-impl Operation {
-    /// The request; `None` if its argument depends on an operation that the worker has not performed.
-    fn request(&self, key: Option<&str>, draw: Draw, last: &LastResults) -> Option<Request> {
-        let value = self.argument.value(draw, |name, part| last.get(name, key, part))?;
-        Some(Request::Own { function: self.function(), key: key.map(str::to_owned), value })
     }
 }
 
@@ -177,17 +174,13 @@ impl Operation {
 #[derive(Debug, Clone)]
 pub struct OwnTemplate {
     operation: Arc<Operation>,
-    key: Option<String>,
+    pub(crate) key: Option<String>,
     draw: Draw,
 }
 
 impl OwnTemplate {
-    pub(crate) fn key(&self) -> Option<&str> {
-        self.key.as_deref()
-    }
-
     pub(crate) fn request(&self, last: &LastResults) -> Option<Request> {
-        self.operation.request(self.key(), self.draw, last)
+        self.operation.request(self.key.as_deref(), self.draw, last)
     }
 }
 
@@ -247,10 +240,11 @@ impl Workload for OwnWorkload {
             Some(keys) => keys.used(used).map(Some).collect(),
             None => vec![None],
         };
-        let draw = Draw { seed: 0, worker: 0, workers: 1, i: OUTSIDE };
         let last = || self.operations.iter().filter(|operation| operation.is_final).cloned();
         let of_key = |key: Option<String>| {
-            last().map(move |operation| Template::Own(OwnTemplate { operation, key: key.clone(), draw }))
+            last().map(move |operation| {
+                Template::Own(OwnTemplate { operation, key: key.clone(), draw: OUTSIDE })
+            })
         };
         keys.into_iter().flat_map(of_key).collect()
     }

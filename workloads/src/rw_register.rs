@@ -43,18 +43,6 @@ enum Shape {
 /// The shapes of workers that write, in percent.
 const MIX: [(u64, Shape); 4] = [(25, Shape::View), (40, Shape::Modify), (30, Shape::Skew), (5, Shape::Blind)];
 
-impl Shape {
-    /// Whether the key at a position is read, and whether it is written.
-    fn of_key(self, place: usize) -> (bool, bool) {
-        match self {
-            Self::View => (true, false),
-            Self::Modify => (true, true),
-            Self::Skew => (true, place == 0),
-            Self::Blind => (false, true),
-        }
-    }
-}
-
 impl Workload for RwRegister {
     fn properties(&self) -> Properties {
         Properties {
@@ -91,17 +79,15 @@ fn steps(rng: &mut Rng, worker: u32, workers: u32, i: u64) -> Vec<Step> {
     let shape = if only_reads { Shape::View } else { mix(rng, &MIX) };
     let count = 1 + rng.below(MOST_KEYS);
     let keys = KEYS.draw(i, only_reads, |keys, i| keys.draw_different(rng, i, count));
-    let mut steps = Vec::new();
-    let written = keys.into_iter().enumerate().filter_map(|(place, key)| {
-        let (reads, writes) = shape.of_key(place);
-        if reads {
-            steps.push(Step::Read { key: key.clone() });
-        }
-        let value = unique(worker, workers, i * VALUES_EACH + place as u64);
-        writes.then_some(Step::Write { key, value })
-    });
-    let written: Vec<Step> = written.collect();
-    steps.extend(written);
+    let (read, written) = match shape {
+        Shape::View => (keys.len(), 0),
+        Shape::Modify => (keys.len(), keys.len()),
+        Shape::Skew => (keys.len(), 1),
+        Shape::Blind => (0, keys.len()),
+    };
+    let write = |(place, key)| Step::Write { key, value: unique(worker, workers, i * VALUES_EACH + place) };
+    let mut steps: Vec<Step> = keys[..read].iter().map(|key| Step::Read { key: key.clone() }).collect();
+    steps.extend((0..).zip(keys).take(written).map(write));
     steps
 }
 

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use history::{Event, EventKind, Nanos, Process};
+use history::{Event, EventKind};
 use serde_json::Value;
 
 use crate::log::{Action, Consumer};
@@ -101,7 +101,7 @@ impl Template {
                 vec![key]
             }
             Self::Log(action) => action.partitions(),
-            Self::Own(template) => template.key().into_iter().collect(),
+            Self::Own(template) => template.key.as_deref().into_iter().collect(),
         }
     }
 }
@@ -143,15 +143,6 @@ impl Invocation {
             Self::Request(request) => request.is_read(),
             Self::Update(_) | Self::Delivery(_) => false,
             Self::Log(action) => action.request().is_none_or(|request| request.is_read()),
-        }
-    }
-
-    /// The features that a target needs to answer it.
-    pub fn features(&self) -> Vec<Feature> {
-        match self {
-            Self::Request(request) => request.features(),
-            Self::Update(_) | Self::Delivery(_) => Update::FEATURES.to_vec(),
-            Self::Log(action) => action.request().map(|request| request.features()).unwrap_or_default(),
         }
     }
 
@@ -200,19 +191,8 @@ impl Invocation {
     }
 
     fn event(&self, kind: EventKind, value: Value, error: Option<String>) -> Event {
-        Event {
-            index: 0,
-            time: Nanos(0),
-            kind,
-            process: Process(0),
-            node: None,
-            f: self.function().to_owned(),
-            key: self.key().map(str::to_owned),
-            value,
-            intended: None,
-            is_final: false,
-            error,
-        }
+        let (f, key) = (self.function().to_owned(), self.key().map(str::to_owned));
+        Event { kind, f, key, value, error, ..Event::default() }
     }
 
     /// Performs it through the connection of a process.
@@ -242,16 +222,10 @@ pub struct Observed {
 const KEYS_REMEMBERED: usize = 256;
 
 /// A value for each of at least the last `KEYS` keys, in bounded memory.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Latest<T, const KEYS: usize = KEYS_REMEMBERED> {
     recent: BTreeMap<String, T>,
     earlier: BTreeMap<String, T>,
-}
-
-impl<T, const KEYS: usize> Default for Latest<T, KEYS> {
-    fn default() -> Self {
-        Self { recent: BTreeMap::new(), earlier: BTreeMap::new() }
-    }
 }
 
 impl<T, const KEYS: usize> Latest<T, KEYS> {
@@ -279,26 +253,22 @@ impl<T, const KEYS: usize> Latest<T, KEYS> {
 impl Observed {
     /// Completes a template with what was observed; `None` if it needs the result of an operation that the worker has not performed.
     pub fn resolve(&self, template: &Template) -> Option<Invocation> {
-        Some(match template {
-            Template::Known(invocation) => invocation.clone(),
-            Template::CasFromLastObserved { key, new } => {
-                let (key, new) = (key.clone(), *new);
-                Invocation::Request(match self.last.get(&key).copied() {
-                    Some(expected) => Request::Cas { key, expected, new },
-                    None => Request::Create { key, value: new },
-                })
-            }
+        Some(Invocation::Request(match template.clone() {
+            Template::Known(invocation) => return Some(invocation),
+            Template::Log(action) => return Some(Invocation::Log(self.consumer.resolve(action))),
+            Template::CasFromLastObserved { key, new } => match self.last.get(&key) {
+                Some(&expected) => Request::Cas { key, expected, new },
+                None => Request::Create { key, value: new },
+            },
             Template::WatchOn { key, is_final } => {
-                let after = self.revisions.get(key).copied().unwrap_or(0);
-                Invocation::Request(Request::Watch { key: key.clone(), after, is_final: *is_final })
+                Request::Watch { after: self.revisions.get(&key).copied().unwrap_or(0), key, is_final }
             }
-            Template::KeepWatching { key } => Invocation::Request(match self.revisions.get(key) {
-                Some(after) => Request::TakeChanges { key: key.clone(), after: *after },
-                None => Request::Scan { key: key.clone() },
-            }),
-            Template::Log(action) => Invocation::Log(self.consumer.resolve(action)),
-            Template::Own(template) => Invocation::Request(template.request(&self.own)?),
-        })
+            Template::KeepWatching { key } => match self.revisions.get(&key) {
+                Some(&after) => Request::TakeChanges { key, after },
+                None => Request::Scan { key },
+            },
+            Template::Own(template) => template.request(&self.own)?,
+        }))
     }
 
     /// Whether the last operation has to be repeated to get the rest of its result.

@@ -6,29 +6,7 @@ use checker::{
 };
 use history::{History, RunEvent};
 
-use crate::agreement::agreement;
-use crate::availability::Availability;
-use crate::bank::Bank;
-use crate::calls::{broadcast, echo, g_counter, g_set, pn_counter, unordered_ids};
-use crate::counter::Counter;
-use crate::exactly_once::ExactlyOnce;
 use crate::generator::reserve;
-use crate::lease::Lease;
-use crate::list_append::ListAppend;
-use crate::lock::Lock;
-use crate::log::Log;
-use crate::long_fork::LongFork;
-use crate::membership::Membership;
-use crate::message_queue::MessageQueue;
-use crate::mixed::mixed;
-use crate::queue::Queue;
-use crate::register::Register;
-use crate::rw_register::RwRegister;
-use crate::sessions::Sessions;
-use crate::set::Set;
-use crate::unique_ids::UniqueIds;
-use crate::watch::Watch;
-use crate::write_skew::WriteSkew;
 use crate::{Feature, Template};
 
 /// A run to be checked.
@@ -159,16 +137,6 @@ pub trait Workload: Send + Sync {
         spec.filter(|_| claim == Some(Claim::Linearizable) && checks.is_empty())
     }
 
-    /// The optional functions that a target with these features does not offer. The coverage does not require them.
-    fn unused(&self, offers: &[Feature]) -> Vec<&'static str> {
-        let optional = self.properties().optional;
-        let is_used = |used: &str| optional.iter().any(|(name, of)| *name == used && offers.contains(of));
-        let mut unused: Vec<&str> =
-            optional.iter().map(|(function, _)| *function).filter(|function| !is_used(function)).collect();
-        unused.dedup();
-        unused
-    }
-
     /// What a target with these features gets of a workload that can use several.
     fn fitted(&self, _offers: &[Feature]) -> Option<Box<dyn Workload>> {
         None
@@ -208,7 +176,9 @@ pub trait Workload: Send + Sync {
     /// # Errors
     /// Those of [`Self::check`].
     fn check_run(&self, run: &Run<'_>, budget: &Budget) -> Result<Vec<Finding>, CheckError> {
-        Ok([run.availability(budget)?, self.check(run.history, budget)?].concat())
+        let mut findings = run.availability(budget)?;
+        findings.append(&mut self.check(run.history, budget)?);
+        Ok(findings)
     }
 
     /// The same workload with checks for another claim, if it consists of several, for which that may be defined or not.
@@ -231,43 +201,16 @@ pub trait Workload: Send + Sync {
     }
 }
 
-/// Every workload, in the order of `list workloads`.
-pub fn all() -> Vec<Box<dyn Workload>> {
-    vec![
-        Box::new(mixed()),
-        Box::new(Register),
-        Box::new(Set),
-        Box::new(ListAppend),
-        Box::new(RwRegister),
-        Box::new(Bank),
-        Box::new(Counter),
-        Box::new(Queue),
-        Box::new(MessageQueue { is_ordered: false }),
-        Box::new(MessageQueue { is_ordered: true }),
-        Box::new(Lock),
-        Box::new(Lease),
-        Box::new(UniqueIds),
-        Box::new(LongFork),
-        Box::new(WriteSkew),
-        Box::new(Watch),
-        Box::new(Log),
-        Box::new(Sessions),
-        Box::new(ExactlyOnce),
-        Box::new(Membership),
-        Box::new(agreement()),
-        Box::new(Availability),
-        Box::new(echo()),
-        Box::new(unordered_ids()),
-        Box::new(broadcast()),
-        Box::new(g_set()),
-        Box::new(g_counter()),
-        Box::new(pn_counter()),
-    ]
-}
-
-/// The workload of that name.
-pub fn find(name: &str) -> Option<Box<dyn Workload>> {
-    all().into_iter().find(|workload| workload.name() == name)
+impl dyn Workload + '_ {
+    /// The optional functions that a target with these features does not offer. The coverage does not require them.
+    pub fn unused(&self, offers: &[Feature]) -> Vec<&'static str> {
+        let optional = self.properties().optional;
+        let is_used = |used: &str| optional.iter().any(|(name, of)| *name == used && offers.contains(of));
+        let mut unused: Vec<&str> =
+            optional.iter().map(|(function, _)| *function).filter(|function| !is_used(function)).collect();
+        unused.dedup();
+        unused
+    }
 }
 
 /// `full` for loads of 20 seconds and more, proportionally less for shorter ones, at least 1 unless nothing is required.
@@ -291,6 +234,7 @@ mod tests {
     use super::*;
     use crate::memory::{self, Defect};
     use crate::template::Observed;
+    use crate::{Invocation, Request, Update, all, find};
 
     const WORKERS: u32 = 9;
     const USED: u64 = 150;
@@ -320,9 +264,15 @@ mod tests {
                 let fitted = workload.fitted(offers);
                 let workload = fitted.as_deref().unwrap_or(&*workload);
                 let templates = templates(workload, 1).into_iter().chain(workload.final_templates(USED));
-                let invocation =
-                    |template| Observed::default().resolve(&template).unwrap().for_target(offers);
-                templates.flat_map(|template| invocation(template).features()).collect()
+                let features =
+                    |template| match Observed::default().resolve(&template).unwrap().for_target(offers) {
+                        Invocation::Request(request) => request.features(),
+                        Invocation::Update(_) | Invocation::Delivery(_) => Update::FEATURES.to_vec(),
+                        Invocation::Log(action) => {
+                            action.request().iter().flat_map(Request::features).collect()
+                        }
+                    };
+                templates.flat_map(features).collect()
             };
             let (name, needs) = (workload.name(), workload.needs());
             let optional: Vec<Feature> =
