@@ -73,33 +73,25 @@ mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
     use super::*;
-    use crate::Invocation;
+    use crate::memory::{request, requests, written};
 
-    /// The steps of the first templates of ten workers, with the number of each template.
-    fn transactions() -> impl Iterator<Item = (u64, Vec<Step>)> {
-        let all = (0..300).flat_map(|i| (0..10).map(move |worker| (worker, i)));
-        all.map(|(worker, i)| (i, steps(ListAppend.template(1, worker, 10, i))))
-    }
-
-    fn steps(template: Template) -> Vec<Step> {
-        match template {
-            Template::Known(Invocation::Request(Request::Transaction { steps, .. })) => steps,
-            other => panic!("no transaction: {other:?}"),
-        }
+    fn steps(request: Request) -> Vec<Step> {
+        let Request::Transaction { steps, .. } = request else { panic!("no transaction: {request:?}") };
+        steps
     }
 
     #[test]
     fn first_append_to_a_list_often_meets_another_one_and_every_list_is_read_in_the_end() {
         let mut appends: BTreeMap<String, Vec<u64>> = BTreeMap::new();
-        for (i, steps) in transactions() {
+        for (at, steps) in (0..).zip(requests(&ListAppend, 300).map(steps)) {
             let appended = steps.iter().filter(|step| matches!(step, Step::Append { .. }));
             for key in appended.map(Step::key).collect::<BTreeSet<_>>() {
-                appends.entry(key.to_owned()).or_default().push(i);
+                appends.entry(key.to_owned()).or_default().push(at / 10);
             }
         }
         let met = appends.values().filter(|times| times.get(1) == times.first()).count();
         assert!(met > 50, "{met} of {}", appends.len());
-        for read in ListAppend.final_templates(300).into_iter().flat_map(steps) {
+        for read in ListAppend.final_templates(300).into_iter().map(request).flat_map(steps) {
             appends.remove(read.key());
         }
         assert_eq!(appends, BTreeMap::new());
@@ -107,16 +99,7 @@ mod tests {
 
     #[test]
     fn elements_are_unique_and_some_transactions_append_twice_to_a_list() {
-        let (mut seen, mut twice) = (BTreeSet::new(), 0);
-        for (_, steps) in transactions() {
-            let mut keys = BTreeSet::new();
-            for step in steps {
-                if let Step::Append { key, element } = step {
-                    assert!(seen.insert(element), "{element} is appended twice");
-                    twice += u32::from(!keys.insert(key));
-                }
-            }
-        }
-        assert!(seen.len() > 1000 && twice > 50, "{} elements, {twice} times to the same list", seen.len());
+        let (elements, twice) = written(&ListAppend);
+        assert!(elements > 1000 && twice > 50, "{elements} elements, {twice} times to the same list");
     }
 }

@@ -13,7 +13,7 @@ use crate::client::Pending;
 use crate::log::Positions;
 use crate::message_queue::Delivery;
 use crate::template::Observed;
-use crate::{Call, Client, Completion, Feature, Guard, Request, Step, Template, Workload};
+use crate::{Call, Client, Completion, Feature, Guard, Invocation, Request, Step, Template, Workload};
 
 /// The defect of a store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -80,6 +80,16 @@ impl Data {
         step.recorded(held)
     }
 
+    /// Returns the new revision.
+    fn write(&mut self, key: String, value: i64) -> Value {
+        self.step(&Step::Write { key, value });
+        json!(self.revision)
+    }
+
+    fn swap(&mut self, guard: Guard, new: i64) -> Value {
+        json!(self.holds(&guard).then(|| self.write(guard.key, new)).is_some())
+    }
+
     fn list(&self, key: &str) -> &[Value] {
         self.keys.get(key).and_then(Value::as_array).map_or(&[], Vec::as_slice)
     }
@@ -112,85 +122,66 @@ impl Data {
     }
 
     fn answer(&mut self, request: &Request) -> Value {
-        let step = |step| vec![step];
-        let (guards, steps) = match request.clone() {
-            Request::Read { key } => (vec![], step(Step::Read { key })),
-            Request::Write { key, value }
-            | Request::Put { key, value }
-            | Request::Grant { key, seconds: value } => (vec![], step(Step::Write { key, value })),
-            Request::Cas { key, expected, new } => (
-                vec![Guard { key: key.clone(), expected: Some(expected) }],
-                step(Step::Write { key, value: new }),
-            ),
-            Request::Create { key, value } => {
-                (vec![Guard { key: key.clone(), expected: None }], step(Step::Write { key, value }))
+        match request.clone() {
+            Request::Read { key } => self.step(&Step::Read { key })[2].take(),
+            Request::Write { key, value } | Request::Grant { key, seconds: value } => {
+                done(self.write(key, value))
             }
-            Request::Delete { key } => {
-                self.keys.remove(&key);
-                return Value::Null;
-            }
+            Request::Put { key, value } => self.write(key, value),
+            Request::Cas { key, expected, new } => self.swap(Guard { key, expected: Some(expected) }, new),
+            Request::Create { key, value } => self.swap(Guard { key, expected: None }, value),
+            Request::Delete { key } => done(self.keys.remove(&key)),
             Request::Remove { key } if self.keys.contains_key(&key) => {
                 self.keys.remove(&key);
                 self.revision += 1;
                 self.changes.entry(key).or_default().push((self.revision, None));
-                return json!(self.revision);
+                json!(self.revision)
             }
-            Request::Remove { .. } => return json!(false),
-            Request::Renew { key, .. } => return json!(self.keys.get(&key).is_some_and(Value::is_i64)),
-            Request::Transaction { guards, steps } => (guards, steps),
-            Request::AppendOnce { key, element, .. }
-            | Request::Enqueue { key, value: element }
-            | Request::Publish { key, value: element }
-            | Request::Send { partition: key, value: element } => {
-                (vec![], step(Step::Append { key, element }))
+            Request::Remove { .. } => json!(false),
+            Request::Renew { key, .. } => json!(self.keys.get(&key).is_some_and(Value::is_i64)),
+            Request::Transaction { guards, .. } if !guards.iter().all(|guard| self.holds(guard)) => {
+                json!(false)
+            }
+            Request::Transaction { steps, .. } => steps.iter().map(|step| self.step(step)).collect(),
+            Request::AppendOnce { key, element, .. } => json!([self.step(&Step::Append { key, element })]),
+            Request::Enqueue { key, value } | Request::Publish { key, value } => {
+                done(self.step(&Step::Append { key, element: value }))
+            }
+            Request::Send { partition, value } => {
+                self.step(&Step::Append { key: partition.clone(), element: value });
+                json!(self.list(&partition).len() - 1)
             }
             Request::Deliver(Delivery { key, acknowledges: false }) => {
-                return self.list(&key).first().cloned().unwrap_or_default();
+                self.list(&key).first().cloned().unwrap_or_default()
             }
             Request::Dequeue { key } | Request::Deliver(Delivery { key, .. }) => {
                 let queue = self.keys.get_mut(&key).and_then(Value::as_array_mut);
                 let queue = queue.filter(|queue| !queue.is_empty());
-                return queue.map(|queue| queue.remove(0)).unwrap_or_default();
+                queue.map(|queue| queue.remove(0)).unwrap_or_default()
             }
-            Request::Poll { positions } => return self.poll(&positions),
-            Request::Call(call) => return self.call(&call),
-            Request::Add { element } => {
-                self.set.insert(element);
-                return Value::Null;
-            }
-            Request::ReadAll => return json!(self.set),
+            Request::Poll { positions } => self.poll(&positions),
+            Request::Call(call) => self.call(&call),
+            Request::Add { element } => done(self.set.insert(element)),
+            Request::ReadAll => json!(self.set),
             Request::Own { function, .. } => unreachable!("there is no workload with `{function}`"),
-            Request::Leader => return json!([1, "n1"]),
+            Request::Leader => json!([1, "n1"]),
             Request::Members => {
                 let all = ["n1", "n2", "n3"];
                 let members = if self.changes_of_members.is_multiple_of(2) { &all[..] } else { &all[..2] };
-                return json!([self.changes_of_members, members]);
+                json!([self.changes_of_members, members])
             }
-            Request::Scan { key } => return json!([self.revision, self.keys.get(&key)]),
+            Request::Scan { key } => json!([self.revision, self.keys.get(&key)]),
             Request::Watch { key, after, .. } | Request::TakeChanges { key, after } => {
                 let changes = self.changes.get(&key).into_iter().flatten();
-                return changes
-                    .filter(|(revision, _)| *revision > after)
-                    .map(|change| json!(change))
-                    .collect();
+                changes.filter(|(revision, _)| *revision > after).map(|change| json!(change)).collect()
             }
-        };
-        if !guards.iter().all(|guard| self.holds(guard)) {
-            return json!(false);
-        }
-        let done: Value = steps.iter().map(|step| self.step(step)).collect();
-        match request {
-            Request::Read { .. } => done[0][2].clone(),
-            Request::Write { .. }
-            | Request::Grant { .. }
-            | Request::Enqueue { .. }
-            | Request::Publish { .. } => Value::Null,
-            Request::Send { partition, .. } => json!(self.list(partition).len() - 1),
-            Request::Put { .. } => json!(self.revision),
-            Request::Cas { .. } | Request::Create { .. } => json!(true),
-            _ => done,
         }
     }
+}
+
+/// The answer to a request without a result.
+fn done<T>(_effect: T) -> Value {
+    Value::Null
 }
 
 impl Client for Store {
@@ -278,7 +269,10 @@ pub(crate) fn run(
     for (worker, template, is_final) in opening.chain(load).chain(end) {
         let (process, observed) = (&mut processes[worker as usize], &mut observed[worker as usize]);
         loop {
-            for event in perform(&mut store, observed, &template, offers) {
+            let invocation = observed.resolve(&template).unwrap().for_target(offers);
+            let completion = now(invocation.perform(&mut store));
+            observed.learn(&invocation, &completion);
+            for event in [invocation.invoked(), invocation.completed(&completion)] {
                 let (time, process_id, node) = (Nanos(index), Process(*process), Some(NodeId::numbered(1)));
                 let event = Event { index, time, process: process_id, node, is_final, ..event };
                 // A process whose operation has an unknown outcome is never used again.
@@ -294,15 +288,28 @@ pub(crate) fn run(
     pairing.finish(None)
 }
 
-/// The invocation and the completion of one operation.
-fn perform(
-    store: &mut Store,
-    observed: &mut Observed,
-    template: &Template,
-    offers: &[Feature],
-) -> [Event; 2] {
-    let invocation = observed.resolve(template).expect("it needs no earlier operation").for_target(offers);
-    let completion = now(invocation.perform(store));
-    observed.learn(&invocation, &completion);
-    [invocation.invoked(), invocation.completed(&completion)]
+/// The request of a worker that has observed nothing.
+pub(crate) fn request(template: Template) -> Request {
+    let Some(Invocation::Request(request)) = Observed::default().resolve(&template) else {
+        panic!("{template:?}")
+    };
+    request
+}
+
+/// The first requests of each of ten workers, in turns.
+pub(crate) fn requests(workload: &dyn Workload, each: u64) -> impl Iterator<Item = Request> {
+    (0..each).flat_map(move |i| (0..10).map(move |worker| request(workload.template(1, worker, 10, i))))
+}
+
+/// Asserts that transactions write unique values. Returns their number, and how many go to a key that their transaction has written.
+pub(crate) fn written(workload: &dyn Workload) -> (usize, u32) {
+    let (mut seen, mut twice) = (BTreeSet::new(), 0);
+    for request in requests(workload, 300) {
+        let mut keys = BTreeSet::new();
+        for step in request.argument().as_array().unwrap().iter().filter(|step| step[0] != "r") {
+            assert!(seen.insert(step[2].as_i64()), "{step} is not unique");
+            twice += u32::from(!keys.insert(step[1].to_string()));
+        }
+    }
+    (seen.len(), twice)
 }

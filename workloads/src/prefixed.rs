@@ -53,12 +53,11 @@ impl Client for Prefixed {
 
 #[cfg(test)]
 mod tests {
-    use std::pin::pin;
-    use std::task::{Context, Poll, Waker};
 
     use serde_json::json;
 
     use super::*;
+    use crate::memory::now;
     use crate::{Guard, Step};
 
     /// Answers with the request itself.
@@ -97,9 +96,7 @@ mod tests {
         ] {
             let mut client = Prefixed::new(Box::new(Echo), "run-".to_owned());
             assert_eq!(client.transcript(&request).sent.matches("\"run-k1\"").count(), keys, "{request:?}");
-            let mut context = Context::from_waker(Waker::noop());
-            let answered = pin!(client.invoke(&request)).poll(&mut context);
-            assert_eq!(answered, Poll::Ready(Completion::Ok(answer)), "{request:?}");
+            assert_eq!(now(client.invoke(&request)), Completion::Ok(answer), "{request:?}");
         }
     }
 }

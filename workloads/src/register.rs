@@ -93,23 +93,18 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::Invocation;
-
-    fn template(seed: u64, worker: u32, workers: u32, i: u64) -> Template {
-        Register.template(seed, worker, workers, i)
-    }
+    use crate::memory::{request, requests};
 
     #[test]
     fn every_node_has_a_worker_of_each_kind_when_there_are_three_times_as_many() {
-        let is_read =
-            |template| matches!(template, Template::Known(Invocation::Request(Request::Read { .. })));
-        let reads_only = |w: u32| (0..200).all(|i| is_read(template(1, w, 15, i)));
+        let is_read = |worker, workers, i| request(Register.template(1, worker, workers, i)).is_read();
+        let reads_only = |w: u32| (0..200).all(|i| is_read(w, 15, i));
         for node in 0..5 {
             assert!(!reads_only(node) && Register.follows_hints(node, 15));
             assert!(!reads_only(node + 5) && !Register.follows_hints(node + 5, 15));
             assert!(reads_only(node + 10) && Register.follows_hints(node + 10, 15));
         }
-        assert!((0..200).any(|i| !is_read(template(1, 0, 1, i))), "a lone worker writes");
+        assert!((0..200).any(|i| !is_read(0, 1, i)), "a lone worker writes");
         assert!(Register.follows_hints(0, 1) && Register.follows_hints(1, 2));
     }
 
@@ -117,22 +112,22 @@ mod tests {
     fn written_values_are_unique_except_on_keys_of_repeated_values() {
         let mut seen = BTreeSet::new();
         let few = 1..=5;
-        for (worker, i) in (0..10).flat_map(|worker| (0..600).map(move |i| (worker, i))) {
-            let template = template(1, worker, 10, i);
-            let is_repeated = template.keys()[0][1..].parse::<u64>().unwrap().is_multiple_of(REPEATED_EVERY);
-            match template {
-                Template::Known(Invocation::Request(Request::Read { .. })) => {}
-                Template::Known(Invocation::Request(Request::Delete { .. })) => assert!(is_repeated),
-                Template::Known(Invocation::Request(Request::Cas { expected, new, .. })) => {
-                    assert!(is_repeated && few.contains(&expected) && few.contains(&new));
+        for request in requests(&Register, 600) {
+            let is_repeated =
+                request.key().unwrap()[1..].parse::<u64>().unwrap().is_multiple_of(REPEATED_EVERY);
+            let fits = match request {
+                Request::Read { .. } => true,
+                Request::Delete { .. } => is_repeated,
+                Request::Cas { expected, new, .. } => {
+                    is_repeated && few.contains(&expected) && few.contains(&new)
                 }
-                Template::Known(Invocation::Request(Request::Write { value, .. }))
-                | Template::CasFromLastObserved { new: value, .. } => {
-                    let fits = if is_repeated { few.contains(&value) } else { seen.insert(value) };
-                    assert!(fits, "{value} is written twice, or to the wrong key");
+                Request::Write { value, .. } | Request::Create { value, .. } if is_repeated => {
+                    few.contains(&value)
                 }
-                other => panic!("a register is not asked for {other:?}"),
-            }
+                Request::Write { value, .. } | Request::Create { value, .. } => seen.insert(value),
+                _ => false,
+            };
+            assert!(fits, "{request:?}");
         }
         assert!(seen.len() > 800, "{}", seen.len());
     }

@@ -116,34 +116,15 @@ impl Workload for Repeated {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
 
     use checker::{Budget, CheckOutcome};
 
     use super::*;
-    use crate::Invocation;
     use crate::memory::{self, Defect};
 
     #[test]
     fn only_programs_of_maelstrom_write_a_key_twice_and_values_are_unique() {
-        let written_twice = |workload: &dyn Workload| {
-            let (mut seen, mut twice) = (BTreeSet::new(), 0);
-            for (worker, i) in (0..10).flat_map(|worker| (0..300).map(move |i| (worker, i))) {
-                let template = workload.template(1, worker, 10, i);
-                let Template::Known(Invocation::Request(Request::Transaction { steps, .. })) = template
-                else {
-                    panic!("no transaction: {template:?}")
-                };
-                let mut keys = BTreeSet::new();
-                for step in steps {
-                    if let Step::Write { key, value } = step {
-                        assert!(seen.insert(value), "{value} is written twice");
-                        twice += u32::from(!keys.insert(key));
-                    }
-                }
-            }
-            twice
-        };
+        let written_twice = |workload: &dyn Workload| memory::written(workload).1;
         assert_eq!(written_twice(&RwRegister), 0);
         assert!(RwRegister.fitted(&[Feature::Transactions]).is_none());
         assert!(written_twice(&*RwRegister.fitted(&[Feature::Messages]).unwrap()) > 300);

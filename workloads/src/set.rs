@@ -58,13 +58,11 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::Invocation;
+    use crate::memory::{request, requests};
 
     #[test]
     fn size_of_reads_grows_linearly_with_the_run() {
-        let is_read = |i: &u64| {
-            matches!(Set.template(1, 0, 1, *i), Template::Known(Invocation::Request(Request::ReadAll)))
-        };
+        let is_read = |i: &u64| request(Set.template(1, 0, 1, *i)) == Request::ReadAll;
         let read = |operations: u64| (0..operations).filter(is_read).sum::<u64>();
         let (short, long) = (read(5000), read(50_000));
         assert!((10 * short..25 * short).contains(&long), "{short} elements, and then {long}");
@@ -73,15 +71,8 @@ mod tests {
     #[test]
     fn elements_are_unique_over_all_workers() {
         let mut seen = BTreeSet::new();
-        for worker in 0..10 {
-            for i in 0..300 {
-                match Set.template(1, worker, 10, i) {
-                    Template::Known(Invocation::Request(Request::Add { element })) => {
-                        assert!(seen.insert(element), "{element} is added twice");
-                    }
-                    other => assert!(matches!(other, Template::Known(Invocation::Request(Request::ReadAll)))),
-                }
-            }
+        for request in requests(&Set, 300).filter(|request| *request != Request::ReadAll) {
+            assert!(matches!(request, Request::Add { element } if seen.insert(element)), "{request:?}");
         }
         assert!((2600..2900).contains(&seen.len()), "{} of 3000 are adds", seen.len());
     }
