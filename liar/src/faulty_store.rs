@@ -19,7 +19,7 @@ const PHANTOM: &str = "-1";
 
 #[derive(Debug)]
 pub(crate) struct FaultyStore {
-    store: Store,
+    pub(crate) store: Store,
     injection: Injection,
     rng: Pcg64Mcg,
     /// Whether the next suitable request produces the anomaly.
@@ -58,10 +58,6 @@ impl FaultyStore {
             sessions: 0,
             numbered: BTreeMap::new(),
         }
-    }
-
-    pub(crate) fn store(&self) -> &Store {
-        &self.store
     }
 
     pub(crate) fn execute(&mut self, transaction: &Transaction) -> Reply {
@@ -223,7 +219,7 @@ fn log(anomaly: Anomaly, request: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::{Guard, Step, StepResult, Value};
+    use crate::store::{Guard, Step, Value};
 
     fn put(key: &str, value: &str) -> Transaction {
         Step::Put { key: key.into(), value: value.into() }.into()
@@ -249,13 +245,8 @@ mod tests {
 
     /// The result of a read.
     fn value(reply: Reply) -> Value {
-        match reply {
-            Reply::Outcome(Outcome { results: Some(results), .. }) => match &results[..] {
-                [StepResult::Value(value)] => value.clone(),
-                other => panic!("no read: {other:?}"),
-            },
-            other => panic!("no result: {other:?}"),
-        }
+        let Reply::Outcome(outcome) = reply else { panic!("rejected") };
+        outcome.results.unwrap().remove(0)
     }
 
     fn matched(reply: &Reply) -> bool {

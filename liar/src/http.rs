@@ -18,7 +18,7 @@ use serde_json::json;
 use tokio::net::TcpListener;
 
 use crate::faulty_store::{FaultyStore, Reply};
-use crate::store::{Change, Guard, Outcome, Revision, Step, StepResult, Transaction, Value};
+use crate::store::{Change, Guard, Outcome, Revision, Step, Transaction, Value};
 
 type HttpResponse = Response<Full<Bytes>>;
 
@@ -48,7 +48,9 @@ async fn handle(
 fn route(store: &mut FaultyStore, method: &Method, uri: &Uri, body: &str) -> HttpResponse {
     if let Some(key) = uri.path().strip_prefix("/kv/") {
         return match *method {
-            Method::GET => get(store, key),
+            Method::GET => render(store.execute(&Step::Read { key: key.to_owned() }.into()), |outcome| {
+                read(store, key, outcome)
+            }),
             _ => put(store, key, parameter(uri, "expect"), body),
         };
     }
@@ -57,13 +59,13 @@ fn route(store: &mut FaultyStore, method: &Method, uri: &Uri, body: &str) -> Htt
             let prefix = parameter(uri, "prefix").unwrap_or_default();
             render(store.execute(&Step::List(prefix.to_owned()).into()), listing)
         }
-        "/sessions" => response(200, &json!({ "session": store.open_session() }).to_string()),
+        "/sessions" => response(200, json!({ "session": store.open_session() })),
         "/txn" => match serde_json::from_str(body) {
             Ok(transaction) => render(store.execute_once(write_number(uri), &transaction), transacted),
-            Err(error) => response(400, &error.to_string()),
+            Err(error) => response(400, error),
         },
         "/watch" => watch(store, uri),
-        "/status" | "/debug/hash" => response(200, &status(store)),
+        "/status" | "/debug/hash" => response(200, status(store)),
         "/members" => response(200, MEMBERS),
         _ => response(404, "no-such-path"),
     }
@@ -80,20 +82,16 @@ fn write_number(uri: &Uri) -> Option<(u64, u64)> {
     number("session").zip(number("sequence"))
 }
 
-fn get(store: &mut FaultyStore, key: &str) -> HttpResponse {
-    let Reply::Outcome(Outcome { revision, results }) =
-        store.execute(&Step::Read { key: key.to_owned() }.into())
-    else {
-        return rejected();
-    };
-    let mut response = match results.as_deref() {
-        Some([StepResult::Value(Value::Text(text))]) => response(200, text),
-        Some([StepResult::Value(Value::List(list))]) => response(200, &json!(list).to_string()),
+/// The response to a read.
+fn read(store: &FaultyStore, key: &str, outcome: &Outcome) -> HttpResponse {
+    let mut response = match outcome.results.as_deref() {
+        Some([Value::Text(text)]) => response(200, text),
+        Some([Value::List(list)]) => response(200, json!(list)),
         _ => response(404, "absent"),
     };
-    let changed = store.store().last_changed(key, revision);
+    let changed = store.store.last_changed(key, outcome.revision);
     let headers = response.headers_mut();
-    headers.insert("x-store-revision", revision.0.into());
+    headers.insert("x-store-revision", outcome.revision.0.into());
     changed.map(|changed| headers.insert("x-revision", changed.0.into()));
     response
 }
@@ -110,7 +108,7 @@ fn watch(store: &mut FaultyStore, uri: &Uri) -> HttpResponse {
     match (parameter(uri, "key"), from) {
         (Some(key), Some(from)) => {
             let changes = store.watch(key, Revision(from));
-            response(200, &changes.iter().map(event).collect::<String>())
+            response(200, changes.iter().map(event).collect::<String>())
         }
         _ => response(400, "name a key and a revision"),
     }
@@ -120,8 +118,8 @@ fn watch(store: &mut FaultyStore, uri: &Uri) -> HttpResponse {
 const MEMBERS: &str = r#"{"voters":["n1"],"outgoing":[],"learners":[],"index":0,"committed":true}"#;
 
 /// The status of a cluster with one node: it leads, and everything is committed and applied.
-fn status(store: &FaultyStore) -> String {
-    let revision = store.store().latest().0;
+fn status(store: &FaultyStore) -> serde_json::Value {
+    let revision = store.store.latest().0;
     json!({
         "role": "leader",
         "term": 1,
@@ -134,48 +132,43 @@ fn status(store: &FaultyStore) -> String {
         "damaged": false,
         "snapshot_index": 0,
     })
-    .to_string()
 }
 
-fn render(reply: Reply, body: fn(&Outcome) -> String) -> HttpResponse {
+fn render(reply: Reply, render: impl Fn(&Outcome) -> HttpResponse) -> HttpResponse {
     match reply {
-        Reply::Outcome(outcome) => response(200, &body(&outcome)),
-        Reply::Rejected => rejected(),
+        Reply::Outcome(outcome) => render(&outcome),
+        Reply::Rejected => response(409, "aborted"),
     }
 }
 
-fn rejected() -> HttpResponse {
-    response(409, "aborted")
-}
-
-fn response(status: u16, body: &str) -> HttpResponse {
-    let response = Response::builder().status(status).body(Full::new(body.to_owned().into()));
+fn response(status: u16, body: impl ToString) -> HttpResponse {
+    let response = Response::builder().status(status).body(Full::new(body.to_string().into()));
     response.expect("invariant: the status code is valid")
 }
 
 /// The response to a single write.
-fn written(outcome: &Outcome) -> String {
-    json!({ "matched": outcome.results.is_some(), "revision": outcome.revision.0 }).to_string()
+fn written(outcome: &Outcome) -> HttpResponse {
+    response(200, json!({ "matched": outcome.results.is_some(), "revision": outcome.revision.0 }))
 }
 
 /// The response to a transaction.
-fn transacted(outcome: &Outcome) -> String {
-    let result = |result: &StepResult| match result {
-        StepResult::Value(Value::Text(text)) => json!({ "value": text }),
-        StepResult::Value(Value::List(list)) => json!({ "list": list }),
-        StepResult::Value(Value::Absent) => json!({ "absent": true }),
-        StepResult::Entries(_) | StepResult::Written => json!({}),
+fn transacted(outcome: &Outcome) -> HttpResponse {
+    let result = |result: &Value| match result {
+        Value::Text(text) => json!({ "value": text }),
+        Value::List(list) => json!({ "list": list }),
+        Value::Absent => json!({ "absent": true }),
+        Value::Entries(_) | Value::Written => json!({}),
     };
     let results: serde_json::Value = outcome.results.iter().flatten().map(result).collect();
-    json!({ "matched": outcome.results.is_some(), "revision": outcome.revision.0, "results": results })
-        .to_string()
+    let matched = outcome.results.is_some();
+    response(200, json!({ "matched": matched, "revision": outcome.revision.0, "results": results }))
 }
 
 /// The response to a listing.
-fn listing(outcome: &Outcome) -> String {
+fn listing(outcome: &Outcome) -> HttpResponse {
     match outcome.results.as_deref() {
-        Some([StepResult::Entries(entries)]) => json!({ "entries": entries }).to_string(),
-        _ => json!({ "entries": [] }).to_string(),
+        Some([Value::Entries(entries)]) => response(200, json!({ "entries": entries })),
+        _ => response(200, json!({ "entries": [] })),
     }
 }
 

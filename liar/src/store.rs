@@ -90,18 +90,13 @@ pub(crate) struct Change {
     pub(crate) is_element: bool,
 }
 
-/// The value of a key.
+/// The result of a step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Value {
     Absent,
     Text(String),
     /// The appended elements.
     List(Vec<String>),
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum StepResult {
-    Value(Value),
     /// Keys and their texts.
     Entries(Vec<(String, String)>),
     Written,
@@ -112,7 +107,7 @@ pub(crate) struct Outcome {
     /// The revision that the transaction created, or, when it wrote nothing, the one that it read.
     pub(crate) revision: Revision,
     /// One result for each step; `None` when a guard did not hold.
-    pub(crate) results: Option<Vec<StepResult>>,
+    pub(crate) results: Option<Vec<Value>>,
 }
 
 #[derive(Debug, Default)]
@@ -125,13 +120,13 @@ pub(crate) struct Store {
 #[derive(Clone, Copy)]
 struct View {
     until: Revision,
-    /// The revision of its own writes.
+    /// The revision of its own writes; `until` if it has none.
     own: Revision,
 }
 
 impl View {
     fn until(until: Revision) -> Self {
-        Self { until, own: Revision::default() }
+        Self { until, own: until }
     }
 }
 
@@ -151,15 +146,13 @@ impl Store {
             view.own = self.latest;
         }
         let results = transaction.steps.iter().map(|step| self.step(step, view)).collect();
-        Outcome {
-            revision: if transaction.is_read_only() { until } else { view.own },
-            results: Some(results),
-        }
+        Outcome { revision: view.own, results: Some(results) }
     }
 
     /// Whether all guards of a transaction hold as of a revision.
     pub(crate) fn guards_hold(&self, transaction: &Transaction, until: Revision) -> bool {
-        transaction.guards.iter().all(|guard| self.holds(guard, View::until(until)))
+        let expected = |guard: &Guard| guard.expected.clone().map_or(Value::Absent, Value::Text);
+        transaction.guards.iter().all(|guard| self.value(&guard.key, View::until(until)) == expected(guard))
     }
 
     /// Removes the changes of a revision. Its number is not used again.
@@ -195,23 +188,15 @@ impl Store {
         }
     }
 
-    fn holds(&self, Guard { key, expected }: &Guard, view: View) -> bool {
-        match (self.value(key, view), expected) {
-            (Value::Absent, None) => true,
-            (Value::Text(text), Some(expected)) => text == *expected,
-            _ => false,
-        }
-    }
-
-    fn step(&mut self, step: &Step, view: View) -> StepResult {
+    fn step(&mut self, step: &Step, view: View) -> Value {
         match step {
-            Step::Read { key } => StepResult::Value(self.value(key, view)),
-            Step::List(prefix) => StepResult::Entries(self.list(prefix, view)),
+            Step::Read { key } => self.value(key, view),
+            Step::List(prefix) => Value::Entries(self.list(prefix, view)),
             Step::Put { key, value } | Step::Append { key, value } => {
                 let is_element = matches!(step, Step::Append { .. });
                 let change = Change { revision: view.own, value: value.clone(), is_element };
                 self.changes.entry(key.clone()).or_default().push(change);
-                StepResult::Written
+                Value::Written
             }
         }
     }
@@ -235,6 +220,6 @@ mod tests {
     fn transaction_reads_its_own_write() {
         let steps = vec![Step::Put { key: "k".into(), value: "1".into() }, Step::Read { key: "k".into() }];
         let outcome = Store::default().execute(&Transaction { guards: Vec::new(), steps }, Revision(0));
-        assert_eq!(outcome.results.unwrap()[1], StepResult::Value(Value::Text("1".into())));
+        assert_eq!(outcome.results.unwrap()[1], Value::Text("1".into()));
     }
 }
