@@ -50,17 +50,13 @@ pub(super) fn of_unremoved(spans: &Spans<'_>, poller: &mut Poller<'_>) -> Result
         }
         poller.spend(STEP)?;
         let pushed = span(&at).insert_end;
-        deadlines.push(earlier(at, below.first_to_leave(pushed), empty_removes.first_to_end(pushed)));
+        let below = below.first_to_leave(pushed).map(|below| (below.remove_end, Reason::ValuesBelow(*below)));
+        let empty = empty_removes.first_to_end(pushed).map(|empty| (empty.end, Reason::Empty(*empty)));
+        let first = below.into_iter().chain(empty).min_by_key(|(time, _)| *time);
+        let (time, reason) = first.unwrap_or((u64::MAX, Reason::None));
+        deadlines.push(Deadline { unremoved: at, time, reason });
     }
     Ok(deadlines)
-}
-
-fn earlier(unremoved: u32, below: Option<&Span>, empty: Option<&Interval>) -> Deadline {
-    let below = below.map(|below| (below.remove_end, Reason::ValuesBelow(*below)));
-    let empty = empty.map(|empty| (empty.end, Reason::Empty(*empty)));
-    let first = below.into_iter().chain(empty).min_by_key(|(time, _)| *time);
-    let (time, reason) = first.unwrap_or((u64::MAX, Reason::None));
-    Deadline { unremoved, time, reason }
 }
 
 /// The proof that more values must be popped by some time than pending removes have started. Spans are assigned
