@@ -1,11 +1,12 @@
 //! Explains anomalies of sets: one per kind, with the operations that prove the first case, and the names of
 //! the others.
 
-use history::{Operations, ValueId};
+use history::{Operations, Outcome, ValueId};
 
 use super::ledger::{Element, Ledger, Position};
 use super::order::Disorder;
 use crate::checks::inspection::Proof;
+use crate::linearizable::object::function;
 use crate::text::{Text, capitalized, grouped};
 use crate::{Affected, Anomaly};
 
@@ -41,7 +42,7 @@ type Elements<'a> = Vec<(ValueId, &'a Element)>;
 impl Explainer<'_> {
     fn lost(&self) -> Option<Anomaly> {
         let lost = self.affected(|element| element.gone.is_some());
-        let (name, element) = *lost.first()?;
+        let (name, element) = self.example(&lost)?;
         let ((_, gone), (_, known)) = (element.gone?, element.known?);
         let is_written =
             |(_, element): &(ValueId, &Element)| element.known.is_some_and(|(_, at)| self.is_add(at));
@@ -57,7 +58,7 @@ impl Explainer<'_> {
                 ),
             };
             let (damage, missed) =
-                (damage(text, what, &lost, "is lost", "are lost"), missed(text, name, known, gone));
+                (damage(text, what, &lost, name, "is lost", "are lost"), missed(text, name, known, gone));
             let seen = element.last_seen.map(|(_, seen)| seen);
             let proof: Vec<Position> = [known].into_iter().chain(seen).chain([gone]).collect();
             let proof = Proof::by(&proof, format!("{damage}. {missed}, and so do all later ones{last}"));
@@ -69,11 +70,11 @@ impl Explainer<'_> {
 
     fn stale(&self) -> Option<Anomaly> {
         let stale = self.affected(|element| element.missing.is_some() && element.gone.is_none());
-        let (name, element) = *stale.first()?;
+        let (name, element) = self.example(&stale)?;
         let ((_, missing), (_, seen), (_, known)) = (element.missing?, element.last_seen?, element.known?);
         let anomaly = self.anomaly("stale", &stale, |text| {
             let damage =
-                damage(text, "element", &stale, "was missing for a while", "were missing for a while");
+                damage(text, "element", &stale, name, "was missing for a while", "were missing for a while");
             let missed = missed(text, name, known, missing);
             let back = format!("{} read it at {}", capitalized(&text.who(seen)), text.ended(seen));
             Proof::by(&[known, seen, missing], format!("{damage}. {missed}. {back}"))
@@ -85,10 +86,10 @@ impl Explainer<'_> {
 
     fn duplicated(&self) -> Option<Anomaly> {
         let duplicated = self.affected(|element| element.duplicated.is_some());
-        let (_, element) = *duplicated.first()?;
+        let (name, element) = *duplicated.first()?;
         let (read, times) = element.duplicated?;
         let anomaly = self.anomaly("duplicated", &duplicated, |text| {
-            let damage = damage(text, "element", &duplicated, "is duplicated", "are duplicated");
+            let damage = damage(text, "element", &duplicated, name, "is duplicated", "are duplicated");
             let read_by = format!("{} read it {times} times in one set at", capitalized(&text.who(read)));
             Proof::by(&[read], format!("{damage}. {read_by} {}", text.ended(read)))
         });
@@ -97,7 +98,7 @@ impl Explainer<'_> {
 
     fn unexpected(&self) -> Option<Anomaly> {
         let unexpected = self.affected(|element| element.unexpected.is_some());
-        let (_, element) = *unexpected.first()?;
+        let (name, element) = *unexpected.first()?;
         let (_, seen) = element.unexpected?;
         let add = element.added.map(|(_, add)| add).or(element.failed);
         let anomaly = self.anomaly("unexpected", &unexpected, |text| {
@@ -110,7 +111,7 @@ impl Explainer<'_> {
             };
             let [one, many] =
                 ["was read although it was not there", "were read although they were not there"];
-            let damage = damage(text, "element", &unexpected, one, many);
+            let damage = damage(text, "element", &unexpected, name, one, many);
             let read = format!("{} read it at {}", capitalized(&text.who(seen)), text.ended(seen));
             let proof: Vec<Position> = add.into_iter().chain([seen]).collect();
             Proof::by(&proof, format!("{damage}. {reason}. {read}"))
@@ -151,8 +152,17 @@ impl Explainer<'_> {
         (self.ledger.names[id], &self.ledger.elements[id])
     }
 
+    /// The missing element with the most convincing proof: the first one that is known by its acknowledgement, or else
+    /// one that was acknowledged after a read.
+    fn example<'e>(&self, missing: &Elements<'e>) -> Option<(ValueId, &'e Element)> {
+        let is_acknowledged = |(_, at)| self.is_add(at) && self.text.operations.outcome(at) == Outcome::Ok;
+        let doubt =
+            |element: &Element| [element.known, element.added].map(|by| !by.is_some_and(is_acknowledged));
+        missing.iter().copied().min_by_key(|(_, element)| doubt(element))
+    }
+
     fn is_add(&self, at: Position) -> bool {
-        self.text.operations.get(at).f == "add"
+        function(self.text.operations, at) == "add"
     }
 
     fn affected(&self, is_affected: impl Fn(&Element) -> bool) -> Elements<'_> {
@@ -177,11 +187,11 @@ impl Explainer<'_> {
 }
 
 /// `element 7 is lost`, or `3 elements are lost, the first of them 7`.
-fn damage(text: Text<'_>, what: &str, affected: &Elements<'_>, one: &str, many: &str) -> String {
-    let first = text.show(affected[0].0);
-    match affected.len() {
-        1 => format!("{what} {first} {one}"),
-        number => format!("{} {what}s {many}, the first of them {first}", grouped(number as u64)),
+fn damage(text: Text<'_>, what: &str, all: &Elements<'_>, example: ValueId, one: &str, many: &str) -> String {
+    let which = if all[0].0 == example { "the first of them" } else { "among them" };
+    match all.len() {
+        1 => format!("{what} {} {one}", text.show(example)),
+        number => format!("{} {what}s {many}, {which} {}", grouped(number as u64), text.show(example)),
     }
 }
 
