@@ -22,10 +22,10 @@ mod timeline;
 pub use class::{Cycle, Order};
 pub use proof::{CycleReason, CycleStep, MicroOperation, TransactionCycle, Versions};
 
-pub(crate) use components::{Components, Graph, components};
+pub(crate) use components::{Graph, components};
 pub(crate) use cyclic_graph::{CyclicGraph, View};
 pub(crate) use edges::{Dependency, Edges, Fan, bits};
 pub(crate) use explain::{Explain, Link, MicroOp};
-pub(crate) use graph::{Dependencies, group};
+pub(crate) use graph::Dependencies;
 pub(crate) use search::{Step, short_cycle, shortest_path};
 pub(crate) use timeline::{Timeline, by_invocation};

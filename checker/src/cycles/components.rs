@@ -1,6 +1,7 @@
 //! Strongly connected components, after Pearce, *A Space-Efficient Algorithm for Finding Strongly Connected
 //! Components* (2016): one number per node, and no recursion.
 
+use crate::grouping::Groups;
 use crate::meter::{Limit, Poller};
 
 pub(crate) trait Graph {
@@ -21,101 +22,69 @@ struct Frame {
     is_root: bool,
 }
 
-/// Components of at least two nodes in reverse topological order.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Components {
-    pub(super) members: Vec<u32>,
-    ends: Vec<usize>,
-}
-
 /// The memory of the search per node, in bytes, when few nodes are open.
 pub(super) const BYTES_PER_NODE: usize = size_of::<u32>();
 
-impl Components {
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &[u32]> {
-        let starts = std::iter::once(0).chain(self.ends.iter().copied());
-        starts.zip(&self.ends).map(|(start, end)| &self.members[start..*end])
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.ends.is_empty()
-    }
-}
-
-/// Finds the components that contain cycles, in time linear in the number of edges. No edge may lead from a
-/// node to itself.
+/// Finds the components of at least two nodes, in reverse topological order and in time linear in the number of edges. No
+/// edge may lead from a node to itself.
 ///
 /// It starts with the last node: edges between transactions mostly lead forwards in time, so few nodes are open
 /// at once.
-pub(crate) fn components(graph: &impl Graph, poller: &mut Poller) -> Result<Components, Limit> {
-    let mut search =
-        Search { order: vec![0; graph.nodes()], next: 1, waiting: Vec::new(), found: Components::default() };
-    let mut frames: Vec<Frame> = Vec::new();
+pub(crate) fn components(graph: &impl Graph, poller: &mut Poller) -> Result<Groups<u32>, Limit> {
+    // 0 for unvisited nodes; then the earliest node known to be reachable; finally `DONE`.
+    let mut order = vec![0_u32; graph.nodes()];
+    let mut visited = 0;
+    let mut visit = |node: u32, order: &mut [u32]| {
+        visited += 1;
+        order[node as usize] = visited;
+        Frame { node, cursor: 0, is_root: true }
+    };
+    // Nodes of incomplete components.
+    let mut waiting: Vec<u32> = Vec::new();
+    let (mut frames, mut found) = (Vec::new(), Groups::empty());
     for root in (0..graph.nodes() as u32).rev() {
-        if search.order[root as usize] == 0 {
-            frames.push(search.visit(root));
+        if order[root as usize] == 0 {
+            frames.push(visit(root, &mut order));
         }
         while let Some(frame) = frames.last_mut() {
-            let Some(head) = graph.next(frame.node, &mut frame.cursor) else {
-                let Frame { node, is_root, .. } = *frame;
-                frames.pop();
-                search.leave(node, is_root);
-                if let Some(before) = frames.last_mut() {
-                    search.look(before, node);
+            match graph.next(frame.node, &mut frame.cursor) {
+                Some(head) if order[head as usize] == 0 => frames.push(visit(head, &mut order)),
+                Some(head) => frame.reach(head, &mut order),
+                None => {
+                    let node = frame.node;
+                    frame.leave(&mut order, &mut waiting, &mut found);
+                    frames.pop();
+                    if let Some(before) = frames.last_mut() {
+                        before.reach(node, &mut order);
+                    }
+                    poller.spend(1)?;
                 }
-                poller.spend(1)?;
-                continue;
-            };
-            if search.order[head as usize] == 0 {
-                frames.push(search.visit(head));
-            } else {
-                search.look(frame, head);
             }
         }
     }
-    Ok(search.found)
+    Ok(found)
 }
 
-struct Search {
-    /// 0 for unvisited nodes; then the earliest node known to be reachable; finally [`DONE`].
-    order: Vec<u32>,
-    next: u32,
-    /// Nodes of incomplete components.
-    waiting: Vec<u32>,
-    found: Components,
-}
-
-impl Search {
-    fn visit(&mut self, node: u32) -> Frame {
-        self.order[node as usize] = self.next;
-        self.next += 1;
-        Frame { node, cursor: 0, is_root: true }
-    }
-
+impl Frame {
     /// Updates the earliest reachable node from the head of an edge.
-    fn look(&mut self, frame: &mut Frame, head: u32) {
-        let reached = self.order[head as usize];
-        if reached < self.order[frame.node as usize] {
-            self.order[frame.node as usize] = reached;
-            frame.is_root = false;
+    fn reach(&mut self, head: u32, order: &mut [u32]) {
+        if order[head as usize] < order[self.node as usize] {
+            order[self.node as usize] = order[head as usize];
+            self.is_root = false;
         }
     }
 
-    fn leave(&mut self, node: u32, is_root: bool) {
-        let order = self.order[node as usize];
-        if !is_root {
-            self.waiting.push(node);
-            return;
+    /// A root completes its component; other nodes wait for that.
+    fn leave(&self, order: &mut [u32], waiting: &mut Vec<u32>, found: &mut Groups<u32>) {
+        if !self.is_root {
+            return waiting.push(self.node);
         }
-        let inner =
-            self.waiting.iter().rev().take_while(|other| self.order[**other as usize] >= order).count();
-        self.order[node as usize] = DONE;
+        let own = std::mem::replace(&mut order[self.node as usize], DONE);
+        let inner = waiting.iter().rev().take_while(|other| order[**other as usize] >= own).count();
         if inner > 0 {
-            let first = self.waiting.len() - inner;
-            self.found.members.push(node);
-            self.waiting[first..].iter().for_each(|other| self.order[*other as usize] = DONE);
-            self.found.members.extend(self.waiting.drain(first..));
-            self.found.ends.push(self.found.members.len());
+            let first = waiting.len() - inner;
+            waiting[first..].iter().for_each(|other| order[*other as usize] = DONE);
+            found.push([self.node].into_iter().chain(waiting.drain(first..)));
         }
     }
 }
@@ -133,7 +102,7 @@ mod tests {
 
     impl Small {
         fn has_edge(&self, from: u32, to: u32) -> bool {
-            from != to && self.0 & 1 << (from * NODES + to) != 0
+            self.0 & 1 << (from * NODES + to) != 0
         }
 
         /// Whether a path exists, by trying paths of increasing length.
@@ -159,7 +128,8 @@ mod tests {
     #[test]
     fn components_of_all_graphs_with_four_nodes_are_correct() {
         let meter = Meter::start(&Budget::default());
-        for edges in 0..1 << (NODES * NODES) {
+        // The bits of the diagonal would be edges from a node to itself.
+        for edges in (0..1 << (NODES * NODES)).filter(|edges| edges & 0x8421 == 0) {
             let graph = Small(edges);
             let found = components(&graph, &mut Poller::new(&meter)).unwrap();
             for (a, b) in (0..NODES).flat_map(|a| (0..a).map(move |b| (a, b))) {

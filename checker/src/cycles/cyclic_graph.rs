@@ -1,8 +1,9 @@
 //! The subgraph of strongly connected components, and views of it with only some dependencies.
 
-use super::components::{BYTES_PER_NODE, Components, Graph, components};
+use super::components::{BYTES_PER_NODE, Graph, components};
 use super::edges::{Arrow, Dependency, bits};
-use super::graph::{Dependencies, group};
+use super::graph::Dependencies;
+use crate::grouping::Groups;
 use crate::meter::{Limit, Meter, Poller};
 
 /// The approximate memory per node of the subgraph and the search in it, in bytes.
@@ -15,8 +16,9 @@ const OUTSIDE: u32 = u32::MAX;
 pub(crate) struct CyclicGraph {
     /// The nodes in the whole graph.
     names: Vec<u32>,
-    starts: Vec<u32>,
-    arrows: Vec<Arrow>,
+    arrows: Groups<Arrow>,
+    /// The number of transactions, which are the first nodes of the whole graph.
+    transactions: u32,
     /// Accounts for the memory of the subgraph.
     _meter: Meter,
 }
@@ -26,41 +28,24 @@ impl CyclicGraph {
     pub(crate) fn of(graph: &Dependencies, meter: &Meter) -> Result<Option<Self>, Limit> {
         let searching = meter.holding((graph.nodes() * BYTES_PER_NODE) as u64)?;
         let found = components(graph, &mut Poller::new(&searching))?;
-        if found.is_empty() {
+        if found.all.is_empty() {
             return Ok(None);
         }
-        let meter = meter.holding((found.members.len() * BYTES_PER_MEMBER) as u64)?;
-        Ok(Some(Self::new(graph, found, meter)))
-    }
-
-    fn new(graph: &Dependencies, components: Components, meter: Meter) -> Self {
+        let meter = meter.holding((found.all.len() * BYTES_PER_MEMBER) as u64)?;
         let mut places = vec![OUTSIDE; graph.nodes()];
-        let mut component_of = vec![0_u32; components.members.len()];
-        let mut place = 0;
-        for (number, component) in components.iter().enumerate() {
-            for node in component {
-                places[*node as usize] = place;
-                component_of[place as usize] = number as u32;
-                place += 1;
-            }
-        }
-        let mut edges = Vec::new();
-        for (tail, node) in components.members.iter().enumerate() {
-            let mut cursor = 0;
-            while let Some(arrow) = graph.next_arrow(*node, &mut cursor) {
+        (0..).zip(&found.all).for_each(|(place, node)| places[*node as usize] = place);
+        let mut arrows = Groups::empty();
+        for (number, component) in found.iter().enumerate() {
+            let inside = |arrow: Arrow| {
                 let head = places[arrow.node() as usize];
-                if head != OUTSIDE && component_of[head as usize] == component_of[tail] {
-                    edges.push((tail as u32, Arrow::new(arrow.dependency(), head)));
-                }
+                found.range(number).contains(&(head as usize)).then(|| Arrow::new(arrow.dependency(), head))
+            };
+            for node in component {
+                let mut cursor = 0;
+                arrows.push(std::iter::from_fn(|| graph.next_arrow(*node, &mut cursor)).filter_map(inside));
             }
         }
-        let (starts, arrows) = group(components.members.len(), edges.iter().copied());
-        Self { names: components.members, starts, arrows, _meter: meter }
-    }
-
-    /// The node in the whole graph.
-    fn name(&self, place: u32) -> u32 {
-        self.names[place as usize]
+        Ok(Some(Self { names: found.all, arrows, transactions: graph.transactions, _meter: meter }))
     }
 
     /// A view with the edges of the `counted` dependencies only, one bit each. With `apart`, no dependency of
@@ -83,14 +68,14 @@ pub(crate) struct View<'a> {
 }
 
 impl View<'_> {
-    /// The number of states.
-    pub(crate) fn len(&self) -> u32 {
-        self.nodes() as u32
+    /// Whether a state is that of a transaction.
+    pub(crate) fn is_transaction(&self, state: u32) -> bool {
+        self.name(state) < self.cyclic_graph.transactions
     }
 
     /// The node in the whole graph.
     pub(crate) fn name(&self, state: u32) -> u32 {
-        self.cyclic_graph.name(self.place(state).0)
+        self.cyclic_graph.names[self.place(state).0 as usize]
     }
 
     /// The node in the subgraph, and whether a dependency of the first set led there.
@@ -114,10 +99,7 @@ impl View<'_> {
     fn next_arrow(&self, state: u32, cursor: &mut u32) -> Option<(Dependency, u32)> {
         let (place, is_bound) = self.place(state);
         let [first, second] = self.apart.unwrap_or_default();
-        let (start, end) =
-            (self.cyclic_graph.starts[place as usize], self.cyclic_graph.starts[place as usize + 1]);
-        while start + *cursor < end {
-            let arrow = self.cyclic_graph.arrows[(start + *cursor) as usize];
+        for arrow in &self.cyclic_graph.arrows[place as usize][*cursor as usize..] {
             *cursor += 1;
             let dependency = arrow.dependency();
             let bit = bits(&[dependency]);

@@ -10,6 +10,7 @@ use rustc_hash::FxHashMap;
 use super::components::Graph;
 use super::edges::{Arrow, Dependency, Edges, MAX_NODES};
 use super::timeline::Timeline;
+use crate::grouping::Groups;
 use crate::meter::{Limit, Meter};
 
 /// No transaction.
@@ -17,12 +18,11 @@ const NONE: u32 = u32::MAX;
 
 /// The nodes are the transactions, the junctions and the moments, in this order.
 pub(crate) struct Dependencies<'a> {
-    transactions: u32,
+    pub(super) transactions: u32,
     /// The node of the first moment.
     moments: u32,
-    /// The start of the edges of each transaction and junction, and the end of the last.
-    starts: Vec<u32>,
-    arrows: Vec<Arrow>,
+    /// The edges of each transaction and junction.
+    arrows: Groups<Arrow>,
     /// The next transaction of the same process, or [`NONE`].
     next_of_process: Vec<u32>,
     /// The first transaction that was invoked after this one was acknowledged.
@@ -37,26 +37,16 @@ impl<'a> Dependencies<'a> {
         }
         let of_edges = edges.all.len() * size_of::<Arrow>() + moments * size_of::<u32>();
         meter.hold((of_edges + transactions * size_of::<u32>()) as u64)?;
-        let (starts, arrows) = group(moments, edges.all.iter().copied());
+        let arrows = Groups::new(moments, edges.all.iter().copied());
         drop(edges);
-        Ok(Self {
-            transactions: transactions as u32,
-            moments: moments as u32,
-            starts,
-            arrows,
-            next_of_process: next_of_process(timeline),
-            next_in_time: timeline.next_in_time(),
-        })
-    }
-
-    pub(super) fn is_transaction(&self, node: u32) -> bool {
-        node < self.transactions
+        let (transactions, moments) = (transactions as u32, moments as u32);
+        let (next_of_process, next_in_time) = (next_of_process(timeline), timeline.next_in_time());
+        Ok(Self { transactions, moments, arrows, next_of_process, next_in_time })
     }
 
     /// The edges of a transaction or a junction, without process and real-time order.
     pub(crate) fn arrows(&self, node: u32) -> &[Arrow] {
-        let [start, end] = [0, 1].map(|more| self.starts[node as usize + more] as usize);
-        &self.arrows[start..end]
+        &self.arrows[node as usize]
     }
 
     /// The next transaction of the same process.
@@ -94,30 +84,6 @@ impl Graph for Dependencies<'_> {
     fn next(&self, node: u32, cursor: &mut u32) -> Option<u32> {
         self.next_arrow(node, cursor).map(Arrow::node)
     }
-}
-
-/// Sorts things by their groups, with a counting sort that keeps their order. Returns the start of every group, and the
-/// end of the last.
-pub(crate) fn group<T: Copy>(
-    groups: usize,
-    things: impl DoubleEndedIterator<Item = (u32, T)> + Clone,
-) -> (Vec<u32>, Vec<T>) {
-    let mut starts = vec![0_u32; groups + 1];
-    things.clone().for_each(|(group, _)| starts[group as usize] += 1);
-    let mut sum = 0;
-    for start in &mut starts {
-        sum += *start;
-        *start = sum;
-    }
-    let Some((_, any)) = things.clone().next() else { return (starts, Vec::new()) };
-    let mut grouped = vec![any; sum as usize];
-    // Runs backwards, so that each end becomes the start of its group.
-    for (group, thing) in things.rev() {
-        let start = &mut starts[group as usize];
-        *start -= 1;
-        grouped[*start as usize] = thing;
-    }
-    (starts, grouped)
 }
 
 /// For every transaction the next one of its process that did not fail.

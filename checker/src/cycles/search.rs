@@ -2,13 +2,14 @@
 
 use std::collections::VecDeque;
 use std::hash::Hash;
+use std::iter::{Rev, successors};
+use std::vec::IntoIter;
 
 use rustc_hash::FxHashMap;
 
 use super::components::components;
 use super::cyclic_graph::View;
 use super::edges::Dependency;
-use super::graph::Dependencies;
 use crate::meter::{Limit, Poller};
 
 /// The maximum number of transactions from which shorter cycles are searched.
@@ -38,51 +39,34 @@ pub(crate) fn shortest_path<N: Copy + Eq + Hash, E: Copy, I: Iterator<Item = (E,
             });
         }
     }
-    let (mut node, last) = reached_by[&to];
-    let mut path = vec![last];
-    while node != from {
-        let (before, edge) = reached_by[&node];
-        path.push(edge);
-        node = before;
-    }
-    path.reverse();
-    Some(path)
+    Some(path(&reached_by, from, to).map(|(_, edge)| edge).collect())
 }
 
-/// A short cycle, if there is one.
-pub(crate) fn short_cycle(
-    graph: &Dependencies,
-    view: &View,
-    poller: &mut Poller,
-) -> Result<Option<Vec<Step>>, Limit> {
+/// The nodes and edges of a path, given the node and the edge by which a search reached each node.
+fn path<N: Copy + Eq + Hash, E: Copy>(by: &FxHashMap<N, (N, E)>, from: N, to: N) -> Rev<IntoIter<(N, E)>> {
+    let backwards = successors(Some(by[&to]), |(node, _)| (*node != from).then(|| by[node]));
+    Vec::from_iter(backwards).into_iter().rev()
+}
+
+/// A short cycle, if there is one: the shortest one through some transactions of the smallest component.
+pub(crate) fn short_cycle(view: &View, poller: &mut Poller) -> Result<Option<Vec<Step>>, Limit> {
     let components = components(view, poller)?;
-    let smallest = components.iter().min_by_key(|component| component.len());
-    smallest.map(|component| shortest(graph, view, component, poller)).transpose()
-}
-
-/// A short cycle in a component: the shortest one through some of its transactions.
-fn shortest(
-    graph: &Dependencies,
-    view: &View,
-    component: &[u32],
-    poller: &mut Poller,
-) -> Result<Vec<Step>, Limit> {
-    let mut members = component.to_vec();
+    let Some(smallest) = components.iter().min_by_key(|component| component.len()) else { return Ok(None) };
+    let mut members = smallest.to_vec();
     members.sort_unstable();
-    let is_root = |state: &&u32| graph.is_transaction(view.name(**state));
-    let roots: Vec<u32> = members.iter().filter(is_root).copied().collect();
+    let roots: Vec<u32> = members.iter().copied().filter(|state| view.is_transaction(*state)).collect();
     let mut search = Search { view, members: &members, seen: FxHashMap::default(), visited: 0 };
     let mut best: Option<Vec<Step>> = None;
     for root in roots.iter().step_by(roots.len().div_ceil(MAX_ROOTS).max(1)) {
         if best.is_some() && search.visited > MAX_VISITED {
             break;
         }
-        let limit = best.as_ref().map_or(usize::MAX, Vec::len);
-        if let Some(end) = search.around(*root, limit, poller)? {
-            best = Some(search.path(graph, *root, end));
+        if let Some(end) = search.around(*root, best.as_ref().map_or(usize::MAX, Vec::len), poller)? {
+            let steps = path(&search.seen, *root, end).filter(|(_, why)| *why != Dependency::Junction);
+            best = Some(steps.map(|(state, why)| (view.name(state), why)).collect());
         }
     }
-    Ok(best.expect("invariant: a strongly connected component has a cycle through each of its transactions"))
+    Ok(Some(best.expect("invariant: a component has a cycle through each of its transactions")))
 }
 
 struct Search<'a> {
@@ -127,24 +111,5 @@ impl Search<'_> {
             reached.push((head, (state, dependency)));
             self.visited += 1;
         }
-    }
-
-    /// The path that was found, without nodes that are not transactions.
-    fn path(&self, graph: &Dependencies, root: u32, end: u32) -> Vec<Step> {
-        let mut steps = Vec::new();
-        let mut state = end;
-        loop {
-            let (before, dependency) = self.seen[&state];
-            if dependency != Dependency::Junction {
-                steps.push((self.view.name(before), dependency));
-            }
-            state = before;
-            if state == root {
-                break;
-            }
-        }
-        steps.reverse();
-        debug_assert!(steps.iter().all(|(node, _)| graph.is_transaction(*node)));
-        steps
     }
 }

@@ -83,7 +83,7 @@ pub(super) fn of_transactions(
     let Some(cyclic_graph) = CyclicGraph::of(&graph, &meter)? else { return Ok(()) };
     let mut poller = Poller::new(&meter);
     for counted in COUNTED {
-        if let Some(steps) = short_cycle(&graph, &cyclic_graph.view(counted, Some(APART)), &mut poller)? {
+        if let Some(steps) = short_cycle(&cyclic_graph.view(counted, Some(APART)), &mut poller)? {
             let has_polled = steps.iter().any(|(_, why)| POLLED.contains(why));
             let cycle = if has_polled { Cycle::G1c } else { Cycle::G0 };
             let order = steps.iter().map(|(_, why)| why.order()).max().unwrap_or(Order::Data);

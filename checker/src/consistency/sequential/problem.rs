@@ -1,9 +1,9 @@
 //! The operations of every process as calls of an object, in order.
 
 use history::{NameId, Operations, Outcome};
-use rustc_hash::FxHashMap;
 
 use crate::CheckError;
+use crate::grouping::Keyed;
 use crate::linearizable::numbers::{Numbered, NumberedCall};
 use crate::model::Effect;
 
@@ -35,27 +35,16 @@ pub(super) struct Problem<'a> {
 
 impl<'a> Problem<'a> {
     pub(super) fn read(object: &'a dyn Numbered, operations: &'a Operations) -> Result<Self, CheckError> {
-        let mut problem = Self { object, operations, sessions: Vec::new(), keys: Vec::new() };
-        let mut keys: FxHashMap<NameId, u32> = FxHashMap::default();
-        let mut processes = FxHashMap::default();
+        let (mut sessions, mut keys) = (Keyed::<_, Vec<Item>>::new(), Keyed::<NameId>::new());
         for at in 0..operations.len() {
             let Some(call) = object.call(operations, at)? else { continue };
-            let name = operations.key(at);
-            let key = *keys.entry(name).or_insert_with(|| {
-                problem.keys.push(name);
-                problem.keys.len() as u32 - 1
-            });
-            let session = *processes.entry(operations.process(at)).or_insert_with(|| {
-                problem.sessions.push(Vec::new());
-                problem.sessions.len() - 1
-            });
-            let is_pure = object.effect(call.op) == Effect::Pure;
-            problem.sessions[session].push(Item { call, key, is_pure });
+            let (key, is_pure) = (keys.number(operations.key(at)), object.effect(call.op) == Effect::Pure);
+            sessions.entry(operations.process(at)).push(Item { call, key, is_pure });
             if operations.outcome(at) == Outcome::Info {
-                processes.remove(&operations.process(at));
+                sessions.numbers.remove(&operations.process(at));
             }
         }
-        Ok(problem)
+        Ok(Self { object, operations, sessions: sessions.values, keys: keys.keys })
     }
 
     /// All operations, process by process.

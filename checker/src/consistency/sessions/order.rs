@@ -3,7 +3,7 @@
 //!
 //! The known order and the claims are edges of one graph. An order exists exactly when no cycle contains two
 //! different values, because all values of a cycle would have to be equally old. Cycles are found as strongly
-//! connected [`components`], in linear time.
+//! connected [components](cycles::components), in linear time.
 //!
 //! The real-time order would need a quadratic number of pairs. Instead, every key has *moments*, one for each
 //! time at which a write became known. There are edges from a write to the moment at which it was known, from
@@ -11,7 +11,8 @@
 
 use super::rules::{Claims, Source};
 use super::trace::{Trace, WriteId};
-use crate::cycles::{Components, Graph, components, shortest_path};
+use crate::cycles::{self, Graph, shortest_path};
+use crate::grouping::Groups;
 use crate::meter::{Limit, Meter, Poller};
 use crate::sorting::{sort_by_key, sort_by_number};
 
@@ -43,14 +44,13 @@ pub(super) struct Cycle {
 }
 
 /// The graph and its components.
-#[derive(Debug, Default)]
 pub(super) struct Order {
     pub claims: Claims,
     writes: usize,
     edges: Vec<Edge>,
     /// The start of the edges of each node.
     starts: Vec<u32>,
-    cyclic: Components,
+    cyclic: Groups<Node>,
     /// The component of each node, or [`ALONE`].
     components: Vec<u32>,
 }
@@ -72,14 +72,16 @@ impl Graph for Order {
 
 impl Order {
     pub(super) fn new(trace: &Trace, claims: Claims, meter: &mut Meter) -> Result<Self, Limit> {
-        let mut graph = Self { claims, writes: trace.writes.len(), ..Self::default() };
+        let (edges, starts, components) = Default::default();
+        let mut graph =
+            Self { claims, writes: trace.writes.len(), edges, starts, cyclic: Groups::empty(), components };
         graph.add_claims();
         graph.check(meter)?;
         let nodes = graph.add_known_order(trace) as usize;
         graph.check(meter)?;
         graph.index(nodes);
         graph.check(meter)?;
-        graph.cyclic = components(&graph, &mut Poller::new(meter))?;
+        graph.cyclic = cycles::components(&graph, &mut Poller::new(meter))?;
         graph.components = vec![ALONE; nodes];
         for (number, component) in (0..).zip(graph.cyclic.iter()) {
             component.iter().for_each(|node| graph.components[*node as usize] = number);

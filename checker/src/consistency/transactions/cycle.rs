@@ -9,7 +9,7 @@ use crate::cycles::Dependency::{
     Process, Realtime, Rw, RwProcess, RwRealtime, Wr, Ww, WwAtomic, WwCausal, WwProcess, WwRealtime,
     WwUnknown, WwUnseen,
 };
-use crate::cycles::{Cycle, CyclicGraph, Dependencies, Order, Step, bits, short_cycle};
+use crate::cycles::{Cycle, CyclicGraph, Order, Step, bits, short_cycle};
 use crate::meter::{Limit, Poller};
 
 /// Data dependencies of stores that lose no update.
@@ -57,7 +57,7 @@ const RULES: [Rule; 10] = [
 /// are skipped. When the budget is exhausted, rules that the claim does not need stay unchecked.
 pub(super) fn cycles(
     log: &Log,
-    graph: &Dependencies,
+
     cyclic_graph: &CyclicGraph,
     claim: Isolation,
     found: &mut Vec<(Phenomenon, Vec<Step>)>,
@@ -69,7 +69,7 @@ pub(super) fn cycles(
             if found.iter().any(|(phenomenon, _)| phenomenon.is_forbidden_by(rule.model)) {
                 break;
             }
-            match short_cycle(graph, &cyclic_graph.view(counted, apart), poller) {
+            match short_cycle(&cyclic_graph.view(counted, apart), poller) {
                 Ok(cycle) => found.extend(cycle.map(|cycle| (name(log, &cycle), cycle))),
                 Err(limit) if RULES[at..].iter().any(|rule| claim.implies(rule.model)) => return Err(limit),
                 Err(_) => return Ok(()),

@@ -5,9 +5,9 @@ use std::ops::Range;
 use super::cycle::cycles;
 use super::log::Log;
 use super::phenomenon::{KeyAnomalies, Phenomenon};
-use super::versions::ReadFrom;
 use super::{Isolation, lists, registers, versions, visibility};
-use crate::cycles::{CyclicGraph, Dependencies, Edges, Step};
+use crate::cycles::{CyclicGraph, Dependencies, Dependency, Edges, Step};
+use crate::grouping::Groups;
 use crate::meter::{Limit, Meter, Poller};
 use crate::parallel::{OPERATIONS_PER_THREAD, in_parallel};
 use crate::{Anomaly, Spec};
@@ -53,7 +53,7 @@ impl Evidence {
     ) -> Result<(), Limit> {
         let graph = Dependencies::new(&log.timeline, edges, meter)?;
         let Some(cyclic_graph) = CyclicGraph::of(&graph, meter)? else { return Ok(()) };
-        cycles(log, &graph, &cyclic_graph, claim, &mut self.cycles, &mut Poller::new(meter))?;
+        cycles(log, &cyclic_graph, claim, &mut self.cycles, &mut Poller::new(meter))?;
         let is_decided =
             self.cycles.iter().any(|(phenomenon, _)| phenomenon.is_forbidden_by(Isolation::ReadAtomic));
         if is_decided {
@@ -74,7 +74,7 @@ impl Evidence {
 
 /// Each thread takes consecutive keys, so that the edges and anomalies have the same order as with one thread.
 fn relate_lists(log: &Log, key_anomalies: &mut KeyAnomalies, meter: &Meter) -> Result<Edges, Limit> {
-    let (keys, transactions) = (log.keys().len(), log.timeline.len());
+    let (keys, transactions) = (log.keys.len(), log.timeline.len());
     let threads = history::threads::for_work(keys.min(transactions / OPERATIONS_PER_THREAD));
     let relate = |part: usize, scratch: &mut lists::Scratch| {
         let (mut edges, mut found, mut meter) =
@@ -100,7 +100,7 @@ pub(super) fn attribute(
 ) -> Result<(Edges, Vec<u32>), Limit> {
     let mut edges = Edges::new(log.timeline.len());
     let (mut writes, mut sources) = (Vec::new(), Vec::new());
-    for_keys(log, 0..log.keys().len(), &mut meter.clone(), |key| {
+    for_keys(log, 0..log.keys.len(), &mut meter.clone(), |key| {
         registers::attribute(log, key, &mut writes, &mut sources, &mut edges, key_anomalies);
         edges.bytes() + size_of_val(&sources[..]) as u64
     })?;
@@ -115,11 +115,13 @@ pub(super) fn relate_registers(
     key_anomalies: &mut KeyAnomalies,
     meter: &mut Meter,
 ) -> Result<(), Limit> {
-    let read_from = ReadFrom::new(log.timeline.len(), edges);
-    let more_bytes = read_from.bytes() + size_of_val(sources) as u64;
+    let reads = edges.all.iter().filter(|(_, arrow)| arrow.dependency() == Dependency::Wr);
+    let read_from = Groups::new(log.timeline.len(), reads.map(|(writer, arrow)| (arrow.node(), *writer)));
+    let more_bytes =
+        ((log.timeline.len() + 1 + read_from.all.len() + sources.len()) * size_of::<u32>()) as u64;
     let mut scratch = versions::Scratch::default();
-    for_keys(log, 0..log.keys().len(), meter, |key| {
-        let (sources, scratch) = (&sources[log.range(key)], &mut scratch);
+    for_keys(log, 0..log.keys.len(), meter, |key| {
+        let (sources, scratch) = (&sources[log.accesses.range(key)], &mut scratch);
         versions::Key { log, key, sources, read_from: &read_from, scratch, key_anomalies }.relate(edges);
         edges.bytes() + more_bytes
     })
@@ -135,7 +137,7 @@ fn for_keys(
     let (mut accesses, last) = (0, keys.end.saturating_sub(1));
     for key in keys {
         let bytes = examine(key);
-        accesses += log.accesses(key).len();
+        accesses += log.accesses[key].len();
         if accesses >= ACCESSES_PER_CHECK || key == last {
             accesses = 0;
             meter.check_time()?;

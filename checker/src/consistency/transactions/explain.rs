@@ -6,7 +6,7 @@ use history::ValueId;
 
 use super::log::{Log, elements};
 use super::phenomenon::{KeyAnomaly, Phenomenon};
-use crate::cycles::{Dependency, Explain, Link, Step};
+use crate::cycles::{Dependency, Link, Step};
 use crate::text::show_value;
 use crate::{Anomaly, Spec};
 

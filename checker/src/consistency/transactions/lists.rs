@@ -56,7 +56,7 @@ pub(super) fn relate(
     edges: &mut Edges,
     key_anomalies: &mut KeyAnomalies,
 ) {
-    let (name, accesses) = (log.keys()[key], log.accesses(key));
+    let (name, accesses) = (log.keys[key], &log.accesses[key]);
     let Some((longest, reader)) = log.longest_read(key) else { return };
     let mut key = Key { log, name, accesses, longest, reader, scratch, key_anomalies };
     key.find_writers();

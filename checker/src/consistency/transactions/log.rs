@@ -3,13 +3,12 @@
 //! Failed transactions are included, because others may have read their writes. Reads are known of completed
 //! transactions only; of all others only the writes are known.
 
-use std::ops::Range;
-
 use history::{NameId, Operations, Outcome, ValueId, Values};
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::FxHashSet;
 
 use super::phenomenon::{KeyAnomalies, Phenomenon};
-use crate::cycles::{MicroOp, Timeline, by_invocation, group};
+use crate::cycles::{MicroOp, Timeline, by_invocation};
+use crate::grouping::{Groups, Keyed};
 use crate::linearizable::object::{malformed_input, malformed_output, unknown_function};
 use crate::meter::{Limit, Meter};
 use crate::{CheckError, Spec};
@@ -37,11 +36,9 @@ impl Access {
 
 pub(super) struct Log<'a> {
     pub timeline: Timeline<'a>,
-    keys: Vec<ValueId>,
-    /// The start of the accesses of each key, and the end of the last.
-    starts: Vec<u32>,
-    /// Sorted by key, then by transaction, then by the order within the transaction.
-    accesses: Vec<Access>,
+    pub keys: Vec<ValueId>,
+    /// Those of each key, sorted by transaction, then by the order within the transaction.
+    pub accesses: Groups<Access>,
     /// Keys with an initial value, and that value.
     initial: FxHashSet<(ValueId, ValueId)>,
 }
@@ -58,20 +55,27 @@ impl<'a> Log<'a> {
         meter: &mut Meter,
     ) -> Result<Result<Self, Limit>, CheckError> {
         let positions = by_invocation(operations);
-        let mut reader = Reader::new(spec, operations, key_anomalies);
+        let mut reader = Reader {
+            spec,
+            operations,
+            key_anomalies,
+            keys: Keyed::new(),
+            accesses: Vec::new(),
+            initial: FxHashSet::default(),
+            transaction: operations.names().find("txn"),
+            read: operations.values().find_str("r"),
+            write: operations.values().find_str(if spec == Spec::ListAppend { "append" } else { "w" }),
+        };
         for (transaction, position) in positions.iter().enumerate() {
             reader.transaction(transaction as u32, *position as usize)?;
         }
-        let Reader { keys, accesses, initial, .. } = reader;
+        let Reader { keys: Keyed { keys, .. }, accesses, initial, .. } = reader;
         let of_positions = 2 * positions.len() * size_of::<u32>();
         let bytes = of_positions + keys.len() * size_of::<u32>() + size_of_val(&accesses[..]) * 2 / 3;
-        let by_key = meter.hold(bytes as u64).and_then(|()| {
-            let _reading = meter.holding(size_of_val(&accesses[..]) as u64)?;
-            Ok(group(keys.len(), accesses.iter().copied()))
-        });
-        Ok(by_key.map(|(starts, accesses)| {
-            let timeline = Timeline::new(operations, positions);
-            Self { timeline, keys, starts, accesses, initial }
+        let by_key = meter.hold(bytes as u64).and_then(|()| meter.holding(size_of_val(&accesses[..]) as u64));
+        Ok(by_key.map(|_reading| {
+            let accesses = Groups::new(keys.len(), accesses.iter().copied());
+            Self { timeline: Timeline::new(operations, positions), keys, accesses, initial }
         }))
     }
 
@@ -80,25 +84,20 @@ impl<'a> Log<'a> {
     pub(super) fn part(&self, members: &[u32], numbers: &[u32]) -> Self {
         let positions = members.iter().map(|member| self.timeline.position(*member) as u32).collect();
         let timeline = Timeline::new(self.timeline.operations, positions);
-        let initial = self.initial.clone();
-        let mut part = Self { timeline, keys: Vec::new(), starts: vec![0], accesses: Vec::new(), initial };
-        for (key, name) in self.keys.iter().enumerate() {
-            let before = part.accesses.len();
-            part.accesses.extend(self.accesses(key).iter().filter_map(|access| {
-                let number = numbers[access.transaction() as usize];
-                let owner = number | access.owner & WRITE;
-                ((number as usize) < members.len()).then_some(Access { owner, ..*access })
-            }));
-            if part.accesses.len() > before {
-                part.keys.push(*name);
-                part.starts.push(part.accesses.len() as u32);
+        let renumbered = |access: &Access| {
+            let number = numbers[access.transaction() as usize];
+            let owner = number | access.owner & WRITE;
+            ((number as usize) < members.len()).then_some(Access { owner, ..*access })
+        };
+        let (mut keys, mut accesses) = (Vec::new(), Groups::empty());
+        for (key, all) in self.keys.iter().zip(self.accesses.iter()) {
+            let mut kept = all.iter().filter_map(renumbered).peekable();
+            if kept.peek().is_some() {
+                keys.push(*key);
+                accesses.push(kept);
             }
         }
-        part
-    }
-
-    pub(super) fn keys(&self) -> &[ValueId] {
-        &self.keys
+        Self { timeline, keys, accesses, initial: self.initial.clone() }
     }
 
     pub(super) fn values(&self) -> &Values {
@@ -110,19 +109,9 @@ impl<'a> Log<'a> {
         value.is_absent() || self.initial.contains(&(key, value))
     }
 
-    /// All accesses to a key, by its index in [`Self::keys`].
-    pub(super) fn accesses(&self, key: usize) -> &[Access] {
-        &self.accesses[self.range(key)]
-    }
-
-    /// The range of a key's accesses among those of all keys.
-    pub(super) fn range(&self, key: usize) -> Range<usize> {
-        self.starts[key] as usize..self.starts[key + 1] as usize
-    }
-
     /// The longest list that was read from a key, and the first transaction that read such a list.
     pub(super) fn longest_read(&self, key: usize) -> Option<(&'a [ValueId], u32)> {
-        let reads = self.accesses(key).iter().filter(|access| !access.is_write());
+        let reads = self.accesses[key].iter().filter(|access| !access.is_write());
         let lists =
             reads.map(|read| (elements(self.timeline.operations.values(), read.value), read.transaction()));
         lists.rev().max_by_key(|(list, _)| list.len())
@@ -145,7 +134,7 @@ impl<'a> Log<'a> {
 
     /// The last value that a transaction wrote to a key; absent when it wrote none.
     pub(super) fn written_to(&self, key: usize, transaction: u32) -> ValueId {
-        let writes = self.accesses(key).iter().rev().filter(|access| access.is_write());
+        let writes = self.accesses[key].iter().rev().filter(|access| access.is_write());
         let last = writes.into_iter().find(|access| access.transaction() == transaction);
         last.map_or(ValueId::ABSENT, |access| access.value)
     }
@@ -156,36 +145,17 @@ struct Reader<'a> {
     spec: Spec,
     operations: &'a Operations,
     key_anomalies: &'a mut KeyAnomalies,
-    numbers: FxHashMap<ValueId, u32>,
-    keys: Vec<ValueId>,
+    /// For each key the number of all accesses up to its last one.
+    keys: Keyed<ValueId, usize>,
     accesses: Vec<(u32, Access)>,
     initial: FxHashSet<(ValueId, ValueId)>,
-    /// The index of the last access to each key.
-    last: Vec<usize>,
     /// The ids of the names of transactions, reads and writes, if the history contains them.
     transaction: Option<NameId>,
     read: Option<ValueId>,
     write: Option<ValueId>,
 }
 
-impl<'a> Reader<'a> {
-    fn new(spec: Spec, operations: &'a Operations, key_anomalies: &'a mut KeyAnomalies) -> Self {
-        let write = if spec == Spec::ListAppend { "append" } else { "w" };
-        Self {
-            spec,
-            operations,
-            key_anomalies,
-            numbers: FxHashMap::default(),
-            keys: Vec::new(),
-            accesses: Vec::new(),
-            initial: FxHashSet::default(),
-            last: Vec::new(),
-            transaction: operations.names().find("txn"),
-            read: operations.values().find_str("r"),
-            write: operations.values().find_str(write),
-        }
-    }
-
+impl Reader<'_> {
     fn transaction(&mut self, transaction: u32, at: usize) -> Result<(), CheckError> {
         let operations = self.operations;
         if Some(operations.function(at)) != self.transaction {
@@ -234,28 +204,20 @@ impl<'a> Reader<'a> {
             if !is_write && Some(*function) != self.read {
                 return None;
             }
-            if !is_write && with_reads {
-                self.read(transaction, first, *key, *value)?;
-            } else if is_write {
-                let number = self.number(*key);
-                self.push(number, Access { owner: transaction | WRITE, value: *value });
+            if !is_write && !with_reads {
+                continue;
             }
+            if !is_write && self.spec == Spec::ListAppend && !value.is_absent() {
+                values.list(*value)?;
+            }
+            let number = self.keys.number(*key);
+            let end = std::mem::replace(&mut self.keys.values[number as usize], self.accesses.len() + 1);
+            if !is_write && end > first && !self.agrees(number, &self.accesses[first..end], *value) {
+                self.key_anomalies.add(Phenomenon::Internal, *key, *value, &[transaction]);
+            }
+            let owner = if is_write { transaction | WRITE } else { transaction };
+            self.accesses.push((number, Access { owner, value: *value }));
         }
-        Some(())
-    }
-
-    fn read(&mut self, transaction: u32, first: usize, key: ValueId, value: ValueId) -> Option<()> {
-        let values = self.operations.values();
-        if self.spec == Spec::ListAppend && !value.is_absent() && values.list(value).is_none() {
-            return None;
-        }
-        let number = self.number(key);
-        let last = self.last[number as usize];
-        let is_repeated = last >= first && last < self.accesses.len();
-        if is_repeated && !self.agrees(number, &self.accesses[first..=last], value) {
-            self.key_anomalies.add(Phenomenon::Internal, key, value, &[transaction]);
-        }
-        self.push(number, Access { owner: transaction, value });
         Some(())
     }
 
@@ -275,21 +237,6 @@ impl<'a> Reader<'a> {
             }
         }
         true
-    }
-
-    fn push(&mut self, number: u32, access: Access) {
-        self.last[number as usize] = self.accesses.len();
-        self.accesses.push((number, access));
-    }
-
-    fn number(&mut self, key: ValueId) -> u32 {
-        let next = self.keys.len() as u32;
-        let number = *self.numbers.entry(key).or_insert(next);
-        if number == next {
-            self.keys.push(key);
-            self.last.push(usize::MAX);
-        }
-        number
     }
 }
 

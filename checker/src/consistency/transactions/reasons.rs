@@ -141,9 +141,9 @@ impl Explainer<'_> {
         {
             return Some(None);
         }
-        let at = self.log.keys().iter().position(|name| *name == earlier.key)?;
+        let at = self.log.keys.iter().position(|name| *name == earlier.key)?;
         let accessors = |value: ValueId| {
-            let accesses = self.log.accesses(at).iter().filter(move |access| access.value == value);
+            let accesses = self.log.accesses[at].iter().filter(move |access| access.value == value);
             accesses.map(|access| access.transaction()).take(MAX_ACCESSORS)
         };
         if why == Dependency::WwCausal {
@@ -209,7 +209,7 @@ impl Explainer<'_> {
 
     /// The distance between two elements in the longest list that was read.
     fn distance(&self, key: ValueId, one: ValueId, other: ValueId) -> usize {
-        let Some(at) = self.log.keys().iter().position(|name| *name == key) else { return usize::MAX };
+        let Some(at) = self.log.keys.iter().position(|name| *name == key) else { return usize::MAX };
         let (longest, _) = self.log.longest_read(at).unwrap_or_default();
         let place = |element: ValueId| longest.iter().position(|other| *other == element);
         match (place(one), place(other)) {
@@ -255,10 +255,10 @@ impl Explainer<'_> {
     fn direct_causes(&self, transaction: u32) -> Vec<u32> {
         let log = self.log;
         let writer = |read: MicroOp| {
-            let key = log.keys().iter().position(|name| *name == read.key)?;
+            let key = log.keys.iter().position(|name| *name == read.key)?;
             let list = elements(log.values(), read.value);
             let value = if self.is_list() { *list.last()? } else { read.value };
-            let write = log.accesses(key).iter().find(|access| access.is_write() && access.value == value)?;
+            let write = log.accesses[key].iter().find(|access| access.is_write() && access.value == value)?;
             Some(write.transaction())
         };
         let reads = log.micro_ops(transaction).filter(|micro_op| !micro_op.is_write);

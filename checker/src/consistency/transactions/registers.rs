@@ -29,7 +29,7 @@ pub(super) fn attribute(
     edges: &mut Edges,
     key_anomalies: &mut KeyAnomalies,
 ) {
-    let (name, accesses) = (log.keys()[key], log.accesses(key));
+    let (name, accesses) = (log.keys[key], &log.accesses[key]);
     writes.clear();
     let all = accesses.iter().enumerate().filter(|(_, access)| access.is_write());
     writes.extend(all.map(|(at, access)| (access.value, at as u32)));

@@ -18,7 +18,8 @@ use history::Process;
 use super::log::Log;
 use super::phenomenon::{KeyAnomalies, Phenomenon};
 use super::registers::{INITIAL, UNKNOWN};
-use crate::cycles::{Dependency, Edges, Fan, group};
+use crate::cycles::{Dependency, Edges, Fan};
+use crate::grouping::Groups;
 
 /// The maximum number of direct edges of a transaction to versions that the junctions of the key do not cover,
 /// or that need no junction.
@@ -90,29 +91,6 @@ pub(super) struct Scratch {
     earliest: Vec<u32>,
 }
 
-/// For every transaction the transactions from which it read.
-pub(super) struct ReadFrom {
-    starts: Vec<u32>,
-    writers: Vec<u32>,
-}
-
-impl ReadFrom {
-    pub(super) fn new(transactions: usize, edges: &Edges) -> Self {
-        let reads = edges.all.iter().filter(|(_, arrow)| arrow.dependency() == Dependency::Wr);
-        let (starts, writers) = group(transactions, reads.map(|(writer, arrow)| (arrow.node(), *writer)));
-        Self { starts, writers }
-    }
-
-    /// The memory that it uses, in bytes.
-    pub(super) fn bytes(&self) -> u64 {
-        ((self.starts.len() + self.writers.len()) * size_of::<u32>()) as u64
-    }
-
-    fn of(&self, reader: u32) -> &[u32] {
-        &self.writers[self.starts[reader as usize] as usize..self.starts[reader as usize + 1] as usize]
-    }
-}
-
 /// One key whose versions are ordered.
 pub(super) struct Key<'a, 'b> {
     pub log: &'a Log<'a>,
@@ -120,7 +98,8 @@ pub(super) struct Key<'a, 'b> {
     pub key: usize,
     /// The source of each access.
     pub sources: &'a [u32],
-    pub read_from: &'a ReadFrom,
+    /// For every transaction the transactions from which it read.
+    pub read_from: &'a Groups<u32>,
     pub scratch: &'b mut Scratch,
     pub key_anomalies: &'b mut KeyAnomalies,
 }
@@ -145,7 +124,7 @@ impl Key<'_, '_> {
         usages.clear();
         readers.clear();
         let mut sources = self.sources;
-        let accesses = self.log.accesses(self.key);
+        let accesses = &self.log.accesses[self.key];
         for of_one in accesses.chunk_by(|a, b| a.transaction() == b.transaction()) {
             let transaction = of_one[0].transaction();
             let (own, rest) = sources.split_at(of_one.len());
@@ -175,7 +154,8 @@ impl Key<'_, '_> {
                 let version = if read == UNKNOWN { INITIAL } else { read };
                 followers.push((version, Reason::Read, transaction));
             }
-            let others = self.read_from.of(transaction).iter().copied().filter(|source| *source != read);
+            let others =
+                self.read_from[transaction as usize].iter().copied().filter(|source| *source != read);
             for source in others {
                 let at = usages.binary_search_by_key(&source, |other| other.transaction);
                 if !at.is_ok_and(|at| usages[at].writes) {
@@ -222,7 +202,7 @@ impl Key<'_, '_> {
                 let updates = reason == Reason::Read && members.binary_search(reader).is_ok();
                 let other = if updates { updater.replace(*reader) } else { None };
                 if let Some(other) = other.filter(|other| other != reader) {
-                    let (key, value) = (self.log.keys()[self.key], self.log.written_to(self.key, version));
+                    let (key, value) = (self.log.keys[self.key], self.log.written_to(self.key, version));
                     self.key_anomalies.add(Phenomenon::LostUpdate, key, value, &[other, *reader]);
                 }
             }

@@ -16,7 +16,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::log::{Log, elements};
 use super::phenomenon::{KeyAnomalies, Phenomenon};
 use crate::Spec;
-use crate::cycles::{CyclicGraph, Dependency, MicroOp, View, bits};
+use crate::cycles::{CyclicGraph, Dependency, Graph, MicroOp, View, bits};
 use crate::meter::{Limit, Meter, Poller};
 
 /// A write that a read may miss: key, process, transaction, value.
@@ -25,7 +25,7 @@ type Write = (ValueId, u32, u32, ValueId);
 struct Examination<'a, 'b> {
     log: &'a Log<'a>,
     /// Edges from transactions to those that read from them, and to the next one of their process.
-    view: View<'a>,
+    view: &'a View<'a>,
     is_list: bool,
     /// Keys to which `null` was written, so that a read of `null` may have seen that write.
     emptied: FxHashSet<ValueId>,
@@ -40,9 +40,9 @@ pub(super) fn examine(
     key_anomalies: &mut KeyAnomalies,
     meter: &Meter,
 ) -> Result<(), Limit> {
-    let view = cyclic_graph.view(bits(&[Dependency::Wr, Dependency::Process]), None);
-    let is_emptied = |key: &usize| log.accesses(*key).iter().any(|a| a.is_write() && a.value.is_absent());
-    let emptied = (0..log.keys().len()).filter(is_emptied).map(|key| log.keys()[key]).collect();
+    let view = &cyclic_graph.view(bits(&[Dependency::Wr, Dependency::Process]), None);
+    let is_emptied = |key: &usize| log.accesses[*key].iter().any(|a| a.is_write() && a.value.is_absent());
+    let emptied = (0..log.keys.len()).filter(is_emptied).map(|key| log.keys[key]).collect();
     let is_list = spec == Spec::ListAppend;
     let mut examination = Examination { log, view, is_list, emptied, key_anomalies };
     let mut poller = Poller::new(meter);
@@ -54,11 +54,12 @@ pub(super) fn examine(
     examination.follow_causes(meter, &mut poller)
 }
 
-impl Examination<'_, '_> {
-    fn places(&self) -> impl Iterator<Item = (u32, u32)> + use<> {
-        let transactions = self.log.timeline.len() as u32;
-        let names: Vec<u32> = (0..self.view.len()).map(|place| self.view.name(place)).collect();
-        (0..).zip(names).filter(move |(_, name)| *name < transactions)
+impl<'a> Examination<'a, '_> {
+    /// The states of transactions, with these transactions.
+    fn places(&self) -> impl Iterator<Item = (u32, u32)> + use<'a> {
+        let view = self.view;
+        let places = (0..view.nodes() as u32).filter(|place| view.is_transaction(*place));
+        places.map(|place| (place, view.name(place)))
     }
 
     /// Whether a read certainly returned a version before the one with this value.
@@ -120,7 +121,7 @@ impl Examination<'_, '_> {
 
     /// The number of edges that lead to every state.
     fn count_causes(&self) -> Vec<u32> {
-        let mut causes = vec![0; self.view.len() as usize];
+        let mut causes = vec![0; self.view.nodes()];
         for (place, _) in self.places() {
             self.view.arrows(place).for_each(|(_, head)| causes[head as usize] += 1);
         }

@@ -30,8 +30,7 @@ impl<'a> Part<'a> {
             _ => numbers[source as usize],
         };
         let is_kept = |transaction: u32| numbers[transaction as usize] != UNKNOWN;
-        let accesses = (0..log.keys().len()).flat_map(|key| log.accesses(key));
-        let kept = accesses.zip(sources).filter(|(access, _)| is_kept(access.transaction()));
+        let kept = log.accesses.all.iter().zip(sources).filter(|(access, _)| is_kept(access.transaction()));
         let sources = kept.map(|(_, source)| renamed(*source)).collect();
         Self { log: log.part(members, &numbers), sources }
     }
@@ -54,7 +53,7 @@ impl<'a> Part<'a> {
 
     fn known(&self, meter: &mut Meter) -> Result<Dependencies<'_>, Limit> {
         let mut edges = Edges::new(self.log.timeline.len());
-        let accesses = (0..self.log.keys().len()).flat_map(|key| self.log.accesses(key));
+        let accesses = self.log.accesses.all.iter();
         for (access, source) in
             accesses.zip(&self.sources).filter(|(_, source)| ![INITIAL, UNKNOWN].contains(source))
         {

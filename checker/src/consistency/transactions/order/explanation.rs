@@ -5,7 +5,7 @@ use history::ValueId;
 use super::core::{Part, reduce};
 use super::sequence::NONE;
 use super::{Constraint, Facts, Model, Search};
-use crate::cycles::{Explain, Step};
+use crate::cycles::Step;
 use crate::meter::Meter;
 use crate::text::count;
 use crate::transactions::explain::Explainer;
@@ -87,11 +87,11 @@ impl Conclusions<'_> {
     fn why(&self, constraint: Constraint, path: &[(Step, u32)]) -> String {
         let Constraint { key, source, writer, reader } = constraint;
         let log = self.explainer.log;
-        let name = self.explainer.key(log.keys()[key as usize]);
+        let name = self.explainer.key(log.keys[key as usize]);
         let written = |by: u32| self.explainer.show(log.written_to(key as usize, by));
         let one = self.number(writer);
         let read = || {
-            let mut accesses = log.accesses(key as usize).iter();
+            let mut accesses = log.accesses[key as usize].iter();
             let read = accesses.find(|access| access.transaction() == reader && !access.is_write());
             let value = read.map_or(ValueId::ABSENT, |access| access.value);
             format!("{} read {} from {name}", self.number(reader), self.explainer.show(value))

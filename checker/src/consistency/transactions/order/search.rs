@@ -60,7 +60,7 @@ impl<'a> Search<'a> {
         max_steps: u64,
         meter: &Meter,
     ) -> Result<Self, Limit> {
-        let (timeline, keys) = (&facts.log.timeline, facts.log.keys().len());
+        let (timeline, keys) = (&facts.log.timeline, facts.log.keys.len());
         let bytes = timeline.len() * Sequence::bytes_per_transaction(model) + keys * size_of::<u32>();
         Ok(Self {
             facts,
@@ -154,13 +154,13 @@ impl<'a> Search<'a> {
             let events = [sequence.snapshot(transaction), sequence.commit(transaction)];
             events.iter().any(|event| sequence.moved(*event) > checked)
         };
-        checked == NONE || self.facts.log.accesses(key).iter().any(|access| is_moved(access.transaction()))
+        checked == NONE || self.facts.log.accesses[key].iter().any(|access| is_moved(access.transaction()))
     }
 
     /// Lists the constraints of a key that the sequence violates.
     fn list_violated(&mut self, key: usize) {
         let Self { facts, happened, sequence, writers, .. } = self;
-        let writes = facts.log.accesses(key).iter().filter(|access| access.is_write());
+        let writes = facts.log.accesses[key].iter().filter(|access| access.is_write());
         let committed = writes.map(|access| access.transaction()).filter(|writer| happened[*writer as usize]);
         writers.clear();
         writers.extend(committed.map(|writer| (sequence.place(sequence.commit(writer)), writer)));
@@ -179,8 +179,8 @@ impl<'a> Search<'a> {
         // After the latest writer has been moved, the previous one becomes visible. With causal visibility
         // writers may stay, so all of them are checked.
         let at_once = if self.model.visibility == Visibility::Causes { usize::MAX } else { 1 };
-        let sources = &facts.sources[facts.log.range(key)];
-        for (access, source) in facts.log.accesses(key).iter().zip(sources) {
+        let sources = &facts.sources[facts.log.accesses.range(key)];
+        for (access, source) in facts.log.accesses[key].iter().zip(sources) {
             let (source, reader) = (*source, access.transaction());
             let is_known = source != UNKNOWN && (source == INITIAL || happened[source as usize]);
             if !is_known || !happened[reader as usize] {
