@@ -9,7 +9,6 @@
 //!
 //! This module does not know what transactions do, nor which cycles are forbidden.
 
-mod class;
 mod components;
 mod cyclic_graph;
 mod edges;
@@ -17,15 +16,13 @@ mod explain;
 mod graph;
 mod proof;
 mod search;
-mod timeline;
 
-pub use class::{Cycle, Order};
-pub use proof::{CycleReason, CycleStep, MicroOperation, TransactionCycle, Versions};
+pub use proof::{Cycle, CycleReason, CycleStep, MicroOperation, Order, TransactionCycle, Versions};
 
 pub(crate) use components::{Graph, components};
 pub(crate) use cyclic_graph::{CyclicGraph, View};
 pub(crate) use edges::{Dependency, Edges, Fan, bits};
 pub(crate) use explain::{Explain, Link, MicroOp};
-pub(crate) use graph::Dependencies;
+
+pub(crate) use graph::{Dependencies, Timeline, by_invocation};
 pub(crate) use search::{Step, short_cycle, shortest_path};
-pub(crate) use timeline::{Timeline, by_invocation};

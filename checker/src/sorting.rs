@@ -30,6 +30,14 @@ pub(crate) fn sort_by_key<T, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) {
     }
 }
 
+/// The `most` places of a list that have the smallest keys, ascending. Of equal ones the first are chosen.
+pub(crate) fn best_places<K: Ord>(length: usize, most: usize, key: impl Fn(usize) -> K) -> Vec<usize> {
+    let mut places = order(length, &|one, other| key(one).cmp(&key(other)));
+    places.truncate(most);
+    places.sort_unstable();
+    places
+}
+
 fn order(length: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
     let mut places: Vec<usize> = (0..length).collect();
     places.sort_by(|one, other| compare(*one, *other));

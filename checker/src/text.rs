@@ -78,7 +78,7 @@ impl Precision {
         (1..MAX_DECIMALS).map(with).find(differ).unwrap_or(with(MAX_DECIMALS))
     }
 
-    /// Precision that only occur together.
+    /// Times that only occur together, in words.
     pub(crate) fn show_all<const N: usize>(times: [Nanos; N]) -> [String; N] {
         let precision = Self::of(times);
         times.map(|time| precision.show(time))
@@ -96,6 +96,18 @@ impl Precision {
             None => format!("{}.{:02$} s", rounded / second, rounded % second, self.decimals),
         }
     }
+}
+
+/// Texts with a separator between them.
+pub(crate) fn joined(texts: impl IntoIterator<Item: ToString>, separator: &str) -> String {
+    // Collects through `dyn`, so that there is little code for each caller.
+    let texts: &mut dyn Iterator<Item = String> = &mut texts.into_iter().map(|text| text.to_string());
+    Vec::from_iter(texts).join(separator)
+}
+
+/// One note of those that there are.
+pub(crate) fn notes<const N: usize>(notes: [Option<String>; N]) -> Option<String> {
+    notes.into_iter().flatten().reduce(|all, next| format!("{all}; {next}"))
 }
 
 /// The number of decimals of a nanosecond.

@@ -4,7 +4,7 @@
 //! edges. Instead, such an edge leads to a *junction*, a node that is not a transaction and has edges to these
 //! transactions.
 
-use super::class::Order;
+use super::proof::Order;
 
 /// Why one transaction comes before another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,15 +72,9 @@ impl Dependency {
 
     /// The order that the dependency relies on, beside data.
     pub(crate) fn order(self) -> Order {
+        use Dependency::{Junction, Rw, Wr, WrLate, Ww, WwAtomic, WwUnknown, WwUnseen};
         match self {
-            Self::Ww
-            | Self::WwUnknown
-            | Self::WwUnseen
-            | Self::WwAtomic
-            | Self::Wr
-            | Self::WrLate
-            | Self::Rw
-            | Self::Junction => Order::Data,
+            Ww | WwUnknown | WwUnseen | WwAtomic | Wr | WrLate | Rw | Junction => Order::Data,
             Self::WwProcess | Self::WwCausal | Self::RwProcess | Self::Process => Order::Process,
             Self::WwRealtime | Self::RwRealtime | Self::Realtime => Order::Realtime,
         }
@@ -156,17 +150,13 @@ impl Edges {
         (self.all.capacity() * size_of::<(u32, Arrow)>()) as u64
     }
 
-    fn junction(&mut self) -> u32 {
-        self.nodes += 1;
-        self.nodes - 1
-    }
-
     /// Adds junctions with one edge to one member each, linked in the order of the members; returns the first
     /// junction.
     pub(crate) fn chain(&mut self, members: impl Iterator<Item = u32>) -> u32 {
         let first = self.nodes;
         for member in members {
-            let junction = self.junction();
+            let junction = self.nodes;
+            self.nodes += 1;
             if junction > first {
                 self.add(junction - 1, Dependency::Junction, junction);
             }
@@ -217,24 +207,16 @@ impl<'a> Fan<'a> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     /// The transactions that can be reached through junctions.
-    fn reached(edges: &Edges, transactions: u32, from: u32) -> Vec<u32> {
-        let mut reached = Vec::new();
-        let mut open = vec![from];
-        while let Some(node) = open.pop() {
-            for (_, arrow) in edges.all.iter().filter(|(tail, _)| *tail == node) {
-                if arrow.node() < transactions {
-                    reached.push(arrow.node());
-                } else {
-                    open.push(arrow.node());
-                }
-            }
-        }
-        reached.sort_unstable();
-        reached.dedup();
-        reached
+    fn reached(edges: &Edges, transactions: u32, from: u32) -> BTreeSet<u32> {
+        let heads = edges.all.iter().filter(|(tail, _)| *tail == from).map(|(_, arrow)| arrow.node());
+        let behind =
+            |head| if head < transactions { [head].into() } else { reached(edges, transactions, head) };
+        heads.flat_map(behind).collect()
     }
 
     #[test]
@@ -245,7 +227,7 @@ mod tests {
             let mut fan = Fan::new(&members);
             (0..12).for_each(|from| fan.add(&mut edges, from, Dependency::Rw));
             for from in 0..12 {
-                let others: Vec<u32> = members.iter().copied().filter(|member| *member != from).collect();
+                let others = members.iter().copied().filter(|member| *member != from).collect();
                 assert_eq!(reached(&edges, 12, from), others, "{size} members, from {from}");
             }
             assert!(edges.all.len() <= 12 * 2 + 4 * members.len());

@@ -3,11 +3,12 @@
 use history::ValueId;
 
 use super::edges::Dependency;
-use super::proof::{MicroOperation, proof};
+use super::graph::Timeline;
+use super::proof::{CycleReason, CycleStep, MicroOperation, TransactionCycle, Versions};
 use super::search::Step;
-use super::timeline::Timeline;
 use crate::Anomaly;
-use crate::text::{Precision, capitalized, number};
+use crate::sorting::best_places;
+use crate::text::{Precision, capitalized, joined};
 
 /// The maximum number of steps that are described.
 const MAX_DESCRIBED: usize = 8;
@@ -17,6 +18,10 @@ const MAX_SHOWN: usize = 20;
 
 /// The maximum number of listed micro-operations per transaction.
 const MAX_MICRO_OPS: usize = 30;
+
+/// The maximum number of transactions in a drawing, and of micro-operations of each.
+const MAX_DRAWN: usize = 24;
+const MAX_DRAWN_MICRO_OPS: usize = 8;
 
 /// What a cycle proves.
 const CYCLE: &str = "Each transaction must come before the next one, so the first would come before itself.";
@@ -41,7 +46,7 @@ pub(crate) struct Link {
 }
 
 /// Explains the transactions of a check.
-pub(crate) trait Explain: Sized {
+pub(crate) trait Explain {
     fn timeline(&self) -> &Timeline<'_>;
 
     /// The known micro-operations of a transaction, in order.
@@ -50,83 +55,71 @@ pub(crate) trait Explain: Sized {
     /// Finds the reason why one transaction comes before another.
     fn link(&self, from: u32, why: Dependency, to: u32) -> Link;
 
-    /// The reason as text, given the micro-operations of both transactions.
-    fn reason(&self, link: &Link, micro_ops: [MicroOp; 2]) -> String;
+    /// The reason as text, given the names and the micro-operations of both transactions.
+    fn reason(&self, link: &Link, names: [&str; 2], micro_ops: [MicroOp; 2]) -> String;
 
     /// A micro-operation as text: `append 3 to x`.
     fn describe(&self, micro_op: MicroOp) -> String;
 
     /// A micro-operation for a drawing, not marked as cited.
     fn micro_operation(&self, micro_op: MicroOp) -> MicroOperation;
+}
 
-    /// The name of a transaction: `#12`.
-    fn number(&self, transaction: u32) -> String {
-        let timeline = self.timeline();
-        number(&timeline.operations.get(timeline.position(transaction)))
-    }
-
+impl dyn Explain + '_ {
     /// The reasons of a cycle.
-    fn links(&self, steps: &[Step]) -> Vec<Link> {
+    pub(crate) fn links(&self, steps: &[Step]) -> Vec<Link> {
         let next = steps.iter().cycle().skip(1);
         steps.iter().zip(next).map(|((from, why), (to, _))| self.link(*from, *why, *to)).collect()
     }
 
-    /// A cycle of transactions. `damage` is what clients see of it.
-    fn cycle(&self, kind: String, damage: &str, links: &[Link]) -> Anomaly {
-        let mut texts: Vec<String> =
-            links.iter().take(MAX_DESCRIBED).map(|link| self.describe_link(link)).collect();
+    /// A cycle of transactions. `damage` is what clients see of it. Every link starts where the previous one ends.
+    pub(crate) fn cycle(&self, kind: &str, damage: &str, links: &[Link]) -> Anomaly {
+        let timeline = self.timeline();
+        let mut text = joined(links.iter().take(MAX_DESCRIBED).map(|link| self.describe_link(link)), "; ");
         if links.len() > MAX_DESCRIBED {
-            texts.push(format!("and {} more such steps lead back", links.len() - MAX_DESCRIBED));
+            text += &format!("; and {} more such steps lead back", links.len() - MAX_DESCRIBED);
         }
         let mut transactions: Vec<u32> = links.iter().map(|link| link.from).collect();
+        // A transaction that missed a write has the wrong result, or else the last one.
+        let missed: Vec<u32> = links.iter().filter(|link| link.why.is_anti()).map(|link| link.from).collect();
+        let wrong =
+            if let [only] = missed[..] { only } else { transactions.iter().copied().fold(0, u32::max) };
         for witness in links.iter().filter_map(|link| link.witnesses).flatten() {
             if !transactions.contains(&witness) {
                 transactions.push(witness);
             }
         }
-        // A transaction that missed a write has the wrong result, or else the last one.
-        let missed: Vec<u32> = links.iter().filter(|link| link.why.is_anti()).map(|link| link.from).collect();
-        let wrong =
-            if let [only] = missed[..] { Some(only) } else { links.iter().map(|link| link.from).max() };
-        let shown_by = wrong.and_then(|wrong| {
-            let (name, end) = (self.timeline().full_name(wrong), self.timeline().end_at_node(wrong)?);
-            Some(format!("{damage}, as {name} shows at {end}: {}.", texts.join("; ")))
-        });
-        let explanation =
-            shown_by.unwrap_or_else(|| format!("{damage}. {}.", capitalized(&texts.join("; "))));
+        let explanation = match timeline.end_at_node(wrong) {
+            Some(end) => format!("{damage}, as {} shows at {end}: {text}.", timeline.full_name(wrong)),
+            None => format!("{damage}. {}.", capitalized(&text)),
+        };
+        let pairs = links.last().into_iter().chain(links).zip(links);
+        let steps = pairs.take(MAX_DRAWN).map(|(before, link)| self.step(before, link)).collect();
         Anomaly {
-            cycle: Some(proof(self, links)),
-            contradiction: wrong.map(|wrong| self.timeline().index(wrong)),
+            cycle: Some(TransactionCycle { steps, omitted: links.len().saturating_sub(MAX_DRAWN) }),
+            contradiction: Some(timeline.index(wrong)),
             definition: Some(CYCLE.to_owned()),
-            ..self.anomaly(kind, None, explanation, &transactions)
+            ..self.anomaly(kind, &explanation, &transactions)
         }
     }
 
     /// An anomaly that the listed transactions prove; the first one has the wrong result.
-    fn anomaly(
-        &self,
-        kind: String,
-        key: Option<String>,
-        explanation: String,
-        transactions: &[u32],
-    ) -> Anomaly {
+    pub(crate) fn anomaly(&self, kind: &str, explanation: &str, transactions: &[u32]) -> Anomaly {
         let indices = transactions.iter().map(|transaction| self.timeline().index(*transaction)).collect();
-        let shown = transactions.iter().take(MAX_SHOWN);
-        let details = shown.map(|transaction| self.describe_transaction(*transaction)).collect();
-        let anomaly = Anomaly::new(&kind, None, &explanation, indices);
-        Anomaly { key, details, contradiction: anomaly.operations.first().copied(), ..anomaly }
+        let details = transactions.iter().take(MAX_SHOWN).map(|at| self.describe_transaction(*at)).collect();
+        let anomaly = Anomaly::new(kind, None, explanation, indices);
+        Anomaly { details, contradiction: anomaly.operations.first().copied(), ..anomaly }
     }
 
-    fn describe_link(&self, link: &Link) -> String {
-        if let Some(micro_ops) = link.micro_ops {
-            return self.reason(link, micro_ops);
-        }
-        let (one, other, timeline) = (self.number(link.from), self.number(link.to), self.timeline());
-        match link.why {
-            Dependency::Process => {
+    pub(crate) fn describe_link(&self, link: &Link) -> String {
+        let timeline = self.timeline();
+        let (one, other) = (timeline.number(link.from), timeline.number(link.to));
+        match (link.micro_ops, link.why) {
+            (Some(micro_ops), _) => self.reason(link, [&one, &other], micro_ops),
+            (_, Dependency::Process) => {
                 format!("process {} completed {one} before it invoked {other}", timeline.process(link.from))
             }
-            Dependency::Realtime => {
+            (_, Dependency::Realtime) => {
                 let [end, call] = Precision::show_all(timeline.between(link.from, link.to));
                 format!("{one} was acknowledged at {end}, before {other} was invoked at {call}")
             }
@@ -136,11 +129,47 @@ pub(crate) trait Explain: Sized {
 
     fn describe_transaction(&self, transaction: u32) -> String {
         let micro_ops = self.micro_ops(transaction);
-        let mut texts: Vec<String> =
-            micro_ops.iter().take(MAX_MICRO_OPS).map(|micro_op| self.describe(*micro_op)).collect();
-        if micro_ops.len() > MAX_MICRO_OPS {
-            texts.push(format!("and {} more", micro_ops.len() - MAX_MICRO_OPS));
+        let texts = micro_ops.iter().take(MAX_MICRO_OPS).map(|micro_op| self.describe(*micro_op));
+        let more = micro_ops.len().saturating_sub(MAX_MICRO_OPS);
+        let more = (more > 0).then(|| format!("and {more} more"));
+        format!("{}: {}", self.timeline().full_name(transaction), joined(texts.chain(more), ", "))
+    }
+
+    /// The transaction between two links, for a drawing.
+    fn step(&self, before: &Link, link: &Link) -> CycleStep {
+        let (timeline, micro_ops) = (self.timeline(), self.micro_ops(link.from));
+        let cited = [before.micro_ops.map(|[_, next]| next), link.micro_ops.map(|[first, _]| first)];
+        let cited = cited.map(|cited| micro_ops.iter().position(|micro_op| Some(*micro_op) == cited));
+        let is_cited = |at: usize| cited.contains(&Some(at));
+        let kept = best_places(micro_ops.len(), MAX_DRAWN_MICRO_OPS, |at| !is_cited(at));
+        let drawn = |at| MicroOperation { is_cited: is_cited(at), ..self.micro_operation(micro_ops[at]) };
+        CycleStep {
+            operation: timeline.index(link.from),
+            process: timeline.process(link.from),
+            outcome: timeline.outcome(link.from),
+            omitted: micro_ops.len() - kept.len(),
+            micro_operations: kept.into_iter().map(drawn).collect(),
+            reason: self.drawn_reason(link),
         }
-        format!("{}: {}", self.timeline().full_name(transaction), texts.join(", "))
+    }
+
+    fn drawn_reason(&self, link: &Link) -> CycleReason {
+        let timeline = self.timeline();
+        let versions = || {
+            let Some(micro_ops) = link.micro_ops else { return Versions::default() };
+            let [first, next] = micro_ops.map(|micro_op| self.micro_operation(micro_op));
+            let witnesses = link.witnesses.iter().flatten().map(|witness| timeline.index(*witness)).collect();
+            Versions { key: first.key, first: first.value, next: next.value, witnesses }
+        };
+        match link.why {
+            Dependency::Process => CycleReason::Process,
+            Dependency::Realtime => {
+                let [end, call] = timeline.between(link.from, link.to);
+                CycleReason::Realtime { end, call }
+            }
+            Dependency::Wr | Dependency::WrLate => CycleReason::Wr(versions()),
+            why if why.is_anti() => CycleReason::Rw(versions()),
+            _ => CycleReason::Ww(versions()),
+        }
     }
 }

@@ -1,19 +1,10 @@
-//! Cycles of transactions as data, so that they can be drawn from a verdict alone.
+//! Cycles of transactions as data, with their classes, so that they can be drawn from a verdict alone.
 //!
 //! The data contain the same facts as the explanation, edge by edge, with the same limits on size.
 //! Micro-operations that a reason cites are never omitted.
 
 use history::{Nanos, Outcome, Process};
 use serde::{Deserialize, Serialize};
-
-use super::edges::Dependency;
-use super::explain::{Explain, Link, MicroOp};
-use crate::sorting::sort_by_key;
-
-/// The maximum number of transactions of a cycle.
-const MAX_STEPS: usize = 24;
-/// The maximum number of micro-operations per transaction.
-const MAX_MICRO_OPERATIONS: usize = 8;
 
 /// Transactions of which each comes before the next one, and the last one before the first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -96,55 +87,70 @@ fn is_zero(number: &usize) -> bool {
     *number == 0
 }
 
-/// A cycle as data. Every link starts with the transaction at which the previous one ends.
-pub(super) fn proof(explainer: &impl Explain, links: &[Link]) -> TransactionCycle {
-    let before = links.iter().cycle().skip(links.len().saturating_sub(1));
-    let steps = links.iter().zip(before).take(MAX_STEPS).map(|(link, before)| {
-        let cited = [before.micro_ops.map(|[_, next]| next), link.micro_ops.map(|[first, _]| first)];
-        step(explainer, link, cited)
-    });
-    TransactionCycle { steps: steps.collect(), omitted: links.len().saturating_sub(MAX_STEPS) }
+/// The class of a cycle, by its dependencies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Cycle {
+    /// Dirty write: only `ww`.
+    G0,
+    /// Circular information flow: `ww` and `wr`.
+    G1c,
+    /// Read skew: exactly one `rw`, otherwise `ww` and `wr`.
+    GSingle,
+    /// Several `rw`, no two of them adjacent.
+    GNonadjacent,
+    /// Write skew: several `rw`, some of them adjacent.
+    G2Item,
 }
 
-fn step(explainer: &impl Explain, link: &Link, cited: [Option<MicroOp>; 2]) -> CycleStep {
-    let micro_ops = explainer.micro_ops(link.from);
-    let place = |cited: &MicroOp| micro_ops.iter().position(|micro_op| micro_op == cited);
-    let cited: Vec<usize> = cited.iter().flatten().filter_map(place).collect();
-    let mut kept: Vec<usize> = (0..micro_ops.len()).collect();
-    sort_by_key(&mut kept, |at| !cited.contains(at));
-    kept.truncate(MAX_MICRO_OPERATIONS);
-    kept.sort_unstable();
-    let micro_operation = |at: &usize| MicroOperation {
-        is_cited: cited.contains(at),
-        ..explainer.micro_operation(micro_ops[*at])
-    };
-    let timeline = explainer.timeline();
-    CycleStep {
-        operation: timeline.index(link.from),
-        process: timeline.process(link.from),
-        outcome: timeline.outcome(link.from),
-        omitted: micro_ops.len() - kept.len(),
-        micro_operations: kept.iter().map(micro_operation).collect(),
-        reason: reason(explainer, link),
+/// The order that a cycle relies on, beside data dependencies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Order {
+    /// None.
+    Data,
+    /// The order of operations within a process.
+    Process,
+    /// The real-time order: one operation was acknowledged before another was invoked.
+    Realtime,
+}
+
+impl Cycle {
+    /// The kind of the anomaly in verdicts.
+    pub(crate) fn kind(self, order: Order) -> String {
+        let name = match self {
+            Self::G0 => "G0",
+            Self::G1c => "G1c",
+            Self::GSingle => "G-single",
+            Self::GNonadjacent => "G-nonadjacent",
+            Self::G2Item => "G2-item",
+        };
+        [name, order.suffix()].concat()
+    }
+
+    /// What clients see of it.
+    pub(crate) fn damage(self, order: Order) -> &'static str {
+        match (self, order) {
+            (Self::GSingle, Order::Process) => "a process missed what it had written or seen before",
+            (Self::GSingle, Order::Realtime) => "a transaction missed a write that was acknowledged before",
+            (_, Order::Process) => "transactions took effect against the order of their process",
+            (_, Order::Realtime) => {
+                "transactions took effect against the order in which they were acknowledged"
+            }
+            (Self::G0, Order::Data) => "transactions overwrote each other in opposite orders",
+            (Self::G1c, Order::Data) => "transactions saw each other's writes in a circle",
+            (Self::GSingle, Order::Data) => "a transaction missed a write, but saw something later",
+            (Self::GNonadjacent, Order::Data) => "transactions saw writes in opposite orders",
+            (Self::G2Item, Order::Data) => "transactions each missed what the other wrote",
+        }
     }
 }
 
-fn reason(explainer: &impl Explain, link: &Link) -> CycleReason {
-    let timeline = explainer.timeline();
-    let versions = || {
-        let Some(micro_ops) = link.micro_ops else { return Versions::default() };
-        let [first, next] = micro_ops.map(|micro_op| explainer.micro_operation(micro_op));
-        let witnesses = link.witnesses.iter().flatten().map(|witness| timeline.index(*witness)).collect();
-        Versions { key: first.key, first: first.value, next: next.value, witnesses }
-    };
-    match link.why {
-        Dependency::Process => CycleReason::Process,
-        Dependency::Realtime => {
-            let [end, call] = timeline.between(link.from, link.to);
-            CycleReason::Realtime { end, call }
+impl Order {
+    /// The suffix of the names of anomalies.
+    pub(crate) const fn suffix(self) -> &'static str {
+        match self {
+            Self::Data => "",
+            Self::Process => "-process",
+            Self::Realtime => "-realtime",
         }
-        Dependency::Wr | Dependency::WrLate => CycleReason::Wr(versions()),
-        why if why.is_anti() => CycleReason::Rw(versions()),
-        _ => CycleReason::Ww(versions()),
     }
 }

@@ -87,7 +87,8 @@ pub(super) fn of_transactions(
             let has_polled = steps.iter().any(|(_, why)| POLLED.contains(why));
             let cycle = if has_polled { Cycle::G1c } else { Cycle::G0 };
             let order = steps.iter().map(|(_, why)| why.order()).max().unwrap_or(Order::Data);
-            inspection.add(explainer.cycle(cycle.kind(order), cycle.damage(order), &explainer.links(&steps)));
+            let explain: &dyn Explain = &explainer;
+            inspection.add(explain.cycle(&cycle.kind(order), cycle.damage(order), &explain.links(&steps)));
             break;
         }
     }
@@ -208,8 +209,7 @@ impl Explain for Explainer<'_> {
         Link { from, why, to, micro_ops, witnesses: None }
     }
 
-    fn reason(&self, link: &Link, [first, second]: [MicroOp; 2]) -> String {
-        let (one, other) = (self.number(link.from), self.number(link.to));
+    fn reason(&self, _: &Link, [one, other]: [&str; 2], [first, second]: [MicroOp; 2]) -> String {
         let (partition, sent) = (self.partition(first), self.text.show(first.value));
         if second.is_write {
             let later = self.text.show(second.value);

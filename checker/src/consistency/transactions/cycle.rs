@@ -2,6 +2,7 @@
 
 use history::ValueId;
 
+use super::evidence::Evidence;
 use super::isolation::Isolation;
 use super::log::Log;
 use super::phenomenon::Phenomenon;
@@ -25,54 +26,34 @@ const ANTI: u16 = bits(&[Rw, RwProcess, RwRealtime]);
 /// Dependencies that were inferred, not observed. Cycles without them are more convincing.
 const INFERRED: u16 = bits(&[WwUnseen, WwAtomic, WwProcess, WwCausal, WwRealtime]);
 
-/// A set of dependencies without cycles.
-struct Rule {
-    /// The weakest model with this rule.
-    model: Isolation,
-    /// The dependencies that count, one bit each.
-    counted: u16,
-    /// Whether cycles with adjacent anti-dependencies are allowed.
-    is_snapshot: bool,
-}
-
-const fn rule(model: Isolation, counted: u16, is_snapshot: bool) -> Rule {
-    Rule { model, counted, is_snapshot }
-}
-
-/// From the weakest model to the strongest.
-const RULES: [Rule; 10] = [
-    rule(Isolation::ReadUncommitted, bits(&[Ww]), false),
-    rule(Isolation::ReadCommitted, bits(&[Ww, WwUnknown, Wr]), false),
-    rule(Isolation::ReadAtomic, bits(&[Ww, WwUnknown, Wr, WwAtomic]), false),
-    rule(Isolation::Causal, bits(&[Ww, WwUnknown, Wr, WwAtomic, Process, WwProcess, WwCausal]), false),
-    rule(Isolation::SnapshotIsolation, DATA, true),
-    rule(Isolation::RepeatableRead, DATA, false),
-    rule(Isolation::StrongSessionSnapshotIsolation, DATA | PROCESS, true),
-    rule(Isolation::StrongSessionSerializable, DATA | PROCESS, false),
-    rule(Isolation::StrongSnapshotIsolation, DATA | PROCESS | REALTIME, true),
-    rule(Isolation::StrictSerializable, DATA | PROCESS | REALTIME, false),
+/// Sets of dependencies without cycles, each with the weakest model that requires this, from the weakest to the strongest.
+const RULES: [(Isolation, u16); 10] = [
+    (Isolation::ReadUncommitted, bits(&[Ww])),
+    (Isolation::ReadCommitted, bits(&[Ww, WwUnknown, Wr])),
+    (Isolation::ReadAtomic, bits(&[Ww, WwUnknown, Wr, WwAtomic])),
+    (Isolation::Causal, bits(&[Ww, WwUnknown, Wr, WwAtomic, Process, WwProcess, WwCausal])),
+    (Isolation::SnapshotIsolation, DATA),
+    (Isolation::RepeatableRead, DATA),
+    (Isolation::StrongSessionSnapshotIsolation, DATA | PROCESS),
+    (Isolation::StrongSessionSerializable, DATA | PROCESS),
+    (Isolation::StrongSnapshotIsolation, DATA | PROCESS | REALTIME),
+    (Isolation::StrictSerializable, DATA | PROCESS | REALTIME),
 ];
 
 /// Finds a short cycle for every violated rule, weak models first. Rules of models that are already ruled out
 /// are skipped. When the budget is exhausted, rules that the claim does not need stay unchecked.
-pub(super) fn cycles(
-    log: &Log,
-
-    cyclic_graph: &CyclicGraph,
-    claim: Isolation,
-    found: &mut Vec<(Phenomenon, Vec<Step>)>,
-    poller: &mut Poller,
-) -> Result<(), Limit> {
-    for (at, rule) in RULES.iter().enumerate() {
-        let apart = rule.is_snapshot.then_some([ANTI; 2]);
-        for counted in [rule.counted & !INFERRED, rule.counted] {
-            if found.iter().any(|(phenomenon, _)| phenomenon.is_forbidden_by(rule.model)) {
+pub(super) fn cycles(evidence: &mut Evidence, graph: &CyclicGraph, poller: &mut Poller) -> Result<(), Limit> {
+    for (at, (model, counted)) in RULES.into_iter().enumerate() {
+        // Snapshots allow cycles with adjacent anti-dependencies.
+        let apart = model.has_snapshots().then_some([ANTI; 2]);
+        let is_needed = RULES[at..].iter().any(|(model, _)| evidence.claim.implies(*model));
+        for counted in [counted & !INFERRED, counted] {
+            if evidence.cycles.iter().any(|(phenomenon, _)| phenomenon.is_forbidden_by(model)) {
                 break;
             }
-            match short_cycle(&cyclic_graph.view(counted, apart), poller) {
-                Ok(cycle) => found.extend(cycle.map(|cycle| (name(log, &cycle), cycle))),
-                Err(limit) if RULES[at..].iter().any(|rule| claim.implies(rule.model)) => return Err(limit),
-                Err(_) => return Ok(()),
+            match short_cycle(&graph.view(counted, apart), poller) {
+                Ok(cycle) => evidence.cycles.extend(cycle.map(|cycle| (name(evidence.log, &cycle), cycle))),
+                Err(limit) => return if is_needed { Err(limit) } else { Ok(()) },
             }
         }
     }
@@ -82,18 +63,17 @@ pub(super) fn cycles(
 fn name(log: &Log, cycle: &[Step]) -> Phenomenon {
     let is_anti = |at: usize| cycle[at % cycle.len()].1.is_anti();
     let order = cycle.iter().map(|(_, dependency)| dependency.order()).max().unwrap_or(Order::Data);
-    let rests_on_atomicity = cycle.iter().any(|(_, dependency)| *dependency == WwAtomic);
+    let has = |wanted| cycle.iter().any(|(_, dependency)| *dependency == wanted);
     let name = match (0..cycle.len()).filter(|at| is_anti(*at)).count() {
-        0 if rests_on_atomicity && order == Order::Data => return Phenomenon::FracturedRead,
-        0 if rests_on_atomicity && order == Order::Process => return Phenomenon::CausalityViolation,
-        0 if order == Order::Process && cycle.iter().any(|(_, dependency)| *dependency == WwCausal) => {
+        0 if order == Order::Data && has(WwAtomic) => return Phenomenon::FracturedRead,
+        0 if order == Order::Process && (has(WwAtomic) || has(WwCausal)) => {
             return Phenomenon::CausalityViolation;
         }
         0 if is_of_versions(log, cycle) => return Phenomenon::CyclicVersions(order),
         // A transaction read the version before the unread one, and so missed that one: there is an
         // anti-dependency in between.
-        0 if cycle.iter().any(|(_, dependency)| *dependency == WwUnseen) => Cycle::GSingle,
-        0 if cycle.iter().all(|(_, dependency)| ![Wr, WwUnknown].contains(dependency)) => Cycle::G0,
+        0 if has(WwUnseen) => Cycle::GSingle,
+        0 if !has(Wr) && !has(WwUnknown) => Cycle::G0,
         0 => Cycle::G1c,
         1 => Cycle::GSingle,
         _ if (0..cycle.len()).any(|at| is_anti(at) && is_anti(at + 1)) => Cycle::G2Item,
@@ -106,7 +86,7 @@ fn name(log: &Log, cycle: &[Step]) -> Phenomenon {
 /// of the previous one, because it had read it, or by the order of processes or real time.
 fn is_of_versions(log: &Log, cycle: &[Step]) -> bool {
     let is_inferred = |(_, why): &Step| matches!(why, WwProcess | WwRealtime);
-    let written = |transaction| log.micro_ops(transaction).filter(|micro_op| micro_op.is_write);
+    let written = |transaction| log.writes(transaction);
     let is_common = |key: &ValueId| cycle.iter().all(|(one, _)| written(*one).any(|write| write.key == *key));
     let mut common: Vec<ValueId> = written(cycle[0].0).map(|write| write.key).filter(is_common).collect();
     common.dedup();

@@ -1,75 +1,165 @@
 //! All anomalies of a history: those of single keys, and cycles of dependencies.
+//!
+//! For registers, one order of all transactions that explains every read satisfies the models.
+//! A correct history has such an order that also keeps real time, and then it satisfies every model. Only when
+//! none is found quickly, the history is examined in detail: causality, cycles of dependencies, and an order
+//! for the claim itself.
 
 use std::ops::Range;
 
 use super::cycle::cycles;
 use super::log::Log;
-use super::phenomenon::{KeyAnomalies, Phenomenon};
+use super::order::{Facts, Stop};
+use super::phenomenon::{KeyAnomalies, KeyAnomaly, Phenomenon};
 use super::{Isolation, lists, registers, versions, visibility};
-use crate::cycles::{CyclicGraph, Dependencies, Dependency, Edges, Step};
+use crate::Anomaly;
+use crate::cycles::{CyclicGraph, Dependencies, Dependency, Edges, Explain, Step};
 use crate::grouping::Groups;
 use crate::meter::{Limit, Meter, Poller};
 use crate::parallel::{OPERATIONS_PER_THREAD, in_parallel};
-use crate::{Anomaly, Spec};
+use crate::sorting::best_places;
 
 /// The number of accesses between two checks of the budget.
 const ACCESSES_PER_CHECK: usize = 1 << 16;
 
+/// The maximum number of explained anomalies.
+const MAX_ANOMALIES: usize = 5;
+
+/// Models that require an order of all transactions, weaker models first. Without predicates serializability
+/// equals repeatable read.
+const ORDERED: [Isolation; 6] = [
+    Isolation::SnapshotIsolation,
+    Isolation::RepeatableRead,
+    Isolation::StrongSessionSnapshotIsolation,
+    Isolation::StrongSessionSerializable,
+    Isolation::StrongSnapshotIsolation,
+    Isolation::StrictSerializable,
+];
+
 /// The anomalies found so far; they are certain even when the budget was exhausted.
-#[derive(Debug, Default)]
-pub(super) struct Evidence {
+pub(super) struct Evidence<'a> {
+    pub log: &'a Log<'a>,
+    pub claim: Isolation,
     pub key_anomalies: KeyAnomalies,
     pub cycles: Vec<(Phenomenon, Vec<Step>)>,
     /// Models without an order that explains every read.
-    pub unordered: Vec<(Phenomenon, Anomaly)>,
+    unordered: Vec<(Isolation, Anomaly)>,
     /// Whether the budget was exhausted before an order of registers was found or ruled out.
     pub is_undecided: bool,
 }
 
-impl Evidence {
+impl<'a> Evidence<'a> {
+    pub(super) fn new(log: &'a Log, claim: Isolation, key_anomalies: KeyAnomalies) -> Self {
+        Self { log, claim, key_anomalies, cycles: Vec::new(), unordered: Vec::new(), is_undecided: false }
+    }
+
     /// Searches for anomalies that the claim forbids, and for others as far as the budget allows.
-    pub(super) fn find(
-        &mut self,
-        spec: Spec,
-        claim: Isolation,
-        log: &Log,
-        meter: &mut Meter,
-    ) -> Result<(), Limit> {
-        if spec != Spec::ListAppend {
-            return self.find_in_registers(claim, log, meter);
+    pub(super) fn find(&mut self, meter: &Meter) -> Result<(), Limit> {
+        let Self { log, claim, .. } = *self;
+        if log.is_list {
+            let edges = relate_lists(log, &mut self.key_anomalies, meter)?;
+            return self.find_cycles(edges, meter.clone());
         }
-        let edges = relate_lists(log, &mut self.key_anomalies, meter)?;
-        self.find_cycles(spec, claim, log, edges, meter)
+        let (mut edges, sources) = attribute(log, &mut self.key_anomalies, meter)?;
+        let mut of_facts = meter.clone();
+        let facts = Facts::new(log, &sources, edges.clone(), &mut of_facts)?;
+        let strict_order = || facts.search(Isolation::StrictSerializable, false, meter)?.run(meter);
+        if self.key_anomalies.kept.is_empty() && strict_order().is_ok() {
+            return Ok(());
+        }
+        let mut causes = facts.search(Isolation::Causal, claim == Isolation::Causal, meter)?;
+        let followed = causes.run(meter);
+        causes.relations().for_each(|[one, other]| edges.add(one, Dependency::WwCausal, other));
+        drop(causes);
+        self.relate_registers(&sources, &mut edges, meter)?;
+        self.find_cycles(edges, meter.clone())?;
+        match followed {
+            Err(Stop::Limit(limit)) if claim == Isolation::Causal && !self.rules_out(claim) => Err(limit),
+            _ => self.decide(&facts, meter),
+        }
+    }
+
+    /// Adds the dependencies from the order of versions, as far as that can be inferred.
+    fn relate_registers(&mut self, sources: &[u32], edges: &mut Edges, meter: &Meter) -> Result<(), Limit> {
+        let (log, key_anomalies, scratch) = (self.log, &mut self.key_anomalies, &mut Default::default());
+        let reads = edges.all.iter().filter(|(_, arrow)| arrow.dependency() == Dependency::Wr);
+        let read_from = &Groups::new(log.timeline.len(), reads.map(|(writer, to)| (to.node(), *writer)));
+        let numbers = log.timeline.len() + 1 + read_from.all.len() + sources.len();
+        for_keys(log, 0..log.keys.len(), &mut meter.clone(), |key| {
+            let sources = &sources[log.accesses.range(key)];
+            versions::Key { log, key, sources, read_from, scratch, key_anomalies }.relate(edges);
+            edges.bytes() + (numbers * size_of::<u32>()) as u64
+        })
     }
 
     /// Searches for cycles of dependencies.
-    pub(super) fn find_cycles(
-        &mut self,
-        spec: Spec,
-        claim: Isolation,
-        log: &Log,
-        edges: Edges,
-        meter: &mut Meter,
-    ) -> Result<(), Limit> {
-        let graph = Dependencies::new(&log.timeline, edges, meter)?;
-        let Some(cyclic_graph) = CyclicGraph::of(&graph, meter)? else { return Ok(()) };
-        cycles(log, &cyclic_graph, claim, &mut self.cycles, &mut Poller::new(meter))?;
-        let is_decided =
-            self.cycles.iter().any(|(phenomenon, _)| phenomenon.is_forbidden_by(Isolation::ReadAtomic));
-        if is_decided {
+    fn find_cycles(&mut self, edges: Edges, mut meter: Meter) -> Result<(), Limit> {
+        let graph = Dependencies::new(&self.log.timeline, edges, &mut meter)?;
+        let Some(cyclic_graph) = CyclicGraph::of(&graph, &meter)? else { return Ok(()) };
+        cycles(self, &cyclic_graph, &mut Poller::new(&meter))?;
+        if self.cycles.iter().any(|(phenomenon, _)| phenomenon.is_forbidden_by(Isolation::ReadAtomic)) {
             return Ok(());
         }
-        let examined = visibility::examine(spec, log, &cyclic_graph, &mut self.key_anomalies, meter);
-        if claim.implies(Isolation::ReadAtomic) { examined } else { Ok(()) }
+        let examined = visibility::examine(self.log, &cyclic_graph, &mut self.key_anomalies, &meter);
+        if self.claim.implies(Isolation::ReadAtomic) { examined } else { Ok(()) }
+    }
+
+    /// Searches for an order that the claim requires, unless the claim is already ruled out. If the claim is
+    /// violated, finds out which weaker models are violated as well.
+    fn decide(&mut self, facts: &Facts, meter: &Meter) -> Result<(), Limit> {
+        let find = |model, is_needed| facts.search(model, is_needed, meter)?.run(meter);
+        let claim = self.claim;
+        let strongest = if claim == Isolation::Serializable { Isolation::RepeatableRead } else { claim };
+        let is_open = ORDERED.contains(&strongest) && !self.rules_out(claim);
+        match is_open.then(|| find(claim, true)) {
+            Some(Ok(())) => return Ok(()),
+            Some(Err(Stop::Limit(limit))) => {
+                self.is_undecided = true;
+                return Err(limit);
+            }
+            Some(Err(Stop::Impossible)) | None => {}
+        }
+        for model in ORDERED.into_iter().filter(|model| claim.implies(*model)) {
+            let is_refuted = || is_open && model == strongest || find(model, false) == Err(Stop::Impossible);
+            if !self.rules_out(model) && is_refuted() {
+                self.unordered.push((model, facts.anomaly(model, meter)));
+            }
+        }
+        Ok(())
+    }
+
+    fn proofs(&self) -> impl Iterator<Item = (Phenomenon, Proof<'_>)> {
+        let of_keys = self.key_anomalies.kept.iter().map(|kept| (kept.phenomenon, Proof::Key(kept)));
+        let of_cycles = self.cycles.iter().map(|(phenomenon, steps)| (*phenomenon, Proof::Cycle(steps)));
+        let of_orders = self.unordered.iter().map(|(of, why)| (Phenomenon::NoOrder(*of), Proof::Order(why)));
+        of_keys.chain(of_cycles).chain(of_orders)
     }
 
     /// Whether a model forbids any of the anomalies.
     pub(super) fn rules_out(&self, model: Isolation) -> bool {
-        let of_keys = self.key_anomalies.kept().iter().map(|key_anomaly| key_anomaly.phenomenon);
-        let of_cycles = self.cycles.iter().map(|(phenomenon, _)| *phenomenon);
-        let of_orders = self.unordered.iter().map(|(phenomenon, _)| *phenomenon);
-        of_keys.chain(of_cycles).chain(of_orders).any(|phenomenon| phenomenon.is_forbidden_by(model))
+        self.proofs().any(|(phenomenon, _)| phenomenon.is_forbidden_by(model))
     }
+
+    /// Explains anomalies that the claim forbids. Every phenomenon is chosen before the second case of another one, and
+    /// cycles, which explain the most, before anomalies of single keys.
+    pub(super) fn anomalies(&self) -> Vec<Anomaly> {
+        let proofs = Vec::from_iter(self.proofs().filter(|(found, _)| found.is_forbidden_by(self.claim)));
+        let is_repeated = |at: usize| proofs[..at].iter().any(|(phenomenon, _)| *phenomenon == proofs[at].0);
+        let rank = |at| (is_repeated(at), matches!(proofs[at], (_, Proof::Key(_))));
+        let explain: &dyn Explain = self.log;
+        let anomaly = |at: usize| match proofs[at] {
+            (_, Proof::Key(key_anomaly)) => self.log.key_anomaly(key_anomaly),
+            (_, Proof::Order(anomaly)) => anomaly.clone(),
+            (kind, Proof::Cycle(steps)) => explain.cycle(&kind.name(), kind.damage(), &explain.links(steps)),
+        };
+        best_places(proofs.len(), MAX_ANOMALIES, rank).into_iter().map(anomaly).collect()
+    }
+}
+
+enum Proof<'a> {
+    Key(&'a KeyAnomaly),
+    Cycle(&'a [Step]),
+    Order(&'a Anomaly),
 }
 
 /// Each thread takes consecutive keys, so that the edges and anomalies have the same order as with one thread.
@@ -93,38 +183,14 @@ fn relate_lists(log: &Log, key_anomalies: &mut KeyAnomalies, meter: &Meter) -> R
 }
 
 /// The source of each access to a register, and the resulting edges.
-pub(super) fn attribute(
-    log: &Log,
-    key_anomalies: &mut KeyAnomalies,
-    meter: &Meter,
-) -> Result<(Edges, Vec<u32>), Limit> {
-    let mut edges = Edges::new(log.timeline.len());
-    let (mut writes, mut sources) = (Vec::new(), Vec::new());
+fn attribute(log: &Log, key_anomalies: &mut KeyAnomalies, meter: &Meter) -> Result<(Edges, Vec<u32>), Limit> {
+    let (mut edges, mut sources) = (Edges::new(log.timeline.len()), Vec::new());
+    let mut attribution = registers::Attribution { log, key_anomalies, writes: Vec::new() };
     for_keys(log, 0..log.keys.len(), &mut meter.clone(), |key| {
-        registers::attribute(log, key, &mut writes, &mut sources, &mut edges, key_anomalies);
+        attribution.add(key, &mut sources, &mut edges);
         edges.bytes() + size_of_val(&sources[..]) as u64
     })?;
     Ok((edges, sources))
-}
-
-/// Adds the dependencies from the order of versions, as far as that can be inferred.
-pub(super) fn relate_registers(
-    log: &Log,
-    sources: &[u32],
-    edges: &mut Edges,
-    key_anomalies: &mut KeyAnomalies,
-    meter: &mut Meter,
-) -> Result<(), Limit> {
-    let reads = edges.all.iter().filter(|(_, arrow)| arrow.dependency() == Dependency::Wr);
-    let read_from = Groups::new(log.timeline.len(), reads.map(|(writer, arrow)| (arrow.node(), *writer)));
-    let more_bytes =
-        ((log.timeline.len() + 1 + read_from.all.len() + sources.len()) * size_of::<u32>()) as u64;
-    let mut scratch = versions::Scratch::default();
-    for_keys(log, 0..log.keys.len(), meter, |key| {
-        let (sources, scratch) = (&sources[log.accesses.range(key)], &mut scratch);
-        versions::Key { log, key, sources, read_from: &read_from, scratch, key_anomalies }.relate(edges);
-        edges.bytes() + more_bytes
-    })
 }
 
 /// Examines keys, by their indices, within the budget. `examine` returns the memory in use, in bytes.
@@ -145,4 +211,46 @@ fn for_keys(
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use history::{History, Outcome};
+    use serde_json::json;
+
+    use super::*;
+    use crate::rows::Rows;
+    use crate::transactions::order::{Model, Search};
+    use crate::{Budget, CheckOutcome, Spec};
+
+    /// Two concurrent blind writes, and a concurrent reader of each.
+    fn history() -> History {
+        let mut rows = Rows::default();
+        for (process, (f, value)) in (0..).zip([("w", 1), ("w", 2), ("r", 1), ("r", 2)]) {
+            let steps = json!([[f, "x", value]]);
+            rows.push(process, ("txn", steps.clone()), (Outcome::Ok, steps), (0, 1));
+        }
+        rows.history()
+    }
+
+    #[test]
+    fn search_without_steps_neither_finds_an_order_nor_rules_it_out() {
+        let (history, mut meter) = (history(), Meter::start(&Budget::default()));
+        let mut found = KeyAnomalies::default();
+        let log = Log::read(Spec::RwRegister, &history.operations, &mut found, &mut meter).unwrap().unwrap();
+        let (edges, sources) = attribute(&log, &mut found, &meter).unwrap();
+        let facts = Facts::new(&log, &sources, edges, &mut meter).unwrap();
+        let model = Model::of(Isolation::StrictSerializable);
+        let run = |max_steps| Search::new(&facts, model, max_steps, &meter).unwrap().run(&meter);
+        assert_eq!(run(0), Err(Stop::Limit(Limit::Steps)));
+        assert_eq!(run(u64::MAX), Ok(()));
+    }
+
+    #[test]
+    fn note_of_an_undecided_history_has_advice() {
+        let note = super::super::undecided(Limit::Time, &Budget::default());
+        assert!(note.contains("time budget") && note.contains("lists instead of registers"), "{note}");
+        let judged = super::super::rw_register(Isolation::StrictSerializable, &history(), &Budget::default());
+        assert_eq!(judged.unwrap().result.outcome, CheckOutcome::Valid);
+    }
 }

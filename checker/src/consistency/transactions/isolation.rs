@@ -106,19 +106,17 @@ impl Isolation {
     }
 
     /// The order that the model keeps beside the dependencies of the data.
-    pub(super) const fn order(self) -> Order {
+    pub(super) fn order(self) -> Order {
         match self {
-            Self::ReadUncommitted
-            | Self::ReadCommitted
-            | Self::ReadAtomic
-            | Self::RepeatableRead
-            | Self::SnapshotIsolation
-            | Self::Serializable => Order::Data,
-            Self::Causal | Self::StrongSessionSnapshotIsolation | Self::StrongSessionSerializable => {
-                Order::Process
-            }
-            Self::StrongSnapshotIsolation | Self::StrictSerializable => Order::Realtime,
+            _ if self.implies(Self::StrongSnapshotIsolation) => Order::Realtime,
+            _ if self.implies(Self::Causal) => Order::Process,
+            _ => Order::Data,
         }
+    }
+
+    /// Whether it is one of the variants of snapshot isolation.
+    pub(super) fn has_snapshots(self) -> bool {
+        self.implies(Self::SnapshotIsolation) && !self.implies(Self::RepeatableRead)
     }
 
     /// Whether every history that satisfies `self` also satisfies `other`.

@@ -6,7 +6,7 @@
 
 use history::{Outcome, ValueId};
 
-use super::log::{Access, Log, elements};
+use super::log::{Access, Log, elements, list_writes};
 use super::phenomenon::{KeyAnomalies, Phenomenon};
 use crate::cycles::{Dependency, Edges, Fan, Order};
 
@@ -54,11 +54,11 @@ pub(super) fn relate(
     key: usize,
     scratch: &mut Scratch,
     edges: &mut Edges,
-    key_anomalies: &mut KeyAnomalies,
+    found: &mut KeyAnomalies,
 ) {
     let (name, accesses) = (log.keys[key], &log.accesses[key]);
     let Some((longest, reader)) = log.longest_read(key) else { return };
-    let mut key = Key { log, name, accesses, longest, reader, scratch, key_anomalies };
+    let mut key = Key { log, name, accesses, longest, reader, scratch, key_anomalies: found };
     key.find_writers();
     key.order_writers();
     let is_contradicted = key.relate_reads(edges);
@@ -69,10 +69,7 @@ impl Key<'_, '_> {
     /// Finds the access that wrote each version.
     fn find_writers(&mut self) {
         let Scratch { appends, version_of, writers, .. } = &mut *self.scratch;
-        appends.clear();
-        let writes = self.accesses.iter().enumerate().filter(|(_, access)| access.is_write());
-        appends.extend(writes.map(|(at, access)| (access.value, at as u32)));
-        appends.sort_unstable();
+        list_writes(self.accesses, appends);
         version_of.clear();
         version_of.resize(self.accesses.len(), 0);
         writers.clear();

@@ -9,7 +9,7 @@ use rustc_hash::FxHashSet;
 use super::phenomenon::{KeyAnomalies, Phenomenon};
 use crate::cycles::{MicroOp, Timeline, by_invocation};
 use crate::grouping::{Groups, Keyed};
-use crate::linearizable::object::{malformed_input, malformed_output, unknown_function};
+use crate::linearizable::object::{function, malformed_input, malformed_output, unknown_function};
 use crate::meter::{Limit, Meter};
 use crate::{CheckError, Spec};
 
@@ -35,6 +35,8 @@ impl Access {
 }
 
 pub(super) struct Log<'a> {
+    /// Whether the keys are lists, or registers.
+    pub is_list: bool,
     pub timeline: Timeline<'a>,
     pub keys: Vec<ValueId>,
     /// Those of each key, sorted by transaction, then by the order within the transaction.
@@ -75,7 +77,8 @@ impl<'a> Log<'a> {
         let by_key = meter.hold(bytes as u64).and_then(|()| meter.holding(size_of_val(&accesses[..]) as u64));
         Ok(by_key.map(|_reading| {
             let accesses = Groups::new(keys.len(), accesses.iter().copied());
-            Self { timeline: Timeline::new(operations, positions), keys, accesses, initial }
+            let timeline = Timeline::new(operations, positions);
+            Self { is_list: spec == Spec::ListAppend, timeline, keys, accesses, initial }
         }))
     }
 
@@ -97,7 +100,7 @@ impl<'a> Log<'a> {
                 accesses.push(kept);
             }
         }
-        Self { timeline, keys, accesses, initial: self.initial.clone() }
+        Self { timeline, keys, accesses, initial: self.initial.clone(), ..*self }
     }
 
     pub(super) fn values(&self) -> &Values {
@@ -111,10 +114,11 @@ impl<'a> Log<'a> {
 
     /// The longest list that was read from a key, and the first transaction that read such a list.
     pub(super) fn longest_read(&self, key: usize) -> Option<(&'a [ValueId], u32)> {
-        let reads = self.accesses[key].iter().filter(|access| !access.is_write());
-        let lists =
-            reads.map(|read| (elements(self.timeline.operations.values(), read.value), read.transaction()));
-        lists.rev().max_by_key(|(list, _)| list.len())
+        let values = self.timeline.operations.values();
+        let reads = self.accesses[key].iter().rev().filter(|access| !access.is_write());
+        reads
+            .map(|read| (elements(values, read.value), read.transaction()))
+            .max_by_key(|(list, _)| list.len())
     }
 
     /// The known micro-operations of a transaction, in order.
@@ -130,6 +134,14 @@ impl<'a> Log<'a> {
             }
             _ => None,
         })
+    }
+
+    pub(super) fn reads(&self, transaction: u32) -> impl Iterator<Item = MicroOp> + 'a {
+        self.micro_ops(transaction).filter(|micro_op| !micro_op.is_write)
+    }
+
+    pub(super) fn writes(&self, transaction: u32) -> impl DoubleEndedIterator<Item = MicroOp> + 'a {
+        self.micro_ops(transaction).filter(|micro_op| micro_op.is_write)
     }
 
     /// The last value that a transaction wrote to a key; absent when it wrote none.
@@ -159,9 +171,7 @@ impl Reader<'_> {
     fn transaction(&mut self, transaction: u32, at: usize) -> Result<(), CheckError> {
         let operations = self.operations;
         if Some(operations.function(at)) != self.transaction {
-            if self.spec == Spec::RwRegister
-                && operations.names().get(operations.function(at)) == Some("initial")
-            {
+            if self.spec == Spec::RwRegister && function(operations, at) == "initial" {
                 self.begin_with(operations.input(at));
                 return Ok(());
             }
@@ -244,4 +254,12 @@ impl Reader<'_> {
 #[inline]
 pub(super) fn elements(values: &Values, list: ValueId) -> &[ValueId] {
     values.list(list).unwrap_or_default()
+}
+
+/// Replaces `writes` by the written values and the places of their accesses, sorted.
+pub(super) fn list_writes(accesses: &[Access], writes: &mut Vec<(ValueId, u32)>) {
+    writes.clear();
+    let all = accesses.iter().enumerate().filter(|(_, access)| access.is_write());
+    writes.extend(all.map(|(at, access)| (access.value, at as u32)));
+    writes.sort_unstable();
 }

@@ -15,22 +15,25 @@
 //! none is certain. When the steps or the budget are exhausted there is no answer. Start reading at
 //! [`Search::run`].
 
+use history::Outcome;
+
 use super::Isolation;
 use super::log::Log;
-use crate::cycles::{Dependencies, Order};
-use crate::meter::Limit;
+use crate::cycles::{Dependencies, Edges, Order};
+use crate::meter::{Limit, Meter};
 
 pub(super) use search::Search;
 
-mod backtracking;
-mod core;
-pub(super) mod explanation;
+mod explanation;
 mod search;
 mod sequence;
 
+/// The steps per transaction of a search that is not needed for the verdict.
+const STEPS_PER_TRANSACTION: u64 = 128;
+
 /// The transactions that are visible to a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Visibility {
+pub(crate) enum Visibility {
     /// Those from which it reads, earlier ones of its process, and what is visible to these.
     Causes,
     /// All before a snapshot that is not later than its own commit. No other transaction commits a write of the
@@ -42,28 +45,22 @@ pub(super) enum Visibility {
 
 /// The requirements of a model on the order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Model {
+pub(crate) struct Model {
     pub visibility: Visibility,
     /// The order that must be kept beside data dependencies.
     pub order: Order,
 }
 
 impl Model {
-    /// `None` for models that are decided without a search.
-    pub(super) fn of(isolation: Isolation) -> Option<Self> {
+    /// The requirements of causal consistency or of a stronger model. The others are decided without a search.
+    pub(super) fn of(isolation: Isolation) -> Self {
         let visibility = match isolation {
-            Isolation::ReadUncommitted | Isolation::ReadCommitted | Isolation::ReadAtomic => return None,
-            Isolation::Causal => Visibility::Causes,
-            Isolation::SnapshotIsolation
-            | Isolation::StrongSessionSnapshotIsolation
-            | Isolation::StrongSnapshotIsolation => Visibility::Snapshot,
             // Without predicates repeatable read and serializability are equivalent.
-            Isolation::RepeatableRead
-            | Isolation::Serializable
-            | Isolation::StrongSessionSerializable
-            | Isolation::StrictSerializable => Visibility::Everything,
+            _ if isolation.implies(Isolation::RepeatableRead) => Visibility::Everything,
+            _ if isolation.has_snapshots() => Visibility::Snapshot,
+            _ => Visibility::Causes,
         };
-        Some(Self { visibility, order: isolation.order() })
+        Self { visibility, order: isolation.order() }
     }
 
     /// The number of bits that distinguish the events of a transaction.
@@ -73,31 +70,46 @@ impl Model {
 }
 
 /// The transactions to be ordered, and what is known about them.
-#[derive(Clone, Copy)]
-pub(super) struct Facts<'a, 'h> {
-    pub log: &'a Log<'h>,
+pub(crate) struct Facts<'a> {
+    log: &'a Log<'a>,
     /// The source of each access.
-    pub sources: &'a [u32],
+    sources: &'a [u32],
     /// Edges from transactions to those that read from them.
-    pub known: &'a Dependencies<'a>,
+    known: Dependencies<'a>,
+    /// For every transaction whether it took effect: it was acknowledged, or another one read from it.
+    happened: Vec<bool>,
 }
 
-impl Facts<'_, '_> {
-    /// For every transaction whether it took effect: it was acknowledged, or another one read from it.
-    pub(super) fn happened(&self) -> Vec<bool> {
-        let timeline = &self.log.timeline;
-        let happened = |transaction: u32| match timeline.outcome(transaction) {
-            history::Outcome::Ok => true,
-            history::Outcome::Info => !self.known.arrows(transaction).is_empty(),
-            history::Outcome::Fail => false,
+impl<'a> Facts<'a> {
+    pub(super) fn new(
+        log: &'a Log,
+        sources: &'a [u32],
+        reads: Edges,
+        meter: &mut Meter,
+    ) -> Result<Self, Limit> {
+        let known = Dependencies::new(&log.timeline, reads, meter)?;
+        let happened = |transaction: u32| match log.timeline.outcome(transaction) {
+            Outcome::Info => !known.arrows(transaction).is_empty(),
+            outcome => outcome == Outcome::Ok,
         };
-        (0..timeline.len() as u32).map(happened).collect()
+        Ok(Self { log, sources, happened: (0..log.timeline.len() as u32).map(happened).collect(), known })
+    }
+
+    /// Prepares a search. Unless the verdict needs it, it gets only a few steps.
+    pub(super) fn search(
+        &self,
+        model: Isolation,
+        is_needed: bool,
+        meter: &Meter,
+    ) -> Result<Search<'_>, Limit> {
+        let max_steps = if is_needed { u64::MAX } else { STEPS_PER_TRANSACTION * self.happened.len() as u64 };
+        Search::new(self, Model::of(model), max_steps, meter)
     }
 }
 
 /// Why a search ended without an order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Stop {
+pub(crate) enum Stop {
     /// There is no order.
     Impossible,
     Limit(Limit),
@@ -111,7 +123,7 @@ impl From<Limit> for Stop {
 
 /// A transaction read a version, so another writer of the key comes before that version or after the reader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Constraint {
+pub(crate) struct Constraint {
     pub key: u32,
     /// The transaction that wrote the version, or [`INITIAL`](super::registers::INITIAL).
     pub source: u32,

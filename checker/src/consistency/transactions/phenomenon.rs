@@ -92,26 +92,16 @@ impl Phenomenon {
             Self::CausalityViolation | Self::CyclicVersions(Order::Process) => &[I::Causal],
             Self::LostUpdate => &[I::SnapshotIsolation, I::RepeatableRead],
             Self::CyclicVersions(Order::Realtime) => &[I::StrongSnapshotIsolation],
-            Self::NoOrder(model) => without_order(model),
+            // The models that forbid read skew, or write skew, with the same order.
+            Self::NoOrder(model) if model.has_snapshots() => forbidding_cycle(Cycle::GSingle, model.order()),
+            Self::NoOrder(I::Causal) => &[I::RepeatableRead],
+            Self::NoOrder(model) => forbidding_cycle(Cycle::G2Item, model.order()),
         }
     }
 
     /// Whether a model forbids it.
     pub fn is_forbidden_by(self, model: Isolation) -> bool {
         self.weakest_forbidding().iter().any(|weakest| model.implies(*weakest))
-    }
-}
-
-/// The weakest models that require an order whenever this model does.
-fn without_order(model: Isolation) -> &'static [Isolation] {
-    use Isolation as I;
-    match model {
-        I::SnapshotIsolation => &[I::SnapshotIsolation, I::RepeatableRead],
-        I::StrongSessionSnapshotIsolation => &[I::StrongSessionSnapshotIsolation],
-        I::StrongSnapshotIsolation => &[I::StrongSnapshotIsolation],
-        I::StrongSessionSerializable => &[I::StrongSessionSerializable],
-        I::StrictSerializable => &[I::StrictSerializable],
-        _ => &[I::RepeatableRead],
     }
 }
 
@@ -146,7 +136,7 @@ pub(super) struct KeyAnomaly {
 /// The first anomalies of single keys.
 #[derive(Debug, Default)]
 pub(super) struct KeyAnomalies {
-    kept: Vec<KeyAnomaly>,
+    pub kept: Vec<KeyAnomaly>,
     /// Accesses that prove nothing, because several transactions wrote the same value to the key.
     pub ambiguous: usize,
 }
@@ -156,10 +146,6 @@ impl KeyAnomalies {
         if self.kept.iter().filter(|kept| kept.phenomenon == phenomenon).count() < KEPT {
             self.kept.push(KeyAnomaly { phenomenon, key, value, transactions: transactions.to_vec() });
         }
-    }
-
-    pub(super) fn kept(&self) -> &[KeyAnomaly] {
-        &self.kept
     }
 
     /// Adds the anomalies of later keys.

@@ -17,7 +17,7 @@ use history::Process;
 
 use super::log::Log;
 use super::phenomenon::{KeyAnomalies, Phenomenon};
-use super::registers::{INITIAL, UNKNOWN};
+use super::registers::{INITIAL, UNKNOWN, is_transaction};
 use crate::cycles::{Dependency, Edges, Fan};
 use crate::grouping::Groups;
 
@@ -34,25 +34,6 @@ enum Reason {
     Read,
     Atomicity,
     Process,
-}
-
-impl Reason {
-    /// The dependency between the writers of both versions, unless reads already show it.
-    fn of_writer(self) -> Option<Dependency> {
-        match self {
-            Self::Read => None,
-            Self::Atomicity => Some(Dependency::WwAtomic),
-            Self::Process => Some(Dependency::WwProcess),
-        }
-    }
-
-    /// The dependency between the readers of the first version and the writer of the second.
-    fn of_reader(self) -> Dependency {
-        match self {
-            Self::Read | Self::Atomicity => Dependency::Rw,
-            Self::Process => Dependency::RwProcess,
-        }
-    }
 }
 
 /// The accesses of one transaction to the key.
@@ -162,7 +143,7 @@ impl Key<'_, '_> {
                     continue;
                 }
                 followers.extend(writes.then_some((source, Reason::Read, transaction)));
-                if ![INITIAL, UNKNOWN].contains(&read) {
+                if is_transaction(read) {
                     followers.push((source, Reason::Atomicity, read));
                 }
             }
@@ -177,8 +158,7 @@ impl Key<'_, '_> {
             let before = if pair[0].writes { pair[0].transaction } else { pair[0].read };
             let after =
                 if pair[1].read == UNKNOWN && pair[1].writes { pair[1].transaction } else { pair[1].read };
-            if before != after && ![before, after].iter().any(|version| [INITIAL, UNKNOWN].contains(version))
-            {
+            if before != after && is_transaction(before) && is_transaction(after) {
                 followers.push((before, Reason::Process, after));
             }
         }
@@ -192,13 +172,19 @@ impl Key<'_, '_> {
             members.clear();
             members.extend(group.iter().map(|(_, _, later)| *later));
             let mut later = Fan::new(members);
-            if let Some(dependency) = reason.of_writer() {
+            let (of_writer, of_readers) = match reason {
+                // The read already is a dependency between the writers.
+                Reason::Read => (None, Dependency::Rw),
+                Reason::Atomicity => (Some(Dependency::WwAtomic), Dependency::Rw),
+                Reason::Process => (Some(Dependency::WwProcess), Dependency::RwProcess),
+            };
+            if let Some(dependency) = of_writer {
                 later.add(edges, version, dependency);
             }
             let first = readers.partition_point(|(other, _)| *other < version);
             let mut updater = None;
             for (_, reader) in readers[first..].iter().take_while(|(other, _)| *other == version) {
-                later.add(edges, *reader, reason.of_reader());
+                later.add(edges, *reader, of_readers);
                 let updates = reason == Reason::Read && members.binary_search(reader).is_ok();
                 let other = if updates { updater.replace(*reader) } else { None };
                 if let Some(other) = other.filter(|other| other != reader) {
@@ -212,12 +198,10 @@ impl Key<'_, '_> {
     fn find_zones(&mut self) {
         let Scratch { usages, zones, .. } = &mut *self.scratch;
         zones.clear();
-        for usage in &*usages {
-            let (transaction, after) =
-                (usage.transaction, self.log.timeline.next_in_time()[usage.transaction as usize]);
-            let versions = [Some(usage.read), usage.writes.then_some(transaction)];
-            let known =
-                versions.into_iter().flatten().filter(|version| ![INITIAL, UNKNOWN].contains(version));
+        for &Usage { transaction, read, writes, .. } in &*usages {
+            let after = self.log.timeline.next_in_time[transaction as usize];
+            let versions = [Some(read), writes.then_some(transaction)];
+            let known = versions.into_iter().flatten().filter(|version| is_transaction(*version));
             zones.extend(known.map(|version| Zone { version, last: transaction, after }));
         }
         zones.sort_unstable_by_key(|zone| zone.version);
@@ -276,7 +260,7 @@ impl Timeline<'_> {
     fn link(&mut self, log: &Log, from: u32, version: u32, dependency: Dependency, edges: &mut Edges) {
         let Some(own) = self.place(version) else { return };
         let Self { zones, earliest, .. } = *self;
-        let acknowledged = log.timeline.next_in_time()[from as usize];
+        let acknowledged = log.timeline.next_in_time[from as usize];
         let start = zones.partition_point(|zone| zone.last < zones[own].after);
         let written = self.place(from).unwrap_or(own);
         // Neither its own version nor the one that it wrote after that is later.

@@ -15,8 +15,8 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::log::{Log, elements};
 use super::phenomenon::{KeyAnomalies, Phenomenon};
-use crate::Spec;
 use crate::cycles::{CyclicGraph, Dependency, Graph, MicroOp, View, bits};
+use crate::grouping::Keyed;
 use crate::meter::{Limit, Meter, Poller};
 
 /// A write that a read may miss: key, process, transaction, value.
@@ -26,7 +26,6 @@ struct Examination<'a, 'b> {
     log: &'a Log<'a>,
     /// Edges from transactions to those that read from them, and to the next one of their process.
     view: &'a View<'a>,
-    is_list: bool,
     /// Keys to which `null` was written, so that a read of `null` may have seen that write.
     emptied: FxHashSet<ValueId>,
     key_anomalies: &'b mut KeyAnomalies,
@@ -34,21 +33,19 @@ struct Examination<'a, 'b> {
 
 /// Searches for fractured reads and causality violations among transactions in cycles.
 pub(super) fn examine(
-    spec: Spec,
     log: &Log,
-    cyclic_graph: &CyclicGraph,
-    key_anomalies: &mut KeyAnomalies,
+    graph: &CyclicGraph,
+    found: &mut KeyAnomalies,
     meter: &Meter,
 ) -> Result<(), Limit> {
-    let view = &cyclic_graph.view(bits(&[Dependency::Wr, Dependency::Process]), None);
+    let view = &graph.view(bits(&[Dependency::Wr, Dependency::Process]), None);
     let is_emptied = |key: &usize| log.accesses[*key].iter().any(|a| a.is_write() && a.value.is_absent());
     let emptied = (0..log.keys.len()).filter(is_emptied).map(|key| log.keys[key]).collect();
-    let is_list = spec == Spec::ListAppend;
-    let mut examination = Examination { log, view, is_list, emptied, key_anomalies };
+    let mut examination = Examination { log, view, emptied, key_anomalies: found };
     let mut poller = Poller::new(meter);
     examination.find_fractured_reads(&mut poller)?;
     // Causal consistency implies read atomic, so it is already ruled out.
-    if examination.key_anomalies.kept().iter().any(|kept| kept.phenomenon == Phenomenon::FracturedRead) {
+    if examination.key_anomalies.kept.iter().any(|kept| kept.phenomenon == Phenomenon::FracturedRead) {
         return Ok(());
     }
     examination.follow_causes(meter, &mut poller)
@@ -64,7 +61,7 @@ impl<'a> Examination<'a, '_> {
 
     /// Whether a read certainly returned a version before the one with this value.
     fn is_missed(&self, read: &MicroOp, value: ValueId) -> bool {
-        if self.is_list {
+        if self.log.is_list {
             return !elements(self.log.values(), read.value).contains(&value);
         }
         self.log.is_initial(read.key, read.value) && !self.emptied.contains(&read.key)
@@ -72,16 +69,14 @@ impl<'a> Examination<'a, '_> {
 
     fn find_fractured_reads(&mut self, poller: &mut Poller) -> Result<(), Limit> {
         for (place, writer) in self.places() {
-            let writes: Vec<MicroOp> =
-                self.log.micro_ops(writer).filter(|micro_op| micro_op.is_write).collect();
+            let writes: Vec<MicroOp> = self.log.writes(writer).collect();
             for (_, head) in self.view.arrows(place).filter(|(why, _)| *why == Dependency::Wr) {
                 poller.spend(writes.len())?;
                 let reader = self.view.name(head);
-                let reads = self.log.micro_ops(reader).filter(|micro_op| !micro_op.is_write);
-                let missed = reads.filter_map(|read| {
+                let missed = self.log.reads(reader).find_map(|read| {
                     writes.iter().find(|write| write.key == read.key && self.is_missed(&read, write.value))
                 });
-                if let Some(MicroOp { key, value, .. }) = missed.into_iter().next() {
+                if let Some(MicroOp { key, value, .. }) = missed {
                     self.key_anomalies.add(Phenomenon::FracturedRead, *key, *value, &[reader, writer]);
                 }
             }
@@ -94,7 +89,10 @@ impl<'a> Examination<'a, '_> {
     fn follow_causes(&mut self, meter: &Meter, poller: &mut Poller) -> Result<(), Limit> {
         let (processes, writes) = self.list_writes();
         let width = processes.len();
-        let mut waiting = self.count_causes();
+        // The number of edges that lead to every state.
+        let mut waiting = vec![0_u32; self.view.nodes()];
+        let edges = self.places().flat_map(|(place, _)| self.view.arrows(place));
+        edges.for_each(|(_, head)| waiting[head as usize] += 1);
         let _clocks = meter.holding((waiting.len() * width * size_of::<u32>()) as u64)?;
         // For every state and process one more than the latest visible transaction, or 0.
         let mut clocks = vec![0_u32; waiting.len() * width];
@@ -119,39 +117,23 @@ impl<'a> Examination<'a, '_> {
         Ok(())
     }
 
-    /// The number of edges that lead to every state.
-    fn count_causes(&self) -> Vec<u32> {
-        let mut causes = vec![0; self.view.nodes()];
-        for (place, _) in self.places() {
-            self.view.arrows(place).for_each(|(_, head)| causes[head as usize] += 1);
-        }
-        causes
-    }
-
     /// Numbers for the processes, and all writes that certainly took effect, ascending.
     fn list_writes(&self) -> (FxHashMap<Process, u32>, Vec<Write>) {
-        let mut processes = FxHashMap::default();
-        let mut writes = Vec::new();
-        for (place, transaction) in self.places() {
-            let next = processes.len() as u32;
-            let process = *processes.entry(self.log.timeline.process(transaction)).or_insert(next);
-            if self.has_happened(place, transaction) {
-                let micro_ops = self.log.micro_ops(transaction).filter(|micro_op| micro_op.is_write);
-                writes.extend(micro_ops.map(|micro_op| (micro_op.key, process, transaction, micro_op.value)));
+        let (mut processes, mut writes) = (Keyed::<Process>::new(), Vec::new());
+        for (place, writer) in self.places() {
+            let process = processes.number(self.log.timeline.process(writer));
+            // Nothing follows a transaction of unknown outcome, unless another one read from it.
+            if self.log.timeline.outcome(writer) == Outcome::Ok || self.view.arrows(place).next().is_some() {
+                writes.extend(self.log.writes(writer).map(|write| (write.key, process, writer, write.value)));
             }
         }
         writes.sort_unstable();
-        (processes, writes)
-    }
-
-    /// Whether a transaction was acknowledged, or another one read from it: otherwise nothing follows it.
-    fn has_happened(&self, place: u32, transaction: u32) -> bool {
-        self.log.timeline.outcome(transaction) == Outcome::Ok || self.view.arrows(place).next().is_some()
+        (processes.numbers, writes)
     }
 
     /// Compares the reads of a transaction with the writes that are visible by its clock.
     fn compare(&mut self, reader: u32, clock: &[u32], writes: &[Write]) {
-        for read in self.log.micro_ops(reader).filter(|micro_op| !micro_op.is_write) {
+        for read in self.log.reads(reader) {
             for (process, seen) in clock.iter().enumerate().filter(|(_, seen)| **seen > 0) {
                 let until = (read.key, process as u32, *seen, ValueId::ABSENT);
                 let latest = writes[..writes.partition_point(|write| *write < until)].last();

@@ -1,19 +1,23 @@
 //! The search for an order: starts with the order of invocations, and corrects it until every read is
 //! explained.
 
+use rustc_hash::FxHashSet;
+
 use super::sequence::{NONE, Sequence};
 use super::{Constraint, Facts, Model, Stop, Visibility};
 use crate::cycles::Step;
 use crate::meter::{Limit, Meter, Poller};
 use crate::transactions::registers::{INITIAL, UNKNOWN};
 
+/// Two events or transactions, the earlier one first.
+type Pair = [u32; 2];
+
 /// The reason for an added relation.
-#[derive(Debug, Clone)]
 pub(super) struct Reason {
-    pub relation: [u32; 2],
+    pub relation: Pair,
     pub constraint: Constraint,
     /// The other option that would also satisfy the constraint; `None` when the relation is implied by others.
-    pub other: Option<[u32; 2]>,
+    pub other: Option<Pair>,
     /// The relations that imply it.
     pub implied_by: Vec<u32>,
     /// Whether it depends on a choice whose first option failed.
@@ -23,16 +27,15 @@ pub(super) struct Reason {
     pub dependent: u32,
 }
 
-pub(in crate::consistency::transactions) struct Search<'a> {
-    facts: Facts<'a, 'a>,
+pub(crate) struct Search<'a> {
+    pub(super) facts: &'a Facts<'a>,
     model: Model,
-    happened: &'a [bool],
     pub(super) sequence: Sequence<'a>,
     /// Indexed by relation.
     pub(super) reasons: Vec<Reason>,
     /// Linked lists of dependent relations: a relation, and the index of the previous one with the same
     /// dependency.
-    pub(super) dependents: Vec<(u32, u32)>,
+    dependents: Vec<(u32, u32)>,
     /// For every key the number of searches when it was last correct, or [`NONE`].
     checked: Vec<u32>,
     /// The violated constraints of the present key, and the places of the commits of its writers, ascending. The memory is
@@ -53,21 +56,14 @@ pub(in crate::consistency::transactions) struct Search<'a> {
 
 impl<'a> Search<'a> {
     /// Prepares a search among the transactions that took effect.
-    pub(in crate::consistency::transactions) fn new(
-        facts: Facts<'a, 'a>,
-        model: Model,
-        happened: &'a [bool],
-        max_steps: u64,
-        meter: &Meter,
-    ) -> Result<Self, Limit> {
+    pub(crate) fn new(facts: &'a Facts, model: Model, max_steps: u64, meter: &Meter) -> Result<Self, Limit> {
         let (timeline, keys) = (&facts.log.timeline, facts.log.keys.len());
         let bytes = timeline.len() * Sequence::bytes_per_transaction(model) + keys * size_of::<u32>();
         Ok(Self {
             facts,
             model,
-            happened,
             meter: meter.holding(bytes as u64)?,
-            sequence: Sequence::new(model, timeline, facts.known, happened),
+            sequence: Sequence::new(model, facts),
             reasons: Vec::new(),
             dependents: Vec::new(),
             checked: vec![NONE; keys],
@@ -82,7 +78,7 @@ impl<'a> Search<'a> {
     }
 
     /// Corrects the order until it explains the reads of every key.
-    pub(in crate::consistency::transactions) fn run(&mut self, meter: &Meter) -> Result<(), Stop> {
+    pub(crate) fn run(&mut self, meter: &Meter) -> Result<(), Stop> {
         let mut poller = Poller::new(meter);
         self.follow_reads(&mut poller)?;
         let mut is_right = false;
@@ -98,15 +94,17 @@ impl<'a> Search<'a> {
     }
 
     /// The order of writers, as far as it was inferred.
-    pub(in crate::consistency::transactions) fn relations(&self) -> impl Iterator<Item = [u32; 2]> {
+    pub(crate) fn relations(&self) -> impl Iterator<Item = Pair> {
         self.reasons.iter().map(|reason| reason.relation.map(|event| self.sequence.transaction(event)))
     }
 
     /// Moves every transaction behind those from which it reads.
     fn follow_reads(&mut self, poller: &mut Poller) -> Result<(), Stop> {
-        for writer in (0..self.happened.len() as u32).filter(|writer| self.happened[*writer as usize]) {
+        for writer in
+            (0..self.facts.happened.len() as u32).filter(|writer| self.facts.happened[*writer as usize])
+        {
             for reader in self.facts.known.arrows(writer).iter().map(|arrow| arrow.node()) {
-                if self.happened[reader as usize] {
+                if self.facts.happened[reader as usize] {
                     let relation = [self.sequence.commit(writer), self.sequence.snapshot(reader)];
                     self.sequence.put(relation).map_err(|_| Stop::Impossible)?;
                 }
@@ -142,7 +140,7 @@ impl<'a> Search<'a> {
             let bytes = self.reasons.capacity() * size_of::<Reason>() + size_of_val(&self.dependents[..]);
             self.meter.check_memory(bytes as u64)?;
         } else {
-            self.checked[key] = self.sequence.searches();
+            self.checked[key] = self.sequence.searches;
         }
         Ok(is_corrected)
     }
@@ -159,9 +157,10 @@ impl<'a> Search<'a> {
 
     /// Lists the constraints of a key that the sequence violates.
     fn list_violated(&mut self, key: usize) {
-        let Self { facts, happened, sequence, writers, .. } = self;
+        let Self { facts, sequence, writers, .. } = self;
         let writes = facts.log.accesses[key].iter().filter(|access| access.is_write());
-        let committed = writes.map(|access| access.transaction()).filter(|writer| happened[*writer as usize]);
+        let committed =
+            writes.map(|access| access.transaction()).filter(|writer| facts.happened[*writer as usize]);
         writers.clear();
         writers.extend(committed.map(|writer| (sequence.place(sequence.commit(writer)), writer)));
         writers.sort_unstable();
@@ -169,21 +168,26 @@ impl<'a> Search<'a> {
         self.violated.clear();
         self.list_reads(key);
         if self.model.visibility == Visibility::Snapshot {
-            self.list_overlaps(key);
+            // Writers whose snapshots were taken before the previous writer had committed.
+            for &[(end, source), (_, writer)] in self.writers.array_windows() {
+                if self.sequence.place(self.sequence.snapshot(writer)) < end {
+                    self.violated.push(Constraint { key: key as u32, source, writer, reader: NONE });
+                }
+            }
         }
     }
 
     /// Adds reads of a version that was replaced before the snapshot.
     fn list_reads(&mut self, key: usize) {
-        let Self { facts, happened, sequence, writers, .. } = self;
+        let Self { facts, sequence, writers, .. } = self;
         // After the latest writer has been moved, the previous one becomes visible. With causal visibility
         // writers may stay, so all of them are checked.
         let at_once = if self.model.visibility == Visibility::Causes { usize::MAX } else { 1 };
         let sources = &facts.sources[facts.log.accesses.range(key)];
         for (access, source) in facts.log.accesses[key].iter().zip(sources) {
             let (source, reader) = (*source, access.transaction());
-            let is_known = source != UNKNOWN && (source == INITIAL || happened[source as usize]);
-            if !is_known || !happened[reader as usize] {
+            let is_known = source != UNKNOWN && (source == INITIAL || facts.happened[source as usize]);
+            if !is_known || !facts.happened[reader as usize] {
                 continue;
             }
             let place = sequence.place(sequence.snapshot(reader));
@@ -196,19 +200,9 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Adds writers whose snapshots were taken before the previous writer had committed.
-    fn list_overlaps(&mut self, key: usize) {
-        for pair in self.writers.windows(2) {
-            let [(end, source), (_, writer)] = [pair[0], pair[1]];
-            if self.sequence.place(self.sequence.snapshot(writer)) < end {
-                self.violated.push(Constraint { key: key as u32, source, writer, reader: NONE });
-            }
-        }
-    }
-
     /// The relations of which one must hold, the one that moves less first; both are equal when there is no
     /// choice. `None` when one of them already holds.
-    fn options(&self, constraint: Constraint) -> Option<[[u32; 2]; 2]> {
+    fn options(&self, constraint: Constraint) -> Option<[Pair; 2]> {
         let Constraint { source, writer, reader, .. } = constraint;
         let sequence = &self.sequence;
         let (commit, snapshot) = (|at: u32| sequence.commit(at), |at: u32| sequence.snapshot(at));
@@ -217,7 +211,7 @@ impl<'a> Search<'a> {
             (INITIAL, _) => [[snapshot(reader), commit(writer)]; 2],
             _ => [[commit(writer), commit(source)], [snapshot(reader), commit(writer)]],
         };
-        let distance = |[first, second]: [u32; 2]| sequence.place(first).checked_sub(sequence.place(second));
+        let distance = |[first, second]: Pair| sequence.place(first).checked_sub(sequence.place(second));
         let [one, other] = options.map(distance);
         if other? < one? {
             options.reverse();
@@ -260,19 +254,13 @@ impl<'a> Search<'a> {
     }
 
     /// Records the path to an event that the last search reached, for the explanation.
-    pub(super) fn record_path(&mut self, to: Option<u32>) {
+    fn record_path(&mut self, to: Option<u32>) {
         if let Some(paths) = &mut self.paths {
             paths.push(to.map(|to| self.sequence.steps_to(to)).unwrap_or_default());
         }
     }
 
-    pub(super) fn add(
-        &mut self,
-        relation: [u32; 2],
-        constraint: Constraint,
-        other: Option<[u32; 2]>,
-        implied_by: Vec<u32>,
-    ) {
+    fn add(&mut self, relation: Pair, constraint: Constraint, other: Option<Pair>, implied_by: Vec<u32>) {
         let number = self.sequence.keep(relation);
         for other in &implied_by {
             let dependent = &mut self.reasons[*other as usize].dependent;
@@ -288,5 +276,64 @@ impl<'a> Search<'a> {
             is_removed: false,
             dependent: NONE,
         });
+    }
+
+    /// Undoes the latest choice that caused a contradiction, and takes its other option.
+    fn backtrack(&mut self, mut contradiction: Vec<u32>) -> Result<(), Stop> {
+        loop {
+            let behind = self.behind(&contradiction);
+            let is_choice = |at: &u32| self.reasons[*at as usize].other.is_some();
+            let mut choices: Vec<u32> = behind.iter().copied().filter(is_choice).collect();
+            let Some(latest) = choices.pop() else {
+                self.is_exhausted |= behind.iter().any(|at| self.reasons[*at as usize].is_second_option);
+                self.contradiction = behind;
+                return Err(Stop::Impossible);
+            };
+            let Reason { constraint, other, .. } = self.reasons[latest as usize];
+            let other = other.expect("invariant: a choice has another side");
+            self.remove(latest);
+            let Err(refuted) = self.sequence.put(other) else {
+                self.record_path(None);
+                self.add(other, constraint, None, choices);
+                self.reasons.last_mut().expect("invariant: one was added").is_second_option = true;
+                self.is_exhausted = false;
+                return Ok(());
+            };
+            self.is_exhausted = true;
+            contradiction = [choices, refuted].concat();
+        }
+    }
+
+    /// Some relations and all relations that they depend on, ascending.
+    fn behind(&self, relations: &[u32]) -> Vec<u32> {
+        let mut open = relations.to_vec();
+        let mut seen = FxHashSet::default();
+        while let Some(relation) = open.pop() {
+            if seen.insert(relation) {
+                open.extend(&self.reasons[relation as usize].implied_by);
+            }
+        }
+        let mut behind: Vec<u32> = seen.into_iter().collect();
+        behind.sort_unstable();
+        behind
+    }
+
+    /// Removes a relation and all relations that depend on it.
+    fn remove(&mut self, relation: u32) {
+        let mut open = vec![relation];
+        while let Some(relation) = open.pop() {
+            let Reason { relation: [first, _], is_removed, mut dependent, .. } =
+                self.reasons[relation as usize];
+            if is_removed {
+                continue;
+            }
+            self.reasons[relation as usize].is_removed = true;
+            self.sequence.remove(relation, first);
+            while dependent != NONE {
+                let (other, older) = self.dependents[dependent as usize];
+                open.push(other);
+                dependent = older;
+            }
+        }
     }
 }

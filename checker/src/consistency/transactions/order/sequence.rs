@@ -8,7 +8,7 @@
 //! Under snapshot isolation a transaction has two places, those of its snapshot and of its commit. Otherwise it
 //! has one.
 
-use super::Model;
+use super::{Facts, Model};
 use crate::cycles::{Dependencies, Dependency, Order, Step, Timeline};
 
 /// No relation, or no transaction.
@@ -47,7 +47,7 @@ pub(super) struct Sequence<'a> {
     events: Vec<u32>,
     places: Vec<u32>,
     marks: Vec<Mark>,
-    searches: u32,
+    pub(super) searches: u32,
     /// The events that the last search reached, in the order of the sequence.
     reached: Vec<u32>,
     relations: Vec<Relation>,
@@ -66,20 +66,15 @@ impl<'a> Sequence<'a> {
     }
 
     /// Starts with the order of invocations.
-    pub(super) fn new(
-        model: Model,
-        timeline: &'a Timeline<'a>,
-        known: &'a Dependencies<'a>,
-        happened: &'a [bool],
-    ) -> Self {
-        let shift = model.shift();
+    pub(super) fn new(model: Model, facts: &'a Facts) -> Self {
+        let (shift, timeline) = (model.shift(), &facts.log.timeline);
         let events = timeline.len() << shift;
         Self {
             order: model.order,
             shift,
             timeline,
-            known,
-            happened,
+            known: &facts.known,
+            happened: &facts.happened,
             events: (0..events as u32).collect(),
             places: (0..events as u32).collect(),
             marks: vec![Mark::default(); events],
@@ -108,10 +103,6 @@ impl<'a> Sequence<'a> {
 
     pub(super) fn place(&self, event: u32) -> u32 {
         self.places[event as usize]
-    }
-
-    pub(super) fn searches(&self) -> u32 {
-        self.searches
     }
 
     /// The search after which an event was last moved.
@@ -193,7 +184,7 @@ impl<'a> Sequence<'a> {
             }
             self.reached.push(event);
             self.follow(event);
-            let next = self.timeline.next_in_time()[transaction as usize];
+            let next = self.timeline.next_in_time[transaction as usize];
             if self.order == Order::Realtime && event == self.commit(transaction) && next < next_in_time {
                 (next_in_time, acknowledged) = (next, event);
             }
@@ -235,32 +226,22 @@ impl<'a> Sequence<'a> {
         }
     }
 
-    /// The added relations on the path to an event that the last search reached.
-    pub(super) fn path(&self, mut event: u32) -> Vec<u32> {
-        let mut relations = Vec::new();
-        while event != NONE {
-            let Mark { from, by, .. } = self.marks[event as usize];
-            relations.extend((by != NONE).then_some(by));
-            event = from;
-        }
-        relations
+    /// The path to an event that the last search reached, from its end.
+    fn trail(&self, event: u32) -> impl Iterator<Item = (Mark, u32)> {
+        let marked = |event: u32| (event != NONE).then(|| (self.marks[event as usize], event));
+        std::iter::successors(marked(event), move |(mark, _)| marked(mark.from))
     }
 
-    /// The same path in full, from its end: transactions, and why each comes before the next one if that was
-    /// known before.
-    pub(super) fn steps_to(&self, mut event: u32) -> Vec<(Step, u32)> {
-        let mut steps = Vec::new();
-        loop {
-            let Mark { from, by, .. } = self.marks[event as usize];
-            if from == NONE {
-                return steps;
-            }
-            let [one, other] = [from, event].map(|event| self.transaction(event));
-            if by == NONE && one != other {
-                steps.push(((one, self.why(one, other)), other));
-            }
-            event = from;
-        }
+    /// The added relations on that path.
+    pub(super) fn path(&self, event: u32) -> Vec<u32> {
+        self.trail(event).map(|(mark, _)| mark.by).filter(|by| *by != NONE).collect()
+    }
+
+    /// The rest of that path: transactions, and why each comes before the next one.
+    pub(super) fn steps_to(&self, event: u32) -> Vec<(Step, u32)> {
+        let known = self.trail(event).filter(|(mark, _)| mark.by == NONE && mark.from != NONE);
+        let pairs = known.map(|(mark, event)| (self.transaction(mark.from), self.transaction(event)));
+        pairs.filter(|(from, to)| from != to).map(|(from, to)| ((from, self.why(from, to)), to)).collect()
     }
 
     fn why(&self, one: u32, other: u32) -> Dependency {
