@@ -27,6 +27,7 @@ pub mod write_skew;
 
 mod final_reads;
 pub(crate) mod inspection;
+mod row;
 mod version_order;
 mod visibility;
 mod writer_index;

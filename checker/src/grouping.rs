@@ -5,6 +5,8 @@ use std::ops::{Index, Range};
 
 use rustc_hash::FxHashMap;
 
+use crate::sorting::sort_by_key;
+
 /// Numbered lists, stored one after another: the edges of each node, or the accesses to each key.
 pub(crate) struct Groups<T> {
     /// The start of every group, and the end of the last.
@@ -68,7 +70,7 @@ pub(crate) struct Keyed<K, V = ()> {
     pub(crate) values: Vec<V>,
 }
 
-impl<K: Copy + Eq + Hash, V: Default> Keyed<K, V> {
+impl<K: Copy + Ord + Hash, V: Default> Keyed<K, V> {
     pub(crate) fn new() -> Self {
         Self { numbers: FxHashMap::default(), keys: Vec::new(), values: Vec::new() }
     }
@@ -91,5 +93,12 @@ impl<K: Copy + Eq + Hash, V: Default> Keyed<K, V> {
 
     pub(crate) fn into_entries(self) -> impl Iterator<Item = (K, V)> {
         self.keys.into_iter().zip(self.values)
+    }
+
+    /// The entries by ascending keys, with much less machine code than a tree.
+    pub(crate) fn sorted(self) -> Vec<(K, V)> {
+        let mut entries = Vec::from_iter(self.into_entries());
+        sort_by_key(&mut entries, |(key, _)| *key);
+        entries
     }
 }

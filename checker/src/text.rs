@@ -43,6 +43,11 @@ impl<'a> Text<'a> {
         who(&self.operations.get(at))
     }
 
+    /// The same with the time of its completion: `process 3 (via n2) at 1.2 s`.
+    pub(crate) fn who_when(self, at: usize) -> String {
+        format!("{} at {}", self.who(at), self.ended(at))
+    }
+
     /// The time of its invocation.
     pub(crate) fn begin(self, at: usize) -> Nanos {
         self.operations.call(at)

@@ -25,10 +25,9 @@ use history::{FaultPhase, History, NameId, Nanos, Operations, RunEvent};
 
 pub use self::share::successful_share;
 
-use crate::checks::inspection::{Inspection, Proof, inspect};
+use crate::checks::inspection::{Doubt, Inspection, Proof, inspect};
 use crate::coverage::{Times, Window, windows};
 use crate::linearizable::completion;
-use crate::meter::Limit;
 use crate::run_health::phase;
 use crate::text::{Precision, count, duration};
 use crate::{Budget, CheckError, Finding};
@@ -141,18 +140,13 @@ impl Service {
         Ok(Self { load, asked, served, stalls: stalls.collect() })
     }
 
-    fn judge(
-        &self,
-        limits: AvailabilityLimits,
-        events: &[RunEvent],
-        inspection: &mut Inspection<'_>,
-    ) -> Result<Option<String>, Limit> {
+    fn judge(&self, limits: AvailabilityLimits, events: &[RunEvent], inspection: &mut Inspection) -> Doubt {
         inspection.room_for::<(Nanos, Nanos, usize)>(self.asked.len())?;
-        let windows = windows(inspection.operations(), events);
+        let windows = windows(inspection.text.operations, events);
         let mut longest: Option<Nanos> = None;
         let steps = steps(&windows, events);
         for step in steps.iter().filter(|step| step.leaves_quorum) {
-            inspection.room_for::<()>(0)?;
+            inspection.meter.check_time()?;
             let Some(gap) = self.longest_gap(*step, &steps) else { continue };
             longest = longest.max(Some(gap.to - gap.from));
             if gap.to - gap.from > limits.gap.into() {
@@ -169,7 +163,7 @@ impl Service {
         let nothing_measured = longest.or(slowest).is_none();
         let faults = count(windows.len(), "fault");
         let sentence: Vec<String> = [faults].into_iter().chain(measured.into_iter().flatten()).collect();
-        inspection.remark(sentence.join(", "));
+        inspection.remark = Some(sentence.join(", "));
         Ok(match (windows.is_empty(), self.served.is_empty()) {
             (true, _) => Some("there was no fault".to_owned()),
             (_, true) => Some("no operation ended ok".to_owned()),
@@ -186,7 +180,7 @@ impl Service {
         limit: Duration,
         windows: &[Window],
         events: &[RunEvent],
-        inspection: &mut Inspection<'_>,
+        inspection: &mut Inspection,
     ) -> Option<Nanos> {
         let mut slowest: Option<Nanos> = None;
         for window in windows {
@@ -204,7 +198,7 @@ impl Service {
         &self,
         limit: Duration,
         events: &[RunEvent],
-        inspection: &mut Inspection<'_>,
+        inspection: &mut Inspection,
     ) -> Option<Nanos> {
         let (to, after) = events.iter().find_map(|event| match event {
             RunEvent::Recovered { time, after } => Some((*time, *after)),
@@ -300,7 +294,7 @@ fn report(
     gap: Gap,
     limit: Duration,
     events: &[RunEvent],
-    inspection: &mut Inspection<'_>,
+    inspection: &mut Inspection,
 ) {
     inspection.report(kind, gap.beside, |_| {
         let [length, limit] = [gap.to - gap.from, limit.into()].map(duration);

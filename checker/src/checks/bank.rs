@@ -24,18 +24,16 @@
 //! Jepsen's `bank`; accounts that are inserted and deleted follow its variant for YugabyteDB.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 use history::{History, Operations, Outcome, ValueId};
 use rustc_hash::FxHashMap;
 use serde_json::{Value, json};
 
-use crate::checks::inspection::{Inspection, Proof, inspect};
+use crate::checks::inspection::{Doubt, Inspection, Proof, doubt_if, inspect};
+use crate::checks::row::Row;
 use crate::checks::writer_index::WriterIndex;
-use crate::linearizable::completion;
-use crate::linearizable::object::{function, malformed_input, malformed_output, unknown_function};
-use crate::meter::Limit;
-use crate::text::{capitalized, count};
+use crate::grouping::Keyed;
+use crate::text::{Text, capitalized, count};
 use crate::verdict::NOT_CHECKED;
 use crate::{Budget, CheckError, Finding};
 
@@ -77,6 +75,8 @@ struct Bank {
     opened: Option<ValueId>,
     accounts: Vec<ValueId>,
     total: i128,
+    /// The first read with this total, if there is no `open`.
+    total_read_by: Option<usize>,
     /// Whether an account was opened with a negative balance.
     can_overdraw: bool,
     /// Inserts of accounts; initial accounts are inserted by `open`.
@@ -93,188 +93,132 @@ impl Bank {
     fn read(operations: &Operations) -> Result<Self, CheckError> {
         let mut bank = Self::default();
         for at in 0..operations.len() {
-            completion(operations, at)?;
-            match function(operations, at) {
-                "open" => bank.open(operations, at)?,
-                "transfer" => {
-                    subject(operations, at, 3, "[from, to, amount]")?;
-                }
+            let row = Row::read(operations, at)?;
+            match row.function {
+                "open" if row.outcome != Outcome::Fail => bank.open(&row)?,
+                "transfer" => _ = row.takes(row.tuple::<3>(row.input), "[from, to, amount]")?,
                 "insert" => {
-                    let account = subject(operations, at, 3, "[account, from, amount]")?;
-                    bank.inserts.add(operations, PLACE, account, at);
+                    let [account, _, _] = row.takes(row.tuple(row.input), "[account, from, amount]")?;
+                    bank.inserts.add(&row, PLACE, account);
                 }
                 "delete" => {
-                    let account = subject(operations, at, 2, "[account, to]")?;
-                    bank.deletes.add(operations, PLACE, account, at);
+                    let [account, _] = row.takes(row.tuple(row.input), "[account, to]")?;
+                    bank.deletes.add(&row, PLACE, account);
                 }
-                "read" if operations.outcome(at) == Outcome::Ok => {
-                    balances(operations, operations.output(at))
-                        .ok_or_else(|| malformed_output(operations, at, BALANCES))?;
+                "read" if row.is_ok => {
+                    row.observes(balances(operations, row.output), BALANCES)?;
                     bank.reads.push(at);
                 }
-                "read" => {}
-                _ => return Err(unknown_function(operations, at, "bank", FUNCTIONS)),
+                "open" | "read" => {}
+                _ => return Err(row.unknown("bank", "`open`, `transfer`, `insert`, `delete` and `read`")),
             }
         }
         Ok(bank)
     }
 
-    fn open(&mut self, operations: &Operations, at: usize) -> Result<(), CheckError> {
-        if operations.outcome(at) == Outcome::Fail {
-            return Ok(());
-        }
-        let input = operations.input(at);
-        if *self.opened.get_or_insert(input) != input {
-            return Err(malformed_input(operations, at, "the same accounts each time"));
-        }
-        let accounts =
-            balances(operations, input).ok_or_else(|| malformed_input(operations, at, BALANCES))?;
+    fn open(&mut self, row: &Row) -> Result<(), CheckError> {
+        let is_same = *self.opened.get_or_insert(row.input) == row.input;
+        row.takes(is_same.then_some(()), "the same accounts each time")?;
+        let accounts = row.takes(balances(row.operations, row.input), BALANCES)?;
         self.accounts = accounts.iter().map(|(account, _)| *account).collect();
-        self.accounts.iter().for_each(|account| {
-            self.inserts.add(operations, PLACE, *account, at);
-        });
+        self.accounts.iter().for_each(|account| _ = self.inserts.add(row, PLACE, *account));
         self.total = sum(&accounts);
         self.can_overdraw = accounts.iter().any(|(_, balance)| balance.is_some_and(|balance| balance < 0));
         Ok(())
     }
 
-    fn judge(&self, inspection: &mut Inspection<'_>) -> Result<Option<String>, Limit> {
+    fn judge(mut self, inspection: &mut Inspection) -> Doubt {
         if self.reads.is_empty() {
             return Ok(Some("no read completed".to_owned()));
         }
         inspection.room_for::<usize>(self.reads.len())?;
-        let total = self.total(inspection);
+        let operations = inspection.text.operations;
+        let read = |at| balances(operations, operations.output(at)).expect("invariant: it was read before");
+        if self.opened.is_none() {
+            let mut totals: Keyed<i128, Vec<usize>> = Keyed::new();
+            self.reads.iter().for_each(|at| totals.entry(sum(&read(*at))).push(*at));
+            let most = totals.into_entries().min_by_key(|(_, reads)| Reverse(reads.len()));
+            let (total, reads) = most.expect("invariant: there are reads");
+            (self.total, self.total_read_by) = (total, Some(reads[0]));
+            inspection.remark = Some(format!("whether {total} was the initial total {NOT_CHECKED}"));
+        }
         let mut last_read_of: FxHashMap<ValueId, usize> = FxHashMap::default();
-        for at in self.reads.iter().copied() {
-            inspection.room_for::<()>(0)?;
-            let read = balances(inspection.operations(), inspection.operations().output(at));
-            let read = read.expect("invariant: every read was looked at before");
-            judge_total(at, &read, &total, inspection);
-            for (account, balance) in read {
-                self.judge_account(at, account, balance, inspection);
-                if last_read_of.insert(account, at) == Some(at) {
-                    report(inspection, "duplicated-account", at, account, " twice", "");
-                }
+        for (at, read) in self.reads.iter().map(|at| (*at, read(*at))) {
+            inspection.meter.check_time()?;
+            if sum(&read) != self.total {
+                inspection.report("wrong-total", at, |text| self.wrong_total(text, at, &read));
             }
-            let is_missing = |account: &&ValueId| last_read_of.get(account) != Some(&at);
-            for account in self.accounts.iter().filter(is_missing) {
+            for (account, balance) in read {
+                let is_repeated = last_read_of.insert(account, at) == Some(at);
+                self.judge_account(at, (account, balance), is_repeated, inspection);
+            }
+            for account in self.accounts.iter().filter(|account| last_read_of.get(account) != Some(&at)) {
                 self.judge_absence(at, *account, inspection);
             }
         }
         let is_alone = self.opened.is_none() && self.reads.len() == 1;
-        let doubt = "there is no `open` and only one read, so there is no total to compare with";
-        Ok(is_alone.then(|| doubt.to_owned()))
+        doubt_if(is_alone, "there is no `open` and only one read, so there is no total to compare with")
     }
 
-    /// The expected total: the initial one, or else that of most reads.
-    fn total(&self, inspection: &mut Inspection<'_>) -> Total {
-        if self.opened.is_some() {
-            return Total { amount: self.total, found_by: None };
+    fn wrong_total(&self, text: Text, at: usize, read: &[Account]) -> Proof {
+        let (found, wanted, accounts) = (sum(read), self.total, count(read.len(), "account"));
+        let change = if found < wanted { "disappeared" } else { "appeared" };
+        let mut damage = format!("money {change}: {accounts} had {found} in total instead of {wanted}");
+        if let Some(other) = self.total_read_by {
+            damage += &format!(", the total that {} read at {}", text.who(other), text.ended(other));
         }
-        let operations = inspection.operations();
-        let mut totals: BTreeMap<i128, Vec<usize>> = BTreeMap::new();
-        for at in self.reads.iter().copied() {
-            let read = balances(operations, operations.output(at)).unwrap_or_default();
-            totals.entry(sum(&read)).or_default().push(at);
-        }
-        let most = totals.into_iter().max_by_key(|(_, reads)| (reads.len(), Reverse(reads[0])));
-        let (amount, reads) = most.expect("invariant: there are reads");
-        inspection.remark(format!("whether {amount} was the initial total {NOT_CHECKED}"));
-        Total { amount, found_by: Some(reads[0]) }
+        let (who, balances) = (capitalized(&text.who(at)), text.show(text.operations.output(at)));
+        let sentence = format!("{damage}. {who} read {balances} at {}", text.ended(at));
+        Proof::by(&[self.total_read_by.as_slice(), &[at]].concat(), sentence)
     }
 
-    fn judge_account(
-        &self,
-        at: usize,
-        account: ValueId,
-        balance: Option<i64>,
-        inspection: &mut Inspection<'_>,
-    ) {
+    /// Reports what is wrong with an account that a read returned.
+    fn judge_account(&self, at: usize, (name, balance): Account, twice: bool, inspection: &mut Inspection) {
+        let text = inspection.text;
+        let mut report = |kind, how: &str, why: &str| {
+            inspection.report(kind, at, |text| {
+                Proof::by(
+                    &[at],
+                    format!("account {} was read{how} by {}{why}", text.show(name), text.who_when(at)),
+                )
+            });
+        };
         match balance {
-            None => report(inspection, "no-balance", at, account, " without a balance", ""),
-            Some(balance) if balance < 0 && !self.can_overdraw => {
-                let how = format!(" with a balance of {balance}");
-                report(inspection, "negative-balance", at, account, &how, "");
+            None => report("no-balance", " without a balance", ""),
+            Some(balance @ ..0) if !self.can_overdraw => {
+                report("negative-balance", &format!(" with a balance of {balance}"), "");
             }
             Some(_) => {}
         }
-        let (operations, text) = (inspection.operations(), inspection.text);
-        let unwritten = self.inserts.unwritten(operations, PLACE, account, text.end(at));
-        if let Some(unwritten) = unwritten.filter(|_| self.opened.is_some()) {
-            let why = format!(", although it was {}", unwritten.describe(text, "inserted"));
-            report(inspection, "unexpected-account", at, account, "", &why);
+        if let (Some(_), Err(why)) = (self.opened, self.inserts.source(text, PLACE, name, at)) {
+            report(
+                "unexpected-account",
+                "",
+                &format!(", although it was {}", why.describe(text, "inserted")),
+            );
+        }
+        if twice {
+            report("duplicated-account", " twice", "");
         }
     }
 
     /// Checks whether an initial account that a read lacks can have been deleted.
-    fn judge_absence(&self, at: usize, account: ValueId, inspection: &mut Inspection<'_>) {
-        let (operations, text) = (inspection.operations(), inspection.text);
-        if let Some(unwritten) = self.deletes.unwritten(operations, PLACE, account, text.end(at)) {
-            inspection.report("missing-account", at, |text| {
-                let (who, end, account) = (text.who(at), text.ended(at), text.show(account));
-                let why = unwritten.describe(text, "deleted");
-                let sentence = format!(
-                    "account {account} is missing, although it was {why}. {} read all at {end}",
-                    capitalized(&who)
-                );
-                Proof::by(&[at], sentence)
-            });
-        }
-    }
-}
-
-/// The expected total of every read.
-struct Total {
-    amount: i128,
-    /// The first read with this total, if it is not the initial one.
-    found_by: Option<usize>,
-}
-
-fn judge_total(at: usize, read: &[(ValueId, Option<i64>)], total: &Total, inspection: &mut Inspection<'_>) {
-    let (found, wanted) = (sum(read), total.amount);
-    if found == wanted {
-        return;
-    }
-    inspection.report("wrong-total", at, |text| {
-        let (who, end, accounts) = (text.who(at), text.ended(at), count(read.len(), "account"));
-        let balances = text.show(text.operations.output(at));
-        let change = if found < wanted { "disappeared" } else { "appeared" };
-        let before = total.found_by.map_or_else(String::new, |other| {
-            format!(", the total that {} read at {}", text.who(other), text.ended(other))
+    fn judge_absence(&self, at: usize, account: ValueId, inspection: &mut Inspection) {
+        let Err(unwritten) = self.deletes.source(inspection.text, PLACE, account, at) else { return };
+        inspection.report("missing-account", at, |text| {
+            let (account, why) = (text.show(account), unwritten.describe(text, "deleted"));
+            let read = format!("{} read all at {}", capitalized(&text.who(at)), text.ended(at));
+            Proof::by(&[at], format!("account {account} is missing, although it was {why}. {read}"))
         });
-        let proof: Vec<usize> = total.found_by.into_iter().chain([at]).collect();
-        let sentence = format!(
-            "money {change}: {accounts} had {found} in total instead of {wanted}{before}. {} read {balances} at {end}",
-            capitalized(&who)
-        );
-        Proof::by(&proof, sentence)
-    });
+    }
 }
 
-const FUNCTIONS: &str = "`open`, `transfer`, `insert`, `delete` and `read`";
 const BALANCES: &str = "a list of [account, balance]";
 
-/// Reports an account that a read returned, with what is wrong with it.
-fn report(inspection: &mut Inspection<'_>, kind: &str, at: usize, account: ValueId, how: &str, why: &str) {
-    inspection.report(kind, at, |text| {
-        let (who, end, account) = (text.who(at), text.ended(at), text.show(account));
-        Proof::by(&[at], format!("account {account} was read{how} by {who} at {end}{why}"))
-    });
-}
+/// An account with its balance; `null` is no balance.
+type Account = (ValueId, Option<i64>);
 
-/// The first element of an input with this many elements.
-fn subject(
-    operations: &Operations,
-    at: usize,
-    arguments: usize,
-    expected: &'static str,
-) -> Result<ValueId, CheckError> {
-    let list = operations.values().list(operations.input(at)).filter(|list| list.len() == arguments);
-    list.map(|list| list[0]).ok_or_else(|| malformed_input(operations, at, expected))
-}
-
-/// Accounts with their balances; `null` is no balance.
-fn balances(operations: &Operations, list: ValueId) -> Option<Vec<(ValueId, Option<i64>)>> {
+fn balances(operations: &Operations, list: ValueId) -> Option<Vec<Account>> {
     let values = operations.values();
     let balance = |pair: &ValueId| match values.list(*pair)? {
         [account, balance] if balance.is_absent() => Some((*account, None)),
@@ -284,7 +228,7 @@ fn balances(operations: &Operations, list: ValueId) -> Option<Vec<(ValueId, Opti
     values.list(list)?.iter().map(balance).collect()
 }
 
-fn sum(balances: &[(ValueId, Option<i64>)]) -> i128 {
+fn sum(balances: &[Account]) -> i128 {
     balances.iter().filter_map(|(_, balance)| *balance).map(i128::from).sum()
 }
 

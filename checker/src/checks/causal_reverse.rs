@@ -14,9 +14,8 @@
 use history::{History, Outcome, ValueId};
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::checks::inspection::{Inspection, Proof, inspect};
+use crate::checks::inspection::{Doubt, Inspection, Proof, doubt_if, inspect};
 use crate::checks::visibility::{Read, Visibility};
-use crate::meter::Limit;
 use crate::sorting::sort_by_key;
 use crate::{Budget, CheckError, Finding};
 
@@ -29,25 +28,25 @@ pub fn causal_reverse(history: &History, budget: &Budget) -> Result<Finding, Che
     Ok(inspect("causal-reverse", history, budget, |inspection| judge(&visibility, inspection)))
 }
 
-fn judge(visibility: &Visibility<'_>, inspection: &mut Inspection<'_>) -> Result<Option<String>, Limit> {
+fn judge(visibility: &Visibility<'_>, inspection: &mut Inspection) -> Doubt {
     inspection.room_for::<Read<'_>>(visibility.reads.len())?;
     visibility.unexpected(inspection);
     let acknowledged = acknowledged(inspection);
     let mut is_partial = false;
     for read in &visibility.reads {
-        inspection.room_for::<()>(0)?;
+        inspection.meter.check_time()?;
         // A read of everything may lack an element at any time.
         is_partial |= !read.seen.is_empty() && read.asked.is_none_or(|asked| read.seen.len() < asked.len());
         judge_read(read, visibility, &acknowledged, inspection);
     }
-    Ok((!is_partial).then(|| "no read contained only a part of its elements".to_owned()))
+    doubt_if(!is_partial, "no read contained only a part of its elements")
 }
 
 /// The acknowledged inserts of each key, in the order of their ends: element and position.
 type Acknowledged = FxHashMap<u32, Vec<(ValueId, usize)>>;
 
-fn acknowledged(inspection: &Inspection<'_>) -> Acknowledged {
-    let (operations, text) = (inspection.operations(), inspection.text);
+fn acknowledged(inspection: &Inspection) -> Acknowledged {
+    let (operations, text) = (inspection.text.operations, inspection.text);
     let mut of_keys = Acknowledged::default();
     let insert = operations.names().find("insert");
     for at in 0..operations.len() {
@@ -61,30 +60,22 @@ fn acknowledged(inspection: &Inspection<'_>) -> Acknowledged {
 
 /// Compares the last invoked insert among the contained elements with the first acknowledged one among the
 /// missing elements.
-fn judge_read(
-    read: &Read<'_>,
-    visibility: &Visibility<'_>,
-    acknowledged: &Acknowledged,
-    inspection: &mut Inspection<'_>,
-) {
+fn judge_read(read: &Read, visibility: &Visibility, inserts: &Acknowledged, inspection: &mut Inspection) {
     let text = inspection.text;
-    let inserted = |element: &ValueId| Some((*element, visibility.insert_of(read.place, *element)?));
+    let inserted = |element: &ValueId| Some((*element, visibility.insert_of(text, read.place, *element)?));
     let seen = read.seen.iter().filter_map(inserted).max_by_key(|(_, at)| text.begin(*at));
     let Some((later, second)) = seen else { return };
     let is_before = |at: usize| text.end(at) < text.begin(second);
     let lacking = match read.asked {
         Some(asked) => {
             let lacking = asked.iter().filter(|element| !read.seen.contains(element)).filter_map(inserted);
-            let is_ok = |at: usize| inspection.operations().outcome(at) == Outcome::Ok;
+            let is_ok = |at: usize| inspection.text.operations.outcome(at) == Outcome::Ok;
             lacking.filter(|(_, at)| is_ok(*at) && is_before(*at)).min_by_key(|(_, at)| text.end(*at))
         }
         None => {
             let is_seen: FxHashSet<ValueId> = read.seen.iter().copied().collect();
-            let inserts = acknowledged.get(&read.place).map_or(&[][..], Vec::as_slice).iter();
-            inserts
-                .take_while(|(_, at)| is_before(*at))
-                .find(|(element, _)| !is_seen.contains(element))
-                .copied()
+            let inserts = inserts.get(&read.place).into_iter().flatten().copied();
+            inserts.take_while(|(_, at)| is_before(*at)).find(|(element, _)| !is_seen.contains(element))
         }
     };
     let Some((earlier, first)) = lacking else { return };

@@ -4,27 +4,17 @@
 //! returned or not acknowledged may come at any time. A consumer without an answer may have taken one message. So with a
 //! queue that has such consumers, `wrong-order` needs more late messages than there are of them.
 
-use std::collections::BTreeMap;
-
 use history::{History, NameId, Outcome, Process, ValueId};
 use rustc_hash::FxHashMap;
 
-use crate::checks::inspection::{Inspection, Proof, inspect};
+use crate::checks::inspection::{Doubt, Inspection, Proof, inspect};
 use crate::linearizable::object::function;
-use crate::meter::Limit;
-use crate::text::capitalized;
+use crate::sorting::sort_by_key;
+use crate::text::{Text, capitalized};
 use crate::{Budget, CheckError, Finding};
 
 /// A message, by its queue.
 type Message = (NameId, ValueId);
-
-/// A message that was delivered later than one that its publisher had sent after it. All are positions of operations.
-struct LateDelivery {
-    published: usize,
-    delivered: usize,
-    /// The later message.
-    overtaking: (usize, usize),
-}
 
 /// Checks the order of first deliveries.
 ///
@@ -34,8 +24,8 @@ pub fn delivery_order(history: &History, budget: &Budget) -> Result<Finding, Che
     Ok(inspect("delivery-order", history, budget, judge))
 }
 
-fn judge(inspection: &mut Inspection<'_>) -> Result<Option<String>, Limit> {
-    let operations = inspection.operations();
+fn judge(inspection: &mut Inspection) -> Doubt {
+    let operations = inspection.text.operations;
     inspection.room_for::<[(Message, usize); 4]>(operations.len())?;
     let mut published: FxHashMap<Message, usize> = FxHashMap::default();
     let mut deliveries: FxHashMap<Message, Vec<usize>> = FxHashMap::default();
@@ -60,35 +50,31 @@ fn judge(inspection: &mut Inspection<'_>) -> Result<Option<String>, Limit> {
         first.filter_map(|(message, all)| Some((all[0], *published.get(message)?))).collect();
     first.sort_unstable();
     let mut newest: FxHashMap<(NameId, Process, Process), (usize, usize)> = FxHashMap::default();
-    let mut late: BTreeMap<NameId, Vec<LateDelivery>> = BTreeMap::new();
+    let mut late: Vec<(NameId, [usize; 4])> = Vec::new();
     for (delivered, published) in first {
         let key = operations.key(delivered);
         let [publisher, consumer] = [published, delivered].map(|at| operations.process(at));
-        let newest = newest.entry((key, publisher, consumer)).or_insert((published, delivered));
+        let newest = newest.entry((key, publisher, consumer)).or_default();
         if published < newest.0 {
-            late.entry(key).or_default().push(LateDelivery { published, delivered, overtaking: *newest });
+            late.push((key, [published, newest.0, newest.1, delivered]));
         } else {
             *newest = (published, delivered);
         }
     }
-    late.retain(|key, late| late.len() > unanswered.get(key).copied().unwrap_or(0));
-    late.values().flatten().for_each(|late| report(late, inspection));
+    sort_by_key(&mut late, |(key, _)| *key);
+    let queues = late.chunk_by(|one, other| one.0 == other.0);
+    for (key, late) in queues.filter(|late| Some(&late.len()) > unanswered.get(&late[0].0)).flatten() {
+        inspection.report("wrong-order", late[3], |text| proof(text, *late).of_key(*key));
+    }
     Ok(None)
 }
 
-fn report(late: &LateDelivery, inspection: &mut Inspection<'_>) {
-    let LateDelivery { published, delivered, overtaking: (published_after, delivered_before) } = *late;
-    inspection.report("wrong-order", delivered, |text| {
-        let [early, later] = [published, published_after].map(|at| text.show(text.operations.input(at)));
-        let sentence = format!(
-            "{} received {early} at {}, after it had received {later} at {}. {} had published {later} only after {early}, and \
-             {early} was not delivered before",
-            text.who(delivered),
-            text.ended(delivered),
-            text.ended(delivered_before),
-            capitalized(&text.who(published)),
-        );
-        let operations = [published, published_after, delivered_before, delivered];
-        Proof::by(&operations, sentence).of_key(text.operations.key(delivered))
-    });
+/// A message was delivered later than one that its publisher had sent after it.
+fn proof(text: Text, operations: [usize; 4]) -> Proof {
+    let [published, published_after, delivered_before, delivered] = operations;
+    let [early, later] = [published, published_after].map(|at| text.show(text.operations.input(at)));
+    let received = format!("{} received {early} at {}", text.who(delivered), text.ended(delivered));
+    let damage = format!("{received}, after it had received {later} at {}", text.ended(delivered_before));
+    let order = format!("{} had published {later} only after {early}", capitalized(&text.who(published)));
+    Proof::by(&operations, format!("{damage}. {order}, and {early} was not delivered before"))
 }

@@ -2,12 +2,10 @@
 //!
 //! * `wrong-echo`: `echo` returned something else than its argument.
 
-use history::{History, Outcome};
+use history::History;
 
-use crate::checks::inspection::{Inspection, Proof};
-use crate::linearizable::completion;
-use crate::linearizable::object::{function, unknown_function};
-use crate::text::capitalized;
+use crate::checks::inspection::{Inspection, Proof, doubt_if};
+use crate::checks::row::Row;
 use crate::{Budget, CheckError, Finding};
 
 /// Checks echoes.
@@ -15,25 +13,19 @@ use crate::{Budget, CheckError, Finding};
 /// # Errors
 /// When an operation is not `echo`.
 pub fn echo(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
-    let operations = &history.operations;
-    let mut inspection = Inspection::start("echo", history, budget);
-    let mut has_answers = false;
-    for at in 0..operations.len() {
-        completion(operations, at)?;
-        if function(operations, at) != "echo" {
-            return Err(unknown_function(operations, at, "echo", "`echo`"));
+    let (mut inspection, mut has_answers) = (Inspection::start("echo", history, budget), false);
+    for at in 0..history.operations.len() {
+        let row = Row::read(&history.operations, at)?;
+        if row.function != "echo" {
+            return Err(row.unknown("echo", "`echo`"));
         }
-        if operations.outcome(at) != Outcome::Ok {
-            continue;
-        }
-        has_answers = true;
-        if operations.output(at) != operations.input(at) {
+        has_answers |= row.is_ok;
+        if row.is_ok && row.output != row.input {
             inspection.report("wrong-echo", at, |text| {
-                let [sent, got] = [operations.input(at), operations.output(at)].map(|value| text.show(value));
-                let who = capitalized(&text.who(at));
+                let (who, sent, got) = (text.who(at), text.show(row.input), text.show(row.output));
                 Proof::by(&[at], format!("{who} sent {sent} and got {got} back at {}", text.ended(at)))
             });
         }
     }
-    Ok(inspection.finish(Ok((!has_answers).then(|| "no request was answered".to_owned()))))
+    Ok(inspection.finish(doubt_if(!has_answers, "no request was answered")))
 }

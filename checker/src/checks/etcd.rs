@@ -36,7 +36,7 @@
 
 use history::History;
 
-use crate::checks::inspection::{Inspection, Proof, inspect};
+use crate::checks::inspection::{Doubt, Inspection, Proof, inspect};
 use crate::meter::{Limit, Poller};
 use crate::monotonicity::{Numbered, nonmonotonic_pairs};
 use crate::text::Text;
@@ -73,13 +73,13 @@ pub fn etcd(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
     let (requests, is_compacted) = request::read(&history.operations)?;
     Ok(inspect("etcd", history, budget, |inspection| {
         if is_compacted {
-            inspection.remark(format!("compaction {NOT_CHECKED}"));
+            inspection.remark = Some(format!("compaction {NOT_CHECKED}"));
         }
         judge(requests, inspection)
     }))
 }
 
-fn judge(requests: Vec<Request<'_>>, inspection: &mut Inspection<'_>) -> Result<Option<String>, Limit> {
+fn judge(requests: Vec<Request<'_>>, inspection: &mut Inspection) -> Doubt {
     inspection.room_for::<Item>(requests.iter().map(Request::size).sum())?;
     let state_before = |request: &Request<'_>| {
         let answer = request.answer.as_ref()?;
@@ -91,14 +91,14 @@ fn judge(requests: Vec<Request<'_>>, inspection: &mut Inspection<'_>) -> Result<
     if !is_in_order(&requests, inspection) {
         return Ok(None);
     }
-    let mut timeline = Timeline::new(requests, inspection.operations());
+    let mut timeline = Timeline::new(requests, inspection.text.operations);
     for conflict in &timeline.conflicts {
         inspection.report("unexpected", conflict.at, |text| explain::conflict(text, &timeline, conflict));
     }
     if !timeline.conflicts.is_empty() {
         return Ok(None);
     }
-    let meter = inspection.meter().clone();
+    let meter = inspection.meter.clone();
     let mut poller = Poller::new(&meter);
     if oldest <= 1 {
         report_contradictions(&timeline, Start::Empty, inspection, &mut poller)?;
@@ -121,13 +121,13 @@ fn judge(requests: Vec<Request<'_>>, inspection: &mut Inspection<'_>) -> Result<
 }
 
 /// Checks that revisions increase with time, and that no two requests created the same one.
-fn is_in_order(requests: &[Request<'_>], inspection: &mut Inspection<'_>) -> bool {
+fn is_in_order(requests: &[Request<'_>], inspection: &mut Inspection) -> bool {
     // A request that changed nothing comes after the one that created its revision.
     let numbered = requests.iter().filter_map(|request| {
         let answer = request.answer.as_ref()?;
         let is_change = answer.is_change(&request.action) == Some(true);
         let number = 2 * answer.revision + i64::from(!is_change);
-        Some(Numbered::new(inspection.operations(), request.at, number))
+        Some(Numbered::new(inspection.text.operations, request.at, number))
     });
     let mut numbered: Vec<Numbered> = numbered.collect();
     let mut is_consistent = true;
@@ -166,7 +166,7 @@ fn revision_of(numbered: Numbered) -> Revision {
     numbered.number / 2
 }
 
-fn old_revision(text: Text<'_>, earlier: Numbered, later: Numbered) -> Proof {
+fn old_revision(text: Text, earlier: Numbered, later: Numbered) -> Proof {
     let [before, after] = [earlier, later].map(|one| Numbered { number: revision_of(one), ..one });
     if before.number != after.number {
         return Proof::went_back(text, "revisions", before, after);
@@ -182,7 +182,7 @@ fn old_revision(text: Text<'_>, earlier: Numbered, later: Numbered) -> Proof {
 fn report_contradictions(
     timeline: &Timeline<'_>,
     start: Start,
-    inspection: &mut Inspection<'_>,
+    inspection: &mut Inspection,
     poller: &mut Poller<'_>,
 ) -> Result<(), Limit> {
     let mut found = contradiction(timeline, start, true, poller)?;

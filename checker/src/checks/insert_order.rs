@@ -9,11 +9,10 @@
 //!
 //! The definition follows Jepsen's `sequential` test.
 
-use history::{History, Outcome};
+use history::History;
 
-use crate::checks::inspection::{Inspection, Proof};
-use crate::linearizable::completion;
-use crate::linearizable::object::{function, malformed_output, unknown_function};
+use crate::checks::inspection::{Inspection, Proof, doubt_if};
+use crate::checks::row::Row;
 use crate::text::capitalized;
 use crate::{Budget, CheckError, Finding};
 
@@ -22,35 +21,24 @@ use crate::{Budget, CheckError, Finding};
 /// # Errors
 /// When an operation is neither `insert-parts` nor `read-parts`.
 pub fn insert_order(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
-    let operations = &history.operations;
-    let mut inspection = Inspection::start("insert-order", history, budget);
-    let mut has_parts = false;
-    for at in 0..operations.len() {
-        completion(operations, at)?;
-        let function = function(operations, at);
-        if !["insert-parts", "read-parts"].contains(&function) {
-            return Err(unknown_function(operations, at, "insert order", "`insert-parts` and `read-parts`"));
-        }
-        if function == "insert-parts" || operations.outcome(at) != Outcome::Ok {
-            continue;
-        }
-        let list = |id| operations.values().list(id);
-        let Some(parts) = list(operations.output(at)).and_then(|pair| list(*pair.get(1)?)) else {
-            return Err(malformed_output(operations, at, "[name, parts]"));
+    let (mut inspection, mut has_parts) = (Inspection::start("insert-order", history, budget), false);
+    for at in 0..history.operations.len() {
+        let row = Row::read(&history.operations, at)?;
+        let pair = match row.function {
+            "read-parts" if row.is_ok => row.values.list(row.output),
+            "read-parts" | "insert-parts" => continue,
+            _ => return Err(row.unknown("insert order", "`insert-parts` and `read-parts`")),
         };
-        let Some(newest) = parts.iter().position(|part| !part.is_absent()) else { continue };
-        has_parts = true;
-        if let Some(missing) = parts[newest..].iter().position(|part| part.is_absent()) {
+        let parts = row.observes(pair.and_then(|pair| row.values.list(*pair.get(1)?)), "[name, parts]")?;
+        has_parts |= parts.iter().any(|part| !part.is_absent());
+        if let Some(pair) = parts.windows(2).find(|pair| !pair[0].is_absent() && pair[1].is_absent()) {
             inspection.report("missing-part", at, |text| {
-                let (who, end) = (text.who(at), text.ended(at));
-                let (name, found) = (text.show(operations.input(at)), text.show(parts[newest + missing - 1]));
-                let sentence = format!(
-                    "a read of {name} found the part {found}, but not the one that was inserted before it. {} read them at {end}",
-                    capitalized(&who)
-                );
-                Proof::by(&[at], sentence)
+                let found =
+                    format!("a read of {} found the part {}", text.show(row.input), text.show(pair[0]));
+                let read = format!("{} read them at {}", capitalized(&text.who(at)), text.ended(at));
+                Proof::by(&[at], format!("{found}, but not the one that was inserted before it. {read}"))
             });
         }
     }
-    Ok(inspection.finish(Ok((!has_parts).then(|| "no read found a part".to_owned()))))
+    Ok(inspection.finish(doubt_if(!has_parts, "no read found a part")))
 }

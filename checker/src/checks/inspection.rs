@@ -3,11 +3,11 @@
 //! The first case of every kind of anomaly is explained with its proof. Further cases are counted, and listed
 //! by the operation that shows them, so that the verdict of a badly broken system stays short.
 
-use history::{History, NameId, Nanos, Operations, ValueId};
+use history::{History, NameId, Nanos, ValueId};
 use rustc_hash::FxHashSet;
 
 use crate::meter::{Limit, Meter};
-use crate::monotonicity::Numbered;
+use crate::monotonicity::{Numbered, nonmonotonic_pairs};
 use crate::text::{Text, capitalized, count, grouped};
 use crate::verdict::LOSSES;
 use crate::{Affected, Anomaly, Budget, Finding, Observation};
@@ -15,16 +15,23 @@ use crate::{Affected, Anomaly, Budget, Finding, Observation};
 /// The maximum number of listed operations for further cases of an anomaly.
 const MAX_NAMED: usize = 20;
 
-/// Judges a history. Without an anomaly, a remaining doubt makes the outcome `unknown`.
+/// Why a history without anomalies is `unknown` instead of `valid`, if it is.
+pub(crate) type Doubt = Result<Option<String>, Limit>;
+
+pub(crate) fn doubt_if(is_doubtful: bool, reason: &str) -> Doubt {
+    Ok(is_doubtful.then(|| reason.to_owned()))
+}
+
+/// Judges a history.
 pub(crate) fn inspect(
     name: &'static str,
     history: &History,
     budget: &Budget,
-    judge: impl FnOnce(&mut Inspection<'_>) -> Result<Option<String>, Limit>,
+    judge: impl FnOnce(&mut Inspection) -> Doubt,
 ) -> Finding {
     let mut inspection = Inspection::start(name, history, budget);
-    let judged = judge(&mut inspection);
-    inspection.finish(judged)
+    let doubt = judge(&mut inspection);
+    inspection.finish(doubt)
 }
 
 /// A running check.
@@ -33,9 +40,10 @@ pub(crate) struct Inspection<'a> {
     pub(crate) text: Text<'a>,
     name: &'static str,
     budget: &'a Budget,
-    meter: Meter,
+    pub(crate) meter: Meter,
     cases: Vec<Case>,
-    remark: Option<String>,
+    /// A note that does not affect the outcome.
+    pub(crate) remark: Option<String>,
 }
 
 pub(crate) struct Proof {
@@ -57,13 +65,18 @@ impl Proof {
         Self { explanation, operations, key: NameId::NONE, many: "", observations: Vec::new() }
     }
 
+    /// A proof by two operations that contradict each other, each with what it shows.
+    pub(crate) fn by_both(damage: &str, [(one, first), (other, second)]: [(usize, String); 2]) -> Self {
+        Self::by(&[one, other], format!("{damage}: {first}, and {second}"))
+    }
+
     /// Explains twice: first to find the operations, then with text that distinguishes their times.
-    pub(crate) fn of(text: Text<'_>, proof: impl Fn(Text<'_>) -> Self) -> Self {
+    pub(crate) fn of(text: Text, proof: &dyn Fn(Text) -> Self) -> Self {
         proof(text.with_times_of(&proof(text).operations))
     }
 
     /// The anomaly that it proves.
-    pub(crate) fn anomaly(self, text: Text<'_>, kind: &str) -> Anomaly {
+    pub(crate) fn anomaly(self, text: Text, kind: &str) -> Anomaly {
         let mut listed = FxHashSet::default();
         // Of an operation that occurs twice, the last place counts.
         let mut operations: Vec<usize> =
@@ -86,7 +99,7 @@ impl Proof {
     }
 
     /// Adds what the operation at a position shows: that values are there, or that they are not.
-    pub(crate) fn showing(mut self, text: Text<'_>, at: usize, has: &[ValueId], lacks: &[ValueId]) -> Self {
+    pub(crate) fn showing(mut self, text: Text, at: usize, has: &[ValueId], lacks: &[ValueId]) -> Self {
         let operation = text.operations.index(at);
         let shown = |values: &[ValueId]| values.iter().map(|value| text.show(*value)).collect::<Vec<_>>();
         let known = self.observations.iter_mut().find(|known| known.operation == operation);
@@ -101,16 +114,11 @@ impl Proof {
     }
 
     /// A number that must grow with time did not: `what` names its values.
-    pub(crate) fn went_back(text: Text<'_>, what: &str, earlier: Numbered, later: Numbered) -> Self {
-        let sentence = format!(
-            "{what} went back from {} to {}. {} had completed with the larger one at {}, before {} began at {}",
-            earlier.number,
-            later.number,
-            capitalized(&text.who(earlier.at)),
-            text.ended(earlier.at),
-            text.who(later.at),
-            text.began(later.at)
-        );
+    pub(crate) fn went_back(text: Text, what: &str, earlier: Numbered, later: Numbered) -> Self {
+        let damage = format!("{what} went back from {} to {}", earlier.number, later.number);
+        let (who, end) = (capitalized(&text.who(earlier.at)), text.ended(earlier.at));
+        let then = format!("{} began at {}", text.who(later.at), text.began(later.at));
+        let sentence = format!("{damage}. {who} had completed with the larger one at {end}, before {then}");
         Self::by(&[earlier.at, later.at], sentence)
     }
 }
@@ -132,19 +140,10 @@ impl<'a> Inspection<'a> {
         Self { text: Text::about(&history.operations), name, budget, meter, cases: Vec::new(), remark: None }
     }
 
-    pub(crate) fn operations(&self) -> &'a Operations {
-        self.text.operations
-    }
-
     /// Checks the time, and accounts for the memory of additional items.
     pub(crate) fn room_for<T>(&mut self, items: usize) -> Result<(), Limit> {
         self.meter.check_time()?;
         self.meter.hold((items * size_of::<T>()) as u64)
-    }
-
-    /// The budget, for searches that release their memory.
-    pub(crate) fn meter(&self) -> &Meter {
-        &self.meter
     }
 
     /// Whether an anomaly of a kind was reported.
@@ -159,7 +158,19 @@ impl<'a> Inspection<'a> {
 
     /// Reports an anomaly that the operation at `shown_by` shows. `proof` is called only for the first anomaly
     /// of a kind.
-    pub(crate) fn report(&mut self, kind: &str, shown_by: usize, proof: impl Fn(Text<'_>) -> Proof) {
+    pub(crate) fn report(&mut self, kind: &str, shown_by: usize, proof: impl Fn(Text) -> Proof) {
+        self.report_case(kind, shown_by, &proof);
+    }
+
+    /// Reports numbers that do not grow with time, and sorts them, the largest first. `what` names their values.
+    pub(crate) fn check_growth(&mut self, kind: &str, key: NameId, what: &str, numbered: &mut [Numbered]) {
+        nonmonotonic_pairs(numbered, |earlier, later| {
+            self.report(kind, later.at, |text| Proof::went_back(text, what, earlier, later).of_key(key));
+        });
+    }
+
+    /// Not generic, because there are many callers.
+    fn report_case(&mut self, kind: &str, shown_by: usize, proof: &dyn Fn(Text) -> Proof) {
         let time = LOSSES.contains(&kind).then(|| self.text.end(shown_by));
         if let Some(case) = self.cases.iter_mut().find(|case| case.anomaly.kind == kind) {
             case.more += 1;
@@ -175,13 +186,8 @@ impl<'a> Inspection<'a> {
         self.cases.push(Case { anomaly, more: 0, named: Vec::new(), many, times });
     }
 
-    /// Sets a note that does not affect the outcome.
-    pub(crate) fn remark(&mut self, remark: String) {
-        self.remark = Some(remark);
-    }
-
     /// The finding. Without an anomaly, a remaining doubt makes the outcome `unknown`.
-    pub(crate) fn finish(self, judged: Result<Option<String>, Limit>) -> Finding {
+    pub(crate) fn finish(self, judged: Doubt) -> Finding {
         let examined = self.text.operations.len();
         let doubt = match judged {
             Err(limit) => Some(limit.note(self.budget)),

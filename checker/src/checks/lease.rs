@@ -16,14 +16,13 @@
 //! A lease may live longer than promised, because systems extend leases when the leader changes. Only what clients observe after the
 //! acknowledgement of the grant counts: earlier, the lease may not exist yet.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use history::{History, Nanos, Operations, ValueId};
+use history::{History, NameId, Nanos, Operations};
 
-use crate::checks::inspection::{Inspection, Proof, inspect};
-use crate::linearizable::completion;
-use crate::linearizable::object::{function, malformed_input, malformed_output, unknown_function};
+use crate::checks::inspection::{Inspection, Proof, doubt_if, inspect};
+use crate::checks::row::Row;
+use crate::grouping::Keyed;
 use crate::text::{capitalized, duration};
 use crate::{Budget, CheckError, Finding};
 
@@ -38,12 +37,12 @@ pub fn lease(history: &History, budget: &Budget) -> Result<Finding, CheckError> 
     let leases = read(&history.operations)?;
     Ok(inspect("lease", history, budget, |inspection| {
         inspection.room_for::<usize>(history.operations.len())?;
-        let granted = || leases.values().filter(|lease| lease.grant.is_some());
+        let granted = || leases.iter().filter(|lease| lease.grant.is_some());
         if granted().filter_map(|lease| lease.grant).any(|at| inspection.text.begin(at).line().is_some()) {
             return Ok(Some("the history has no times".to_owned()));
         }
         granted().for_each(|lease| judge(lease, inspection));
-        Ok(granted().all(|lease| lease.renewals.is_empty()).then(|| "no lease was renewed".to_owned()))
+        doubt_if(granted().all(|lease| lease.renewals.is_empty()), "no lease was renewed")
     }))
 }
 
@@ -60,34 +59,32 @@ struct Lease {
     missed: Vec<usize>,
 }
 
-fn read(operations: &Operations) -> Result<BTreeMap<u32, Lease>, CheckError> {
-    let mut leases: BTreeMap<u32, Lease> = BTreeMap::new();
+fn read(operations: &Operations) -> Result<Vec<Lease>, CheckError> {
+    let mut leases: Keyed<NameId, Lease> = Keyed::new();
     for at in 0..operations.len() {
-        let is_ok = completion(operations, at)?.is_some();
-        let lease = leases.entry(operations.key(at).0).or_default();
-        match (function(operations, at), operations.output(at)) {
-            ("grant-lease", _) => {
-                let seconds = operations.values().integer(operations.input(at));
-                let seconds = seconds.and_then(|seconds| u32::try_from(seconds).ok());
+        let row = Row::read(operations, at)?;
+        let lease = leases.entry(row.key);
+        match row.function {
+            "grant-lease" => {
+                let seconds = row.values.integer(row.input).and_then(|seconds| u32::try_from(seconds).ok());
                 let seconds = seconds.filter(|_| lease.time_to_live.is_none());
-                let malformed = || malformed_input(operations, at, "a number of seconds, once for a key");
-                lease.time_to_live = Some(Duration::from_secs(seconds.ok_or_else(malformed)?.into()).into());
-                lease.grant = is_ok.then_some(at);
+                let seconds = row.takes(seconds, "a number of seconds, once for a key")?;
+                lease.time_to_live = Some(Duration::from_secs(seconds.into()).into());
+                lease.grant = row.is_ok.then_some(at);
             }
-            ("renew-lease" | "read", _) if !is_ok => {}
-            ("renew-lease", ValueId::TRUE) => lease.renewals.push(at),
-            ("renew-lease", ValueId::FALSE) | ("read", ValueId::ABSENT) => lease.missed.push(at),
-            ("renew-lease", _) => return Err(malformed_output(operations, at, "true or false")),
-            ("read", _) => lease.found.push(at),
-            _ => return Err(unknown_function(operations, at, "lease", FUNCTIONS)),
+            "renew-lease" | "read" if !row.is_ok => {}
+            "renew-lease" if row.observes(row.values.bool(row.output), "true or false")? => {
+                lease.renewals.push(at)
+            }
+            "read" if !row.output.is_absent() => lease.found.push(at),
+            "renew-lease" | "read" => lease.missed.push(at),
+            _ => return Err(row.unknown("lease", "`grant-lease`, `renew-lease` and `read`")),
         }
     }
-    Ok(leases)
+    Ok(leases.values)
 }
 
-const FUNCTIONS: &str = "`grant-lease`, `renew-lease` and `read`";
-
-fn judge(lease: &Lease, inspection: &mut Inspection<'_>) {
+fn judge(lease: &Lease, inspection: &mut Inspection) {
     let (Some(grant), Some(time_to_live), text) = (lease.grant, lease.time_to_live, inspection.text) else {
         return;
     };
@@ -100,28 +97,19 @@ fn judge(lease: &Lease, inspection: &mut Inspection<'_>) {
     let lived = text.end(gone) - text.begin(promise);
     if lived + TOLERANCE.into() < time_to_live {
         inspection.report("early-expiry", gone, |text| {
-            let sentence = format!(
-                "a lease of {} was gone after {}: {} asked for {} at {} and got it, and {} did not find the lease at {}",
-                duration(time_to_live),
-                duration(lived),
-                text.who(promise),
-                if promise == grant { "it" } else { "a renewal" },
-                text.began(promise),
-                text.who(gone),
-                text.ended(gone)
-            );
+            let damage = format!("a lease of {} was gone after {}", duration(time_to_live), duration(lived));
+            let what = if promise == grant { "it" } else { "a renewal" };
+            let asked = format!("{} asked for {what} at {}", text.who(promise), text.began(promise));
+            let missed = format!("{} did not find the lease at {}", text.who(gone), text.ended(gone));
+            let sentence = format!("{damage}: {asked} and got it, and {missed}");
             Proof::by(&[grant, promise, gone], sentence).of_key(key).of_many("leases ended early")
         });
     }
     if let Some(back) = lease.renewals.iter().chain(&lease.found).copied().filter(is_later).min() {
         inspection.report("revived-lease", back, |text| {
-            let sentence = format!(
-                "a lease came back after it was gone. {} did not find it at {}, and {} found it, beginning at {}",
-                capitalized(&text.who(gone)),
-                text.ended(gone),
-                text.who(back),
-                text.began(back)
-            );
+            let missed = format!("{} did not find it at {}", capitalized(&text.who(gone)), text.ended(gone));
+            let found = format!("{} found it, beginning at {}", text.who(back), text.began(back));
+            let sentence = format!("a lease came back after it was gone. {missed}, and {found}");
             Proof::by(&[grant, gone, back], sentence).of_key(key).of_many("leases came back")
         });
     }

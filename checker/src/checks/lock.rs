@@ -17,14 +17,14 @@
 //! [`set_full`](crate::set_full()) checks [`protected_set`] for lost elements. A lock that never expires can be
 //! checked more strictly as a [mutex](crate::Spec::Mutex).
 
-use history::{History, NameId, Nanos, Operations, Outcome, Process, ValueId};
+use history::{History, NameId, Nanos, Outcome, Process, ValueId};
 use rustc_hash::FxHashMap;
 
-use crate::checks::inspection::{Inspection, Proof, inspect};
-use crate::linearizable::completion;
-use crate::linearizable::object::{function, malformed_input, malformed_output, unknown_function};
+use crate::checks::inspection::{Inspection, Proof, doubt_if, inspect};
+use crate::checks::row::Row;
+use crate::grouping::Keyed;
 use crate::meter::Limit;
-use crate::monotonicity::{Numbered, nonmonotonic_pairs};
+use crate::monotonicity::Numbered;
 use crate::sorting::sort_by_key;
 use crate::{Budget, CheckError, Finding};
 
@@ -33,8 +33,16 @@ use crate::{Budget, CheckError, Finding};
 /// # Errors
 /// When an operation is not one of a lock or of the set that it protects.
 pub fn lock(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
-    let locks = read(&history.operations)?;
-    Ok(inspect("lock", history, budget, |inspection| judge(locks, inspection)))
+    let mut locks: Keyed<NameId, Lock> = Keyed::new();
+    for at in 0..history.operations.len() {
+        let row = Row::read(&history.operations, at)?;
+        locks.entry(row.key).take(&row)?;
+    }
+    Ok(inspect("lock", history, budget, |inspection| {
+        let is_held = locks.values.iter().any(|lock| !lock.holds.is_empty());
+        locks.into_entries().try_for_each(|(key, lock)| lock.judge(key, inspection))?;
+        doubt_if(!is_held, "no process acquired a lock and released it")
+    }))
 }
 
 /// The protected set as a separate history: `add` of an element, and `read`. Refused adds count as failed.
@@ -72,87 +80,58 @@ struct Lock {
     adds: Vec<Numbered>,
 }
 
-/// The locks by key, in the order of the history.
-type Locks = Vec<(NameId, Lock)>;
-
-fn read(operations: &Operations) -> Result<Locks, CheckError> {
-    let mut locks = Locks::new();
-    let mut places: FxHashMap<NameId, usize> = FxHashMap::default();
-    for at in 0..operations.len() {
-        let is_completed = completion(operations, at)?.is_some();
-        let key = operations.key(at);
-        let place = *places.entry(key).or_insert_with(|| {
-            locks.push((key, Lock::default()));
-            locks.len() - 1
-        });
-        // Refused operations had no effect.
-        let is_done = is_completed && operations.output(at) != ValueId::FALSE;
-        locks[place].1.take(operations, at, is_done)?;
-    }
-    Ok(locks)
-}
-
 impl Lock {
-    /// Adds an operation, which is done if it certainly took effect.
-    fn take(&mut self, operations: &Operations, at: usize, is_done: bool) -> Result<(), CheckError> {
-        let process = operations.process(at);
-        match function(operations, at) {
+    fn take(&mut self, row: &Row) -> Result<(), CheckError> {
+        let (operations, process) = (row.operations, row.operations.process(row.at));
+        // Refused operations had no effect.
+        let is_done = row.is_ok && row.output != ValueId::FALSE;
+        match row.function {
             "acquire" if is_done => {
-                self.holders.insert(process, at);
-                self.acquires.extend(token(operations, at, operations.output(at))?);
+                self.holders.insert(process, row.at);
+                self.acquires.extend(token(row, row.output)?);
             }
             "release" => {
-                let acquire = self.holders.remove(&process).filter(|_| is_done);
-                self.holds.extend(acquire.map(|acquire| hold(operations, acquire, at)));
-            }
-            "add" => {
-                let Some([fencing, _]) = operations.values().list(operations.input(at)) else {
-                    return Err(malformed_input(operations, at, "[token, element]"));
-                };
-                if is_done {
-                    self.adds.extend(token(operations, at, *fencing)?);
+                if let Some(acquire) = self.holders.remove(&process).filter(|_| is_done) {
+                    let from = operations.ret(acquire).expect("invariant: the acquire is ok");
+                    self.holds.push(Hold { from, to: operations.call(row.at), acquire, release: row.at });
                 }
             }
-            "acquire" | "read" => {}
-            _ => {
-                let known = "`acquire`, `release`, `add` and `read`";
-                return Err(unknown_function(operations, at, "lock", known));
+            "add" => {
+                let [fencing, _] = row.takes(row.tuple(row.input), "[token, element]")?;
+                self.adds.extend(if is_done { token(row, fencing)? } else { None });
             }
+            "acquire" | "read" => {}
+            _ => return Err(row.unknown("lock", "`acquire`, `release`, `add` and `read`")),
         }
+        Ok(())
+    }
+
+    fn judge(mut self, key: NameId, inspection: &mut Inspection) -> Result<(), Limit> {
+        inspection.room_for::<Hold>(self.holds.len())?;
+        inspection.room_for::<Numbered>(self.acquires.len() + self.adds.len())?;
+        two_holders(key, self.holds, inspection);
+        inspection.check_growth("nonmonotonic-token", key, "fencing tokens", &mut self.acquires);
+        // The acquires are sorted by token.
+        for pair in self.acquires.array_windows().filter(|[one, other]| one.number == other.number) {
+            inspection.report("duplicate-token", pair[1].at, |text| {
+                let holders = pair.map(|acquire| (acquire.at, format!("to {}", text.who(acquire.at))));
+                Proof::by_both(&format!("token {} was issued twice", pair[0].number), holders).of_key(key)
+            });
+        }
+        inspection.check_growth("old-token", key, "tokens of accepted adds", &mut self.adds);
         Ok(())
     }
 }
 
-fn hold(operations: &Operations, acquire: usize, release: usize) -> Hold {
-    let from = operations.ret(acquire).expect("invariant: the acquire is ok");
-    Hold { from, to: operations.call(release), acquire, release }
-}
-
 /// An operation with its token, if it has one.
-fn token(operations: &Operations, at: usize, token: ValueId) -> Result<Option<Numbered>, CheckError> {
-    if token.is_absent() || token == ValueId::TRUE {
-        return Ok(None);
-    }
-    let expected = "a fencing token (an integer), null, or false (it was refused)";
-    let number =
-        operations.values().integer(token).ok_or_else(|| malformed_output(operations, at, expected))?;
-    Ok(Some(Numbered::new(operations, at, number)))
-}
-
-fn judge(locks: Locks, inspection: &mut Inspection<'_>) -> Result<Option<String>, Limit> {
-    let is_held = locks.iter().any(|(_, lock)| !lock.holds.is_empty());
-    for (key, lock) in locks {
-        inspection.room_for::<Hold>(lock.holds.len())?;
-        inspection.room_for::<Numbered>(lock.acquires.len() + lock.adds.len())?;
-        two_holders(key, lock.holds, inspection);
-        tokens(key, lock.acquires, inspection);
-        fencing(key, lock.adds, inspection);
-    }
-    Ok((!is_held).then(|| "no process acquired a lock and released it".to_owned()))
+fn token(row: &Row, token: ValueId) -> Result<Option<Numbered>, CheckError> {
+    let number = if token == ValueId::TRUE { Some(None) } else { row.integer_or_null(token) };
+    let number = row.observes(number, "a fencing token (an integer), null, or false (it was refused)")?;
+    Ok(number.map(|number| Numbered::new(row.operations, row.at, number)))
 }
 
 /// Checks that no hold begins before all earlier ones have ended.
-fn two_holders(key: NameId, mut holds: Vec<Hold>, inspection: &mut Inspection<'_>) {
+fn two_holders(key: NameId, mut holds: Vec<Hold>, inspection: &mut Inspection) {
     sort_by_key(&mut holds, |hold| (hold.from, hold.acquire));
     let mut longest: Option<Hold> = None;
     for hold in holds {
@@ -169,30 +148,4 @@ fn two_holders(key: NameId, mut holds: Vec<Hold>, inspection: &mut Inspection<'_
         }
         longest = longest.filter(|other| other.to >= hold.to).or(Some(hold));
     }
-}
-
-/// Checks that tokens are unique and increase.
-fn tokens(key: NameId, mut acquires: Vec<Numbered>, inspection: &mut Inspection<'_>) {
-    nonmonotonic_pairs(&mut acquires, |earlier, later| {
-        inspection.report("nonmonotonic-token", later.at, |text| {
-            Proof::went_back(text, "fencing tokens", earlier, later).of_key(key)
-        });
-    });
-    // The acquires are sorted by token.
-    for pair in acquires.windows(2).filter(|pair| pair[0].number == pair[1].number) {
-        inspection.report("duplicate-token", pair[1].at, |text| {
-            let (first, second) = (text.who(pair[0].at), text.who(pair[1].at));
-            let sentence = format!("token {} was issued twice: to {first}, and to {second}", pair[0].number);
-            Proof::by(&[pair[0].at, pair[1].at], sentence).of_key(key)
-        });
-    }
-}
-
-/// Checks that the protected set refuses tokens older than one that it accepted.
-fn fencing(key: NameId, mut adds: Vec<Numbered>, inspection: &mut Inspection<'_>) {
-    nonmonotonic_pairs(&mut adds, |earlier, later| {
-        inspection.report("old-token", later.at, |text| {
-            Proof::went_back(text, "tokens of accepted adds", earlier, later).of_key(key)
-        });
-    });
 }

@@ -36,20 +36,19 @@
 //! unknown outcome may have consumed messages. Producers can get offsets although the outcome is unknown; these
 //! count if the transaction was committed.
 
-use history::{History, ValueId};
+use history::{History, NameId, Process, ValueId};
 use rustc_hash::FxHashMap;
 
-use crate::checks::inspection::{Inspection, Proof, inspect};
+use crate::checks::inspection::{Doubt, Inspection, Proof, inspect};
 use crate::checks::version_order::{Entry, VersionOrder};
 use crate::checks::writer_index::{PerValue, Unwritten};
-use crate::meter::Limit;
-use crate::monotonicity::{Numbered, nonmonotonic_pairs};
+use crate::grouping::Keyed;
+use crate::monotonicity::Numbered;
 use crate::text::Text;
 use crate::{Budget, CheckError, Finding};
 
 use trace::{Send, Step, Trace};
 
-mod consumers;
 mod cycles;
 mod missing;
 mod passed;
@@ -61,104 +60,86 @@ mod trace;
 /// When an operation is not one of a log, or a value is sent twice to a partition.
 pub fn log(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
     let trace = Trace::read(&history.operations)?;
-    Ok(inspect("log", history, budget, |inspection| judge(&trace, inspection)))
+    Ok(inspect("log", history, budget, |inspection| judge(trace, inspection)))
 }
 
-fn judge(trace: &Trace, inspection: &mut Inspection<'_>) -> Result<Option<String>, Limit> {
+fn judge(mut trace: Trace, inspection: &mut Inspection) -> Doubt {
     inspection.room_for::<(Send, PerValue, Numbered)>(trace.sends.len())?;
     // The steps of consumers, the version order, and a copy of it in another order.
     inspection.room_for::<(Step, Entry, Entry)>(trace.sends.len() + trace.consumers.len())?;
-    let version_order = VersionOrder::new(explained_entries(trace, inspection));
-    inspection.room_for::<()>(0)?;
+    trace.order = VersionOrder::new(explained_entries(&trace, inspection));
+    let trace = &trace;
+    inspection.meter.check_time()?;
     // Lost messages come first: their offsets are often used again, and other anomalies are a consequence of that.
-    let doubt = missing::from_final_polls(trace, &version_order, inspection);
-    offsets(&version_order, inspection);
+    let doubt = missing::from_final_polls(trace, inspection);
+    offsets(&trace.order, inspection);
     by_time(trace, inspection);
     inside_transactions(trace, inspection);
-    inspection.room_for::<()>(0)?;
-    let runs = consumers::positions(trace, &version_order, inspection);
-    cycles::of_transactions(trace, &version_order, inspection)?;
+    inspection.meter.check_time()?;
+    let runs = positions(trace, inspection);
+    cycles::of_transactions(trace, inspection)?;
     let Some(doubt) = doubt? else { return Ok(None) };
     // Without final polls, other polls can still show that a message is lost.
-    Ok(passed::by_consumers(trace, &version_order, &runs, inspection)?.or(Some(doubt)))
+    Ok(passed::by_consumers(trace, &runs, inspection)?.or(Some(doubt)))
 }
 
 /// The entries of the log: acknowledged offsets, and delivered messages that can have been sent. Other messages
 /// are reported.
-fn explained_entries(trace: &Trace, inspection: &mut Inspection<'_>) -> Vec<Entry> {
-    let (operations, text) = (inspection.operations(), inspection.text);
+fn explained_entries(trace: &Trace, inspection: &mut Inspection) -> Vec<Entry> {
     let mut entries: Vec<Entry> = trace.sends.iter().filter_map(Send::entry).collect();
-    for polled in trace.polled() {
-        let (partition, value) = (polled.sequence, polled.value);
-        match trace.writers.source(operations, partition, value, text.end(polled.at)) {
-            Ok(sender) if sender == polled.at => inspection.report("precommitted-read", polled.at, |text| {
-                let (who, end) = (text.who(polled.at), text.ended(polled.at));
-                let sentence =
-                    format!("{} was polled by the transaction that sent it", message(text, polled));
-                Proof::by(&[polled.at], format!("{sentence}, of {who} at {end}"))
+    for polled @ Entry { sequence, number, value, at } in trace.polled() {
+        match trace.writers.source(inspection.text, sequence, value, at) {
+            Ok(sender) if sender == at => inspection.report("precommitted-read", at, |text| {
+                let (message, who) = (message(text, polled), text.who_when(at));
+                Proof::by(&[at], format!("{message} was polled by the transaction that sent it, of {who}"))
             }),
             Ok(_) => entries.push(polled),
-            Err(unwritten) => report_unsent(polled, unwritten, inspection),
+            Err(unwritten) => {
+                let kind = if let Unwritten::Failed(_) = unwritten { "aborted-read" } else { "unexpected" };
+                inspection.report(kind, at, |text| {
+                    let seen = format!("{} was polled at offset {number}", message(text, polled));
+                    unwritten.proof(text, at, &seen, "sent")
+                });
+            }
         }
     }
     entries
 }
 
-fn report_unsent(polled: Entry, unwritten: Unwritten, inspection: &mut Inspection<'_>) {
-    let is_aborted = matches!(unwritten, Unwritten::Failed(_));
-    inspection.report(if is_aborted { "aborted-read" } else { "unexpected" }, polled.at, |text| {
-        let seen = format!("{} was polled at offset {}", message(text, polled), polled.number);
-        unwritten.proof(text, polled.at, &seen, "sent")
-    });
-}
-
 /// Checks that an offset has one message, and a message one offset.
-fn offsets(version_order: &VersionOrder, inspection: &mut Inspection<'_>) {
-    let says = |text: Text<'_>, entry: Entry, what: String| {
-        format!("{what} according to {} at {}", text.who(entry.at), text.ended(entry.at))
-    };
-    for (one, other) in version_order.conflicts() {
+fn offsets(version_order: &VersionOrder, inspection: &mut Inspection) {
+    let says = |text: Text, at, what: String| (at, format!("{what} according to {}", text.who_when(at)));
+    for both @ [one, other] in version_order.conflicts() {
         inspection.report("inconsistent-offsets", other.at, |text| {
-            let [first, second] = [one, other].map(|entry| says(text, entry, text.show(entry.value)));
-            let place = format!("{} has two messages at offset {}", partition(text, one), one.number);
-            Proof::by(&[one.at, other.at], format!("{place}: {first}, and {second}"))
+            let damage = format!("{} has two messages at offset {}", partition(text, one), one.number);
+            Proof::by_both(&damage, both.map(|entry| says(text, entry.at, text.show(entry.value))))
         });
     }
-    version_order.copies(|one, other| {
+    for both @ [one, other] in version_order.copies() {
         inspection.report("duplicate", other.at, |text| {
-            let [first, second] =
-                [one, other].map(|entry| says(text, entry, format!("at offset {}", entry.number)));
-            let place = format!("{} has {} twice", partition(text, one), text.show(one.value));
-            Proof::by(&[one.at, other.at], format!("{place}: {first}, and {second}"))
+            let damage = format!("{} has {} twice", partition(text, one), text.show(one.value));
+            Proof::by_both(
+                &damage,
+                both.map(|copy| says(text, copy.at, format!("at offset {}", copy.number))),
+            )
         });
-    });
+    }
 }
 
 /// Compares sends of all producers of which one was acknowledged before the other was invoked.
-fn by_time(trace: &Trace, inspection: &mut Inspection<'_>) {
-    let operations = inspection.operations();
-    let mut partitions: Vec<(ValueId, Vec<Numbered>)> = Vec::new();
-    let mut places: FxHashMap<ValueId, usize> = FxHashMap::default();
-    for Send { at, partition, offset, .. } in trace.sends.iter().copied() {
-        let Some(number) = offset else { continue };
-        let place = *places.entry(partition).or_insert_with(|| {
-            partitions.push((partition, Vec::new()));
-            partitions.len() - 1
-        });
-        partitions[place].1.push(Numbered::new(operations, at, number));
+fn by_time(trace: &Trace, inspection: &mut Inspection) {
+    let (text, mut partitions) = (inspection.text, Keyed::<u32, Vec<Numbered>>::new());
+    for sent in trace.sends.iter().filter_map(Send::entry) {
+        partitions.entry(sent.sequence).push(Numbered::new(text.operations, sent.at, sent.number));
     }
-    for (partition, mut numbered) in partitions {
-        nonmonotonic_pairs(&mut numbered, |earlier, later| {
-            inspection.report("nonmonotonic-send", later.at, |text| {
-                let what = format!("offsets of partition {}", text.show(partition));
-                Proof::went_back(text, &what, earlier, later)
-            });
-        });
+    for (partition, mut offsets) in partitions.into_entries() {
+        let what = format!("offsets of partition {}", text.show(ValueId(partition)));
+        inspection.check_growth("nonmonotonic-send", NameId::NONE, &what, &mut offsets);
     }
 }
 
 /// Compares consecutive messages of a transaction in the same partition.
-fn inside_transactions(trace: &Trace, inspection: &mut Inspection<'_>) {
+fn inside_transactions(trace: &Trace, inspection: &mut Inspection) {
     let mut last: FxHashMap<ValueId, Send> = FxHashMap::default();
     for send in trace.sends.iter().filter(|send| send.offset.is_some()) {
         let Some(before) = last.insert(send.partition, *send) else { continue };
@@ -168,22 +149,88 @@ fn inside_transactions(trace: &Trace, inspection: &mut Inspection<'_>) {
         inspection.report("nonmonotonic-send", send.at, |text| {
             let (who, partition) = (text.who(send.at), text.show(send.partition));
             let (first, second) = (text.show(before.value), text.show(send.value));
-            let sentence = format!(
-                "messages of a transaction are out of order in partition {partition}: {who} sent {first} before {second}, but \
-                 {second} has the smaller offset"
-            );
-            Proof::by(&[send.at], sentence)
+            let damage = format!("messages of a transaction are out of order in partition {partition}");
+            let sent = format!("{who} sent {first} before {second}");
+            Proof::by(&[send.at], format!("{damage}: {sent}, but {second} has the smaller offset"))
         });
     }
 }
 
-fn partition(text: Text<'_>, entry: Entry) -> String {
+fn partition(text: Text, entry: Entry) -> String {
     format!("partition {}", text.show(ValueId(entry.sequence)))
 }
 
 /// `message 5 of partition 0`.
-fn message(text: Text<'_>, entry: Entry) -> String {
+fn message(text: Text, entry: Entry) -> String {
     format!("message {} of {}", text.show(entry.value), partition(text, entry))
+}
+
+/// The messages of a partition that a consumer was delivered one after another: all between the first and the last one, or
+/// an anomaly was reported.
+#[derive(Debug, Clone, Copy)]
+struct Run {
+    first: Entry,
+    last: Entry,
+    /// The number of consumer steps before the consumer got its partitions.
+    assigned: usize,
+}
+
+#[derive(Debug, Default)]
+struct Consumer {
+    is_shared: bool,
+    assigned: usize,
+    /// The present run of every partition, by number.
+    runs: FxHashMap<u32, usize>,
+}
+
+/// Checks that a consumer gets the messages of a partition in order, without gaps and repetitions.
+fn positions(trace: &Trace, inspection: &mut Inspection) -> Vec<Run> {
+    let operations = inspection.text.operations;
+    let mut consumers: FxHashMap<Process, Consumer> = FxHashMap::default();
+    let mut runs: Vec<Run> = Vec::new();
+    for (assigned, step) in trace.consumers.iter().enumerate() {
+        let consumer = consumers.entry(operations.process(step.at())).or_default();
+        match *step {
+            Step::Moved { is_shared, .. } => {
+                *consumer = Consumer { is_shared, assigned, ..Consumer::default() };
+            }
+            Step::PolledAgain { .. } if consumer.is_shared => consumer.runs.clear(),
+            Step::PolledAgain { .. } | Step::AtEnd { .. } => {}
+            Step::Polled(next) => {
+                let run = consumer.runs.get(&next.sequence).map(|run| &mut runs[*run]);
+                let is_comparable = |run: &&mut Run| !consumer.is_shared || run.last.at == next.at;
+                if let Some(run) = run.filter(is_comparable) {
+                    compare(run.last, next, &trace.order, inspection);
+                    run.last = next;
+                } else {
+                    consumer.runs.insert(next.sequence, runs.len());
+                    runs.push(Run { first: next, last: next, assigned: consumer.assigned });
+                }
+            }
+        }
+    }
+    runs
+}
+
+fn compare(before: Entry, next: Entry, version_order: &VersionOrder, inspection: &mut Inspection) {
+    let got = |text: Text| {
+        let (who, from, to) = (text.who(next.at), before.number, next.number);
+        format!("{who} got offset {to} right after {from} at {}", text.ended(next.at))
+    };
+    if next.number <= before.number {
+        inspection.report("nonmonotonic-poll", next.at, |text| {
+            let back = format!("a consumer of {} went back", partition(text, next));
+            Proof::by(&[before.at, next.at], format!("{back}: {}", got(text)))
+        });
+    } else if let Some(skipped) = version_order.between(next.sequence, before.number, next.number) {
+        inspection.report("poll-skip", next.at, |text| {
+            let (message, who) = (message(text, skipped), text.who(skipped.at));
+            let there = format!("but {who} saw this message at offset {}", skipped.number);
+            let sentence = format!("{message} was skipped by a consumer: {}, {there}", got(text));
+            let proof = Proof::by(&[skipped.at, before.at, next.at], sentence);
+            proof.showing(text, next.at, &[next.value], &[skipped.value])
+        });
+    }
 }
 
 #[cfg(test)]

@@ -14,10 +14,10 @@
 use std::collections::BTreeMap;
 
 use history::{History, ValueId};
+use rustc_hash::FxHashMap;
 
-use crate::checks::inspection::{Inspection, Proof, inspect};
+use crate::checks::inspection::{Doubt, Inspection, Proof, doubt_if, inspect};
 use crate::checks::visibility::{Read, Visibility};
-use crate::meter::Limit;
 use crate::sorting::sort_by_key;
 use crate::{Budget, CheckError, Finding};
 
@@ -30,55 +30,41 @@ pub fn long_fork(history: &History, budget: &Budget) -> Result<Finding, CheckErr
     Ok(inspect("long-fork", history, budget, |inspection| judge(&visibility, inspection)))
 }
 
-/// The distinct results of reads of the same elements, each with one of the reads.
-type Answers = BTreeMap<Vec<ValueId>, usize>;
-
-fn judge(visibility: &Visibility<'_>, inspection: &mut Inspection<'_>) -> Result<Option<String>, Limit> {
+fn judge(visibility: &Visibility<'_>, inspection: &mut Inspection) -> Doubt {
     let elements: usize =
         visibility.reads.iter().map(|read| read.asked.map_or(0, <[_]>::len) + read.seen.len()).sum();
     inspection.room_for::<Read<'_>>(visibility.reads.len())?;
     inspection.room_for::<ValueId>(elements)?;
     visibility.unexpected(inspection);
-    let mut groups: BTreeMap<(u32, Vec<ValueId>), Answers> = BTreeMap::new();
+    // By key and requested elements: the distinct results, each with the first of its reads.
+    let mut groups: BTreeMap<(u32, Vec<ValueId>), FxHashMap<Vec<ValueId>, usize>> = BTreeMap::new();
     for read in &visibility.reads {
         let asked = (read.place, sorted(read.asked.unwrap_or_default()));
         groups.entry(asked).or_default().entry(sorted(read.seen)).or_insert(read.at);
     }
-    let is_compared = groups.values().any(|answers| answers.len() > 1);
-    for ((place, _), answers) in groups {
-        inspection.room_for::<()>(0)?;
-        let mut answers: Vec<(Vec<ValueId>, usize)> = answers.into_iter().collect();
-        sort_by_key(&mut answers, |(seen, at)| (seen.len(), *at));
-        for pair in answers.windows(2) {
-            compare(place, &pair[0], &pair[1], visibility, inspection);
+    for ((place, _), answers) in &groups {
+        inspection.meter.check_time()?;
+        let mut answers = Vec::from_iter(answers);
+        sort_by_key(&mut answers, |(seen, at)| (seen.len(), **at));
+        for &[(fewer, &one), (more, &other)] in answers.array_windows() {
+            let Some(first) = only_in(fewer, more) else { continue };
+            let second = only_in(more, fewer).expect("invariant: it is not smaller, and lacks an element");
+            inspection.report("long-fork", other, |text| {
+                let inserts = [first, second].map(|element| visibility.insert_of(text, *place, element));
+                let saw = |at, has, lacks| {
+                    let (has, lacks) = (text.show(has), text.show(lacks));
+                    format!("{} saw {has} but not {lacks} at {}", text.who(at), text.ended(at))
+                };
+                let both = format!("{}, and {}", saw(one, first, second), saw(other, second, first));
+                let proof: Vec<usize> = inserts.into_iter().flatten().chain([one, other]).collect();
+                Proof::by(&proof, format!("two reads saw two inserts in opposite orders: {both}"))
+                    .showing(text, one, &[first], &[second])
+                    .showing(text, other, &[second], &[first])
+            });
         }
     }
-    Ok((!is_compared).then(|| "no two reads of the same elements had different results".to_owned()))
-}
-
-/// Checks that the larger result contains the smaller one.
-fn compare(
-    place: u32,
-    (fewer, one): &(Vec<ValueId>, usize),
-    (more, other): &(Vec<ValueId>, usize),
-    visibility: &Visibility<'_>,
-    inspection: &mut Inspection<'_>,
-) {
-    let Some(first) = only_in(fewer, more) else { return };
-    let second =
-        only_in(more, fewer).expect("invariant: it is not smaller, and lacks an element of the other");
-    inspection.report("long-fork", *other, |text| {
-        let [one_saw, other_saw] =
-            [(*one, first, second), (*other, second, first)].map(|(at, seen, lacking)| {
-                let (seen, lacking) = (text.show(seen), text.show(lacking));
-                format!("{} saw {seen} but not {lacking} at {}", text.who(at), text.ended(at))
-            });
-        let inserts = [first, second].into_iter().filter_map(|element| visibility.insert_of(place, element));
-        let proof: Vec<usize> = inserts.chain([*one, *other]).collect();
-        Proof::by(&proof, format!("two reads saw two inserts in opposite orders: {one_saw}, and {other_saw}"))
-            .showing(text, *one, &[first], &[second])
-            .showing(text, *other, &[second], &[first])
-    });
+    let is_compared = groups.values().any(|answers| answers.len() > 1);
+    doubt_if(!is_compared, "no two reads of the same elements had different results")
 }
 
 fn sorted(elements: &[ValueId]) -> Vec<ValueId> {

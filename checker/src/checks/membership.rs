@@ -18,16 +18,13 @@
 //! the events of the run). [`raft_trace`](crate::raft_trace) checks elections, from the nodes' own traces. The
 //! conditions on members follow Jepsen's test of d-engine.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use history::{FaultPhase, History, NameId, NodeId, Operations, RunEvent, ValueId};
+use history::{FaultPhase, History, NameId, RunEvent, ValueId};
 use rustc_hash::FxHashMap;
 
-use crate::checks::inspection::{Inspection, Proof, inspect};
-use crate::linearizable::completion;
-use crate::linearizable::object::{function, malformed_output, unknown_function};
-use crate::meter::Limit;
-use crate::monotonicity::{Numbered, nonmonotonic_pairs};
+use crate::checks::inspection::{Inspection, Proof, doubt_if, inspect};
+use crate::checks::row::Row;
+use crate::grouping::Keyed;
+use crate::monotonicity::Numbered;
 use crate::text::count;
 use crate::{Budget, CheckError, Finding};
 
@@ -48,172 +45,105 @@ pub fn membership_under(
     history: &History,
     budget: &Budget,
 ) -> Result<Finding, CheckError> {
-    let cluster = Cluster { without_memory: without_memory(events), ..Cluster::read(&history.operations)? };
-    Ok(inspect("membership", history, budget, |inspection| cluster.judge(inspection)))
+    let (mut leaders, mut members) = (Vec::new(), Vec::new());
+    for at in 0..history.operations.len() {
+        let row = Row::read(&history.operations, at)?;
+        let (reports, expected) = match row.function {
+            "leader" => (&mut leaders, "[term, leader]"),
+            "members" => (&mut members, "[revision, [member, …]]"),
+            _ => return Err(row.unknown("cluster", "`leader` and `members`")),
+        };
+        if row.is_ok {
+            let [number, what] = row.observes(row.tuple(row.output), expected)?;
+            let number = row.observes(row.values.integer(number), expected)?;
+            reports.push((Numbered::new(row.operations, at, number), what));
+        }
+    }
+    Ok(inspect("membership", history, budget, |inspection| {
+        inspection.room_for::<[Report; 2]>(leaders.len() + members.len())?;
+        let terms = count(judge_leaders(&leaders, events, inspection), "term");
+        inspection.meter.check_time()?;
+        let lists = count(judge_members(&members, inspection), "list");
+        inspection.remark = Some(format!("{terms} with a leader, {lists} of members"));
+        doubt_if(leaders.is_empty() && members.is_empty(), "no node reported its leader or its members")
+    }))
 }
 
-/// The nodes that lost data, or were added as other members.
-fn without_memory(events: &[RunEvent]) -> BTreeSet<NodeId> {
+/// A term with its leader, or a revision with its list of members.
+type Report = (Numbered, ValueId);
+
+/// Whether a node lost data, or was added as another member.
+fn has_lost_data(node: &str, events: &[RunEvent]) -> bool {
     const KINDS: [&str; 5] = ["membership", "wipe", "scenario", "damage", "bit-flip"];
-    let mut lost = BTreeSet::new();
-    for event in events {
-        if let RunEvent::Fault { kind, phase, nodes, .. } = event
-            && *phase != FaultPhase::Skipped
-            && KINDS.contains(&kind.split(':').next().unwrap_or_default())
-        {
-            lost.extend(nodes.iter().cloned());
-        }
-    }
-    lost
+    events.iter().any(|event| {
+        let RunEvent::Fault { kind, phase, nodes, .. } = event else { return false };
+        let deletes = KINDS.contains(&kind.split(':').next().unwrap_or_default());
+        deletes && *phase != FaultPhase::Skipped && nodes.iter().any(|other| other.0 == node)
+    })
 }
 
-/// The reported leaders and members; the number is the term or revision.
-#[derive(Debug, Default)]
-struct Cluster {
-    /// Terms with leaders.
-    leaders: Vec<(Numbered, ValueId)>,
-    /// Revisions with lists of members.
-    members: Vec<(Numbered, ValueId)>,
-    /// Nodes whose terms are not compared.
-    without_memory: BTreeSet<NodeId>,
+/// Returns the number of terms with a leader.
+fn judge_leaders(leaders: &[Report], events: &[RunEvent], inspection: &mut Inspection) -> usize {
+    let terms =
+        differing(leaders.iter().filter(|(_, leader)| !leader.is_absent()), |both @ [_, (term, _)]| {
+            inspection.report("two-leaders", term.at, |text| {
+                let says =
+                    |at, leader| (at, format!("{} according to {}", text.show(leader), text.who_when(at)));
+                let both = both.map(|(term, leader)| says(term.at, leader));
+                Proof::by_both(&format!("term {} has two leaders", term.number), both)
+            });
+        });
+    let (operations, mut by_node) = (inspection.text.operations, Keyed::<NameId, Vec<Numbered>>::new());
+    leaders.iter().for_each(|(term, _)| by_node.entry(operations.node(term.at)).push(*term));
+    for (node, mut terms) in by_node.sorted() {
+        if operations.names().get(node).is_some_and(|node| !has_lost_data(node, events)) {
+            inspection.check_growth("term-went-back", NameId::NONE, "terms of a node", &mut terms);
+        }
+    }
+    terms
 }
 
-impl Cluster {
-    fn read(operations: &Operations) -> Result<Self, CheckError> {
-        let mut cluster = Self::default();
-        for at in 0..operations.len() {
-            let is_completed = completion(operations, at)?.is_some();
-            let (reported, expected) = match function(operations, at) {
-                "leader" => (&mut cluster.leaders, "[term, leader]"),
-                "members" => (&mut cluster.members, "[revision, [member, …]]"),
-                _ => return Err(unknown_function(operations, at, "cluster", "`leader` and `members`")),
-            };
-            if !is_completed {
-                continue;
-            }
-            let pair = operations.values().list(operations.output(at));
-            let Some([number, what]) = pair else { return Err(malformed_output(operations, at, expected)) };
-            let number = operations.values().integer(*number);
-            let number = number.ok_or_else(|| malformed_output(operations, at, expected))?;
-            reported.push((Numbered::new(operations, at, number), *what));
-        }
-        Ok(cluster)
-    }
-
-    fn judge(&self, inspection: &mut Inspection<'_>) -> Result<Option<String>, Limit> {
-        inspection.room_for::<[(Numbered, ValueId); 2]>(self.leaders.len() + self.members.len())?;
-        self.one_leader_a_term(inspection);
-        self.terms_grow(inspection);
-        inspection.room_for::<()>(0)?;
-        self.members_change_in_one_order(inspection);
-        self.members_are_not_empty(inspection);
-        self.members_converge(inspection);
-        inspection.remark(self.extent());
-        let has_reports = !self.leaders.is_empty() || !self.members.is_empty();
-        Ok((!has_reports).then(|| "no node reported its leader or its members".to_owned()))
-    }
-
-    /// The number of checked terms and lists.
-    fn extent(&self) -> String {
-        let led = self.leaders.iter().filter(|(_, leader)| !leader.is_absent()).map(|(term, _)| term.number);
-        let listed = self.members.iter().map(|(revision, _)| revision.number);
-        let [terms, lists] = [led.collect::<BTreeSet<_>>(), listed.collect()].map(|reported| reported.len());
-        format!("{} with a leader, {} of members", count(terms, "term"), count(lists, "list"))
-    }
-
-    fn one_leader_a_term(&self, inspection: &mut Inspection<'_>) {
-        let known = self.leaders.iter().filter(|(_, leader)| !leader.is_absent());
-        differing(known, |(term, one), (other_term, other)| {
-            inspection.report("two-leaders", other_term.at, |text| {
-                let [first, second] = [(term, one), (other_term, other)].map(|(reported, leader)| {
-                    let (who, end) = (text.who(reported.at), text.ended(reported.at));
-                    format!("{} according to {who} at {end}", text.show(leader))
-                });
-                let sentence = format!("term {} has two leaders: {first}, and {second}", term.number);
-                Proof::by(&[term.at, other_term.at], sentence)
-            });
+/// Returns the number of revisions.
+fn judge_members(members: &[Report], inspection: &mut Inspection) -> usize {
+    let operations = inspection.text.operations;
+    let lists = differing(members.iter(), |both @ [_, (revision, _)]| {
+        inspection.report("conflicting-members", revision.at, |text| {
+            let says = |at, members| (at, format!("{} according to {}", text.show(members), text.who(at)));
+            let both = both.map(|(revision, members)| says(revision.at, members));
+            Proof::by_both(&format!("revision {} has two lists of members", revision.number), both)
+        });
+    });
+    let mut revisions: Vec<Numbered> = members.iter().map(|(revision, _)| *revision).collect();
+    inspection.check_growth("members-went-back", NameId::NONE, "revisions of the members", &mut revisions);
+    let empty = members.iter().filter(|(_, list)| operations.values().list(*list) == Some(&[]));
+    for &(Numbered { number, at, .. }, _) in empty {
+        inspection.report("no-members", at, |text| {
+            Proof::by(&[at], format!("revision {number} has no members, according to {}", text.who(at)))
         });
     }
-
-    fn terms_grow(&self, inspection: &mut Inspection<'_>) {
-        let operations = inspection.operations();
-        let mut by_node: BTreeMap<NameId, Vec<Numbered>> = BTreeMap::new();
-        for (term, _) in &self.leaders {
-            by_node.entry(operations.node(term.at)).or_default().push(*term);
-        }
-        let remembers = |node: &str| !self.without_memory.iter().any(|lost| lost.0 == node);
-        by_node.retain(|node, _| operations.names().get(*node).is_some_and(remembers));
-        for terms in by_node.values_mut() {
-            nonmonotonic_pairs(terms, |earlier, later| {
-                inspection.report("term-went-back", later.at, |text| {
-                    Proof::went_back(text, "terms of a node", earlier, later)
-                });
+    let mut last = members.iter().filter(|(revision, _)| operations.is_final(revision.at));
+    let Some(first) = last.next() else { return lists };
+    for other in last.filter(|(other, _)| other.number != first.0.number) {
+        inspection.report("not-converged", other.0.at, |text| {
+            let both = [*first, *other].map(|(Numbered { number, at, .. }, members)| {
+                (at, format!("{} read {} at revision {number}", text.who(at), text.show(members)))
             });
-        }
-    }
-
-    fn members_change_in_one_order(&self, inspection: &mut Inspection<'_>) {
-        differing(self.members.iter(), |(revision, one), (other_revision, other)| {
-            inspection.report("conflicting-members", other_revision.at, |text| {
-                let [first, second] =
-                    [(revision, one), (other_revision, other)].map(|(reported, members)| {
-                        format!("{} according to {}", text.show(members), text.who(reported.at))
-                    });
-                let sentence =
-                    format!("revision {} has two lists of members: {first}, and {second}", revision.number);
-                Proof::by(&[revision.at, other_revision.at], sentence)
-            });
-        });
-        let mut revisions: Vec<Numbered> = self.members.iter().map(|(revision, _)| *revision).collect();
-        nonmonotonic_pairs(&mut revisions, |earlier, later| {
-            inspection.report("members-went-back", later.at, |text| {
-                Proof::went_back(text, "revisions of the members", earlier, later)
-            });
+            Proof::by_both("the nodes do not agree on the members in the end", both)
         });
     }
-
-    fn members_are_not_empty(&self, inspection: &mut Inspection<'_>) {
-        let text = inspection.text;
-        for (revision, members) in &self.members {
-            if text.operations.values().list(*members).is_some_and(<[ValueId]>::is_empty) {
-                inspection.report("no-members", revision.at, |text| {
-                    let who = text.who(revision.at);
-                    let sentence = format!("revision {} has no members, according to {who}", revision.number);
-                    Proof::by(&[revision.at], sentence)
-                });
-            }
-        }
-    }
-
-    fn members_converge(&self, inspection: &mut Inspection<'_>) {
-        let operations = inspection.operations();
-        let mut last = self.members.iter().filter(|(reported, _)| operations.is_final(reported.at));
-        let Some((first, members)) = last.next() else { return };
-        for (other, other_members) in last.filter(|(other, _)| other.number != first.number) {
-            inspection.report("not-converged", other.at, |text| {
-                let [one, two] = [(first, members), (other, other_members)].map(|(reported, members)| {
-                    let (who, members) = (text.who(reported.at), text.show(*members));
-                    format!("{who} read {members} at revision {}", reported.number)
-                });
-                let sentence = format!("the nodes do not agree on the members in the end: {one}, and {two}");
-                Proof::by(&[first.at, other.at], sentence)
-            });
-        }
-    }
+    lists
 }
 
-/// Calls `found` with the first value of a number, and every later one that differs from it.
-fn differing<'t>(
-    reported: impl Iterator<Item = &'t (Numbered, ValueId)>,
-    mut found: impl FnMut((Numbered, ValueId), (Numbered, ValueId)),
-) {
-    let mut first_reported: FxHashMap<i64, (Numbered, ValueId)> = FxHashMap::default();
-    for next in reported {
-        let first = *first_reported.entry(next.0.number).or_insert(*next);
+/// Calls `found` with the first report of a number, and every later one that differs. Returns how many numbers there are.
+fn differing<'a>(reports: impl Iterator<Item = &'a Report>, mut found: impl FnMut([Report; 2])) -> usize {
+    let mut first_reports: FxHashMap<i64, Report> = FxHashMap::default();
+    for next in reports {
+        let first = *first_reports.entry(next.0.number).or_insert(*next);
         if first.1 != next.1 {
-            found(first, *next);
+            found([first, *next]);
         }
     }
+    first_reports.len()
 }
 
 #[cfg(test)]

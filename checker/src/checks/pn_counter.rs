@@ -10,15 +10,14 @@
 //! is that of Maelstrom's `pn-counter` and `g-counter` workloads. Linearizable counters are checked by
 //! [`linearizable`](crate::linearizable()).
 
-use history::{History, Nanos, Operations, Outcome};
+use history::{History, Outcome};
 
 use crate::checks::final_reads::{FinalReads, NONE_COMPLETED};
 use crate::checks::inspection::{Inspection, Proof, inspect};
-use crate::linearizable::completion;
-use crate::linearizable::object::{function, malformed_input, malformed_output, unknown_function};
+use crate::checks::row::Row;
 use crate::meter::Limit;
-use crate::sorting::sort_by_key;
-use crate::text::count;
+use crate::sorting::{merge_ranges, sort_by_key};
+use crate::text::{Text, count};
 use crate::{Budget, CheckError, Finding};
 
 /// Checks an eventually consistent counter.
@@ -26,134 +25,72 @@ use crate::{Budget, CheckError, Finding};
 /// # Errors
 /// When an operation is neither an `add` of an integer nor a `read`, or a read did not return an integer.
 pub fn pn_counter(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
-    let trace = Trace::read(&history.operations)?;
-    Ok(inspect("pn-counter", history, budget, |inspection| trace.judge(history, inspection)))
-}
-
-#[derive(Debug, Default)]
-struct Trace {
-    /// Additions that did not fail, with their positions.
-    additions: Vec<(i64, usize)>,
-    /// The sums of completed reads, with their positions.
-    reads: Vec<(i64, usize)>,
-}
-
-impl Trace {
-    fn read(operations: &Operations) -> Result<Self, CheckError> {
-        let mut trace = Self::default();
-        for at in 0..operations.len() {
-            let is_completed = completion(operations, at)?.is_some();
-            let integer = |value| operations.values().integer(value);
-            match function(operations, at) {
-                "add" => {
-                    let added = integer(operations.input(at));
-                    let added = added.ok_or_else(|| malformed_input(operations, at, "an integer"))?;
-                    let has_failed = operations.outcome(at) == Outcome::Fail;
-                    trace.additions.extend((!has_failed).then_some((added, at)));
-                }
-                "read" if is_completed => {
-                    let sum = integer(operations.output(at));
-                    let sum = sum.ok_or_else(|| malformed_output(operations, at, "an integer"))?;
-                    trace.reads.push((sum, at));
-                }
-                "read" => {}
-                _ => return Err(unknown_function(operations, at, "counter", "`add` and `read`")),
+    // Additions that did not fail, and the sums of completed reads, each with its position.
+    let (operations, mut additions, mut reads) = (&history.operations, Vec::new(), Vec::new());
+    for at in 0..operations.len() {
+        let row = Row::read(operations, at)?;
+        match row.function {
+            "add" => {
+                let added = row.takes(row.values.integer(row.input), "an integer")?;
+                additions.extend((row.outcome != Outcome::Fail).then_some((added, at)));
             }
+            "read" if row.is_ok => {
+                reads.push((row.observes(row.values.integer(row.output), "an integer")?, at))
+            }
+            "read" => {}
+            _ => return Err(row.unknown("counter", "`add` and `read`")),
         }
-        Ok(trace)
     }
-
-    fn judge(&self, history: &History, inspection: &mut Inspection<'_>) -> Result<Option<String>, Limit> {
-        let operations = inspection.operations();
-        let Some(last) = FinalReads::among(history, self.reads.iter().map(|(_, at)| *at)) else {
+    Ok(inspect("pn-counter", history, budget, |inspection| {
+        let Some(last) = FinalReads::among(history, reads.iter().map(|(_, at)| *at)) else {
             return Ok(Some(NONE_COMPLETED.to_owned()));
         };
-        let (acknowledged, optional) = self.additions_before(last.begin, operations);
-        let sums = Sums::of(acknowledged, &optional, inspection)?;
-        let reads = self.reads.iter().copied().filter(|(_, at)| last.positions.binary_search(at).is_ok());
-        for (sum, at) in reads.filter(|(sum, _)| !sums.contains(*sum)) {
-            report_wrong_sum(sum, at, acknowledged, &optional, inspection);
-        }
-        if let Some(unread) = last.unread_nodes(operations) {
-            inspection.remark(unread);
-        }
-        Ok(None)
-    }
-
-    /// The sum of the additions that were acknowledged before a moment, and the other ones.
-    fn additions_before(&self, moment: Nanos, operations: &Operations) -> (i128, Vec<i64>) {
-        let (mut sum, mut optional) = (0, Vec::new());
-        for (added, at) in self.additions.iter().copied() {
-            let is_acknowledged = operations.outcome(at) == Outcome::Ok
-                && operations.ret(at).is_some_and(|acknowledged| acknowledged < moment);
-            if is_acknowledged {
-                sum += i128::from(added);
+        let (mut acknowledged, mut optional) = (0, Vec::new());
+        for (added, at) in additions {
+            if operations.outcome(at) == Outcome::Ok && inspection.text.end(at) < last.begin {
+                acknowledged += i128::from(added);
             } else if added != 0 {
                 optional.push(added);
             }
         }
-        (sum, optional)
-    }
-}
-
-/// The sums that a counter can have: inclusive ranges, ascending, with a gap between any two.
-struct Sums(Vec<(i128, i128)>);
-
-impl Sums {
-    /// `start`, plus any of the optional additions.
-    fn of(start: i128, optional: &[i64], inspection: &mut Inspection<'_>) -> Result<Self, Limit> {
-        let mut sums = Self(vec![(start, start)]);
-        let mut optional = optional.to_vec();
-        // Small additions first: they merge ranges, which keeps the list short.
-        sort_by_key(&mut optional, |added| added.unsigned_abs());
-        for added in optional {
-            let before = sums.0.len();
-            sums = sums.with(i128::from(added));
-            inspection.room_for::<(i128, i128)>(sums.0.len().saturating_sub(before))?;
-        }
-        Ok(sums)
-    }
-
-    /// The sums with one more optional addition.
-    fn with(&self, added: i128) -> Self {
-        let mut ranges = self.0.clone();
-        ranges.extend(self.0.iter().map(|(low, high)| (low + added, high + added)));
-        ranges.sort_unstable();
-        let mut merged: Vec<(i128, i128)> = Vec::with_capacity(ranges.len());
-        for (low, high) in ranges {
-            match merged.last_mut() {
-                Some(last) if low <= last.1 + 1 => last.1 = last.1.max(high),
-                _ => merged.push((low, high)),
+        let sums = possible_sums(acknowledged, &mut optional, inspection)?;
+        for (sum, at) in reads.into_iter().filter(|(_, at)| last.positions.binary_search(at).is_ok()) {
+            let range = sums.get(sums.partition_point(|(_, high)| *high < sum.into()));
+            if range.is_none_or(|(low, _)| *low > sum.into()) {
+                inspection.report("wrong-sum", at, |text| proof(text, at, sum, acknowledged, optional.len()));
             }
         }
-        Self(merged)
-    }
-
-    fn contains(&self, sum: i64) -> bool {
-        let sum = i128::from(sum);
-        let after = self.0.partition_point(|(low, _)| *low <= sum);
-        after > 0 && sum <= self.0[after - 1].1
-    }
+        inspection.remark = last.unread_nodes(operations);
+        Ok(None)
+    }))
 }
 
-fn report_wrong_sum(
-    sum: i64,
-    at: usize,
-    acknowledged: i128,
-    optional: &[i64],
-    inspection: &mut Inspection<'_>,
-) {
-    inspection.report("wrong-sum", at, |text| {
-        let rest = match optional.len() {
-            0 => String::new(),
-            others => {
-                let others = count(others, "addition");
-                format!(", and no choice of the {others} of unknown outcome makes the difference")
-            }
-        };
-        let read = format!("the last sum is {sum}, read by {} at {}", text.who(at), text.ended(at));
-        Proof::by(&[at], format!("{read}, but the acknowledged additions make {acknowledged}{rest}"))
-    });
+/// Inclusive ranges, ascending, with a gap between any two.
+type Sums = Vec<(i128, i128)>;
+
+/// `start`, plus any of the optional additions.
+fn possible_sums(start: i128, optional: &mut [i64], inspection: &mut Inspection) -> Result<Sums, Limit> {
+    let mut sums = vec![(start, start)];
+    // Small additions first: they merge ranges, which keeps the list short.
+    sort_by_key(optional, |added| added.unsigned_abs());
+    for added in optional.iter().map(|added| i128::from(*added)) {
+        let before = sums.len();
+        sums.extend_from_within(..);
+        sums[before..].iter_mut().for_each(|range| *range = (range.0 + added, range.1 + added));
+        merge_ranges(&mut sums, |end, next| next <= end + 1);
+        inspection.room_for::<(i128, i128)>(sums.len().saturating_sub(before))?;
+    }
+    Ok(sums)
+}
+
+fn proof(text: Text, at: usize, sum: i64, acknowledged: i128, optional: usize) -> Proof {
+    let read = format!("the last sum is {sum}, read by {}", text.who_when(at));
+    let mut sentence = format!("{read}, but the acknowledged additions make {acknowledged}");
+    if optional > 0 {
+        let others = count(optional, "addition");
+        sentence += &format!(", and no choice of the {others} of unknown outcome makes the difference");
+    }
+    Proof::by(&[at], sentence)
 }
 
 #[cfg(test)]

@@ -12,17 +12,16 @@
 //! unknown outcome. Reads may return older values than earlier reads within the bound;
 //! [sessions](mod@crate::sessions) check that.
 
+use std::cmp::{max_by_key, min_by_key};
 use std::time::Duration;
 
 use history::{History, NameId, Nanos, Operations, ValueId};
 use rustc_hash::FxHashMap;
 
-use crate::checks::inspection::{Inspection, Proof, inspect};
+use crate::checks::inspection::{Doubt, Inspection, Proof, doubt_if, inspect};
+use crate::checks::row::Row;
 use crate::checks::writer_index::{PerValue, WriterIndex};
-use crate::linearizable::completion;
-use crate::linearizable::object::{function, malformed_input, unknown_function};
-use crate::meter::Limit;
-use crate::text::duration;
+use crate::text::{Text, duration};
 use crate::{Budget, CheckError, Finding};
 
 /// Checks that no read is staler than a bound.
@@ -56,69 +55,62 @@ impl Registers {
     fn read(operations: &Operations) -> Result<Self, CheckError> {
         let mut registers = Self::default();
         for at in 0..operations.len() {
-            let end = completion(operations, at)?;
-            let (key, value) = (operations.key(at), operations.input(at));
-            match function(operations, at) {
+            let row = Row::read(operations, at)?;
+            match row.function {
                 "write" => {
-                    if !registers.writers.add(operations, key.0, value, at) {
-                        return Err(malformed_input(operations, at, "a value that is unique within the key"));
-                    }
-                    if let Some(done) = end {
+                    let is_unique = registers.writers.add(&row, row.key.0, row.input);
+                    row.takes(is_unique, "a value that is unique within the key")?;
+                    if let Some(done) = operations.ret(at).filter(|_| row.is_ok) {
                         let write = Write { begin: operations.call(at), done, at, shown_by: at };
-                        registers.writes.insert((key, value), write);
+                        registers.writes.insert((row.key, row.input), write);
                     }
                 }
-                "read" => registers.reads.extend(end.map(|_| at)),
-                _ => return Err(unknown_function(operations, at, "register", "`read` and `write`")),
+                "read" => registers.reads.extend(row.is_ok.then_some(at)),
+                _ => return Err(row.unknown("register", "`read` and `write`")),
             }
         }
         Ok(registers)
     }
 
-    fn judge(mut self, bound: Nanos, inspection: &mut Inspection<'_>) -> Result<Option<String>, Limit> {
+    fn judge(mut self, bound: Nanos, inspection: &mut Inspection) -> Doubt {
         inspection.room_for::<usize>(self.reads.len())?;
         inspection.room_for::<(PerValue, Write, Write)>(self.writes.len())?;
         self.take_observations(inspection);
         let histories = self.by_key();
-        inspection.room_for::<()>(0)?;
-        let operations = inspection.operations();
+        inspection.meter.check_time()?;
+        let operations = inspection.text.operations;
         for at in self.reads.iter().copied() {
             let (key, value) = (operations.key(at), operations.output(at));
             let written = self.writes.get(&(key, value)).copied();
             if written.is_none() && !value.is_absent() {
                 continue;
             }
-            let Some(moment) = operations.call(at).0.checked_sub(bound.0).map(Nanos) else { continue };
-            let newest = histories.get(&key).and_then(|writes| newest_before(writes, moment));
-            if let Some(newest) =
-                newest.filter(|newest| written.is_none_or(|written| written.done < newest.begin))
+            let Some(writes) = histories.get(&key) else { continue };
+            let moment = operations.call(at).saturating_sub(bound);
+            if let Some(&(_, newest)) = writes[..writes.partition_point(|(done, _)| *done < moment)].last()
+                && written.is_none_or(|written| written.done < newest.begin)
             {
-                report(at, written, newest, inspection);
+                inspection.report("stale", at, |text| proof(text, at, written, newest).of_key(key));
             }
         }
-        Ok(self.reads.is_empty().then(|| "no read completed".to_owned()))
+        doubt_if(self.reads.is_empty(), "no read completed")
     }
 
     /// Records the effects of writes whose values were read.
-    fn take_observations(&mut self, inspection: &mut Inspection<'_>) {
-        let (operations, text) = (inspection.operations(), inspection.text);
-        for at in self.reads.iter().copied() {
-            let (key, value, end) = (operations.key(at), operations.output(at), text.end(at));
-            if value.is_absent() {
-                continue;
-            }
-            if let Some(unwritten) = self.writers.unwritten(operations, key.0, value, end) {
-                inspection.report("unexpected", at, |text| {
+    fn take_observations(&mut self, inspection: &mut Inspection) {
+        let text = inspection.text;
+        for &at in self.reads.iter().filter(|at| !text.operations.output(**at).is_absent()) {
+            let (key, value, done) = (text.operations.key(at), text.operations.output(at), text.end(at));
+            match self.writers.source(text, key.0, value, at) {
+                Ok(writer) => {
+                    let seen = Write { begin: text.begin(writer), done, at: writer, shown_by: at };
+                    let write = self.writes.entry((key, value)).or_insert(seen);
+                    *write = min_by_key(*write, seen, |write| write.done);
+                }
+                Err(unwritten) => inspection.report("unexpected", at, |text| {
                     let seen = format!("value {} was read", text.show(value));
                     unwritten.proof(text, at, &seen, "written").of_key(key)
-                });
-                continue;
-            }
-            let writer = self.writers.of(key.0, value).expect("invariant: the value was written");
-            let seen = Write { begin: operations.call(writer.at), done: end, at: writer.at, shown_by: at };
-            let write = self.writes.entry((key, value)).or_insert(seen);
-            if end < write.done {
-                *write = seen;
+                }),
             }
         }
     }
@@ -133,40 +125,23 @@ impl Registers {
         for writes in histories.values_mut() {
             writes.sort_unstable_by_key(|(done, write)| (*done, write.at));
             for next in 1..writes.len() {
-                let newest = writes[next - 1].1;
-                if writes[next].1.begin < newest.begin {
-                    writes[next].1 = newest;
-                }
+                writes[next].1 = max_by_key(writes[next - 1].1, writes[next].1, |write| write.begin);
             }
         }
         histories
     }
 }
 
-/// The latest invoked write among those that had taken effect before a moment.
-fn newest_before(writes: &[(Nanos, Write)], moment: Nanos) -> Option<Write> {
-    let done = writes.partition_point(|(done, _)| *done < moment);
-    writes[..done].last().map(|(_, newest)| *newest)
-}
-
-fn report(read: usize, written: Option<Write>, newest: Write, inspection: &mut Inspection<'_>) {
-    let operations = inspection.operations();
-    inspection.report("stale", read, |text| {
-        let (old, new) = (text.show(operations.output(read)), text.show(operations.input(newest.at)));
-        let age = duration(text.begin(read) - newest.done);
-        let shown = if newest.shown_by == newest.at { "acknowledged" } else { "read" };
-        let sentence = format!(
-            "a read returned {old}, which had been replaced by {new} {age} before. The write of {new} by {} was {shown} at {}, \
-             and {} began to read at {}",
-            text.who(newest.at),
-            text.time(newest.done),
-            text.who(read),
-            text.began(read)
-        );
-        let proof: Vec<usize> =
-            written.into_iter().chain([newest]).flat_map(|w| [w.at, w.shown_by]).chain([read]).collect();
-        Proof::by(&proof, sentence).of_key(operations.key(read))
-    });
+fn proof(text: Text, read: usize, written: Option<Write>, newest: Write) -> Proof {
+    let (old, new) = (text.show(text.operations.output(read)), text.show(text.operations.input(newest.at)));
+    let age = duration(text.begin(read) - newest.done);
+    let damage = format!("a read returned {old}, which had been replaced by {new} {age} before");
+    let shown = if newest.shown_by == newest.at { "acknowledged" } else { "read" };
+    let done =
+        format!("The write of {new} by {} was {shown} at {}", text.who(newest.at), text.time(newest.done));
+    let sentence = format!("{damage}. {done}, and {} began to read at {}", text.who(read), text.began(read));
+    let writes = written.into_iter().chain([newest]).flat_map(|write| [write.at, write.shown_by]);
+    Proof::by(&Vec::from_iter(writes.chain([read])), sentence)
 }
 
 #[cfg(test)]

@@ -28,23 +28,18 @@
 //! If the queue was never found empty, a value that was not dequeued may be lost or still in the queue. The note of
 //! the result contains the number of these values.
 
-mod explain;
 #[cfg(test)]
 mod tests;
-mod trace;
-
-use std::collections::BTreeMap;
 
 use history::{History, NameId, Nanos, Operations, Outcome, ValueId};
 use rustc_hash::FxHashMap;
 
-use self::explain::{Missing, Words, report_duplicate, report_lost, report_unavailable};
-use self::trace::{LastConsumers, Trace, held_until};
-use crate::checks::inspection::{Inspection, inspect};
-use crate::checks::writer_index::PerValue;
-use crate::meter::Limit;
-use crate::sorting::sort_by_key;
-use crate::text::count;
+use crate::checks::inspection::{Doubt, Inspection, Proof, inspect};
+use crate::checks::row::Row;
+use crate::checks::writer_index::{PerValue, WriterIndex};
+use crate::grouping::Keyed;
+use crate::linearizable::object::function;
+use crate::text::{Text, count, grouped, notes};
 use crate::verdict::NOT_CHECKED;
 use crate::{Budget, CheckError, Finding};
 
@@ -102,28 +97,15 @@ pub(crate) fn never_removed(operations: &Operations) -> usize {
             Outcome::Info | Outcome::Fail => {}
         }
     }
-    if unknown.is_empty() {
-        usize::try_from(remaining).unwrap_or(0)
-    } else {
-        remaining_of_each(operations, inserts, &unknown, remaining)
-    }
-}
-
-/// The same where values may have been inserted by operations of unknown outcome: these values are counted one by one.
-fn remaining_of_each(
-    operations: &Operations,
-    inserts: impl Fn(usize) -> bool,
-    unknown: &[usize],
-    mut remaining: i64,
-) -> usize {
+    // Values that operations of unknown outcome may have inserted are counted one by one.
     let value = |at: &usize| (operations.key(*at), operations.input(*at));
     let mut uncertain: FxHashMap<_, i64> = unknown.iter().map(|at| (value(at), 0)).collect();
-    for at in (0..operations.len()).filter(|at| operations.outcome(*at) == Outcome::Ok) {
-        let inserts = inserts(at);
-        let value = if inserts { operations.input(at) } else { operations.output(at) };
-        let found_nothing = !inserts && value.is_absent();
+    let examined = if unknown.is_empty() { 0 } else { operations.len() };
+    for at in (0..examined).filter(|at| operations.outcome(*at) == Outcome::Ok) {
+        let (value, change) =
+            if inserts(at) { (operations.input(at), 1) } else { (operations.output(at), -1) };
+        let found_nothing = change < 0 && value.is_absent();
         if !found_nothing && let Some(values) = uncertain.get_mut(&(operations.key(at), value)) {
-            let change = if inserts { 1 } else { -1 };
             *values += change;
             remaining -= change;
         }
@@ -141,106 +123,221 @@ pub(crate) fn unchecked_note(values: usize) -> String {
 /// A value with its queue.
 type Queued = (NameId, ValueId);
 
+/// The enqueued and the dequeued values.
+#[derive(Debug)]
+struct Trace {
+    delivery: Delivery,
+    /// The positions of acknowledged enqueues.
+    enqueued: Vec<usize>,
+    writers: WriterIndex,
+    /// Every removed value, with the position of the operation.
+    removed: Vec<(ValueId, usize)>,
+    /// The same for values that their consumer returned.
+    returned: Vec<(ValueId, usize)>,
+    ends: FxHashMap<NameId, End>,
+}
+
+/// The end of a queue's history. All times are those of calls, some with the position of the operation.
+#[derive(Debug, Clone, Copy, Default)]
+struct End {
+    /// The last operation that shows that the queue was empty.
+    empty: Option<(Nanos, usize)>,
+    /// The last dequeue without a value that shows this only if no later one returned a value.
+    found_nothing: Option<(Nanos, usize)>,
+    /// The last dequeue with a value.
+    found_something: Option<Nanos>,
+    /// The number of values that operations of unknown outcome can have removed.
+    maybe_removed: usize,
+    /// Until when a consumer without an answer may hold a value.
+    held: Nanos,
+    /// The positions of the first and the last consumer of the final phase, and whether any was answered.
+    last_consumers: Option<(usize, usize)>,
+    is_answered: bool,
+}
+
 impl Trace {
-    fn judge(&self, inspection: &mut Inspection<'_>) -> Result<Option<String>, Limit> {
-        inspection.room_for::<(PerValue, usize)>(self.enqueued.len())?;
-        inspection.room_for::<[Queued; 3]>(self.removed.len() + self.returned.len())?;
-        let returned = self.returned(inspection);
-        let removed = self.removed(inspection);
-        let (missing, mut unchecked) = self.missing(&removed, &returned, inspection);
-        for (key, (empty, missing)) in missing {
-            let maybe_removed =
-                if self.delivery == Delivery::AtLeastOnce { 0 } else { self.end(key).maybe_removed };
-            if missing.len() > maybe_removed {
-                report_lost(key, &(empty, missing), maybe_removed, inspection);
-            } else if self.delivery == Delivery::Unstated {
-                unchecked += missing.len();
+    fn read(delivery: Delivery, operations: &Operations) -> Result<Self, CheckError> {
+        let (enqueued, writers, removed, returned, ends) = Default::default();
+        let mut trace = Self { delivery, enqueued, writers, removed, returned, ends };
+        for at in 0..operations.len() {
+            let row = Row::read(operations, at)?;
+            match row.function {
+                "enqueue" | "publish" => {
+                    let is_unique = trace.writers.add(&row, row.key.0, row.input);
+                    row.takes(is_unique, "a value that is unique within the queue")?;
+                    trace.enqueued.extend(row.is_ok.then_some(at));
+                }
+                "dequeue" | "drain" | "receive" | "requeue" => trace.consume(&row)?,
+                _ => return Err(row.unknown("queue", FUNCTIONS)),
             }
         }
-        let deliveries = self.returned.len() + self.removed.len();
-        let values = removed.len() + returned.keys().filter(|value| !removed.contains_key(value)).count();
-        if self.delivery == Delivery::AtLeastOnce && deliveries > values {
-            inspection.remark(format!("{} of {deliveries} deliveries were repeated", deliveries - values));
-        }
-        let unchecked = (unchecked > 0).then(|| unchecked_note(unchecked));
-        let doubts: Vec<String> = self.check_availability(inspection).into_iter().chain(unchecked).collect();
-        Ok((!doubts.is_empty()).then(|| doubts.join("; ")))
+        Ok(trace)
     }
 
-    /// Every value that a consumer returned, and until when the last one may have held it.
-    fn returned(&self, inspection: &mut Inspection<'_>) -> FxHashMap<Queued, Nanos> {
-        let (operations, mut returned) = (inspection.operations(), FxHashMap::default());
-        for (value, at) in self.returned.iter().copied() {
+    fn consume(&mut self, row: &Row) -> Result<(), CheckError> {
+        let Row { operations, at, output, .. } = *row;
+        let (begin, is_final) = (operations.call(at), operations.is_final(at));
+        let (now, is_unstated) = (Some((begin, at)), self.delivery == Delivery::Unstated);
+        let end = self.ends.entry(row.key).or_default();
+        if is_final && matches!(row.function, "receive" | "requeue") {
+            end.last_consumers.get_or_insert((at, at)).1 = at;
+            end.is_answered |= row.is_ok;
+        }
+        match (row.outcome, row.function) {
+            (Outcome::Fail, _) => {}
+            (Outcome::Info, "dequeue") => end.maybe_removed = end.maybe_removed.saturating_add(1),
+            (Outcome::Info, "drain") => end.maybe_removed = usize::MAX,
+            (Outcome::Info, _) => end.held = end.held.max(held_until(operations, at)),
+            (Outcome::Ok, "drain") => {
+                let values = row.observes(row.values.list(output), "a list of values")?;
+                self.removed.extend(values.iter().map(|value| (*value, at)));
+                end.empty = end.empty.max(now.filter(|_| is_final || is_unstated));
+            }
+            (Outcome::Ok, function) if output.is_absent() => {
+                if is_final {
+                    end.empty = end.empty.max(now);
+                } else if is_unstated && function == "dequeue" {
+                    end.found_nothing = end.found_nothing.max(now);
+                }
+            }
+            (Outcome::Ok, "requeue") => self.returned.push((output, at)),
+            (Outcome::Ok, "receive") => self.removed.push((output, at)),
+            (Outcome::Ok, _) => {
+                end.found_something = end.found_something.max(Some(begin));
+                self.removed.push((output, at));
+            }
+        }
+        Ok(())
+    }
+
+    fn judge(&self, inspection: &mut Inspection) -> Doubt {
+        inspection.room_for::<(PerValue, usize)>(self.enqueued.len())?;
+        let (operations, deliveries) = (inspection.text.operations, self.returned.len() + self.removed.len());
+        inspection.room_for::<[Queued; 3]>(deliveries)?;
+        // Every value that a consumer returned, and until when the last one may have held it.
+        let mut returned: FxHashMap<Queued, Nanos> = FxHashMap::default();
+        for &(value, at) in &self.returned {
             self.check_enqueued(value, at, inspection);
-            let held: &mut Nanos = returned.entry((operations.key(at), value)).or_default();
+            let held = returned.entry((operations.key(at), value)).or_default();
             *held = held_until(operations, at).max(*held);
         }
-        returned
+        let removed = self.removed(inspection);
+        let values = removed.len() + returned.keys().filter(|value| !removed.contains_key(value)).count();
+        if self.delivery == Delivery::AtLeastOnce && deliveries > values {
+            inspection.remark =
+                Some(format!("{} of {deliveries} deliveries were repeated", deliveries - values));
+        }
+        let left = self.enqueued.iter().filter_map(|&at| {
+            let value = (operations.key(at), operations.input(at));
+            (!removed.contains_key(&value)).then(|| (at, returned.get(&value).copied().unwrap_or_default()))
+        });
+        let unchecked = self.check_left(left, inspection);
+        Ok(notes([self.check_availability(inspection), (unchecked > 0).then(|| unchecked_note(unchecked))]))
     }
 
     /// Every removed value, with the position of the operation.
-    fn removed(&self, inspection: &mut Inspection<'_>) -> FxHashMap<Queued, usize> {
-        let (operations, mut removed) = (inspection.operations(), FxHashMap::default());
-        for (value, at) in self.removed.iter().copied() {
+    fn removed(&self, inspection: &mut Inspection) -> FxHashMap<Queued, usize> {
+        let mut removed = FxHashMap::default();
+        for &(value, at) in &self.removed {
             self.check_enqueued(value, at, inspection);
-            let before = removed.insert((operations.key(at), value), at);
-            if let Some(before) = before.filter(|_| self.delivery == Delivery::Once) {
-                report_duplicate(value, before, at, inspection);
+            let key = inspection.text.operations.key(at);
+            if let (Some(before), Delivery::Once) = (removed.insert((key, value), at), self.delivery) {
+                inspection.report("duplicate", at, |text| {
+                    let both = [before, at].map(|at| (at, format!("by {}", text.who_when(at))));
+                    Proof::by_both(&format!("value {} was dequeued twice", text.show(value)), both)
+                        .of_key(key)
+                });
             }
         }
         removed
     }
 
-    /// The acknowledged values that were never removed from a queue that was empty later, and the number of those that may still be
-    /// in their queue.
-    fn missing(
-        &self,
-        removed: &FxHashMap<Queued, usize>,
-        returned: &FxHashMap<Queued, Nanos>,
-        inspection: &Inspection<'_>,
-    ) -> (BTreeMap<NameId, Missing>, usize) {
-        let (operations, mut missing, mut unchecked) = (inspection.operations(), BTreeMap::new(), 0);
-        for at in self.enqueued.iter().copied() {
-            let (key, value) = (operations.key(at), operations.input(at));
-            if removed.contains_key(&(key, value)) {
-                continue;
-            }
-            let (end, held) = (self.end(key), returned.get(&(key, value)).copied().unwrap_or_default());
-            let there_at = inspection.text.end(at).max(end.held).max(held);
-            match end.empty().filter(|(begin, _)| there_at < *begin) {
-                Some((_, empty)) => missing.entry(key).or_insert((empty, Vec::new())).1.push(at),
+    /// Takes the enqueues of values that were never removed, each with the time until which a consumer may have held it. Reports
+    /// those whose queue was empty later, and returns the number of those that may still be in their queue.
+    fn check_left(&self, left: impl Iterator<Item = (usize, Nanos)>, inspection: &mut Inspection) -> usize {
+        let (mut missing, mut unchecked) = (Keyed::<_, Vec<usize>>::new(), 0);
+        for (at, held) in left {
+            let key = inspection.text.operations.key(at);
+            let end = self.ends.get(&key).copied().unwrap_or_default();
+            let empty =
+                end.empty.max(end.found_nothing.filter(|(begin, _)| Some(*begin) > end.found_something));
+            match empty.filter(|(begin, _)| inspection.text.end(at).max(end.held).max(held) < *begin) {
+                Some((_, empty)) => missing.entry((key, empty)).push(at),
                 None => unchecked += 1,
             }
         }
-        (missing, unchecked)
+        for ((key, empty), missing) in missing.sorted() {
+            let allowed =
+                if self.delivery == Delivery::AtLeastOnce { 0 } else { self.ends[&key].maybe_removed };
+            if missing.len() > allowed {
+                let proof = |text: Text| proof_of_loss(text, &missing, allowed, empty).of_key(key);
+                missing.iter().for_each(|at| inspection.report("lost", *at, proof));
+            } else if self.delivery == Delivery::Unstated {
+                unchecked += missing.len();
+            }
+        }
+        unchecked
     }
 
     /// Reports queues that answered no consumer of the final phase. If it was too short, they are a note.
-    fn check_availability(&self, inspection: &mut Inspection<'_>) -> Option<String> {
-        let consumers = self.ends.iter().filter_map(|(key, end)| Some((*key, end.last_consumers?)));
-        let mut silent: Vec<(NameId, LastConsumers)> =
-            consumers.filter(|(_, consumers)| !consumers.are_answered).collect();
-        sort_by_key(&mut silent, |(_, consumers)| consumers.first);
-        let mut undecided = 0;
-        for (key, LastConsumers { first, last, .. }) in silent {
-            if inspection.text.end(last) - inspection.text.begin(first) >= REDELIVERY {
-                report_unavailable(key, first, last, inspection);
-            } else {
-                undecided += 1;
-            }
+    fn check_availability(&self, inspection: &mut Inspection) -> Option<String> {
+        let silent = self.ends.values().filter(|end| !end.is_answered).filter_map(|end| end.last_consumers);
+        let (mut unavailable, undecided): (Vec<_>, _) = silent.partition(|(first, last)| {
+            inspection.text.end(*last) - inspection.text.begin(*first) >= REDELIVERY
+        });
+        unavailable.sort_unstable();
+        for (first, last) in unavailable {
+            inspection.report("unavailable", last, |text| {
+                let (from, to, key) = (text.began(first), text.ended(last), text.operations.key(last));
+                let damage =
+                    format!("no consumer was answered from {from} to {to}, after all faults were healed");
+                Proof::by(&[first, last], damage).of_key(key).of_many("queues are unavailable")
+            });
         }
-        (undecided > 0).then(|| format!("{} answered no consumer in the end", count(undecided, "queue")))
+        let queues = count(undecided.len(), "queue");
+        (!undecided.is_empty()).then(|| format!("{queues} answered no consumer in the end"))
     }
 
     /// Reports a dequeued value that was not enqueued before.
-    fn check_enqueued(&self, value: ValueId, at: usize, inspection: &mut Inspection<'_>) {
-        let (operations, key) = (inspection.operations(), inspection.operations().key(at));
-        let unwritten = self.writers.unwritten(operations, key.0, value, inspection.text.end(at));
-        let Some(unwritten) = unwritten else { return };
+    fn check_enqueued(&self, value: ValueId, at: usize, inspection: &mut Inspection) {
+        let key = inspection.text.operations.key(at);
+        let Err(unwritten) = self.writers.source(inspection.text, key.0, value, at) else { return };
         inspection.report("unexpected", at, |text| {
-            let words = Words::of(operations, at);
-            let seen = format!("value {} was {}", text.show(value), words.seen);
-            unwritten.proof(text, at, &seen, words.added).of_key(key)
+            let [added, seen, _] = participles(text, at);
+            unwritten.proof(text, at, &format!("value {} was {seen}", text.show(value)), added).of_key(key)
         });
     }
+}
+
+const FUNCTIONS: &str = "`enqueue`, `dequeue` and `drain`, or `publish`, `receive` and `requeue`";
+
+/// The enqueues of missing values are more than operations of unknown outcome can have removed, and the operation at `empty`
+/// found the queue empty.
+fn proof_of_loss(text: Text, missing: &[usize], maybe_removed: usize, empty: usize) -> Proof {
+    let value = text.show(text.operations.input(missing[0]));
+    let (lost, all) = (grouped((missing.len() - maybe_removed) as u64), grouped(missing.len() as u64));
+    let others =
+        format!("{} of unknown outcome can have removed the others", count(maybe_removed, "dequeue"));
+    let damage = match (missing.len(), maybe_removed) {
+        (1, _) => format!("the acknowledged value {value} is lost"),
+        (_, 0) => format!("{all} acknowledged values are lost, the first of them {value}"),
+        _ => format!("of {all} missing values, such as {value}, at least {lost} must be lost: {others}"),
+    };
+    let [added, _, removed] = participles(text, missing[0]);
+    let enqueued = format!("Value {value} was {added} by {}", text.who_when(missing[0]));
+    let found = format!("{} found the queue empty at {}", text.who(empty), text.ended(empty));
+    Proof::by(&[missing[0], empty], format!("{damage}. {enqueued} and never {removed}, but {found}"))
+}
+
+/// How the queue of an operation says that a value was added, seen and removed.
+fn participles(text: Text, at: usize) -> [&'static str; 3] {
+    match function(text.operations, at) {
+        "publish" | "receive" | "requeue" => ["published", "received", "acknowledged by a consumer"],
+        _ => ["enqueued", "dequeued", "dequeued"],
+    }
+}
+
+/// Until when the consumer of an operation may hold a value.
+fn held_until(operations: &Operations, at: usize) -> Nanos {
+    operations.ret(at).map_or(Nanos(u64::MAX), |end| end + REDELIVERY)
 }

@@ -7,13 +7,12 @@
 //! * `nonmonotonic`: an operation that began after another had completed returned the smaller identifier. Only
 //!   [`growing_ids`] checks this, and requires integers.
 
-use history::{History, Operations, ValueId};
+use history::{History, NameId, Operations, ValueId};
 
-use crate::checks::inspection::{Inspection, Proof, inspect};
-use crate::linearizable::completion;
-use crate::linearizable::object::{malformed_output, unknown_function};
-use crate::meter::Limit;
-use crate::monotonicity::{Numbered, nonmonotonic_pairs};
+use crate::checks::inspection::{Doubt, Inspection, Proof, doubt_if, inspect};
+use crate::checks::row::Row;
+use crate::linearizable::object::malformed_output;
+use crate::monotonicity::Numbered;
 use crate::{Budget, CheckError, Finding};
 
 /// Checks that identifiers are unique, over all keys.
@@ -41,7 +40,7 @@ pub fn growing_ids(history: &History, budget: &Budget) -> Result<Finding, CheckE
     Ok(inspect("growing-ids", history, budget, |inspection| {
         let doubt = unique(ids, inspection)?;
         inspection.room_for::<Numbered>(numbered.len())?;
-        growing(&mut numbered, inspection);
+        inspection.check_growth("nonmonotonic", NameId::NONE, "identifiers", &mut numbered);
         Ok(doubt)
     }))
 }
@@ -50,43 +49,27 @@ const INTEGER: &str = "an integer, because identifiers must increase";
 
 /// Every identifier with the position of its operation.
 fn read(operations: &Operations) -> Result<Vec<(ValueId, usize)>, CheckError> {
-    let generate = operations.names().find("generate");
     let mut ids = Vec::new();
     for at in 0..operations.len() {
-        if Some(operations.function(at)) != generate {
-            return Err(unknown_function(operations, at, "source of identifiers", "`generate`"));
+        let row = Row::read(operations, at)?;
+        if row.function != "generate" {
+            return Err(row.unknown("source of identifiers", "`generate`"));
         }
-        if completion(operations, at)?.is_none() {
-            continue;
+        if row.is_ok {
+            ids.push((row.observes(Some(row.output).filter(|id| !id.is_absent()), "an identifier")?, at));
         }
-        if operations.output(at).is_absent() {
-            return Err(malformed_output(operations, at, "an identifier"));
-        }
-        ids.push((operations.output(at), at));
     }
     Ok(ids)
 }
 
-fn unique(mut ids: Vec<(ValueId, usize)>, inspection: &mut Inspection<'_>) -> Result<Option<String>, Limit> {
+fn unique(mut ids: Vec<(ValueId, usize)>, inspection: &mut Inspection) -> Doubt {
     inspection.room_for::<(ValueId, usize)>(ids.len())?;
     ids.sort_unstable();
-    for pair in ids.windows(2) {
-        let [(id, first), (other, second)] = [pair[0], pair[1]];
-        if id == other {
-            inspection.report("duplicate", second, |text| {
-                let [one, two] = [first, second].map(|at| format!("{} at {}", text.who(at), text.ended(at)));
-                let sentence =
-                    format!("identifier {} was issued twice: to {one}, and to {two}", text.show(id));
-                Proof::by(&[first, second], sentence)
-            });
-        }
+    for &[(id, first), (_, second)] in ids.array_windows().filter(|[one, other]| one.0 == other.0) {
+        inspection.report("duplicate", second, |text| {
+            let receivers = [first, second].map(|at| (at, format!("to {}", text.who_when(at))));
+            Proof::by_both(&format!("identifier {} was issued twice", text.show(id)), receivers)
+        });
     }
-    Ok(ids.is_empty().then(|| "no identifier was generated".to_owned()))
-}
-
-fn growing(numbered: &mut [Numbered], inspection: &mut Inspection<'_>) {
-    nonmonotonic_pairs(numbered, |earlier, later| {
-        inspection
-            .report("nonmonotonic", later.at, |text| Proof::went_back(text, "identifiers", earlier, later));
-    });
+    doubt_if(ids.is_empty(), "no identifier was generated")
 }

@@ -17,9 +17,9 @@ pub(crate) struct Entry {
 }
 
 /// All known entries, each with the first operation that shows it.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct VersionOrder {
-    entries: Vec<Entry>,
+    pub(crate) entries: Vec<Entry>,
 }
 
 impl VersionOrder {
@@ -29,21 +29,20 @@ impl VersionOrder {
         Self { entries }
     }
 
-    pub(crate) fn entries(&self) -> &[Entry] {
-        &self.entries
-    }
-
     /// Pairs of different values at the same number.
-    pub(crate) fn conflicts(&self) -> impl Iterator<Item = (Entry, Entry)> {
-        pairs(&self.entries, |entry| (entry.sequence, entry.number))
+    pub(crate) fn conflicts(&self) -> impl Iterator<Item = [Entry; 2]> {
+        self.entries
+            .array_windows()
+            .filter(|[a, b]| (a.sequence, a.number) == (b.sequence, b.number))
+            .copied()
     }
 
-    /// Calls `found` for pairs of the same value with different numbers.
-    pub(crate) fn copies(&self, mut found: impl FnMut(Entry, Entry)) {
+    /// Pairs of the same value with different numbers.
+    pub(crate) fn copies(&self) -> impl Iterator<Item = [Entry; 2]> {
         let mut by_value = self.entries.clone();
         by_value.sort_unstable_by_key(|entry| (entry.sequence, entry.value, entry.number));
-        pairs(&by_value, |entry| (entry.sequence, entry.value))
-            .for_each(|(first, second)| found(first, second));
+        let pairs = (1..by_value.len()).map(move |at| [by_value[at - 1], by_value[at]]);
+        pairs.filter(|[a, b]| (a.sequence, a.value) == (b.sequence, b.value))
     }
 
     /// The entries of a sequence after a number.
@@ -63,13 +62,4 @@ impl VersionOrder {
             self.entries.partition_point(|entry| (entry.sequence, entry.number) <= (sequence, number));
         self.entries[..after].last().copied().filter(|entry| entry.sequence == sequence)
     }
-}
-
-/// Neighbours with the same key.
-fn pairs<K: PartialEq>(
-    entries: &[Entry],
-    common: impl Fn(&Entry) -> K,
-) -> impl Iterator<Item = (Entry, Entry)> {
-    let neighbours = entries.iter().zip(entries.iter().skip(1));
-    neighbours.filter(move |(a, b)| common(a) == common(b)).map(|(a, b)| (*a, *b))
 }

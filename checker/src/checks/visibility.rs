@@ -8,9 +8,9 @@ use history::{Operations, Outcome, ValueId};
 
 use crate::CheckError;
 use crate::checks::inspection::Inspection;
+use crate::checks::row::Row;
 use crate::checks::writer_index::WriterIndex;
-use crate::linearizable::completion;
-use crate::linearizable::object::{function, malformed_input, malformed_output, unknown_function};
+use crate::text::Text;
 
 /// A completed read.
 #[derive(Debug, Clone, Copy)]
@@ -35,59 +35,52 @@ impl<'a> Visibility<'a> {
     pub(crate) fn read(operations: &'a Operations) -> Result<Self, CheckError> {
         let mut visibility = Self::default();
         for at in 0..operations.len() {
-            completion(operations, at)?;
-            let place = operations.key(at).0;
-            match function(operations, at) {
-                "insert" => {
-                    visibility.inserts.add(operations, place, operations.input(at), at);
-                }
-                "read" => {
-                    let list = |id| operations.values().list(id);
-                    let asked = list(operations.input(at));
-                    if asked.is_none() && !operations.input(at).is_absent() {
-                        return Err(malformed_input(operations, at, "a list of elements"));
-                    }
-                    if operations.outcome(at) == Outcome::Ok {
-                        let is_asked = |seen: &&[ValueId]| asked.is_none_or(|asked| is_part(seen, asked));
-                        let seen = list(operations.output(at)).filter(is_asked);
-                        let is_empty = asked.is_none() && operations.output(at).is_absent();
-                        let seen = seen.or(is_empty.then_some(&[][..]));
-                        let seen = seen.ok_or_else(|| malformed_output(operations, at, SEEN))?;
-                        visibility.reads.push(Read { at, place, asked, seen });
-                    }
-                }
-                _ => return Err(unknown_function(operations, at, "set of elements", "`insert` and `read`")),
+            let row = Row::read(operations, at)?;
+            match row.function {
+                "insert" => _ = visibility.inserts.add(&row, row.key.0, row.input),
+                "read" => visibility.add_read(&row)?,
+                _ => return Err(row.unknown("set of elements", "`insert` and `read`")),
             }
         }
         Ok(visibility)
     }
 
+    fn add_read(&mut self, row: &Row<'a>) -> Result<(), CheckError> {
+        let (asked, mut seen) = (row.values.list(row.input), row.values.list(row.output));
+        if !row.input.is_absent() {
+            let asked = row.takes(asked, "a list of elements")?;
+            seen = seen.filter(|seen| seen.iter().all(|element| asked.contains(element)));
+        } else if row.output.is_absent() {
+            seen = Some(&[]);
+        }
+        if row.is_ok {
+            let seen = row.observes(seen, "a list of elements of the input")?;
+            self.reads.push(Read { at: row.at, place: row.key.0, asked, seen });
+        }
+        Ok(())
+    }
+
     /// The first operation that may have inserted an element.
-    pub(crate) fn insert_of(&self, place: u32, element: ValueId) -> Option<usize> {
-        self.inserts.of(place, element).filter(|writer| !writer.is_failed).map(|writer| writer.at)
+    pub(crate) fn insert_of(&self, text: Text, place: u32, element: ValueId) -> Option<usize> {
+        self.inserts.of(place, element).filter(|at| text.operations.outcome(*at) != Outcome::Fail)
     }
 
     /// Reports elements that were read although no operation can have inserted them.
-    pub(crate) fn unexpected(&self, inspection: &mut Inspection<'_>) {
-        let (operations, text) = (inspection.operations(), inspection.text);
-        for read in &self.reads {
-            for element in read.seen {
-                let end = text.end(read.at);
-                let Some(unwritten) = self.inserts.unwritten(operations, read.place, *element, end) else {
+    pub(crate) fn unexpected(&self, inspection: &mut Inspection) {
+        for &Read { at, place, seen, .. } in &self.reads {
+            for element in seen {
+                let Err(unwritten) = self.inserts.source(inspection.text, place, *element, at) else {
                     continue;
                 };
-                inspection.report("unexpected", read.at, |text| {
-                    let seen = format!("element {} was read", text.show(*element));
-                    unwritten.proof(text, read.at, &seen, "inserted")
+                inspection.report("unexpected", at, |text| {
+                    unwritten.proof(
+                        text,
+                        at,
+                        &format!("element {} was read", text.show(*element)),
+                        "inserted",
+                    )
                 });
             }
         }
     }
-}
-
-const SEEN: &str = "a list of elements of the input";
-
-/// Whether a list contains all elements of a short one.
-fn is_part(part: &[ValueId], whole: &[ValueId]) -> bool {
-    part.iter().all(|element| whole.contains(element))
 }

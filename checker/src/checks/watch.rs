@@ -26,16 +26,15 @@
 
 use std::ops::Range;
 
-use history::{History, NameId, Operations, Outcome, ValueId};
+use history::{History, NameId, ValueId};
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::checks::inspection::{Inspection, Proof, inspect};
+use crate::checks::inspection::{Doubt, Inspection, Proof, inspect};
+use crate::checks::row::Row;
 use crate::checks::version_order::{Entry, VersionOrder};
 use crate::checks::writer_index::{PerValue, Unwritten, WriterIndex};
-use crate::linearizable::completion;
-use crate::linearizable::object::{function, malformed_input, malformed_output, unknown_function};
-use crate::meter::Limit;
-use crate::monotonicity::{Numbered, nonmonotonic_pairs};
+use crate::grouping::Keyed;
+use crate::monotonicity::Numbered;
 use crate::text::{Text, capitalized};
 use crate::{Budget, CheckError, Finding, Observation};
 
@@ -44,7 +43,8 @@ use crate::{Budget, CheckError, Finding, Observation};
 /// # Errors
 /// When an operation is none of these, or a value is written twice to a key.
 pub fn watch(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
-    let trace = Trace::read(&history.operations)?;
+    let mut trace = Trace::default();
+    (0..history.operations.len()).try_for_each(|at| trace.take(&Row::read(&history.operations, at)?))?;
     Ok(inspect("watch", history, budget, |inspection| judge(&trace, inspection)))
 }
 
@@ -75,119 +75,78 @@ struct Trace {
 }
 
 impl Trace {
-    fn read(operations: &Operations) -> Result<Self, CheckError> {
-        let mut trace = Self::default();
-        for at in 0..operations.len() {
-            completion(operations, at)?;
-            let is_ok = operations.outcome(at) == Outcome::Ok;
-            match function(operations, at) {
-                "write" => trace.write(operations, at)?,
-                "delete" => trace.delete(operations, at)?,
-                "read" if is_ok => {
-                    let read = entry(operations, at, operations.output(at));
-                    trace
-                        .reads
-                        .push(read.ok_or_else(|| malformed_output(operations, at, "[revision, value]"))?);
-                }
-                "watch" if is_ok => trace.watch(operations, at)?,
-                "read" | "watch" => {}
-                _ => return Err(unknown_function(operations, at, "watched key", FUNCTIONS)),
+    fn take(&mut self, row: &Row) -> Result<(), CheckError> {
+        let Row { at, key, input, output, values, .. } = *row;
+        let entry = |number, value| Entry { sequence: key.0, number, value, at };
+        let pair = |pair| row.tuple(pair).and_then(|[of, value]| Some(entry(values.integer(of)?, value)));
+        match row.function {
+            "write" => {
+                row.takes(self.writers.add(row, key.0, input), "a value that is unique within the key")?;
+                let number = row.observes(row.integer_or_null(output), "a revision, or null")?;
+                self.writes.extend(number.map(|number| entry(number, input)));
             }
-        }
-        Ok(trace)
-    }
-
-    fn write(&mut self, operations: &Operations, at: usize) -> Result<(), CheckError> {
-        let (key, value, output) = (operations.key(at), operations.input(at), operations.output(at));
-        if !self.writers.add(operations, key.0, value, at) {
-            return Err(malformed_input(operations, at, "a value that is unique within the key"));
-        }
-        let number = operations.values().integer(output);
-        if number.is_none() && !output.is_absent() {
-            return Err(malformed_output(operations, at, "a revision, or null"));
-        }
-        self.writes.extend(number.map(|number| Entry { sequence: key.0, number, value, at }));
-        Ok(())
-    }
-
-    fn delete(&mut self, operations: &Operations, at: usize) -> Result<(), CheckError> {
-        let (key, output) = (operations.key(at).0, operations.output(at));
-        if let Some(number) = operations.values().integer(output) {
-            self.writes.push(Entry { sequence: key, number, value: ValueId::ABSENT, at });
-            self.deletions.insert((key, number), at);
-        } else if output.is_absent() {
-            self.writers.add(operations, key, ValueId::ABSENT, at);
-        } else if output != ValueId::FALSE {
-            return Err(malformed_output(operations, at, "a revision, false, or null"));
+            "delete" if output.is_absent() => _ = self.writers.add(row, key.0, ValueId::ABSENT),
+            "delete" if output != ValueId::FALSE => {
+                let number = row.observes(values.integer(output), "a revision, false, or null")?;
+                self.writes.push(entry(number, ValueId::ABSENT));
+                self.deletions.insert((key.0, number), at);
+            }
+            "read" if row.is_ok => self.reads.push(row.observes(pair(output), "[revision, value]")?),
+            "watch" if row.is_ok => {
+                let after = row.takes(values.integer(input), "the revision after which it begins")?;
+                let (begin, expected) = (self.events.len(), "a list of [revision, value]");
+                for event in row.observes(values.list(output), expected)? {
+                    self.events.push(row.observes(pair(*event), expected)?);
+                }
+                self.watches.push(Watch { at, key, after, events: begin..self.events.len() });
+            }
+            "delete" | "read" | "watch" => {}
+            _ => return Err(row.unknown("watched key", "`write`, `delete`, `read` and `watch`")),
         }
         Ok(())
     }
 
     /// Why a delivered change cannot have been made, if so.
-    fn unwritten(&self, text: Text<'_>, change: &Entry) -> Option<Unwritten> {
+    fn unwritten(&self, text: Text, change: &Entry) -> Option<Unwritten> {
         let end = text.end(change.at);
-        let unwritten = self.writers.unwritten(text.operations, change.sequence, change.value, end)?;
+        let unwritten = self.writers.source(text, change.sequence, change.value, change.at).err()?;
         match self.deletions.get(&(change.sequence, change.number)).filter(|_| change.value.is_absent()) {
             Some(&deletion) => (text.begin(deletion) > end).then_some(Unwritten::Later(deletion)),
             None => Some(unwritten),
         }
     }
-
-    fn watch(&mut self, operations: &Operations, at: usize) -> Result<(), CheckError> {
-        let values = operations.values();
-        let after = values.integer(operations.input(at));
-        let after =
-            after.ok_or_else(|| malformed_input(operations, at, "the revision after which it begins"))?;
-        let malformed = || malformed_output(operations, at, "a list of [revision, value]");
-        let begin = self.events.len();
-        for event in values.list(operations.output(at)).ok_or_else(malformed)? {
-            self.events.push(entry(operations, at, *event).ok_or_else(malformed)?);
-        }
-        let events = begin..self.events.len();
-        self.watches.push(Watch { at, key: operations.key(at), after, events });
-        Ok(())
-    }
 }
 
-/// `[revision, value]`.
-fn entry(operations: &Operations, at: usize, pair: ValueId) -> Option<Entry> {
-    let [revision, value] = operations.values().list(pair)? else { return None };
-    let number = operations.values().integer(*revision)?;
-    Some(Entry { sequence: operations.key(at).0, number, value: *value, at })
-}
-
-const FUNCTIONS: &str = "`write`, `delete`, `read` and `watch`";
-
-fn judge(trace: &Trace, inspection: &mut Inspection<'_>) -> Result<Option<String>, Limit> {
+fn judge(trace: &Trace, inspection: &mut Inspection) -> Doubt {
     inspection.room_for::<(Entry, PerValue, Numbered)>(trace.writes.len())?;
     inspection.room_for::<[Entry; 2]>(trace.writes.len() + trace.events.len())?;
     let version_order = VersionOrder::new(explained_entries(trace, inspection));
-    inspection.room_for::<()>(0)?;
+    inspection.meter.check_time()?;
     revisions(&version_order, inspection);
     order_of_writes(trace, inspection);
     for watch in &trace.watches {
         deliveries(trace, watch, &version_order, inspection);
     }
-    inspection.room_for::<PerValue>(version_order.entries().len())?;
+    inspection.room_for::<PerValue>(version_order.entries.len())?;
     snapshots(trace, &version_order, inspection);
     Ok(doubt(trace, &version_order, inspection.text))
 }
 
 /// Returns a doubt when a changed key has no final watch.
-fn doubt(trace: &Trace, version_order: &VersionOrder, text: Text<'_>) -> Option<String> {
+fn doubt(trace: &Trace, version_order: &VersionOrder, text: Text) -> Option<String> {
     let last = trace.watches.iter().filter(|watch| text.operations.is_final(watch.at));
     let watched: FxHashSet<u32> = last.map(|watch| watch.key.0).collect();
     if trace.watches.is_empty() {
         return Some("no watch completed".to_owned());
     }
-    let unwatched = version_order.entries().iter().find(|entry| !watched.contains(&entry.sequence))?;
+    let unwatched = version_order.entries.iter().find(|entry| !watched.contains(&entry.sequence))?;
     let key = text.operations.names().get(NameId(unwatched.sequence));
     let key = key.map_or_else(String::new, |key| format!(" of key {key}"));
     Some(format!("no final watch{key} completed, so lost changes cannot be excluded"))
 }
 
 /// Acknowledged revisions, and delivered changes that can have been written. Other changes are reported.
-fn explained_entries(trace: &Trace, inspection: &mut Inspection<'_>) -> Vec<Entry> {
+fn explained_entries(trace: &Trace, inspection: &mut Inspection) -> Vec<Entry> {
     let mut entries = trace.writes.clone();
     for event in &trace.events {
         let Some(unwritten) = trace.unwritten(inspection.text, event) else {
@@ -204,43 +163,34 @@ fn explained_entries(trace: &Trace, inspection: &mut Inspection<'_>) -> Vec<Entr
 }
 
 /// Checks that a revision has one value, and a value one revision.
-fn revisions(version_order: &VersionOrder, inspection: &mut Inspection<'_>) {
-    let mut report = |kind: &str, damage: &str, one: Entry, other: Entry| {
-        inspection.report(kind, other.at, |text| {
-            let [first, second] = [one, other].map(|entry| {
-                format!("{} saw {} at revision {}", text.who(entry.at), text.show(entry.value), entry.number)
+fn revisions(version_order: &VersionOrder, inspection: &mut Inspection) {
+    let mut report = |kind: &str, damage: &str, both: [Entry; 2]| {
+        inspection.report(kind, both[1].at, |text| {
+            let seen = both.map(|Entry { number, value, at, .. }| {
+                (at, format!("{} saw {} at revision {number}", text.who(at), text.show(value)))
             });
-            let sentence = format!("{damage}: {first}, and {second}");
-            Proof::by(&[one.at, other.at], sentence).of_key(NameId(one.sequence))
+            Proof::by_both(damage, seen).of_key(NameId(both[0].sequence))
         });
     };
-    let conflicts = version_order.conflicts();
-    conflicts
-        .for_each(|(one, other)| report("conflicting-revision", "a revision has two values", one, other));
-    version_order.copies(|one, other| {
-        if !one.value.is_absent() {
-            report("duplicate", "a change has two revisions", one, other);
-        }
-    });
+    version_order
+        .conflicts()
+        .for_each(|both| report("conflicting-revision", "a revision has two values", both));
+    let copies = version_order.copies().filter(|[one, _]| !one.value.is_absent());
+    copies.for_each(|both| report("duplicate", "a change has two revisions", both));
 }
 
-fn order_of_writes(trace: &Trace, inspection: &mut Inspection<'_>) {
-    let operations = inspection.operations();
-    let mut writes = trace.writes.clone();
-    writes.sort_unstable_by_key(|write| write.sequence);
-    for of_key in writes.chunk_by(|a, b| a.sequence == b.sequence) {
-        let numbered = |write: &Entry| Numbered::new(operations, write.at, write.number);
-        nonmonotonic_pairs(&mut of_key.iter().map(numbered).collect::<Vec<Numbered>>(), |earlier, later| {
-            inspection.report("nonmonotonic-write", later.at, |text| {
-                Proof::went_back(text, "revisions of writes", earlier, later)
-                    .of_key(NameId(of_key[0].sequence))
-            });
-        });
+fn order_of_writes(trace: &Trace, inspection: &mut Inspection) {
+    let (operations, mut by_key) = (inspection.text.operations, Keyed::<NameId, Vec<Numbered>>::new());
+    for write in &trace.writes {
+        by_key.entry(NameId(write.sequence)).push(Numbered::new(operations, write.at, write.number));
+    }
+    for (key, mut writes) in by_key.sorted() {
+        inspection.check_growth("nonmonotonic-write", key, "revisions of writes", &mut writes);
     }
 }
 
 /// Checks that a watch delivered every change after its start, in order.
-fn deliveries(trace: &Trace, watch: &Watch, version_order: &VersionOrder, inspection: &mut Inspection<'_>) {
+fn deliveries(trace: &Trace, watch: &Watch, version_order: &VersionOrder, inspection: &mut Inspection) {
     let text = inspection.text;
     let mut before = watch.after;
     for event in &trace.events[watch.events.clone()] {
@@ -265,7 +215,7 @@ fn deliveries(trace: &Trace, watch: &Watch, version_order: &VersionOrder, inspec
         }
         before = event.number;
     }
-    if !inspection.operations().is_final(watch.at) {
+    if !inspection.text.operations.is_final(watch.at) {
         return;
     }
     let begin = text.begin(watch.at);
@@ -279,13 +229,13 @@ fn deliveries(trace: &Trace, watch: &Watch, version_order: &VersionOrder, inspec
 }
 
 /// Checks that a read returned the last change up to its revision.
-fn snapshots(trace: &Trace, version_order: &VersionOrder, inspection: &mut Inspection<'_>) {
-    let numbers = version_order.entries().iter().map(|entry| ((entry.sequence, entry.value), entry.number));
+fn snapshots(trace: &Trace, version_order: &VersionOrder, inspection: &mut Inspection) {
+    let numbers = version_order.entries.iter().map(|entry| ((entry.sequence, entry.value), entry.number));
     let numbers: FxHashMap<(u32, ValueId), i64> = numbers.collect();
+    let text = inspection.text;
     for read in &trace.reads {
-        let (operations, end) = (inspection.operations(), inspection.text.end(read.at));
         let number = match read.value.is_absent() {
-            true => trace.writers.unwritten(operations, read.sequence, read.value, end).map(|_| i64::MIN),
+            true => trace.writers.source(text, read.sequence, read.value, read.at).err().map(|_| i64::MIN),
             false => numbers.get(&(read.sequence, read.value)).copied(),
         };
         // A change with an unknown revision may be the last one.
@@ -298,21 +248,18 @@ fn snapshots(trace: &Trace, version_order: &VersionOrder, inspection: &mut Inspe
         inspection.report("wrong-snapshot", read.at, |text| {
             let (who, value, end) = (text.who(read.at), text.show(read.value), text.ended(read.at));
             let got = format!("{who} read {value} as of revision {} at {end}", read.number);
-            match newer {
-                Some(newer) => missed(text, newer, read.at, "a read", &got),
-                None => {
-                    let sentence = format!(
-                        "a read contains a later change: {got}, but it was written only at revision {number}"
-                    );
-                    Proof::by(&[read.at], sentence).of_key(NameId(read.sequence))
-                }
+            if let Some(newer) = newer {
+                return missed(text, newer, read.at, "a read", &got);
             }
+            let later = format!("{got}, but it was written only at revision {number}");
+            Proof::by(&[read.at], format!("a read contains a later change: {later}"))
+                .of_key(NameId(read.sequence))
         });
     }
 }
 
 /// The proof for a change that the operation at `by` missed and another one shows. `got` is what it returned instead.
-fn missed(text: Text<'_>, change: Entry, by: usize, what: &str, got: &str) -> Proof {
+fn missed(text: Text, change: Entry, by: usize, what: &str, got: &str) -> Proof {
     let (described, who) = (describe(text, &change), text.who(change.at));
     let sentence = format!("{what} missed the {described}, which {who} saw. {}", capitalized(got));
     let mut proof = Proof::by(&[change.at, by], sentence).of_key(NameId(change.sequence));
@@ -323,7 +270,7 @@ fn missed(text: Text<'_>, change: Entry, by: usize, what: &str, got: &str) -> Pr
 }
 
 /// A change without an article: `deletion at revision 7`.
-fn describe(text: Text<'_>, change: &Entry) -> String {
+fn describe(text: Text, change: &Entry) -> String {
     match change.value.is_absent() {
         true => format!("deletion at revision {}", change.number),
         false => format!("change to {} at revision {}", text.show(change.value), change.number),

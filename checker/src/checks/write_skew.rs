@@ -10,12 +10,12 @@
 //!
 //! Inserts of unknown outcome prove nothing here. The definition follows Jepsen's `adya` workload.
 
-use history::{History, NameId, Operations, ValueId};
+use history::{History, NameId, ValueId};
 use rustc_hash::FxHashMap;
 
-use crate::checks::inspection::{Inspection, Proof, inspect};
-use crate::linearizable::completion;
-use crate::linearizable::object::unknown_function;
+use crate::checks::inspection::{Proof, doubt_if, inspect};
+use crate::checks::row::Row;
+use crate::text::Text;
 use crate::{Budget, CheckError, Finding};
 
 /// Checks guarded inserts, key by key.
@@ -23,47 +23,30 @@ use crate::{Budget, CheckError, Finding};
 /// # Errors
 /// When an operation is not an `insert`.
 pub fn write_skew(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
-    let inserted = successful(&history.operations)?;
+    let mut inserted = Vec::new();
+    for at in 0..history.operations.len() {
+        let row = Row::read(&history.operations, at)?;
+        if row.function != "insert" {
+            return Err(row.unknown("guarded table", "`insert`"));
+        }
+        inserted.extend((row.is_ok && row.output != ValueId::FALSE).then_some(at));
+    }
     Ok(inspect("write-skew", history, budget, |inspection| {
         inspection.room_for::<(NameId, usize)>(2 * inserted.len())?;
-        judge(&inserted, inspection);
-        Ok(inserted.is_empty().then(|| "no insert succeeded".to_owned()))
+        let mut first_of_key: FxHashMap<NameId, usize> = FxHashMap::default();
+        for &at in &inserted {
+            let key = history.operations.key(at);
+            let first = *first_of_key.entry(key).or_insert(at);
+            if first != at {
+                inspection.report("write-skew", at, |text| proof(text, [first, at]).of_key(key));
+            }
+        }
+        doubt_if(inserted.is_empty(), "no insert succeeded")
     }))
 }
 
-/// The positions of inserts that certainly inserted their row.
-fn successful(operations: &Operations) -> Result<Vec<usize>, CheckError> {
-    let insert = operations.names().find("insert");
-    let mut inserted = Vec::new();
-    for at in 0..operations.len() {
-        if Some(operations.function(at)) != insert {
-            return Err(unknown_function(operations, at, "guarded table", "`insert`"));
-        }
-        if completion(operations, at)?.is_some() && operations.output(at) != ValueId::FALSE {
-            inserted.push(at);
-        }
-    }
-    Ok(inserted)
-}
-
-fn judge(inserted: &[usize], inspection: &mut Inspection<'_>) {
-    let operations = inspection.operations();
-    let mut first_of_key: FxHashMap<NameId, usize> = FxHashMap::default();
-    for at in inserted.iter().copied() {
-        let key = operations.key(at);
-        let first = *first_of_key.entry(key).or_insert(at);
-        if first == at {
-            continue;
-        }
-        inspection.report("write-skew", at, |text| {
-            let [one, other] = [first, at].map(|at| {
-                let (who, row) = (text.who(at), text.show(operations.input(at)));
-                format!("{row} by {who} at {}", text.ended(at))
-            });
-            let sentence = format!(
-                "two inserts succeeded, although each succeeds only if it finds no other row: {one}, and {other}"
-            );
-            Proof::by(&[first, at], sentence).of_key(key)
-        });
-    }
+fn proof(text: Text, inserts: [usize; 2]) -> Proof {
+    let rows =
+        inserts.map(|at| (at, format!("{} by {}", text.show(text.operations.input(at)), text.who_when(at))));
+    Proof::by_both("two inserts succeeded, although each succeeds only if it finds no other row", rows)
 }

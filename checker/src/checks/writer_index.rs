@@ -1,23 +1,17 @@
 //! The operation that wrote each value, and why a value that was read cannot have been written before.
 
-use history::{Nanos, Operations, Outcome, ValueId};
+use history::{Outcome, ValueId};
 use rustc_hash::FxHashMap;
 
 use crate::checks::inspection::Proof;
+use crate::checks::row::Row;
 use crate::text::Text;
 
 /// The writer of each value, by place, such as a key or a partition.
 #[derive(Debug, Default)]
 pub(crate) struct WriterIndex {
-    by_value: FxHashMap<(u32, ValueId), Writer>,
-}
-
-/// The first operation that may have written a value, or else one that failed.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Writer {
-    /// The position of the operation.
-    pub(crate) at: usize,
-    pub(crate) is_failed: bool,
+    /// The position of the first operation that may have written it, or else of one that failed.
+    by_value: FxHashMap<(u32, ValueId), usize>,
 }
 
 /// Why a value cannot have been read.
@@ -32,59 +26,45 @@ pub(crate) enum Unwritten {
 }
 
 /// As large as the memory for one value.
-pub(crate) type PerValue = [((u32, ValueId), Writer); 2];
+pub(crate) type PerValue = [((u32, ValueId), usize); 2];
 
 impl WriterIndex {
-    /// Adds an operation that writes a value. Returns whether it is the first one.
-    pub(crate) fn add(&mut self, operations: &Operations, place: u32, value: ValueId, at: usize) -> bool {
-        let writer = Writer { at, is_failed: operations.outcome(at) == Outcome::Fail };
-        let known = self.by_value.insert((place, value), writer);
-        let Some(known) = known else { return true };
-        let is_earlier = operations.call(known.at) <= operations.call(at);
-        if !known.is_failed && (writer.is_failed || is_earlier) {
+    /// Adds an operation that writes a value. Returns `None` if it is not the first one.
+    pub(super) fn add(&mut self, row: &Row, place: u32, value: ValueId) -> Option<()> {
+        let Some(known) = self.by_value.insert((place, value), row.at) else { return Some(()) };
+        let is_earlier = row.operations.call(known) <= row.operations.call(row.at);
+        if row.operations.outcome(known) != Outcome::Fail && (row.outcome == Outcome::Fail || is_earlier) {
             self.by_value.insert((place, value), known);
         }
-        false
+        None
     }
 
-    pub(crate) fn of(&self, place: u32, value: ValueId) -> Option<Writer> {
+    pub(super) fn of(&self, place: u32, value: ValueId) -> Option<usize> {
         self.by_value.get(&(place, value)).copied()
     }
 
-    /// The position of the operation that wrote a value, or why the value cannot have been read at the time `seen`.
-    pub(crate) fn source(
+    /// The position of the operation that wrote a value, or why the operation at `by` cannot have read it.
+    pub(super) fn source(
         &self,
-        operations: &Operations,
+        text: Text,
         place: u32,
         value: ValueId,
-        seen: Nanos,
+        by: usize,
     ) -> Result<usize, Unwritten> {
-        match self.of(place, value) {
-            None => Err(Unwritten::Never),
-            Some(Writer { at, is_failed: true }) => Err(Unwritten::Failed(at)),
-            Some(Writer { at, .. }) if operations.call(at) > seen => Err(Unwritten::Later(at)),
-            Some(Writer { at, .. }) => Ok(at),
+        match self.of(place, value).ok_or(Unwritten::Never)? {
+            at if text.operations.outcome(at) == Outcome::Fail => Err(Unwritten::Failed(at)),
+            at if text.begin(at) > text.end(by) => Err(Unwritten::Later(at)),
+            at => Ok(at),
         }
-    }
-
-    /// Why a value cannot have been read at the time `seen`, if so.
-    pub(crate) fn unwritten(
-        &self,
-        operations: &Operations,
-        place: u32,
-        value: ValueId,
-        seen: Nanos,
-    ) -> Option<Unwritten> {
-        self.source(operations, place, value, seen).err()
     }
 }
 
 impl Unwritten {
     /// The proof. `seen`, such as `5 was read`, is what the operation at the position `seen_by` shows; `participle`, such
     /// as `sent`, names the missing operation.
-    pub(crate) fn proof(self, text: Text<'_>, seen_by: usize, seen: &str, participle: &str) -> Proof {
-        let (who, end) = (text.who(seen_by), text.ended(seen_by));
-        let sentence = format!("{seen} by {who} at {end}, but was {}", self.describe(text, participle));
+    pub(crate) fn proof(self, text: Text, seen_by: usize, seen: &str, participle: &str) -> Proof {
+        let why = self.describe(text, participle);
+        let sentence = format!("{seen} by {}, but was {why}", text.who_when(seen_by));
         match self {
             Self::Never => Proof::by(&[seen_by], sentence),
             Self::Failed(at) | Self::Later(at) => Proof::by(&[at, seen_by], sentence),
@@ -92,17 +72,12 @@ impl Unwritten {
     }
 
     /// The reason, as a continuation of `was`.
-    pub(crate) fn describe(self, text: Text<'_>, participle: &str) -> String {
+    pub(crate) fn describe(self, text: Text, participle: &str) -> String {
+        let began = |at| format!("{} at {}", text.who(at), text.began(at));
         match self {
             Self::Never => format!("never {participle}"),
-            Self::Failed(at) => {
-                let (who, begin) = (text.who(at), text.began(at));
-                format!("never {participle}: the attempt of {who} at {begin} failed")
-            }
-            Self::Later(at) => {
-                let (who, begin) = (text.who(at), text.began(at));
-                format!("{participle} only later, by {who} at {begin}")
-            }
+            Self::Failed(at) => format!("never {participle}: the attempt of {} failed", began(at)),
+            Self::Later(at) => format!("{participle} only later, by {}", began(at)),
         }
     }
 }

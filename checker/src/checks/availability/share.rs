@@ -24,8 +24,8 @@ pub fn successful_share(least: f64, history: &History, events: &[RunEvent], budg
     })
 }
 
-fn judge(least: f64, events: &[RunEvent], inspection: &mut Inspection<'_>) {
-    let operations = inspection.operations();
+fn judge(least: f64, events: &[RunEvent], inspection: &mut Inspection) {
+    let operations = inspection.text.operations;
     let stalls: Vec<(Nanos, Nanos)> = events.iter().filter_map(stall).collect();
     let counted = (0..operations.len()).filter(|at| !is_stalled(operations, *at, &stalls));
     let (successful, others): (Vec<usize>, Vec<usize>) =
@@ -47,7 +47,7 @@ fn judge(least: f64, events: &[RunEvent], inspection: &mut Inspection<'_>) {
             });
         }
     }
-    inspection.remark(share);
+    inspection.remark = Some(share);
 }
 
 fn stall(event: &RunEvent) -> Option<(Nanos, Nanos)> {

@@ -12,7 +12,7 @@ use crate::text::{Text, count, shorten};
 
 /// The kind of anomaly, and its proof.
 pub(super) fn mismatch(
-    text: Text<'_>,
+    text: Text,
     timeline: &Timeline<'_>,
     mismatch: &Mismatch<'_>,
 ) -> (&'static str, Proof) {
@@ -69,7 +69,7 @@ pub(super) fn mismatch(
 }
 
 /// The proof that a read contradicts a put, or another read of it.
-pub(super) fn conflict(text: Text<'_>, timeline: &Timeline<'_>, conflict: &Conflict<'_>) -> Proof {
+pub(super) fn conflict(text: Text, timeline: &Timeline<'_>, conflict: &Conflict<'_>) -> Proof {
     let Conflict { at, read, other_at, other } = conflict;
     let put =
         timeline.last_change(read.key, read.modified).map(|(.., request)| timeline.requests[request].at);
@@ -85,7 +85,7 @@ pub(super) fn conflict(text: Text<'_>, timeline: &Timeline<'_>, conflict: &Confl
 
 /// Anomalies that do not concern a single key.
 fn of_store(
-    text: Text<'_>,
+    text: Text,
     timeline: &Timeline<'_>,
     at: usize,
     revision: Revision,
@@ -145,7 +145,7 @@ fn named(key: &str) -> String {
 }
 
 /// `"1" of mod revision 2 from "a"`.
-fn shown(text: Text<'_>, found: &Found<'_>) -> String {
+fn shown(text: Text, found: &Found<'_>) -> String {
     let what = if found.value == ValueId::ABSENT { "a key".to_owned() } else { text.show(found.value) };
     let version = if found.version > 0 { format!(" and version {}", found.version) } else { String::new() };
     format!("{what} of mod revision {}{version} from {}", found.modified, named(found.key))

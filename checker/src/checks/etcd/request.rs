@@ -3,8 +3,7 @@
 use history::{Operations, Outcome, ValueId, Values};
 
 use crate::CheckError;
-use crate::linearizable::completion;
-use crate::linearizable::object::{function, malformed_input, malformed_output, unknown_function};
+use crate::checks::row::Row;
 
 /// A revision of the store. Every transaction with a change creates the next one.
 pub(super) type Revision = i64;
@@ -172,9 +171,8 @@ impl Answer<'_> {
 pub(super) fn read(operations: &Operations) -> Result<(Vec<Request<'_>>, bool), CheckError> {
     let (mut requests, mut is_compacted) = (Vec::new(), false);
     for at in 0..operations.len() {
-        completion(operations, at)?;
-        let name = function(operations, at);
-        let expected = match name {
+        let row = Row::read(operations, at)?;
+        let expected = match row.function {
             "range" => "[start, end, limit, revision]",
             "txn" => "[[[key, mod revision], …], steps when they match, steps when they do not]",
             "lease-grant" => "a number of seconds",
@@ -183,24 +181,22 @@ pub(super) fn read(operations: &Operations) -> Result<(Vec<Request<'_>>, bool), 
                 is_compacted = true;
                 continue;
             }
-            _ => return Err(unknown_function(operations, at, "etcd", FUNCTIONS)),
+            _ => {
+                return Err(
+                    row.unknown("etcd", "`range`, `txn`, `lease-grant`, `lease-revoke` and `compact`")
+                );
+            }
         };
-        let (values, input) = (operations.values(), operations.input(at));
-        let is_ok = operations.outcome(at) == Outcome::Ok;
-        let output = is_ok.then(|| operations.output(at));
-        let mut action =
-            action(values, name, input).ok_or_else(|| malformed_input(operations, at, expected))?;
-        let answer = output.map(|output| answer(values, &mut action, output));
-        let answer = answer.map(|answer| answer.ok_or_else(|| malformed_output(operations, at, ANSWER)));
+        let mut action = row.takes(action(row.values, row.function, row.input), expected)?;
+        let answer = row.is_ok.then(|| row.observes(answer(row.values, &mut action, row.output), ANSWER));
         let is_read = matches!(action, Action::Range(..) | Action::Grant(..));
-        if is_ok || operations.outcome(at) == Outcome::Info && !is_read {
+        if row.is_ok || row.outcome == Outcome::Info && !is_read {
             requests.push(Request { at, action, answer: answer.transpose()? });
         }
     }
     Ok((requests, is_compacted))
 }
 
-const FUNCTIONS: &str = "`range`, `txn`, `lease-grant`, `lease-revoke` and `compact`";
 const ANSWER: &str = "a revision, whether the conditions matched, and a result for every step";
 
 fn action<'a>(values: &'a Values, name: &str, input: ValueId) -> Option<Action<'a>> {

@@ -27,7 +27,7 @@ use history::ValueId;
 
 use super::trace::{Step, Trace};
 use crate::checks::inspection::Inspection;
-use crate::checks::version_order::{Entry, VersionOrder};
+use crate::checks::version_order::Entry;
 use crate::cycles::{
     Cycle, CyclicGraph, Dependencies, Dependency, Edges, Explain, Link, MicroOp, MicroOperation, Order,
     Timeline, bits, by_invocation, short_cycle,
@@ -60,14 +60,10 @@ const BYTES_PER_OPERATION: usize = 3 * size_of::<u32>();
 const NONE: u32 = u32::MAX;
 
 /// Reports one cycle, if there are any: the one with the fewest kinds of dependencies.
-pub(super) fn of_transactions(
-    trace: &Trace,
-    version_order: &VersionOrder,
-    inspection: &mut Inspection<'_>,
-) -> Result<(), Limit> {
-    let operations = inspection.operations();
-    let mut meter = inspection.meter().holding((operations.len() * BYTES_PER_OPERATION) as u64)?;
-    let explainer = Explainer::new(trace, version_order, inspection.text);
+pub(super) fn of_transactions(trace: &Trace, inspection: &mut Inspection) -> Result<(), Limit> {
+    let operations = inspection.text.operations;
+    let mut meter = inspection.meter.holding((operations.len() * BYTES_PER_OPERATION) as u64)?;
+    let explainer = Explainer::new(trace, inspection.text);
     let has_order = !CONTRADICTIONS.iter().any(|kind| inspection.has_reported(kind));
     let graph = {
         let mut of_edges = meter.clone();
@@ -98,7 +94,6 @@ pub(super) fn of_transactions(
 /// Explains transactions by their sends and polls.
 struct Explainer<'a> {
     trace: &'a Trace,
-    version_order: &'a VersionOrder,
     text: Text<'a>,
     /// The operations that send or poll.
     timeline: Timeline<'a>,
@@ -107,14 +102,14 @@ struct Explainer<'a> {
 }
 
 impl<'a> Explainer<'a> {
-    fn new(trace: &'a Trace, version_order: &'a VersionOrder, text: Text<'a>) -> Self {
+    fn new(trace: &'a Trace, text: Text<'a>) -> Self {
         let operations = text.operations;
         let functions = ["send", "poll", "txn"].map(|name| operations.names().find(name));
         let mut positions = by_invocation(operations);
         positions.retain(|at| functions.contains(&Some(operations.function(*at as usize))));
         let mut numbers = vec![NONE; operations.len()];
         (0..).zip(&positions).for_each(|(number, at)| numbers[*at as usize] = number);
-        Self { trace, version_order, text, timeline: Timeline::new(operations, positions), numbers }
+        Self { trace, text, timeline: Timeline::new(operations, positions), numbers }
     }
 
     /// Adds edges from the sender of a message to every transaction that polled it.
@@ -125,9 +120,8 @@ impl<'a> Explainer<'a> {
             while sends.next_if(|send| send.at < polled.at).is_some() {}
             let has_sent =
                 sends.peek().is_some_and(|send| send.at == polled.at && send.steps_before <= place);
-            let seen = self.text.end(polled.at);
-            let sender = self.trace.writers.source(self.text.operations, polled.sequence, polled.value, seen);
-            if let Ok(sender) = sender {
+            if let Ok(sender) = self.trace.writers.source(self.text, polled.sequence, polled.value, polled.at)
+            {
                 edges.add(self.numbers[sender], POLLED[usize::from(has_sent)], self.numbers[polled.at]);
             }
         }
@@ -135,10 +129,9 @@ impl<'a> Explainer<'a> {
 
     /// Adds edges from the sender of a message to all senders of later messages in the partition.
     fn relate_sends(&self, edges: &mut Edges) {
-        let sender = |entry: &Entry| self.trace.writers.of(entry.sequence, entry.value);
-        for partition in self.version_order.entries().chunk_by(|a, b| a.sequence == b.sequence) {
-            let mut senders: Vec<u32> =
-                partition.iter().filter_map(sender).map(|writer| self.numbers[writer.at]).collect();
+        let sender = |entry: &Entry| Some(self.numbers[self.trace.sender(entry)?]);
+        for partition in self.trace.order.entries.chunk_by(|a, b| a.sequence == b.sequence) {
+            let mut senders: Vec<u32> = partition.iter().filter_map(sender).collect();
             senders.dedup();
             let later = edges.chain(senders.iter().skip(1).copied());
             for (sender, junction) in senders.iter().zip(later..edges.nodes) {
@@ -147,22 +140,9 @@ impl<'a> Explainer<'a> {
         }
     }
 
-    /// A message that the first transaction sent, and a related later micro-operation of the second one.
-    fn find(
-        &self,
-        from: u32,
-        to: u32,
-        is_later: impl Fn(&MicroOp, &MicroOp) -> bool,
-    ) -> Option<[MicroOp; 2]> {
-        let (sent, done) = (self.micro_ops(from), self.micro_ops(to));
-        let is_related =
-            |one: &MicroOp, other: &MicroOp| one.is_write && one.key == other.key && is_later(one, other);
-        done.iter().find_map(|other| Some([*sent.iter().find(|one| is_related(one, other))?, *other]))
-    }
-
     fn offset(&self, sent: &MicroOp) -> Option<i64> {
         let is_it = |entry: &&Entry| entry.sequence == sent.key.0 && entry.value == sent.value;
-        self.version_order.entries().iter().find(is_it).map(|entry| entry.number)
+        self.trace.order.entries.iter().find(is_it).map(|entry| entry.number)
     }
 
     fn partition(&self, micro_op: MicroOp) -> String {
@@ -176,11 +156,8 @@ impl Explain for Explainer<'_> {
     }
 
     fn micro_ops(&self, transaction: u32) -> Vec<MicroOp> {
-        let at = self.timeline.position(transaction);
-        let Trace { sends, consumers, .. } = self.trace;
-        let sends =
-            sends[sends.partition_point(|send| send.at < at)..].iter().take_while(|send| send.at == at);
-        let sent = sends.map(|send| {
+        let (at, consumers) = (self.timeline.position(transaction), &self.trace.consumers);
+        let sent = self.trace.sent_by(at).map(|send| {
             (send.steps_before, MicroOp { is_write: true, key: send.partition, value: send.value })
         });
         let first = consumers.partition_point(|step| step.at() < at);
@@ -197,15 +174,18 @@ impl Explain for Explainer<'_> {
     }
 
     fn link(&self, from: u32, why: Dependency, to: u32) -> Link {
-        let micro_ops = match why {
-            Dependency::Ww => self.find(from, to, |one, other| {
-                other.is_write && self.offset(one).is_some_and(|offset| Some(offset) < self.offset(other))
-            }),
-            why if POLLED.contains(&why) => {
-                self.find(from, to, |one, other| !other.is_write && one.value == other.value)
+        let is_later = |one: &MicroOp, other: &MicroOp| match why {
+            Dependency::Ww => {
+                other.is_write && self.offset(one).is_some_and(|at| Some(at) < self.offset(other))
             }
-            _ => None,
+            _ => POLLED.contains(&why) && !other.is_write && one.value == other.value,
         };
+        // A message that the first transaction sent, and a related later micro-operation of the second one.
+        let first = self.micro_ops(from);
+        let micro_ops = self.micro_ops(to).into_iter().find_map(|other| {
+            let mut sent = first.iter().filter(|one| one.is_write && one.key == other.key);
+            Some([*sent.find(|one| is_later(one, &other))?, other])
+        });
         Link { from, why, to, micro_ops, witnesses: None }
     }
 
@@ -219,12 +199,8 @@ impl Explain for Explainer<'_> {
     }
 
     fn describe(&self, micro_op: MicroOp) -> String {
-        let (partition, value) = (self.partition(micro_op), self.text.show(micro_op.value));
-        if micro_op.is_write {
-            format!("send {value} to {partition}")
-        } else {
-            format!("poll {value} from {partition}")
-        }
+        let MicroOperation { f, key, value, .. } = self.micro_operation(micro_op);
+        format!("{f} {value} {} {key}", if micro_op.is_write { "to" } else { "from" })
     }
 
     fn micro_operation(&self, micro_op: MicroOp) -> MicroOperation {

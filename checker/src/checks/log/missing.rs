@@ -7,8 +7,8 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::message;
 use super::trace::{Send, Step, Trace};
-use crate::checks::inspection::{Inspection, Proof};
-use crate::checks::version_order::{Entry, VersionOrder};
+use crate::checks::inspection::{Doubt, Inspection, Proof};
+use crate::checks::version_order::Entry;
 use crate::meter::Limit;
 use crate::text::Text;
 
@@ -23,33 +23,26 @@ struct FinalPolls {
 }
 
 /// Reports missing messages; returns a reason when missing messages cannot be detected.
-pub(super) fn from_final_polls(
-    trace: &Trace,
-    version_order: &VersionOrder,
-    inspection: &mut Inspection<'_>,
-) -> Result<Option<String>, Limit> {
-    let (operations, text) = (inspection.operations(), inspection.text);
+pub(super) fn from_final_polls(trace: &Trace, inspection: &mut Inspection) -> Doubt {
+    let (operations, text) = (inspection.text.operations, inspection.text);
     let polled = trace.polled().filter(|polled| operations.is_final(polled.at));
     inspection.room_for::<[(u32, ValueId); 2]>(polled.count())?;
     let polls = FinalPolls::of(trace, text);
-    for entry in version_order.entries() {
-        if !polls.seen.contains(&(entry.sequence, entry.value)) {
-            polls.report_missing(trace, *entry, inspection);
-        }
+    let missing = trace.order.entries.iter().filter(|entry| !polls.has(entry));
+    missing.clone().for_each(|entry| polls.report_missing(trace, *entry, inspection));
+    let is_unnumbered = |send: &&Send| send.offset.is_none() && operations.outcome(send.at) == Outcome::Ok;
+    let unnumbered =
+        trace.sends.iter().filter(is_unnumbered).map(Send::message).filter(|sent| !polls.has(sent));
+    for gone in unnumbered.clone().filter(|gone| polls.is_due(gone.sequence, text.end(gone.at))) {
+        inspection.report("unseen", gone.at, |text| {
+            let known =
+                format!("its send by {} was acknowledged at {}", text.who(gone.at), text.ended(gone.at));
+            polls.unseen(text, gone, gone.at, &known)
+        });
     }
-    let is_unnumbered = |send: &Send| send.offset.is_none() && operations.outcome(send.at) == Outcome::Ok;
-    let unnumbered: Vec<Send> = trace.sends.iter().copied().filter(is_unnumbered).collect();
-    for send in &unnumbered {
-        if polls.lack(*send, text.end(send.at)) {
-            polls.report_unnumbered(*send, inspection);
-        }
-    }
-    rest_of_transactions(trace, version_order, &polls, inspection)?;
+    rest_of_transactions(trace, &polls, inspection)?;
     // Messages that final polls returned are not lost, wherever the polls ended.
-    let numbered = version_order.entries().iter().map(|entry| (entry.sequence, entry.value));
-    let messages = numbered.chain(unnumbered.iter().map(|send| (send.partition.0, send.value)));
-    let mut partitions =
-        messages.filter(|message| !polls.seen.contains(message)).map(|(partition, _)| partition);
+    let mut partitions = missing.copied().chain(unnumbered).map(|gone| gone.sequence);
     let unfinished = partitions.find(|partition| !polls.finished.contains_key(partition));
     Ok(unfinished.map(|partition| {
         let partition = text.show(ValueId(partition));
@@ -58,7 +51,7 @@ pub(super) fn from_final_polls(
 }
 
 impl FinalPolls {
-    fn of(trace: &Trace, text: Text<'_>) -> Self {
+    fn of(trace: &Trace, text: Text) -> Self {
         let operations = text.operations;
         let mut polls = Self::default();
         let mut assigned: FxHashMap<Process, usize> = FxHashMap::default();
@@ -85,10 +78,15 @@ impl FinalPolls {
         polls
     }
 
-    /// Whether a message that was known at a time must have been polled in the final phase, and was not.
-    fn lack(&self, send: Send, known: Nanos) -> bool {
-        let partition = send.partition.0;
-        !self.seen.contains(&(partition, send.value)) && self.is_due(partition, known)
+    /// Whether a final poll returned a message.
+    fn has(&self, message: &Entry) -> bool {
+        self.seen.contains(&(message.sequence, message.value))
+    }
+
+    /// The proof that final polls lack a message, of which the operation at `shown_by` shows what is `known`.
+    fn unseen(&self, text: Text, gone: Entry, shown_by: usize, known: &str) -> Proof {
+        let proof = [&[gone.at, shown_by], self.last_poll(gone.sequence).as_slice()].concat();
+        lost(text, gone, &proof, &format!("{known}, but final polls lack it"))
     }
 
     /// Whether a message that was known at a time must have been polled in the final phase.
@@ -96,7 +94,7 @@ impl FinalPolls {
         self.finished.get(&partition).is_some_and(|(begin, _)| known < *begin)
     }
 
-    fn report_missing(&self, trace: &Trace, gone: Entry, inspection: &mut Inspection<'_>) {
+    fn report_missing(&self, trace: &Trace, gone: Entry, inspection: &mut Inspection) {
         let text = inspection.text;
         let end = self.ends.get(&gone.sequence).copied();
         let is_passed = end.is_some_and(|end| gone.number < end);
@@ -124,20 +122,10 @@ impl FinalPolls {
     fn last_poll(&self, partition: u32) -> Option<usize> {
         self.finished.get(&partition).map(|(_, at)| *at)
     }
-
-    fn report_unnumbered(&self, send: Send, inspection: &mut Inspection<'_>) {
-        inspection.report("unseen", send.at, |text| {
-            let gone = send.message();
-            let (who, end) = (text.who(send.at), text.ended(send.at));
-            let sentence = format!("its send by {who} was acknowledged at {end}, but final polls lack it");
-            let proof: Vec<usize> = [send.at].into_iter().chain(self.last_poll(gone.sequence)).collect();
-            lost(text, gone, &proof, &sentence)
-        });
-    }
 }
 
 /// The final polls of the message that took the place of a missing one, and of those next to it.
-fn neighbours(trace: &Trace, text: Text<'_>, gone: Entry) -> Vec<Entry> {
+fn neighbours(trace: &Trace, text: Text, gone: Entry) -> Vec<Entry> {
     let is_final = |polled: &Entry| polled.sequence == gone.sequence && text.operations.is_final(polled.at);
     let nearest = |side: Ordering| {
         let polled = trace.polled().filter(is_final).filter(|polled| polled.number.cmp(&gone.number) == side);
@@ -147,28 +135,21 @@ fn neighbours(trace: &Trace, text: Text<'_>, gone: Entry) -> Vec<Entry> {
 }
 
 /// The proof that a message is lost.
-pub(super) fn lost(text: Text<'_>, gone: Entry, proof: &[usize], sentence: &str) -> Proof {
+pub(super) fn lost(text: Text, gone: Entry, proof: &[usize], sentence: &str) -> Proof {
     Proof::by(proof, format!("{} is lost: {sentence}", message(text, gone))).of_many("messages are lost")
 }
 
 /// Transactions are committed as a whole: if one message of a transaction of unknown outcome was polled, final
 /// polls must return all of them.
-fn rest_of_transactions(
-    trace: &Trace,
-    version_order: &VersionOrder,
-    polls: &FinalPolls,
-    inspection: &mut Inspection<'_>,
-) -> Result<(), Limit> {
-    let (operations, text) = (inspection.operations(), inspection.text);
+fn rest_of_transactions(trace: &Trace, polls: &FinalPolls, inspection: &mut Inspection) -> Result<(), Limit> {
+    let (operations, text) = (inspection.text.operations, inspection.text);
     let is_open = |at: usize| operations.outcome(at) == Outcome::Info;
     let open = trace.sends.iter().filter(|send| is_open(send.at));
     inspection.room_for::<[(usize, Entry); 2]>(open.clone().count())?;
     let mut polled: FxHashMap<usize, Vec<Entry>> = FxHashMap::default();
-    for entry in version_order.entries() {
-        let writer = trace.writers.of(entry.sequence, entry.value);
-        let writer = writer.filter(|writer| is_open(writer.at) && writer.at != entry.at);
-        if let Some(writer) = writer {
-            polled.entry(writer.at).or_default().push(*entry);
+    for entry in &trace.order.entries {
+        if let Some(sender) = trace.sender(entry).filter(|sender| is_open(*sender) && *sender != entry.at) {
+            polled.entry(sender).or_default().push(*entry);
         }
     }
     for send in open {
@@ -176,22 +157,19 @@ fn rest_of_transactions(
         let is_this = |entry: &Entry| (entry.sequence, entry.value) == (send.partition.0, send.value);
         let first = polled.iter().min_by_key(|entry| text.end(entry.at)).expect("invariant: there is one");
         let is_passed = polls.ends.get(&send.partition.0).copied() > send.offset && send.offset.is_some();
-        if polled.iter().any(is_this) || is_passed || !polls.lack(*send, text.end(first.at)) {
-            continue;
+        let gone = send.message();
+        let is_missing = !polls.has(&gone) && polls.is_due(gone.sequence, text.end(first.at));
+        if is_missing && !is_passed && !polled.iter().any(is_this) {
+            inspection.report("unseen", send.at, |text| {
+                polls.unseen(text, gone, first.at, &committed(trace, *send, *first, text))
+            });
         }
-        inspection.report("unseen", send.at, |text| {
-            let gone = send.message();
-            let committed = committed(trace, *send, *first, text);
-            let last = polls.last_poll(gone.sequence);
-            let proof: Vec<usize> = [send.at, first.at].into_iter().chain(last).collect();
-            lost(text, gone, &proof, &format!("{committed}, but final polls lack it"))
-        });
     }
     Ok(())
 }
 
 /// Why a message was committed: it was acknowledged, or another message of its transaction was polled.
-pub(super) fn committed(trace: &Trace, send: Send, shown: Entry, text: Text<'_>) -> String {
+pub(super) fn committed(trace: &Trace, send: Send, shown: Entry, text: Text) -> String {
     let known = known(trace, shown, text);
     if shown.at == send.at {
         return known;
@@ -201,11 +179,10 @@ pub(super) fn committed(trace: &Trace, send: Send, shown: Entry, text: Text<'_>)
 }
 
 /// The operation that shows that a message was in the log.
-fn known(trace: &Trace, entry: Entry, text: Text<'_>) -> String {
+fn known(trace: &Trace, entry: Entry, text: Text) -> String {
     let (who, when, value) = (text.who(entry.at), text.ended(entry.at), text.show(entry.value));
-    let sender = trace.writers.of(entry.sequence, entry.value).map(|writer| writer.at);
     match text.operations.outcome(entry.at) {
-        _ if sender != Some(entry.at) => format!("{who} polled {value} at {when}"),
+        _ if trace.sender(&entry) != Some(entry.at) => format!("{who} polled {value} at {when}"),
         Outcome::Ok => format!("the send of {value} by {who} was acknowledged at {when}"),
         _ => format!("the send of {value} by {who} got its offset by {when}"),
     }

@@ -10,69 +10,58 @@
 //! that was consumed. The end of a partition is the first message of an open transaction, so a consumer that begins there also gets
 //! older messages that were acknowledged before: the partition of that other message must have had no open transaction.
 
+use std::cmp::min_by_key;
+
 use history::{Nanos, Operations, Outcome, ValueId};
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::consumers::Run;
-use super::message;
 use super::missing::{committed, lost};
 use super::trace::{Send, Step, Trace};
-use crate::checks::inspection::Inspection;
-use crate::checks::version_order::{Entry, VersionOrder};
-use crate::meter::Limit;
+use super::{Run, message};
+use crate::checks::inspection::{Doubt, Inspection};
+use crate::checks::version_order::Entry;
+use crate::linearizable::object::function;
 use crate::text::Text;
 
 /// Reports the messages that consumers certainly passed. Returns a reason for doubt if they may have passed others.
-pub(super) fn by_consumers(
-    trace: &Trace,
-    version_order: &VersionOrder,
-    runs: &[Run],
-    inspection: &mut Inspection<'_>,
-) -> Result<Option<String>, Limit> {
-    inspection.room_for::<[(usize, Entry); 2]>(version_order.entries().len())?;
-    let search = Search::new(trace, version_order, inspection.text);
+pub(super) fn by_consumers(trace: &Trace, runs: &[Run], inspection: &mut Inspection) -> Doubt {
+    inspection.room_for::<[(usize, Entry); 2]>(trace.order.entries.len())?;
+    let search = Search::new(trace, inspection.text);
     let mut doubt = None;
-    for send in &trace.sends {
-        let Some(gone) = search.unreturned(*send) else { continue };
-        inspection.room_for::<()>(0)?;
-        let Some((low, high)) = search.limits(&gone) else { continue };
+    for &send in &trace.sends {
+        let Some(shown) = search.unreturned(send) else { continue };
+        inspection.meter.check_time()?;
+        let Some((low, high)) = search.limits(send, shown) else { continue };
         let is_behind = |run: &&Run| run.last.sequence == high.sequence && run.last.number >= high.number;
         let mut passing = runs.iter().filter(is_behind).peekable();
         let Some(first) = passing.peek().copied() else { continue };
         let began_before = |run: &&Run| low.is_some_and(|low| run.first.number <= low.number);
-        match passing.find(|run| began_before(run) || search.has_begun_with_first(run, &gone)) {
+        let describe = |text: Text, run: &Run| {
+            let polled = format!("{} polled offset {} behind it", text.who(run.last.at), run.last.number);
+            format!("{}, but no poll returned it, although {polled}", committed(trace, send, shown, text))
+        };
+        match passing.find(|run| began_before(run) || search.has_begun_with_first(run, send)) {
             Some(run) => inspection.report("lost-write", send.at, |text| {
                 let before =
                     if began_before(&run) { "a message before it" } else { "others of the same transaction" };
-                let proof = [send.at, gone.shown.at, run.first.at, run.last.at];
-                let sentence = search.describe(text, &gone, run);
-                lost(text, gone.send.message(), &proof, &format!("{sentence} and {before}"))
+                let proof = [send.at, shown.at, run.first.at, run.last.at];
+                lost(text, send.message(), &proof, &format!("{} and {before}", describe(text, run)))
                     .showing(text, run.first.at, &[run.first.value], &[])
                     .showing(text, run.last.at, &[run.last.value], &[send.value])
             }),
-            None => {
-                doubt.get_or_insert_with(|| {
-                    let text = search.text;
-                    let (message, sentence) =
-                        (message(text, gone.send.message()), search.describe(text, &gone, first));
-                    format!("{message} is lost unless that consumer began behind it: {sentence}")
-                });
+            None if doubt.is_none() => {
+                let (message, sentence) =
+                    (message(search.text, send.message()), describe(search.text, first));
+                doubt = Some(format!("{message} is lost unless that consumer began behind it: {sentence}"));
             }
+            None => {}
         }
     }
     Ok(doubt)
 }
 
-/// A committed message that no poll returned.
-struct UnpolledMessage {
-    send: Send,
-    /// What shows that it was committed: its acknowledgement, or the poll of another message of its transaction.
-    shown: Entry,
-}
-
 struct Search<'a> {
     trace: &'a Trace,
-    version_order: &'a VersionOrder,
     text: Text<'a>,
     returned: FxHashSet<(u32, ValueId)>,
     /// The first poll of a message of each transaction of unknown outcome.
@@ -88,100 +77,81 @@ struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    fn new(trace: &'a Trace, version_order: &'a VersionOrder, text: Text<'a>) -> Self {
+    fn new(trace: &'a Trace, text: Text<'a>) -> Self {
         let operations = text.operations;
         let mut commits: FxHashMap<usize, Entry> = FxHashMap::default();
         for polled in trace.polled() {
-            let Some(writer) = trace.writers.of(polled.sequence, polled.value) else { continue };
-            let first = commits.entry(writer.at).or_insert(polled);
-            if text.end(polled.at) < text.end(first.at) {
-                *first = polled;
-            }
+            let Some(writer) = trace.sender(&polled) else { continue };
+            let first = commits.entry(writer).or_insert(polled);
+            *first = min_by_key(*first, polled, |polled| text.end(polled.at));
         }
         let mut latest: FxHashMap<u32, Nanos> = FxHashMap::default();
-        for entry in version_order.entries() {
-            let Some(writer) = trace.writers.of(entry.sequence, entry.value) else { continue };
+        for entry in &trace.order.entries {
+            let Some(writer) = trace.sender(entry) else { continue };
             let begin = latest.entry(entry.sequence).or_default();
-            *begin = text.begin(writer.at).max(*begin);
+            *begin = text.begin(writer).max(*begin);
         }
         let consumers = || (0..operations.len()).filter(|at| consumes(operations, *at));
         let first_consumer = consumers().map(|at| text.begin(at)).min();
-        let transaction = operations.names().find("txn");
-        let may_be_open = |send: &&Send| {
-            let is_over =
-                operations.outcome(send.at) != Outcome::Info && Some(text.end(send.at)) < first_consumer;
-            Some(operations.function(send.at)) == transaction
-                && Some(text.begin(send.at)) <= first_consumer
-                && !is_over
+        let may_be_open = |&&Send { at, .. }: &&Send| {
+            let is_over = operations.outcome(at) != Outcome::Info && Some(text.end(at)) < first_consumer;
+            Some(text.begin(at)) <= first_consumer && !is_over && function(operations, at) == "txn"
         };
-        Self {
-            trace,
-            version_order,
-            text,
-            returned: trace.polled().map(|polled| (polled.sequence, polled.value)).collect(),
-            commits,
-            latest,
-            first_consumer,
-            open: trace.sends.iter().filter(may_be_open).map(|send| send.partition.0).collect(),
-            is_recorded: consumers().all(|at| is_recorded(operations, at)),
-        }
+        let open = trace.sends.iter().filter(may_be_open).map(|send| send.partition.0).collect();
+        let returned = trace.polled().map(|polled| (polled.sequence, polled.value)).collect();
+        // Partitions of subscribers move together with positions, and a client that is replaced may have fetched messages.
+        let may_skip = |at| matches!(function(operations, at), "subscribe" | "crash");
+        let is_recorded = consumers().all(|at| operations.outcome(at) != Outcome::Info && !may_skip(at));
+        Self { trace, text, returned, commits, latest, first_consumer, open, is_recorded }
     }
 
-    /// The operation that sent a message.
-    fn sender(&self, entry: &Entry) -> Option<usize> {
-        self.trace.writers.of(entry.sequence, entry.value).map(|sender| sender.at)
-    }
-
-    /// The message, if it was committed and no poll returned it.
-    fn unreturned(&self, send: Send) -> Option<UnpolledMessage> {
-        if self.returned.contains(&(send.partition.0, send.value)) {
-            return None;
+    /// If no poll returned a committed message, what shows the commit: its acknowledgement, or the poll of another message
+    /// of its transaction.
+    fn unreturned(&self, send: Send) -> Option<Entry> {
+        match self.text.operations.outcome(send.at) {
+            _ if self.returned.contains(&(send.partition.0, send.value)) => None,
+            Outcome::Ok => Some(send.message()),
+            Outcome::Info => self.commits.get(&send.at).copied(),
+            Outcome::Fail => None,
         }
-        let shown = match self.text.operations.outcome(send.at) {
-            Outcome::Ok => send.message(),
-            Outcome::Info => *self.commits.get(&send.at)?,
-            Outcome::Fail => return None,
-        };
-        Some(UnpolledMessage { send, shown })
     }
 
     /// The last entry that is certainly not behind a message, and the first one that is certainly not before it.
-    fn limits(&self, gone: &UnpolledMessage) -> Option<(Option<Entry>, Entry)> {
-        let Send { at, partition, value, .. } = gone.send;
-        if let Some(entry) = gone.send.entry() {
+    fn limits(&self, send: Send, shown: Entry) -> Option<(Option<Entry>, Entry)> {
+        let Send { at, partition, value, .. } = send;
+        if let Some(entry) = send.entry() {
             return Some((Some(entry), entry));
         }
-        let sends = &self.trace.sends[self.trace.sends.partition_point(|send| send.at < at)..];
-        let together =
-            sends.iter().take_while(|send| send.at == at).filter(|send| send.partition == partition);
+        let together = self.trace.sent_by(at).filter(|send| send.partition == partition);
         let together: Vec<ValueId> = together.map(|send| send.value).collect();
         let place = together.iter().position(|other| *other == value)?;
-        let (sent, committed) = (self.text.begin(at), self.text.end(gone.shown.at));
+        let (sent, committed) = (self.text.begin(at), self.text.end(shown.at));
         if place + 1 == together.len() && *self.latest.get(&partition.0)? <= committed {
             return None;
         }
-        let entries = || self.version_order.after(partition.0, i64::MIN);
+        let entries = || self.trace.order.after(partition.0, i64::MIN);
         let is_before = |entry: &Entry| {
-            let sender = self.sender(entry).filter(|at| self.text.operations.outcome(*at) == Outcome::Ok);
+            let sender =
+                self.trace.sender(entry).filter(|at| self.text.operations.outcome(*at) == Outcome::Ok);
             let known = [Some(entry.at), sender];
             together[..place].contains(&entry.value)
                 || known.into_iter().flatten().any(|at| self.text.end(at) < sent)
         };
         let is_behind = |entry: &Entry| {
             together[place..].contains(&entry.value)
-                || self.sender(entry).is_some_and(|at| self.text.begin(at) > committed)
+                || self.trace.sender(entry).is_some_and(|at| self.text.begin(at) > committed)
         };
         Some((entries().filter(is_before).last(), entries().find(is_behind)?))
     }
 
     /// Whether a consumer certainly began before a message that it was not delivered.
-    fn has_begun_with_first(&self, run: &Run, gone: &UnpolledMessage) -> bool {
+    fn has_begun_with_first(&self, run: &Run, send: Send) -> bool {
         let operations = self.text.operations;
-        let is_older = operations.outcome(gone.send.at) == Outcome::Ok
-            && self.first_consumer.is_some_and(|first| self.text.end(gone.send.at) < first);
+        let is_older = operations.outcome(send.at) == Outcome::Ok
+            && self.first_consumer.is_some_and(|first| self.text.end(send.at) < first);
         let is_of_transaction = |step: &Step| match step {
             Step::Polled(polled) => {
-                self.sender(polled) == Some(gone.send.at) && !self.open.contains(&polled.sequence)
+                self.trace.sender(polled) == Some(send.at) && !self.open.contains(&polled.sequence)
             }
             _ => false,
         };
@@ -191,29 +161,13 @@ impl<'a> Search<'a> {
         let mut steps = steps.skip_while(is_assignment).take_while(|step| !is_assignment(step));
         self.is_recorded && is_older && steps.any(is_of_transaction)
     }
-
-    fn describe(&self, text: Text<'_>, gone: &UnpolledMessage, run: &Run) -> String {
-        let committed = committed(self.trace, gone.send, gone.shown, text);
-        let (who, last) = (text.who(run.last.at), run.last.number);
-        format!("{committed}, but no poll returned it, although {who} polled offset {last} behind it")
-    }
 }
 
 /// Whether an operation is one of a consumer.
 fn consumes(operations: &Operations, at: usize) -> bool {
     let is_poll = |part: &ValueId| operations.values().list(*part).is_some_and(|part| part.len() == 1);
-    match operations.names().get(operations.function(at)) {
-        Some("send") => false,
-        Some("txn") => {
-            operations.values().list(operations.input(at)).is_some_and(|parts| parts.iter().any(is_poll))
-        }
-        _ => true,
+    match function(operations, at) {
+        "txn" => operations.values().list(operations.input(at)).unwrap_or_default().iter().any(is_poll),
+        function => function != "send",
     }
-}
-
-/// Whether polls returned everything that an operation of a consumer took. Partitions of subscribers move together with
-/// positions, and a client that is replaced may have fetched messages.
-fn is_recorded(operations: &Operations, at: usize) -> bool {
-    let function = operations.names().get(operations.function(at));
-    operations.outcome(at) != Outcome::Info && !matches!(function, Some("subscribe" | "crash"))
 }

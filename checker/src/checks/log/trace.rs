@@ -4,10 +4,9 @@ use history::{Operations, Outcome, ValueId};
 use rustc_hash::FxHashSet;
 
 use crate::CheckError;
-use crate::checks::version_order::Entry;
+use crate::checks::row::Row;
+use crate::checks::version_order::{Entry, VersionOrder};
 use crate::checks::writer_index::WriterIndex;
-use crate::linearizable::completion;
-use crate::linearizable::object::{function, malformed_input, malformed_output, unknown_function};
 
 /// A message that an operation sent, or tried to send.
 #[derive(Debug, Clone, Copy)]
@@ -22,27 +21,17 @@ pub(super) struct Send {
     pub(super) steps_before: usize,
 }
 
+/// What a consumer did in the operation at the position `at`.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Step {
     /// A message was delivered; the partition is the sequence.
     Polled(Entry),
-    /// The position was reset.
-    Moved {
-        /// The position of the operation.
-        at: usize,
-        /// Whether partitions can move to other consumers and back at any time.
-        is_shared: bool,
-    },
+    /// The position was reset. Shared partitions can move to other consumers and back at any time.
+    Moved { at: usize, is_shared: bool },
     /// A poll of the final phase returned nothing.
-    AtEnd {
-        /// The position of the operation.
-        at: usize,
-    },
+    AtEnd { at: usize },
     /// Another poll of the same transaction. Partitions that are shared can move between two polls.
-    PolledAgain {
-        /// The position of the operation.
-        at: usize,
-    },
+    PolledAgain { at: usize },
 }
 
 /// All sends and consumer steps, in the order of the history.
@@ -51,6 +40,8 @@ pub(super) struct Trace {
     pub(super) sends: Vec<Send>,
     pub(super) consumers: Vec<Step>,
     pub(super) writers: WriterIndex,
+    /// The known offsets. The check adds them, because it reports those that are left out.
+    pub(super) order: VersionOrder,
 }
 
 impl Step {
@@ -79,20 +70,80 @@ impl Trace {
     pub(super) fn read(operations: &Operations) -> Result<Self, CheckError> {
         let mut trace = Self::default();
         for at in 0..operations.len() {
-            completion(operations, at)?;
-            let (input, output) = (operations.input(at), operations.output(at));
-            match function(operations, at) {
-                "send" => trace.send(operations, at, operations.values().list(input), output)?,
-                "poll" => trace.poll(operations, at, output)?,
-                "txn" => trace.transaction(operations, at)?,
-                "assign" | "crash" | "subscribe" if operations.outcome(at) == Outcome::Fail => {}
+            let row = Row::read(operations, at)?;
+            match row.function {
+                "send" => trace.send(&row, row.tuple(row.input), row.output)?,
+                "poll" => trace.poll(&row, row.output)?,
+                "txn" => trace.transaction(&row)?,
+                "assign" | "crash" | "subscribe" if row.outcome == Outcome::Fail => {}
                 "assign" | "crash" => trace.consumers.push(Step::Moved { at, is_shared: false }),
                 "subscribe" => trace.consumers.push(Step::Moved { at, is_shared: true }),
-                _ => return Err(unknown_function(operations, at, "log", FUNCTIONS)),
+                _ => {
+                    return Err(
+                        row.unknown("log", "`send`, `poll`, `txn`, `assign`, `subscribe` and `crash`")
+                    );
+                }
             }
         }
         trace.forget_uncommitted(operations);
         Ok(trace)
+    }
+
+    fn transaction(&mut self, row: &Row) -> Result<(), CheckError> {
+        let parts = row.takes(row.values.list(row.input), PARTS)?;
+        let seen = row.values.list(row.output).filter(|seen| seen.len() == parts.len());
+        if row.is_ok {
+            row.observes(seen, "as many results as the transaction has parts")?;
+        }
+        for (position, part) in parts.iter().enumerate() {
+            let output = seen.map_or(ValueId::ABSENT, |seen| seen[position]);
+            let (function, rest) = row.takes(row.values.list(*part).and_then(<[_]>::split_first), PARTS)?;
+            match row.values.str(*function) {
+                Some("send") => self.send(row, rest.try_into().ok(), output)?,
+                Some("poll") if rest.is_empty() => self.poll(row, output)?,
+                _ => return row.takes(None, PARTS),
+            }
+        }
+        Ok(())
+    }
+
+    fn send(&mut self, row: &Row, message: Option<[ValueId; 2]>, output: ValueId) -> Result<(), CheckError> {
+        let ([partition, value], offset) = (row.takes(message, MESSAGE)?, row.integer_or_null(output));
+        let offset = if row.is_ok { row.observes(offset, "an offset, or null")? } else { offset.flatten() };
+        self.sends.push(Send { at: row.at, partition, value, offset, steps_before: self.consumers.len() });
+        row.takes(self.writers.add(row, partition.0, value), MESSAGE)
+    }
+
+    fn poll(&mut self, row: &Row, output: ValueId) -> Result<(), CheckError> {
+        if !row.is_ok {
+            return Ok(());
+        }
+        let (at, expected) = (row.at, "a list of [partition, offset, value]");
+        let messages = row.observes(row.values.list(output), expected)?;
+        if self.consumers.last().is_some_and(|step| step.at() == at) {
+            self.consumers.push(Step::PolledAgain { at });
+        }
+        if messages.is_empty() && row.operations.is_final(at) {
+            self.consumers.push(Step::AtEnd { at });
+        }
+        for message in messages {
+            let [partition, offset, value] = row.observes(row.tuple(*message), expected)?;
+            let number = row.observes(row.values.integer(offset), expected)?;
+            self.consumers.push(Step::Polled(Entry { sequence: partition.0, number, value, at }));
+        }
+        Ok(())
+    }
+
+    /// The operation that sent a message.
+    pub(super) fn sender(&self, message: &Entry) -> Option<usize> {
+        self.writers.of(message.sequence, message.value)
+    }
+
+    /// The messages of an operation.
+    pub(super) fn sent_by(&self, at: usize) -> impl Iterator<Item = &Send> {
+        self.sends[self.sends.partition_point(|send| send.at < at)..]
+            .iter()
+            .take_while(move |send| send.at == at)
     }
 
     /// A producer can get offsets although the outcome is unknown. They count only if the transaction was committed, which a
@@ -102,8 +153,7 @@ impl Trace {
         if !self.sends.iter().any(is_open) {
             return;
         }
-        let sender = |polled: Entry| self.writers.of(polled.sequence, polled.value).map(|writer| writer.at);
-        let committed: FxHashSet<usize> = self.polled().filter_map(sender).collect();
+        let committed: FxHashSet<usize> = self.polled().filter_map(|polled| self.sender(&polled)).collect();
         // The poll of a message is a better witness of its offset, because it also shows the commit.
         let place = |entry: Entry| (entry.sequence, entry.number, entry.value);
         let polled: FxHashSet<_> = self.polled().map(place).collect();
@@ -120,73 +170,7 @@ impl Trace {
             _ => None,
         })
     }
-
-    fn transaction(&mut self, operations: &Operations, at: usize) -> Result<(), CheckError> {
-        let values = operations.values();
-        let parts =
-            values.list(operations.input(at)).ok_or_else(|| malformed_input(operations, at, PARTS))?;
-        let is_ok = operations.outcome(at) == Outcome::Ok;
-        let seen = values.list(operations.output(at)).filter(|seen| seen.len() == parts.len());
-        if is_ok && seen.is_none() {
-            return Err(malformed_output(operations, at, "as many results as the transaction has parts"));
-        }
-        for (position, part) in parts.iter().enumerate() {
-            let output = seen.map_or(ValueId::ABSENT, |seen| seen[position]);
-            match values.list(*part) {
-                Some([function, message @ ..]) if values.str(*function) == Some("send") => {
-                    self.send(operations, at, Some(message), output)?;
-                }
-                Some([function]) if values.str(*function) == Some("poll") => {
-                    self.poll(operations, at, output)?
-                }
-                _ => return Err(malformed_input(operations, at, PARTS)),
-            }
-        }
-        Ok(())
-    }
-
-    fn send(
-        &mut self,
-        operations: &Operations,
-        at: usize,
-        message: Option<&[ValueId]>,
-        output: ValueId,
-    ) -> Result<(), CheckError> {
-        let Some([partition, value]) = message else { return Err(malformed_input(operations, at, MESSAGE)) };
-        let offset = operations.values().integer(output);
-        if offset.is_none() && !output.is_absent() && operations.outcome(at) == Outcome::Ok {
-            return Err(malformed_output(operations, at, "an offset, or null"));
-        }
-        if !self.writers.add(operations, partition.0, *value, at) {
-            return Err(malformed_input(operations, at, MESSAGE));
-        }
-        let steps_before = self.consumers.len();
-        self.sends.push(Send { at, partition: *partition, value: *value, offset, steps_before });
-        Ok(())
-    }
-
-    fn poll(&mut self, operations: &Operations, at: usize, output: ValueId) -> Result<(), CheckError> {
-        if operations.outcome(at) != Outcome::Ok {
-            return Ok(());
-        }
-        let values = operations.values();
-        let malformed = || malformed_output(operations, at, "a list of [partition, offset, value]");
-        let messages = values.list(output).ok_or_else(malformed)?;
-        if self.consumers.last().is_some_and(|step| step.at() == at) {
-            self.consumers.push(Step::PolledAgain { at });
-        }
-        if messages.is_empty() && operations.is_final(at) {
-            self.consumers.push(Step::AtEnd { at });
-        }
-        for message in messages {
-            let Some([partition, offset, value]) = values.list(*message) else { return Err(malformed()) };
-            let number = values.integer(*offset).ok_or_else(malformed)?;
-            self.consumers.push(Step::Polled(Entry { sequence: partition.0, number, value: *value, at }));
-        }
-        Ok(())
-    }
 }
 
-const FUNCTIONS: &str = "`send`, `poll`, `txn`, `assign`, `subscribe` and `crash`";
 const MESSAGE: &str = "a partition and a value that is unique within it";
 const PARTS: &str = r#"a list of ["send", partition, value] and ["poll"]"#;

@@ -170,13 +170,13 @@ impl Explainer<'_> {
         all.filter(|(_, element)| is_affected(element)).collect()
     }
 
-    fn anomaly(&self, kind: &str, affected: &Elements<'_>, proof: impl Fn(Text<'_>) -> Proof) -> Anomaly {
+    fn anomaly(&self, kind: &str, affected: &Elements<'_>, proof: impl Fn(Text) -> Proof) -> Anomaly {
         let named: Vec<String> =
             affected.iter().take(MAX_NAMED).map(|(name, _)| self.text.show(*name)).collect();
         let more = affected.len().saturating_sub(MAX_NAMED);
         let more = if more == 0 { String::new() } else { format!(" and {more} more") };
         let known = affected.iter().filter_map(|(_, element)| element.known.map(|(known, _)| known));
-        let proof = Proof::of(self.text, proof);
+        let proof = Proof::of(self.text, &proof);
         let key = self.text.operations.key(proof.operations[0]);
         Anomaly {
             details: vec![format!("{kind}: {}{more}", named.join(", "))],
@@ -187,7 +187,7 @@ impl Explainer<'_> {
 }
 
 /// `element 7 is lost`, or `3 elements are lost, the first of them 7`.
-fn damage(text: Text<'_>, what: &str, all: &Elements<'_>, example: ValueId, one: &str, many: &str) -> String {
+fn damage(text: Text, what: &str, all: &Elements<'_>, example: ValueId, one: &str, many: &str) -> String {
     let which = if all[0].0 == example { "the first of them" } else { "among them" };
     match all.len() {
         1 => format!("{what} {} {one}", text.show(example)),
@@ -196,7 +196,7 @@ fn damage(text: Text<'_>, what: &str, all: &Elements<'_>, example: ValueId, one:
 }
 
 /// The operation that shows that an element was in the set.
-fn was_known(text: Text<'_>, element: &str, known: Position) -> String {
+fn was_known(text: Text, element: &str, known: Position) -> String {
     let (who, end) = (text.who(known), text.ended(known));
     match text.operations.get(known).f == "add" {
         true => format!("The add of {element} by {who} was acknowledged at {end}"),
@@ -205,7 +205,7 @@ fn was_known(text: Text<'_>, element: &str, known: Position) -> String {
 }
 
 /// A read that lacks an element which was there before.
-fn missed(text: Text<'_>, element: ValueId, known: Position, read: Position) -> String {
+fn missed(text: Text, element: ValueId, known: Position, read: Position) -> String {
     let (known, who, begin) = (was_known(text, &text.show(element), known), text.who(read), text.began(read));
     let kind = if text.operations.is_final(read) { "final read" } else { "read" };
     format!("{known}, but the {kind} that {who} began at {begin} lacks it")

@@ -42,7 +42,7 @@ struct Step {
 impl Explainer<'_> {
     pub(super) fn anomaly(&self, cycle: &Cycle) -> Anomaly {
         let contradiction = self.contradiction(cycle);
-        let proof = Proof::of(self.text, |text| Explainer { text, ..*self }.proof(cycle, contradiction));
+        let proof = Proof::of(self.text, &|text| Explainer { text, ..*self }.proof(cycle, contradiction));
         let (key, _) = self.trace.keys[self.trace.writes[cycle.writes[0] as usize].key as usize];
         let anomaly = proof.of_key(key).anomaly(self.text, self.guarantee.name());
         let wrong = contradiction.map(|instance| self.text.operations.index(instance.claim.last as usize));
