@@ -20,17 +20,15 @@
 //! elements and reads, not with the size of the reads. Without a completed final read the outcome is at best
 //! `unknown`.
 
-use std::collections::BTreeMap;
+use history::{History, NameId, Operations};
 
-use history::{History, NameId, Operations, Outcome};
-use rustc_hash::FxHashMap;
+use crate::checks::row::Row;
+use crate::grouping::Keyed;
+use crate::meter::Meter;
+use crate::sorting::sort_by_key;
+use crate::{Budget, CheckError, Finding};
 
-use crate::linearizable::completion;
-use crate::linearizable::object::{malformed_output, unknown_function};
-use crate::meter::{Limit, Meter};
-use crate::{Anomaly, Budget, CheckError, Finding};
-
-use ledger::Ledger;
+use ledger::{Ledger, reads};
 
 mod explain;
 mod ledger;
@@ -49,12 +47,11 @@ pub fn set_full(history: &History, budget: &Budget) -> Result<Finding, CheckErro
     let operations = &history.operations;
     let sets = split(operations)?;
     let mut anomalies = Vec::new();
-    let positions: usize = sets.values().map(Vec::capacity).sum();
+    let positions: usize = sets.iter().map(|(_, positions)| positions.capacity()).sum();
     meter.progress().begin(NAME, sets.len(), operations.len());
     let mut stopped = meter.hold((positions * size_of::<u32>()) as u64).err();
-    let affordable = if stopped.is_none() { Some(&sets) } else { None };
-    for positions in affordable.into_iter().flat_map(Sets::values) {
-        match judge(operations, positions, &mut meter) {
+    for (_, positions) in if stopped.is_none() { &sets[..] } else { &[] } {
+        match Ledger::new(operations, positions, &mut meter).and_then(|ledger| ledger.anomalies(&mut meter)) {
             Ok(found) => {
                 meter.progress().settle(positions.len(), !found.is_empty());
                 anomalies.extend(found);
@@ -62,68 +59,41 @@ pub fn set_full(history: &History, budget: &Budget) -> Result<Finding, CheckErro
             Err(limit) => stopped = Some(limit),
         }
     }
-    let note = note(operations, &sets, stopped, budget);
+    let note = stopped.map(|limit| limit.note(budget)).or_else(|| doubt(operations, &sets));
     Ok(Finding::new(NAME, operations.len() as u64, anomalies, note).measured_by(&meter))
 }
 
-/// The operations of every set, as positions in the history.
-type Sets<'a> = BTreeMap<Option<&'a str>, Vec<u32>>;
+/// A key, and the positions of its operations.
+type Set = (NameId, Vec<u32>);
 
-fn split(operations: &Operations) -> Result<Sets<'_>, CheckError> {
-    let (names, values) = (operations.names(), operations.values());
-    let (add, read) = (names.find("add"), names.find("read"));
-    let mut sets: FxHashMap<NameId, Vec<u32>> = FxHashMap::default();
+/// The sets, sorted by name.
+fn split(operations: &Operations) -> Result<Vec<Set>, CheckError> {
+    let mut sets: Keyed<NameId, Vec<u32>> = Keyed::new();
     for at in 0..operations.len() {
-        completion(operations, at)?;
-        let function = Some(operations.function(at));
-        if function == read && operations.outcome(at) == Outcome::Ok {
-            values
-                .list(operations.output(at))
-                .ok_or_else(|| malformed_output(operations, at, "a list of elements"))?;
-        } else if function != add && function != read {
-            return Err(unknown_function(operations, at, "set", "`add` and `read`"));
+        let row = Row::read(operations, at)?;
+        match row.function {
+            "read" if row.is_ok => _ = row.observes(row.values.list(row.output), "a list of elements")?,
+            "read" | "add" => {}
+            _ => return Err(row.unknown("set", "`add` and `read`")),
         }
-        let position = u32::try_from(at).expect("invariant: fewer than 2^32 operations in a history");
-        sets.entry(operations.key(at)).or_default().push(position);
+        sets.entry(row.key).push(u32::try_from(at).expect("invariant: fewer than 2^32 operations"));
     }
-    Ok(sets.into_iter().map(|(key, positions)| (names.get(key), positions)).collect())
-}
-
-fn judge(operations: &Operations, positions: &[u32], meter: &mut Meter) -> Result<Vec<Anomaly>, Limit> {
-    let mut ledger = Ledger::new(operations, positions);
-    meter.check_time()?;
-    ledger.take_adds(meter)?;
-    ledger.take_observations(meter)?;
-    ledger.take_absences(meter)?;
-    let anomalies = explain::anomalies(operations, &ledger);
-    if !anomalies.is_empty() {
-        return Ok(anomalies);
-    }
-    let disorder = order::find(&ledger, meter)?;
-    Ok(disorder.and_then(|found| explain::disorder(operations, &ledger, found)).into_iter().collect())
+    let mut sets = Vec::from_iter(sets.into_entries());
+    sort_by_key(&mut sets, |(key, _)| operations.names().get(*key));
+    Ok(sets)
 }
 
 /// Why the outcome is not `valid` even without an anomaly.
-fn note(operations: &Operations, sets: &Sets<'_>, stopped: Option<Limit>, budget: &Budget) -> Option<String> {
-    if let Some(limit) = stopped {
-        return Some(limit.note(budget));
-    }
-    let read = operations.names().find("read");
-    let is_final_read = |position: &u32| {
-        let at = *position as usize;
-        Some(operations.function(at)) == read
-            && operations.is_final(at)
-            && operations.outcome(at) == Outcome::Ok
+fn doubt(operations: &Operations, sets: &[Set]) -> Option<String> {
+    let is_unread =
+        |(_, positions): &&Set| !reads(operations, positions).any(|read| operations.is_final(read.at));
+    let which = match (sets.len(), sets.iter().filter(is_unread).count()) {
+        (0, _) => return Some("there is no operation to judge".to_owned()),
+        (_, 0) => return None,
+        (1, _) => String::new(),
+        (all, unread) => format!(" of {unread} of {all} sets"),
     };
-    let without = sets.values().filter(|positions| !positions.iter().any(is_final_read)).count();
-    match (sets.len(), without) {
-        (0, _) => Some("there is no operation to judge".to_owned()),
-        (_, 0) => None,
-        (1, _) => Some("no final read completed, so lost elements cannot be excluded".to_owned()),
-        (all, _) => Some(format!(
-            "no final read of {without} of {all} sets completed, so lost elements cannot be excluded"
-        )),
-    }
+    Some(format!("no final read{which} completed, so lost elements cannot be excluded"))
 }
 
 #[cfg(test)]

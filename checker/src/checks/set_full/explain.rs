@@ -1,198 +1,161 @@
 //! Explains anomalies of sets: one per kind, with the operations that prove the first case, and the names of
 //! the others.
 
-use history::{Operations, Outcome, ValueId};
+use history::{Nanos, Outcome, ValueId};
 
 use super::ledger::{Element, Ledger, Position};
-use super::order::Disorder;
+use super::order;
 use crate::checks::inspection::Proof;
 use crate::linearizable::object::function;
-use crate::text::{Text, capitalized, grouped};
+use crate::meter::{Limit, Meter};
+use crate::text::{Text, capitalized, grouped, joined};
 use crate::{Affected, Anomaly};
 
 /// The maximum number of elements that are listed in one line.
 const MAX_NAMED: usize = 20;
 
-/// All anomalies of one set, the most severe first.
-pub(super) fn anomalies(operations: &Operations, ledger: &Ledger<'_>) -> Vec<Anomaly> {
-    let explainer = Explainer { text: Text::about(operations), ledger };
-    [explainer.lost(), explainer.stale(), explainer.duplicated(), explainer.unexpected()]
-        .into_iter()
-        .flatten()
-        .collect()
-}
+/// The name and the data of an element.
+type Named<'a> = (ValueId, &'a Element);
 
-/// The anomaly of a set whose single elements are all correct.
-pub(super) fn disorder(operations: &Operations, ledger: &Ledger<'_>, disorder: Disorder) -> Option<Anomaly> {
-    let explainer = Explainer { text: Text::about(operations), ledger };
-    match disorder {
-        Disorder::LongFork(sides) => explainer.long_fork(sides),
-        Disorder::CausalReverse { read, earlier, later } => explainer.causal_reverse(read, earlier, later),
+/// The proof for an element, without the sentence that says what is wrong; `None` if it has no anomaly of this kind.
+type Prove = fn(Text, ValueId, &Element) -> Option<Proof>;
+
+impl Ledger<'_> {
+    /// All anomalies, the most severe first.
+    pub(super) fn anomalies(&self, meter: &mut Meter) -> Result<Vec<Anomaly>, Limit> {
+        let affected = |is_affected: fn(&Element) -> bool| -> Vec<Named> {
+            let all = self.elements.keys.iter().copied().zip(&self.elements.values);
+            all.filter(|(_, element)| is_affected(element)).collect()
+        };
+        let kinds: [(_, _, Prove); 4] = [
+            ("lost", affected(|element| element.gone.is_some()), lost),
+            ("stale", affected(|element| element.missing.is_some() && element.gone.is_none()), stale),
+            ("duplicated", affected(|element| element.duplicated.is_some()), duplicated),
+            ("unexpected", affected(|element| element.unexpected.is_some()), unexpected),
+        ];
+        let found =
+            Vec::from_iter(kinds.iter().filter_map(|(kind, all, prove)| self.of_kind(kind, all, *prove)));
+        Ok(if found.is_empty() { Vec::from_iter(order::find(self, meter)?) } else { found })
     }
-}
 
-struct Explainer<'a> {
-    text: Text<'a>,
-    ledger: &'a Ledger<'a>,
-}
-
-/// The elements with an anomaly of one kind: their names and data.
-type Elements<'a> = Vec<(ValueId, &'a Element)>;
-
-impl Explainer<'_> {
-    fn lost(&self) -> Option<Anomaly> {
-        let lost = self.affected(|element| element.gone.is_some());
-        let (name, element) = self.example(&lost)?;
-        let ((_, gone), (_, known)) = (element.gone?, element.known?);
-        let is_written =
-            |(_, element): &(ValueId, &Element)| element.known.is_some_and(|(_, at)| self.is_add(at));
-        let what = if lost.iter().all(is_written) { "acknowledged element" } else { "element" };
-        let anomaly = self.anomaly("lost", &lost, |text| {
-            let last = match element.last_seen {
-                None => ". No read ever returned it".to_owned(),
-                Some((_, seen)) if seen == known => String::new(),
-                Some((_, seen)) => format!(
-                    ". {} was the last to read it, at {}",
-                    capitalized(&text.who(seen)),
-                    text.ended(seen)
-                ),
+    fn of_kind(&self, kind: &str, all: &[Named], prove: Prove) -> Option<Anomaly> {
+        let is_acknowledged = |by: Option<(Nanos, Position)>| {
+            by.is_some_and(|(_, at)| {
+                self.operations.outcome(at) == Outcome::Ok && function(self.operations, at) == "add"
+            })
+        };
+        // The best example of a missing element is known by its acknowledgement, or else was acknowledged after a read.
+        let doubt = |(_, element): &&Named| [element.known, element.added].map(|by| !is_acknowledged(by));
+        let (name, element) =
+            *if let "lost" | "stale" = kind { all.iter().min_by_key(doubt) } else { all.first() }?;
+        let are_acknowledged =
+            kind == "lost" && all.iter().all(|(_, element)| is_acknowledged(element.known));
+        let what = if are_acknowledged { "acknowledged element" } else { "element" };
+        let [is, was, it] = if all.len() == 1 { ["is", "was", "it"] } else { ["are", "were", "they"] };
+        let wrong = match kind {
+            "stale" => format!("{was} missing for a while"),
+            "unexpected" => format!("{was} read although {it} {was} not there"),
+            _ => format!("{is} {kind}"),
+        };
+        let which = if name == all[0].0 { "the first of them" } else { "among them" };
+        Some(self.anomaly(kind, all, &|text| {
+            let damage = match all.len() {
+                1 => format!("{what} {} {wrong}", text.show(name)),
+                number => format!("{} {what}s {wrong}, {which} {}", grouped(number as u64), text.show(name)),
             };
-            let (damage, missed) =
-                (damage(text, what, &lost, name, "is lost", "are lost"), missed(text, name, known, gone));
-            let seen = element.last_seen.map(|(_, seen)| seen);
-            let proof: Vec<Position> = [known].into_iter().chain(seen).chain([gone]).collect();
-            let proof = Proof::by(&proof, format!("{damage}. {missed}, and so do all later ones{last}"));
-            let proof = seen.into_iter().fold(proof, |proof, seen| proof.showing(text, seen, &[name], &[]));
-            proof.showing(text, gone, &[], &[name])
-        });
-        Some(anomaly)
+            let mut proof = prove(text, name, element).expect("invariant: the element has this anomaly");
+            proof.explanation = format!("{damage}. {}", capitalized(&proof.explanation));
+            proof
+        }))
     }
 
-    fn stale(&self) -> Option<Anomaly> {
-        let stale = self.affected(|element| element.missing.is_some() && element.gone.is_none());
-        let (name, element) = self.example(&stale)?;
-        let ((_, missing), (_, seen), (_, known)) = (element.missing?, element.last_seen?, element.known?);
-        let anomaly = self.anomaly("stale", &stale, |text| {
-            let damage =
-                damage(text, "element", &stale, name, "was missing for a while", "were missing for a while");
-            let missed = missed(text, name, known, missing);
-            let back = format!("{} read it at {}", capitalized(&text.who(seen)), text.ended(seen));
-            Proof::by(&[known, seen, missing], format!("{damage}. {missed}. {back}"))
-                .showing(text, missing, &[], &[name])
-                .showing(text, seen, &[name], &[])
-        });
-        Some(anomaly)
-    }
-
-    fn duplicated(&self) -> Option<Anomaly> {
-        let duplicated = self.affected(|element| element.duplicated.is_some());
-        let (name, element) = *duplicated.first()?;
-        let (read, times) = element.duplicated?;
-        let anomaly = self.anomaly("duplicated", &duplicated, |text| {
-            let damage = damage(text, "element", &duplicated, name, "is duplicated", "are duplicated");
-            let read_by = format!("{} read it {times} times in one set at", capitalized(&text.who(read)));
-            Proof::by(&[read], format!("{damage}. {read_by} {}", text.ended(read)))
-        });
-        Some(anomaly)
-    }
-
-    fn unexpected(&self) -> Option<Anomaly> {
-        let unexpected = self.affected(|element| element.unexpected.is_some());
-        let (name, element) = *unexpected.first()?;
-        let (_, seen) = element.unexpected?;
-        let add = element.added.map(|(_, add)| add).or(element.failed);
-        let anomaly = self.anomaly("unexpected", &unexpected, |text| {
-            let reason = match add {
-                None => "No operation ever added it".to_owned(),
-                Some(add) if element.added.is_some() => {
-                    format!("{} began to add it only at {}", capitalized(&text.who(add)), text.began(add))
-                }
-                Some(add) => format!("The add by {} at {} had failed", text.who(add), text.began(add)),
+    /// Two reads, each with the number of an element that the other lacks.
+    pub(super) fn long_fork(
+        &self,
+        [(one, first), (other, second)]: [(Position, usize); 2],
+    ) -> Option<Anomaly> {
+        let both @ [(first, _), (second, _)] = [first, second].map(|id| self.element(id));
+        let operations = [both[0].1.added?.1, both[1].1.added?.1, one, other];
+        Some(self.anomaly("long-fork", &both, &|text| {
+            let saw = |at, has, lacks| {
+                format!("{} saw {} but not {}", text.who(at), text.show(has), text.show(lacks))
             };
-            let [one, many] =
-                ["was read although it was not there", "were read although they were not there"];
-            let damage = damage(text, "element", &unexpected, name, one, many);
-            let read = format!("{} read it at {}", capitalized(&text.who(seen)), text.ended(seen));
-            let proof: Vec<Position> = add.into_iter().chain([seen]).collect();
-            Proof::by(&proof, format!("{damage}. {reason}. {read}"))
-        });
-        Some(anomaly)
+            let reads = format!("{}, and {}", saw(one, first, second), saw(other, second, first));
+            Proof::by(&operations, format!("two reads saw two adds in opposite orders: {reads}"))
+                .showing(text, one, &[first], &[second])
+                .showing(text, other, &[second], &[first])
+        }))
     }
 
-    fn long_fork(&self, [(one, first), (other, second)]: [(Position, usize); 2]) -> Option<Anomaly> {
-        let [first, second] = [first, second].map(|id| self.element(id));
-        let adds = [first.1.added?.1, second.1.added?.1];
-        let anomaly = self.anomaly("long-fork", &vec![first, second], |text| {
-            let saw = |read, has, lacks| {
-                format!("{} saw {} but not {}", text.who(read), text.show(has), text.show(lacks))
-            };
-            let (one_saw, other_saw) = (saw(one, first.0, second.0), saw(other, second.0, first.0));
-            let damage = "two reads saw two adds in opposite orders";
-            Proof::by(&[adds[0], adds[1], one, other], format!("{damage}: {one_saw}, and {other_saw}"))
-                .showing(text, one, &[first.0], &[second.0])
-                .showing(text, other, &[second.0], &[first.0])
-        });
-        Some(anomaly)
-    }
-
-    fn causal_reverse(&self, read: Position, earlier: usize, later: usize) -> Option<Anomaly> {
+    /// The read contains the element with the number `later`, and lacks `earlier`.
+    pub(super) fn causal_reverse(&self, read: Position, earlier: usize, later: usize) -> Option<Anomaly> {
         let [earlier, later] = [earlier, later].map(|id| self.element(id));
         let (known, add) = (earlier.1.known?.1, later.1.added?.1);
-        let anomaly = self.anomaly("causal-reverse", &vec![earlier, later], |text| {
+        Some(self.anomaly("causal-reverse", &[earlier, later], &|text| {
             let (old, new) = (text.show(earlier.0), text.show(later.0));
             let saw = format!("{} saw {new} but not the earlier {old}", text.who(read));
             let began = format!("before {} began to add {new} at {}", text.who(add), text.began(add));
             let sentence = format!("{saw}. {}, {began}", was_known(text, &old, known));
             Proof::by(&[known, add, read], sentence).showing(text, read, &[later.0], &[earlier.0])
-        });
-        Some(anomaly)
+        }))
     }
 
-    fn element(&self, id: usize) -> (ValueId, &Element) {
-        (self.ledger.names[id], &self.ledger.elements[id])
+    fn element(&self, id: usize) -> Named<'_> {
+        (self.elements.keys[id], &self.elements.values[id])
     }
 
-    /// The missing element with the most convincing proof: the first one that is known by its acknowledgement, or else
-    /// one that was acknowledged after a read.
-    fn example<'e>(&self, missing: &Elements<'e>) -> Option<(ValueId, &'e Element)> {
-        let is_acknowledged = |(_, at)| self.is_add(at) && self.text.operations.outcome(at) == Outcome::Ok;
-        let doubt =
-            |element: &Element| [element.known, element.added].map(|by| !by.is_some_and(is_acknowledged));
-        missing.iter().copied().min_by_key(|(_, element)| doubt(element))
-    }
-
-    fn is_add(&self, at: Position) -> bool {
-        function(self.text.operations, at) == "add"
-    }
-
-    fn affected(&self, is_affected: impl Fn(&Element) -> bool) -> Elements<'_> {
-        let all = self.ledger.names.iter().copied().zip(&self.ledger.elements);
-        all.filter(|(_, element)| is_affected(element)).collect()
-    }
-
-    fn anomaly(&self, kind: &str, affected: &Elements<'_>, proof: impl Fn(Text) -> Proof) -> Anomaly {
-        let named: Vec<String> =
-            affected.iter().take(MAX_NAMED).map(|(name, _)| self.text.show(*name)).collect();
+    fn anomaly(&self, kind: &str, affected: &[Named], proof: &dyn Fn(Text) -> Proof) -> Anomaly {
+        let text = Text::about(self.operations);
+        let named = joined(affected.iter().take(MAX_NAMED).map(|(name, _)| text.show(*name)), ", ");
         let more = affected.len().saturating_sub(MAX_NAMED);
         let more = if more == 0 { String::new() } else { format!(" and {more} more") };
         let known = affected.iter().filter_map(|(_, element)| element.known.map(|(known, _)| known));
-        let proof = Proof::of(self.text, &proof);
-        let key = self.text.operations.key(proof.operations[0]);
+        let proof = Proof::of(text, proof);
+        let key = self.operations.key(proof.operations[0]);
         Anomaly {
-            details: vec![format!("{kind}: {}{more}", named.join(", "))],
+            details: vec![format!("{kind}: {named}{more}")],
             affected: (affected.len() > 1).then(|| Affected::at(known.collect())),
-            ..proof.of_key(key).anomaly(self.text, kind)
+            ..proof.of_key(key).anomaly(text, kind)
         }
     }
 }
 
-/// `element 7 is lost`, or `3 elements are lost, the first of them 7`.
-fn damage(text: Text, what: &str, all: &Elements<'_>, example: ValueId, one: &str, many: &str) -> String {
-    let which = if all[0].0 == example { "the first of them" } else { "among them" };
-    match all.len() {
-        1 => format!("{what} {} {one}", text.show(example)),
-        number => format!("{} {what}s {many}, {which} {}", grouped(number as u64), text.show(example)),
+fn lost(text: Text, name: ValueId, element: &Element) -> Option<Proof> {
+    let ((_, gone), (_, known)) = (element.gone?, element.known?);
+    let mut sentence = format!("{}, and so do all later ones", missed(text, name, known, gone));
+    let Some((_, seen)) = element.last_seen else {
+        let proof = Proof::by(&[known, gone], sentence + ". No read ever returned it");
+        return Some(proof.showing(text, gone, &[], &[name]));
+    };
+    if seen != known {
+        sentence +=
+            &format!(". {} was the last to read it, at {}", capitalized(&text.who(seen)), text.ended(seen));
     }
+    let proof = Proof::by(&[known, seen, gone], sentence);
+    Some(proof.showing(text, seen, &[name], &[]).showing(text, gone, &[], &[name]))
+}
+
+fn stale(text: Text, name: ValueId, element: &Element) -> Option<Proof> {
+    let ((_, missing), (_, seen), (_, known)) = (element.missing?, element.last_seen?, element.known?);
+    let back = format!("{} read it at {}", capitalized(&text.who(seen)), text.ended(seen));
+    let proof = Proof::by(&[known, seen, missing], format!("{}. {back}", missed(text, name, known, missing)));
+    Some(proof.showing(text, missing, &[], &[name]).showing(text, seen, &[name], &[]))
+}
+
+fn duplicated(text: Text, _: ValueId, element: &Element) -> Option<Proof> {
+    let (at, times) = element.duplicated?;
+    Some(Proof::by(&[at], format!("{} read it {times} times in one set at {}", text.who(at), text.ended(at))))
+}
+
+fn unexpected(text: Text, _: ValueId, element: &Element) -> Option<Proof> {
+    let ((_, seen), added) = (element.unexpected?, element.added.map(|(_, add)| add));
+    let reason = match (added, element.failed) {
+        (Some(add), _) => format!("{} began to add it only at {}", text.who(add), text.began(add)),
+        (None, Some(add)) => format!("the add by {} at {} had failed", text.who(add), text.began(add)),
+        (None, None) => "no operation ever added it".to_owned(),
+    };
+    let sentence = format!("{reason}. {} read it at {}", capitalized(&text.who(seen)), text.ended(seen));
+    Some(Proof::by(&[added.or(element.failed).as_slice(), &[seen]].concat(), sentence))
 }
 
 /// The operation that shows that an element was in the set.

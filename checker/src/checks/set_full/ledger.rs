@@ -4,8 +4,8 @@
 //! Operations and elements are identified by the numbers of the history, without copies.
 
 use history::{Nanos, Operations, Outcome, ValueId};
-use rustc_hash::FxHashMap;
 
+use crate::grouping::Keyed;
 use crate::meter::{Limit, Meter};
 
 /// The position of an operation in the history.
@@ -33,32 +33,35 @@ pub(super) struct Element {
     seen_by: usize,
 }
 
-#[derive(Debug)]
 pub(super) struct Ledger<'a> {
-    operations: &'a Operations,
+    pub operations: &'a Operations,
     positions: &'a [u32],
-    ids: FxHashMap<ValueId, usize>,
-    /// The elements as recorded, in the order of the first occurrence.
-    pub names: Vec<ValueId>,
-    pub elements: Vec<Element>,
+    pub elements: Keyed<ValueId, Element>,
 }
 
 impl<'a> Ledger<'a> {
-    pub(super) fn new(operations: &'a Operations, positions: &'a [u32]) -> Self {
-        Self { operations, positions, ids: FxHashMap::default(), names: Vec::new(), elements: Vec::new() }
+    pub(super) fn new(
+        operations: &'a Operations,
+        positions: &'a [u32],
+        meter: &mut Meter,
+    ) -> Result<Self, Limit> {
+        let mut ledger = Self { operations, positions, elements: Keyed::new() };
+        ledger.take_adds(meter)?;
+        ledger.take_observations(meter)?;
+        ledger.take_absences(meter)?;
+        Ok(ledger)
     }
 
     /// First pass: the times at which elements were added, and acknowledged.
-    pub(super) fn take_adds(&mut self, meter: &mut Meter) -> Result<(), Limit> {
+    fn take_adds(&mut self, meter: &mut Meter) -> Result<(), Limit> {
         let operations = self.operations;
         let mut next_check = 0;
         for at in calls_of(operations, self.positions, "add") {
-            if self.elements.len() >= next_check {
-                self.check(meter)?;
-                next_check = self.elements.len() + ELEMENTS_PER_CHECK;
+            if self.elements.values.len() >= next_check {
+                self.check(0, meter)?;
+                next_check = self.elements.values.len() + ELEMENTS_PER_CHECK;
             }
-            let id = self.id(operations.input(at));
-            let element = &mut self.elements[id];
+            let element = self.elements.entry(operations.input(at));
             if operations.outcome(at) == Outcome::Fail {
                 element.failed.get_or_insert(at);
                 continue;
@@ -68,17 +71,17 @@ impl<'a> Ledger<'a> {
                 keep_earliest(&mut element.known, end, at);
             }
         }
-        self.check(meter)
+        self.check(0, meter)
     }
 
     /// Second pass: the elements that reads returned.
-    pub(super) fn take_observations(&mut self, meter: &mut Meter) -> Result<(), Limit> {
+    fn take_observations(&mut self, meter: &mut Meter) -> Result<(), Limit> {
         for read in self.reads() {
             for value in read.values {
-                let id = self.id(*value);
-                let element = &mut self.elements[id];
+                let element = self.elements.entry(*value);
                 if element.seen_by == read.at + 1 {
-                    element.count_duplicate(read.at);
+                    let (first, times) = element.duplicated.get_or_insert((read.at, 1));
+                    *times += usize::from(*first == read.at);
                     continue;
                 }
                 element.seen_by = read.at + 1;
@@ -90,20 +93,20 @@ impl<'a> Ledger<'a> {
                     element.last_seen = Some((read.end, read.at));
                 }
             }
-            self.check(meter)?;
+            self.check(0, meter)?;
         }
-        self.elements.iter_mut().for_each(|element| element.seen_by = 0);
+        self.elements.values.iter_mut().for_each(|element| element.seen_by = 0);
         Ok(())
     }
 
     /// Third pass: the elements that reads should have returned.
-    pub(super) fn take_absences(&mut self, meter: &mut Meter) -> Result<(), Limit> {
+    fn take_absences(&mut self, meter: &mut Meter) -> Result<(), Limit> {
         for read in self.reads() {
             for value in read.values {
                 let id = self.element_of(*value);
-                self.elements[id].seen_by = read.at + 1;
+                self.elements.values[id].seen_by = read.at + 1;
             }
-            for element in &mut self.elements {
+            for element in &mut self.elements.values {
                 let is_due =
                     element.added.is_some() && element.known.is_some_and(|(known, _)| known < read.call);
                 if !is_due || element.seen_by == read.at + 1 {
@@ -114,7 +117,7 @@ impl<'a> Ledger<'a> {
                     keep_earliest(&mut element.gone, read.call, read.at);
                 }
             }
-            self.check(meter)?;
+            self.check(0, meter)?;
         }
         Ok(())
     }
@@ -125,35 +128,15 @@ impl<'a> Ledger<'a> {
 
     /// The index of an element that occurred in an earlier pass.
     pub(super) fn element_of(&self, value: ValueId) -> usize {
-        self.ids[&value]
-    }
-
-    fn id(&mut self, value: ValueId) -> usize {
-        *self.ids.entry(value).or_insert_with(|| {
-            self.names.push(value);
-            self.elements.push(Element::default());
-            self.elements.len() - 1
-        })
-    }
-
-    fn check(&self, meter: &mut Meter) -> Result<(), Limit> {
-        self.check_with(0, meter)
+        self.elements.numbers[&value] as usize
     }
 
     /// Checks the limits, with additional memory beside the ledger.
-    pub(super) fn check_with(&self, more_bytes: usize, meter: &mut Meter) -> Result<(), Limit> {
+    pub(super) fn check(&self, more_bytes: usize, meter: &mut Meter) -> Result<(), Limit> {
         meter.check_time()?;
         let per_element = size_of::<Element>() + 2 * size_of::<(ValueId, usize)>();
-        let elements = self.elements.capacity().max(self.elements.len() + ELEMENTS_PER_CHECK);
+        let elements = self.elements.values.capacity().max(self.elements.values.len() + ELEMENTS_PER_CHECK);
         meter.check_memory((elements * per_element + more_bytes) as u64)
-    }
-}
-
-impl Element {
-    /// Counts another occurrence in the first read with duplicates.
-    fn count_duplicate(&mut self, read: Position) {
-        let (first, times) = self.duplicated.get_or_insert((read, 1));
-        *times += usize::from(*first == read);
     }
 }
 
@@ -165,7 +148,7 @@ pub(super) struct Read<'a> {
     pub values: &'a [ValueId],
 }
 
-fn reads<'a>(operations: &'a Operations, positions: &'a [u32]) -> impl Iterator<Item = Read<'a>> {
+pub(super) fn reads<'a>(operations: &'a Operations, positions: &'a [u32]) -> impl Iterator<Item = Read<'a>> {
     calls_of(operations, positions, "read").filter_map(|at| {
         let (end, values) = (operations.ret(at)?, operations.values().list(operations.output(at))?);
         let read = Read { at, call: operations.call(at), end, values };

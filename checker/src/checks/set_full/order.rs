@@ -14,27 +14,19 @@ use history::Nanos;
 use rustc_hash::FxHashSet;
 
 use super::ledger::{Element, Ledger, Position, Read};
+use crate::Anomaly;
 use crate::meter::{Limit, Meter};
 use crate::sorting::sort_by_key;
-
-/// An impossible order. Elements are identified by their index in the ledger.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Disorder {
-    /// Two reads, each with an element that the other lacks.
-    LongFork([(Position, usize); 2]),
-    /// The read contains `later`, and lacks `earlier`.
-    CausalReverse { read: Position, earlier: usize, later: usize },
-}
 
 /// The position of elements that no read returned.
 const NEVER: usize = usize::MAX;
 
 /// The first anomaly of a set whose single elements are all correct.
-pub(super) fn find(ledger: &Ledger<'_>, meter: &mut Meter) -> Result<Option<Disorder>, Limit> {
-    let elements = ledger.elements.len();
+pub(super) fn find(ledger: &Ledger<'_>, meter: &mut Meter) -> Result<Option<Anomaly>, Limit> {
+    let elements = ledger.elements.values.len();
     let per_element = size_of::<usize>() + 2 * size_of::<(Nanos, usize)>();
     let count = ledger.reads().count();
-    ledger.check_with(count * size_of::<Read<'_>>() + elements * per_element, meter)?;
+    ledger.check(count * size_of::<Read<'_>>() + elements * per_element, meter)?;
 
     let mut reads = Vec::with_capacity(count);
     reads.extend(ledger.reads());
@@ -60,20 +52,20 @@ pub(super) fn find(ledger: &Ledger<'_>, meter: &mut Meter) -> Result<Option<Diso
     Ok(causal_reverse(ledger, &places, &reads))
 }
 
-fn long_fork(ledger: &Ledger<'_>, one: &Read<'_>, other: &Read<'_>) -> Option<Disorder> {
+fn long_fork(ledger: &Ledger<'_>, one: &Read<'_>, other: &Read<'_>) -> Option<Anomaly> {
     let only_in = |has: &Read<'_>, lacks: &Read<'_>| {
         let lacks: FxHashSet<_> = lacks.values.iter().collect();
         let value = has.values.iter().find(|value| !lacks.contains(value))?;
         Some((has.at, ledger.element_of(*value)))
     };
-    Some(Disorder::LongFork([only_in(one, other)?, only_in(other, one)?]))
+    ledger.long_fork([only_in(one, other)?, only_in(other, one)?])
 }
 
 /// Processes elements by the invocation of their adds, and keeps the known element that was first read last.
-fn causal_reverse(ledger: &Ledger<'_>, places: &[usize], reads: &[Read<'_>]) -> Option<Disorder> {
+fn causal_reverse(ledger: &Ledger<'_>, places: &[usize], reads: &[Read<'_>]) -> Option<Anomaly> {
     let in_order = |time: fn(&Element) -> Option<(Nanos, Position)>| {
-        let mut times: Vec<(Nanos, usize)> = Vec::with_capacity(ledger.elements.len());
-        let elements = ledger.elements.iter().enumerate();
+        let mut times: Vec<(Nanos, usize)> = Vec::with_capacity(ledger.elements.values.len());
+        let elements = ledger.elements.values.iter().enumerate();
         times.extend(elements.filter_map(|(at, element)| Some((time(element)?.0, at))));
         times.sort_unstable();
         times
@@ -85,7 +77,7 @@ fn causal_reverse(ledger: &Ledger<'_>, places: &[usize], reads: &[Read<'_>]) -> 
             latest = latest.filter(|latest| places[*latest] >= places[element]).or(Some(element));
         }
         if let Some(earlier) = latest.filter(|earlier| places[*earlier] > places[later]) {
-            return Some(Disorder::CausalReverse { read: reads[places[later]].at, earlier, later });
+            return ledger.causal_reverse(reads[places[later]].at, earlier, later);
         }
     }
     None
