@@ -28,21 +28,19 @@
 //!
 //! The check needs no clocks of the nodes, because terms provide the necessary order.
 
-mod evidence;
 mod node_state;
 mod replay;
-mod situations;
 
+use std::collections::BTreeMap;
 use std::io::{self, BufRead};
+use std::mem::take;
 
+use self::node_state::{Evidence, Log};
 use history::NodeId;
 use serde::Deserialize;
 
-use self::evidence::Evidence;
 use self::replay::Judge;
 use crate::Finding;
-
-pub use self::situations::{SITUATIONS, situations};
 
 /// The name of the check.
 pub const NAME: &str = "raft-trace";
@@ -148,13 +146,6 @@ enum Line {
     Evidence(Evidence),
 }
 
-impl Line {
-    fn parse(line: &[u8]) -> Option<Self> {
-        let event = serde_json::from_slice(line).map(Self::Event);
-        event.or_else(|_| serde_json::from_slice(line).map(Self::Evidence)).ok()
-    }
-}
-
 /// Statistics of one pass over a trace.
 #[derive(Default)]
 struct Lines {
@@ -166,7 +157,7 @@ struct Lines {
 impl Trace {
     /// Passes on the events with their line numbers. An incomplete line is the last one of a killed process;
     /// the next process starts a new line.
-    fn read(&self, mut visit: impl FnMut(u64, Line)) -> io::Result<Lines> {
+    fn read(&self, visit: &mut dyn FnMut(u64, Line)) -> io::Result<Lines> {
         let mut lines = Lines::default();
         let mut torn = None;
         for (number, line) in (1..).zip((self.open)()?.split(b'\n')) {
@@ -174,7 +165,8 @@ impl Trace {
             if line.is_empty() {
                 continue;
             }
-            let line = Line::parse(&line);
+            let event = serde_json::from_slice(&line).map(Line::Event);
+            let line = event.or_else(|_| serde_json::from_slice(&line).map(Line::Evidence)).ok();
             if !matches!(line, Some(Line::Event(TraceEvent::Begin { .. }))) {
                 lines.unreadable = lines.unreadable.or(torn);
             }
@@ -195,12 +187,9 @@ impl Trace {
 /// When a trace cannot be read.
 pub fn raft_trace(traces: &[Trace], damaged: bool) -> io::Result<Finding> {
     let (anomalies, read) = Judge::of(traces, damaged)?;
-    let unreadable = traces
-        .iter()
-        .zip(&read)
-        .find_map(|(trace, lines)| lines.unreadable.map(|line| format!("{}:{line}", file(&trace.node.0))));
     let examined = read.iter().map(|lines| lines.events).sum();
-    let doubt = unreadable.map(|place| format!("{place} cannot be read"));
+    let unreadable = traces.iter().zip(&read).find_map(|(trace, lines)| Some((trace, lines.unreadable?)));
+    let doubt = unreadable.map(|(trace, line)| format!("{}:{line} cannot be read", file(&trace.node.0)));
     let mut finding = Finding::new(NAME, examined, anomalies, doubt);
     let remark = damaged.then(|| "data was damaged on purpose, so lost promises were not checked".to_owned());
     finding.result.note = finding.result.note.or(remark);
@@ -209,6 +198,56 @@ pub fn raft_trace(traces: &[Trace], damaged: bool) -> io::Result<Finding> {
 
 fn file(node: &str) -> String {
     format!("nodes/{node}/trace.jsonl")
+}
+
+/// What [`situations`] counts.
+pub const SITUATIONS: [&str; 6] = [
+    "elections",
+    "elections with uncommitted entries",
+    "restarts with data",
+    "votes after a restart",
+    "replaced entries",
+    "received snapshots",
+];
+
+/// How often each situation occurred in which mistakes of a Raft server matter, over all nodes. A run that never reached one
+/// cannot show them.
+///
+/// # Errors
+/// When a trace cannot be read.
+pub fn situations(traces: &[Trace]) -> io::Result<BTreeMap<&'static str, u64>> {
+    let mut counts = [0; SITUATIONS.len()];
+    let [elections, with_uncommitted, restarts, votes_after_restart, replaced, snapshots] = &mut counts;
+    for trace in traces {
+        // A process may vote again if it started with data and has not voted yet.
+        let (mut log, mut commit, mut may_vote_again) = (Log::default(), 0, false);
+        trace.read(&mut |_, line| {
+            let Line::Event(event) = line else { return };
+            log.follow(&event);
+            match event {
+                TraceEvent::Begin { term, base, .. } => {
+                    (commit, may_vote_again) = (base.0, term > 0);
+                    *restarts += u64::from(may_vote_again);
+                }
+                TraceEvent::Granted { .. } => *votes_after_restart += u64::from(take(&mut may_vote_again)),
+                TraceEvent::Write { base, from, .. } => {
+                    *replaced += u64::from(from.is_some());
+                    *snapshots += u64::from(base.is_some());
+                }
+                TraceEvent::Lead { term } => {
+                    // Its own entries may precede the event.
+                    let own = log.entries.iter().rev().take_while(|(of, _)| *of == term).count();
+                    *elections += 1;
+                    *with_uncommitted += u64::from(log.last() - own as u64 > commit);
+                }
+                TraceEvent::Commit { index, .. } => commit = index,
+                _ => {}
+            }
+        })?;
+    }
+    let mut named = BTreeMap::new();
+    named.extend(SITUATIONS.into_iter().zip(counts));
+    Ok(named)
 }
 
 #[cfg(test)]

@@ -5,9 +5,8 @@ use std::io;
 
 use rustc_hash::FxHashMap;
 
-use super::evidence::Evidence;
 use super::node_state::{Content, Log, NodeState};
-use super::{Line, Lines, Position, Trace, TraceEntry, TraceEvent, file};
+use super::{Line, Lines, Position, Trace, TraceEntry, TraceEvent};
 use crate::Anomaly;
 
 /// The maximum number of anomalies per kind.
@@ -29,24 +28,11 @@ pub(super) struct Judge {
     entries: FxHashMap<(u64, u64), (u64, u64)>,
     committed: BTreeMap<u64, Committed>,
     applied: BTreeMap<u64, (String, String)>,
-    withdrawn: Vec<ForgottenVote>,
-    /// By term: the entries of earlier terms that followers acknowledged to its leader.
-    matched: BTreeMap<u64, Vec<Matched>>,
+    /// The terms within which a node forgot that it voted for itself, with that node.
+    withdrawn: Vec<(u64, String, Anomaly)>,
+    /// By term: the entries of earlier terms that followers acknowledged to its leader, with their indices.
+    matched: FxHashMap<u64, Vec<(u64, Content, Anomaly)>>,
     anomalies: Vec<Anomaly>,
-}
-
-/// Within a term a node forgot that it voted for itself.
-struct ForgottenVote {
-    term: u64,
-    node: String,
-    anomaly: Anomaly,
-}
-
-/// An entry that a follower acknowledged.
-struct Matched {
-    index: u64,
-    content: Content,
-    anomaly: Anomaly,
 }
 
 impl Judge {
@@ -55,20 +41,38 @@ impl Judge {
         let mut judge = Self { damaged, ..Self::default() };
         let mut read = Vec::new();
         for trace in traces {
-            let mut node = NodeState { name: trace.node.to_string(), ..NodeState::default() };
-            read.push(trace.read(|number, line| {
+            let mut node = NodeState::of(trace);
+            read.push(trace.read(&mut |number, line| {
                 node.line = number;
                 match line {
                     Line::Event(event) => judge.take(&mut node, &event),
-                    Line::Evidence(evidence) => judge.weigh(&mut node, evidence),
+                    Line::Evidence(evidence) => {
+                        if let (kind, Some(what)) = node.weigh(evidence) {
+                            judge.report_event(&node, kind, &what);
+                        }
+                    }
                 }
             })?);
         }
         // All commits must be known before the leaders can be checked.
         for trace in traces {
-            judge.leaders_are_complete(trace)?;
+            let mut node = NodeState::of(trace);
+            trace.read(&mut |number, line| {
+                let Line::Event(event) = line else { return };
+                node.line = number;
+                node.log.follow(&event);
+                if let TraceEvent::Lead { term } = event {
+                    judge.check_leader(&node, term);
+                }
+            })?;
         }
-        judge.withdrawn_votes_did_not_count();
+        // A candidate that learns of another leader may forget its own vote: it did not elect a leader, and a second
+        // leader would need another node that voted for both.
+        for (term, node, anomaly) in std::mem::take(&mut judge.withdrawn) {
+            if judge.leaders.get(&term).is_none_or(|leader| *leader == node) {
+                judge.report(anomaly);
+            }
+        }
         Ok((judge.anomalies, read))
     }
 
@@ -89,46 +93,44 @@ impl Judge {
                 node.begin(*term, vote.clone(), stored);
             }
             TraceEvent::Vote { term, vote } => self.vote(node, *term, vote.as_deref()),
-            TraceEvent::Write { io, base, from, entries } => self.write(node, *io, *base, *from, entries),
+            TraceEvent::Write { io, base, from, entries } => {
+                let mut log = self.cut(node, *base, *from);
+                self.append(node, &mut log, entries);
+                node.writes.push_back((*io, log.last(), node.term));
+                node.log = log;
+            }
             TraceEvent::Durable { io } => node.durable(*io),
-            TraceEvent::Granted { term, to } => self.granted(node, *term, to),
+            TraceEvent::Granted { term, to } => {
+                let first = node.granted.entry(*term).or_insert_with(|| to.clone());
+                // A node without its data does not know its votes.
+                if first != to && !self.damaged {
+                    let what = format!("gave its vote in term {term} to {first} and to {to}");
+                    self.report_event(node, "second-vote", &what);
+                }
+            }
             TraceEvent::Acknowledged { term, index, .. } => self.acknowledged(node, *term, *index),
-            TraceEvent::Lead { term } => self.lead(node, *term),
+            TraceEvent::Lead { term } => {
+                node.leads = Some(*term);
+                let leader = self.leaders.entry(*term).or_insert_with(|| node.name.clone());
+                if *leader != node.name {
+                    let what = format!("was elected in term {term}, as {leader} was");
+                    self.report_event(node, "two-leaders", &what);
+                }
+            }
             TraceEvent::Commit { term, index } => self.commit(node, *term, *index),
             TraceEvent::Applied { index, digest } => self.applied(node, *index, digest),
         }
     }
 
-    fn weigh(&mut self, node: &mut NodeState, evidence: Evidence) {
-        let (kind, wrong) = match evidence {
-            Evidence::Members(members) => ("members-unsafe", node.change(members)),
-            Evidence::Elected { term, votes } => ("elected-early", node.is_unelected(term, &votes)),
-            Evidence::Read { term, index, round, answered } => {
-                ("read-early", node.is_unconfirmed(term, index, round, &answered))
-            }
-            Evidence::Counted { term, index, stored } => {
-                ("committed-early", node.is_early(term, index, &stored))
-            }
-        };
-        if let Some(what) = wrong {
-            self.report_event(node, kind, &what);
-        }
-    }
-
     fn vote(&mut self, node: &mut NodeState, term: u64, vote: Option<&str>) {
-        let before = node.vote.as_deref();
         if term < node.term {
-            let what = format!("returned from term {} to {term}", node.term);
-            self.report_event(node, "term-regressed", &what);
-        } else if term == node.term && before.is_some() && before != vote {
-            let name = node.name.clone();
-            let to = vote.unwrap_or("no node");
-            let what = format!("voted for {} in term {term}, then for {to}", before.unwrap_or_default());
-            let anomaly = anomaly(node, "second-vote", &what);
+            self.report_event(node, "term-regressed", &format!("returned from term {} to {term}", node.term));
+        } else if let Some(before) = node.vote.as_deref().filter(|to| term == node.term && Some(*to) != vote)
+        {
+            let what = format!("voted for {before} in term {term}, then for {}", vote.unwrap_or("no node"));
+            let anomaly = node.anomaly("second-vote", &what);
             match vote {
-                None if before == Some(&name) => {
-                    self.withdrawn.push(ForgottenVote { term, node: name, anomaly })
-                }
+                None if before == node.name => self.withdrawn.push((term, node.name.clone(), anomaly)),
                 _ => self.report(anomaly),
             }
         }
@@ -136,25 +138,6 @@ impl Judge {
             node.leads = None;
         }
         (node.term, node.vote) = (term, vote.map(str::to_owned));
-    }
-
-    fn granted(&mut self, node: &mut NodeState, term: u64, to: &str) {
-        let first = node.granted.entry(term).or_insert_with(|| to.to_owned()).clone();
-        // A node without its data does not know its votes.
-        if first != to && !self.damaged {
-            let what = format!("gave its vote in term {term} to {first} and to {to}");
-            self.report_event(node, "second-vote", &what);
-        }
-    }
-
-    /// A candidate that learns of another leader may forget its own vote: it did not elect a leader, and a
-    /// second leader would need another node that voted for both.
-    fn withdrawn_votes_did_not_count(&mut self) {
-        for ForgottenVote { term, node, anomaly } in std::mem::take(&mut self.withdrawn) {
-            if self.leaders.get(&term).is_none_or(|leader| *leader == node) {
-                self.report(anomaly);
-            }
-        }
     }
 
     fn acknowledged(&mut self, node: &mut NodeState, term: u64, index: u64) {
@@ -168,24 +151,16 @@ impl Judge {
         }
         // The leader has written those of its own term itself.
         if let Some(content) = node.log.get(index).filter(|(of, _)| *of < term) {
-            let what = format!(
-                "acknowledged entry {index} of term {} to the leader of term {term}, which does not have it",
-                content.0
-            );
-            let anomaly = anomaly(node, "acknowledged-another", &what);
-            self.matched.entry(term).or_default().push(Matched { index, content, anomaly });
+            let entry = format!("entry {index} of term {}", content.0);
+            let what = format!("acknowledged {entry} to the leader of term {term}, which does not have it");
+            let anomaly = node.anomaly("acknowledged-another", &what);
+            self.matched.entry(term).or_default().push((index, content, anomaly));
         }
         node.held = node.held.max(index.min(node.log.last()));
     }
 
-    fn write(
-        &mut self,
-        node: &mut NodeState,
-        io: u64,
-        base: Option<Position>,
-        from: Option<u64>,
-        entries: &[TraceEntry],
-    ) {
+    /// Takes the log of a node, and replaces it by a snapshot or truncates it.
+    fn cut(&mut self, node: &mut NodeState, base: Option<Position>, from: Option<u64>) -> Log {
         let mut log = std::mem::take(&mut node.log);
         if let Some(base) = base {
             log = Log { base, entries: Vec::new() };
@@ -196,21 +171,18 @@ impl Judge {
         }
         if let Some(from) = from {
             if from <= node.commit {
-                let what = format!(
-                    "truncated its log at {from}, although it knew that {} is committed",
-                    node.commit
-                );
+                let commit = node.commit;
+                let what =
+                    format!("truncated its log at {from}, although it knew that {commit} is committed");
                 self.report_event(node, "committed-truncated", &what);
             } else if node.leads == Some(node.term) {
                 let what = format!("truncated its log at {from} while it led term {}", node.term);
                 self.report_event(node, "leader-truncates", &what);
             }
             log.truncate(from);
-            node.forget_after(from - 1);
+            node.forget_after(from.saturating_sub(1));
         }
-        self.append(node, &mut log, entries);
-        node.writes.push_back((io, log.last(), node.term));
-        node.log = log;
+        log
     }
 
     /// Log matching.
@@ -224,45 +196,31 @@ impl Judge {
             let before = log.term(index - 1).unwrap_or_default();
             let known = *self.entries.entry((index, term)).or_insert((digest, before));
             if known != (digest, before) {
-                let what = format!(
-                    "has an entry {index} of term {term} with digest {digest} after one of term {before}; elsewhere it has digest {} after one of term {}",
-                    known.0, known.1
-                );
+                let [here, there] = [(digest, before), known]
+                    .map(|(digest, before)| format!("digest {digest} after one of term {before}"));
+                let what =
+                    format!("has an entry {index} of term {term} with {here}; elsewhere it has {there}");
                 self.report_event(node, "log-mismatch", &what);
             }
             log.entries.push((term, digest));
         }
     }
 
-    /// Election safety.
-    fn lead(&mut self, node: &mut NodeState, term: u64) {
-        node.leads = Some(term);
-        let name = node.name.clone();
-        let leader = self.leaders.entry(term).or_insert_with(|| name.clone()).clone();
-        if leader != name {
-            self.report_event(node, "two-leaders", &format!("was elected in term {term}, as {leader} was"));
-        }
-    }
-
     fn commit(&mut self, node: &mut NodeState, term: u64, index: u64) {
-        if index > node.log.last() || index < node.commit {
-            let what = format!(
-                "moved its commit index from {} to {index} with a log up to {}",
-                node.commit,
-                node.log.last()
-            );
-            self.report_event(node, "out-of-order", &what);
-            return;
+        let (before, last) = (node.commit, node.log.last());
+        if index > last || index < before {
+            let what = format!("moved its commit index from {before} to {index} with a log up to {last}");
+            return self.report_event(node, "out-of-order", &what);
         }
         for index in node.commit + 1..=index {
             let Some(content) = node.log.get(index) else { continue };
             let known = self.committed.entry(index).or_insert(Committed { content, term });
             known.term = known.term.min(term);
             if known.content != content {
-                let what = format!(
-                    "committed an entry {index} of term {} (digest {}); elsewhere it is of term {} (digest {})",
-                    content.0, content.1, known.content.0, known.content.1
-                );
+                let [here, there] =
+                    [content, known.content].map(|(of, digest)| format!("{of} (digest {digest})"));
+                let what =
+                    format!("committed an entry {index} of term {here}; elsewhere it is of term {there}");
                 self.report_event(node, "commit-differs", &what);
                 break;
             }
@@ -277,53 +235,32 @@ impl Judge {
             self.report_event(node, "out-of-order", &what);
         }
         node.applied = index;
-        let name = node.name.clone();
-        let (who, known) = self.applied.entry(index).or_insert_with(|| (name, digest.to_owned())).clone();
+        let (who, known) = self.applied.entry(index).or_insert_with(|| (node.name.clone(), digest.into()));
         if known != digest {
             let what = format!("has digest {digest} after entry {index}, where that of {who} was {known}");
             self.report_event(node, "applied-differs", &what);
         }
     }
 
-    fn leaders_are_complete(&mut self, trace: &Trace) -> io::Result<()> {
-        let mut node = NodeState { name: trace.node.to_string(), ..NodeState::default() };
-        trace.read(|number, line| {
-            node.line = number;
-            let Line::Event(event) = line else { return };
-            node.log.follow(&event);
-            if let TraceEvent::Lead { term } = event {
-                self.is_complete(&node, term);
-                self.followers_match(&node, term);
-            }
-        })?;
-        Ok(())
-    }
-
-    fn is_complete(&mut self, node: &NodeState, term: u64) {
-        let due = self.committed.range(node.log.base.0 + 1..);
-        let missing = due
-            .filter(|(_, committed)| committed.term < term)
-            .find(|(index, committed)| node.log.get(**index) != Some(committed.content));
-        if let Some((index, committed)) = missing {
-            let what = format!(
-                "was elected in term {term} without entry {index} of term {}, which was committed in term {} at the latest",
-                committed.content.0, committed.term
-            );
+    /// Checks that the leader of `term` has what was committed before, and what its followers acknowledged.
+    fn check_leader(&mut self, node: &NodeState, term: u64) {
+        let lacks = |index: u64, content| index > node.log.base.0 && node.log.get(index) != Some(content);
+        let mut due = self.committed.range(node.log.base.0 + 1..).filter(|(_, known)| known.term < term);
+        if let Some((index, known)) = due.find(|(index, known)| lacks(**index, known.content)) {
+            let elected =
+                format!("was elected in term {term} without entry {index} of term {}", known.content.0);
+            let what = format!("{elected}, which was committed in term {} at the latest", known.term);
             self.report_event(node, "leader-incomplete", &what);
         }
-    }
-
-    /// Whether this leader of `term` has what its followers acknowledged.
-    fn followers_match(&mut self, leader: &NodeState, term: u64) {
-        for Matched { index, content, anomaly } in self.matched.remove(&term).unwrap_or_default() {
-            if index > leader.log.base.0 && leader.log.get(index) != Some(content) {
+        for (index, content, anomaly) in self.matched.remove(&term).unwrap_or_default() {
+            if lacks(index, content) {
                 self.report(anomaly);
             }
         }
     }
 
     fn report_event(&mut self, node: &NodeState, kind: &str, what: &str) {
-        self.report(anomaly(node, kind, what));
+        self.report(node.anomaly(kind, what));
     }
 
     fn report(&mut self, anomaly: Anomaly) {
@@ -331,10 +268,4 @@ impl Judge {
             self.anomalies.push(anomaly);
         }
     }
-}
-
-fn anomaly(node: &NodeState, kind: &str, what: &str) -> Anomaly {
-    let NodeState { name, line, .. } = node;
-    let sentence = format!("node {name} {what}, according to its trace ({}:{line}).", file(name));
-    Anomaly::new(kind, None, &sentence, Vec::new())
 }
