@@ -34,22 +34,21 @@
 //! Compactions are not checked. If the first answers show that the store was not empty at the beginning, the outcome
 //! is never `valid`, because revisions may also be missing.
 
-use history::History;
+use history::{History, Nanos};
 
 use crate::checks::inspection::{Doubt, Inspection, Proof, inspect};
-use crate::meter::{Limit, Poller};
+use crate::meter::{Limit, Meter};
 use crate::monotonicity::{Numbered, nonmonotonic_pairs};
 use crate::text::Text;
 use crate::verdict::NOT_CHECKED;
 use crate::{Budget, CheckError, Finding};
 
-use request::{Request, Revision};
-use search::{Outcome, Search, Start};
+use request::{Answer, Lease, Request, Revision};
+use search::{DeadEnd, Outcome, Search, Start};
 use store::{Mismatch, Problem};
 use timeline::Timeline;
 
 mod explain;
-mod facts;
 mod request;
 mod search;
 mod store;
@@ -81,14 +80,12 @@ pub fn etcd(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
 
 fn judge(requests: Vec<Request<'_>>, inspection: &mut Inspection) -> Doubt {
     inspection.room_for::<Item>(requests.iter().map(Request::size).sum())?;
-    let state_before = |request: &Request<'_>| {
-        let answer = request.answer.as_ref()?;
-        Some(answer.revision - Revision::from(answer.is_change(&request.action) == Some(true)))
-    };
-    let Some(oldest) = requests.iter().filter_map(state_before).min() else {
+    let Some(oldest) = requests.iter().flat_map(|request| &request.answer).map(Answer::revision_before).min()
+    else {
         return Ok(Some("no operation completed".to_owned()));
     };
-    if !is_in_order(&requests, inspection) {
+    check_revisions(&requests, inspection);
+    if inspection.has_reported("old-revision") || inspection.has_reported("duplicate-revision") {
         return Ok(None);
     }
     let mut timeline = Timeline::new(requests, inspection.text.operations);
@@ -98,14 +95,10 @@ fn judge(requests: Vec<Request<'_>>, inspection: &mut Inspection) -> Doubt {
     if !timeline.conflicts.is_empty() {
         return Ok(None);
     }
-    let meter = inspection.meter.clone();
-    let mut poller = Poller::new(&meter);
     if oldest <= 1 {
-        report_contradictions(&timeline, Start::Empty, inspection, &mut poller)?;
-        return Ok(None);
+        return report_contradictions(&timeline, Start::Empty, inspection).map(|()| None);
     }
-    let from_empty = Search::new(&timeline, Start::Empty);
-    if let Outcome::Explained = from_empty.run(timeline.newest(), PATIENCE, &mut poller)? {
+    if Search::new(&timeline, Start::Empty).run(timeline.newest(), PATIENCE, &inspection.meter)?.is_none() {
         return Ok(None);
     }
     let cause = format!(
@@ -114,30 +107,27 @@ fn judge(requests: Vec<Request<'_>>, inspection: &mut Inspection) -> Doubt {
     );
     let gaps = usize::try_from(timeline.newest() - oldest).unwrap_or(usize::MAX);
     if gaps.saturating_sub(timeline.requests.len()) < MAX_GAPS {
-        timeline.add_unrecorded_leases();
-        report_contradictions(&timeline, Start::Any(oldest), inspection, &mut poller)?;
+        // Leases from before the history may expire.
+        timeline.expiries.insert(0, (Nanos(0), Lease::Unknown));
+        report_contradictions(&timeline, Start::Any(oldest), inspection)?;
     }
     Ok(Some(cause))
 }
 
 /// Checks that revisions increase with time, and that no two requests created the same one.
-fn is_in_order(requests: &[Request<'_>], inspection: &mut Inspection) -> bool {
+fn check_revisions(requests: &[Request<'_>], inspection: &mut Inspection) {
     // A request that changed nothing comes after the one that created its revision.
     let numbered = requests.iter().filter_map(|request| {
         let answer = request.answer.as_ref()?;
-        let is_change = answer.is_change(&request.action) == Some(true);
-        let number = 2 * answer.revision + i64::from(!is_change);
+        let number = 2 * answer.revision + i64::from(!answer.is_change());
         Some(Numbered::new(inspection.text.operations, request.at, number))
     });
     let mut numbered: Vec<Numbered> = numbered.collect();
-    let mut is_consistent = true;
     nonmonotonic_pairs(&mut numbered, |earlier, later| {
-        is_consistent = false;
         inspection.report("old-revision", later.at, |text| old_revision(text, earlier, later));
     });
     let changes: Vec<Numbered> = numbered.into_iter().filter(|one| one.number % 2 == 0).collect();
     for pair in changes.windows(2).filter(|pair| pair[0].number == pair[1].number) {
-        is_consistent = false;
         let (first, second) =
             if pair[1].end < pair[0].begin { (pair[1], pair[0]) } else { (pair[0], pair[1]) };
         if first.end < second.begin {
@@ -145,21 +135,18 @@ fn is_in_order(requests: &[Request<'_>], inspection: &mut Inspection) -> bool {
             continue;
         }
         inspection.report("duplicate-revision", second.at, |text| {
-            let (one, other, revision) = (text.who(first.at), text.who(second.at), revision_of(first));
-            let sentence = format!("two changes got revision {revision}: by {one}, and by {other}");
-            Proof::by(&[first.at, second.at], sentence)
+            let both = [first.at, second.at].map(|at| (at, format!("by {}", text.who(at))));
+            Proof::by_both(&format!("two changes got revision {}", revision_of(first)), both)
         });
     }
     // The changes are sorted by descending revision. That of an empty store is 1.
     if let Some(first) = changes.last().filter(|first| revision_of(**first) == 1) {
-        is_consistent = false;
         inspection.report("old-revision", first.at, |text| {
             let who = text.who(first.at);
             let sentence = format!("a change by {who} got revision 1, which is that of an empty store");
             Proof::by(&[first.at], sentence)
         });
     }
-    is_consistent
 }
 
 fn revision_of(numbered: Numbered) -> Revision {
@@ -180,65 +167,51 @@ fn old_revision(text: Text, earlier: Numbered, later: Numbered) -> Proof {
 
 /// Reports answers that contradict the others.
 fn report_contradictions(
-    timeline: &Timeline<'_>,
+    timeline: &Timeline,
     start: Start,
     inspection: &mut Inspection,
-    poller: &mut Poller<'_>,
 ) -> Result<(), Limit> {
-    let mut found = contradiction(timeline, start, true, poller)?;
-    if let Some((reached, Mismatch { problem: Problem::Unmade, .. })) = found {
+    let mut found = contradiction(timeline, start, &inspection.meter)?;
+    if let Some(DeadEnd { reached, mismatch: first @ Mismatch { problem: Problem::Unmade, .. }, .. }) =
+        &mut found
+    {
         // A later answer may show that the request that created this revision had no effect.
-        let outcome =
-            Search::new(timeline, start).ignoring_later_answers().run(timeline.newest(), PATIENCE, poller)?;
-        if let Outcome::Impossible(_, mismatch) | Outcome::Undecided(_, mismatch) = outcome
+        let search = Search::new(timeline, start).ignoring_later_answers();
+        if let Some(DeadEnd { mismatch, .. }) = search.run(timeline.newest(), PATIENCE, &inspection.meter)?
             && let Problem::Returned(read) = mismatch.problem
         {
-            found = Some((reached, Mismatch { problem: Problem::Unchanged(read, reached), ..mismatch }));
+            *first = Mismatch { problem: Problem::Unchanged(read, *reached), ..mismatch };
         }
     }
-    while let Some((reached, mismatch)) = found {
+    while let Some(DeadEnd { reached, mismatch, .. }) = found {
         let (kind, _) = explain::mismatch(inspection.text, timeline, &mismatch);
         inspection.report(kind, mismatch.at, |text| explain::mismatch(text, timeline, &mismatch).1);
         if reached >= timeline.newest() {
             break;
         }
-        found = contradiction(timeline, Start::After(reached), false, poller)?;
+        found = contradiction(timeline, Start::After(reached), &inspection.meter)?;
     }
     Ok(())
 }
 
-/// Finds an answer that contradicts the others, and the revision at which it does. Without `is_thorough` a contradiction that is
-/// hard to prove is left out.
-fn contradiction<'a>(
-    timeline: &Timeline<'a>,
-    start: Start,
-    is_thorough: bool,
-    poller: &mut Poller<'_>,
-) -> Result<Option<(Revision, Mismatch<'a>)>, Limit> {
+/// Finds an answer that contradicts the others. After the first one, a contradiction that is hard to prove is left out.
+fn contradiction<'a>(timeline: &Timeline<'a>, start: Start, meter: &Meter) -> Outcome<'a> {
     let mut patience = PATIENCE;
-    loop {
-        let outcome = Search::new(timeline, start).run(timeline.newest(), patience, poller)?;
-        let (reached, mismatch, is_proven) = match outcome {
-            Outcome::Explained => return Ok(None),
-            Outcome::Impossible(reached, mismatch) => (reached, mismatch, true),
-            Outcome::Undecided(reached, mismatch) => (reached, mismatch, false),
-        };
+    while let Some(end) = Search::new(timeline, start).run(timeline.newest(), patience, meter)? {
         // The shortest window that is impossible gives the simplest proof.
         let lengths = std::iter::successors(Some(0), |length| Some((2 * length).max(1)));
-        for length in lengths.take_while(|length| reached - length > start.revision()) {
-            let window = Search::new(timeline, Start::Any(reached - length));
-            if let Outcome::Impossible(reached, mismatch) = window.run(reached, patience, poller)? {
-                return Ok(Some((reached, mismatch)));
+        for from in lengths.map(|length| end.reached - length).take_while(|from| *from > start.revision()) {
+            let in_window = Search::new(timeline, Start::Any(from)).run(end.reached, patience, meter)?;
+            if in_window.is_some_and(|end| end.is_proven) {
+                return Ok(in_window);
             }
         }
-        if is_proven {
-            return Ok(Some((reached, mismatch)));
-        }
-        if !is_thorough {
-            return Ok(None);
+        if end.is_proven || matches!(start, Start::After(_)) {
+            return Ok(end.is_proven.then_some(end));
         }
         patience *= MORE_PATIENCE;
     }
+    Ok(None)
 }
 
 #[cfg(test)]

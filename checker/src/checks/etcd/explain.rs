@@ -3,19 +3,14 @@
 use history::ValueId;
 use serde_json::json;
 
-use super::facts::Conflict;
-use super::request::{Condition, Expected, Found, Revision};
+use super::request::{Condition, Expected, Found};
 use super::store::{Mismatch, Problem};
-use super::timeline::Timeline;
+use super::timeline::{Conflict, Timeline};
 use crate::checks::inspection::Proof;
 use crate::text::{Text, count, shorten};
 
 /// The kind of anomaly, and its proof.
-pub(super) fn mismatch(
-    text: Text,
-    timeline: &Timeline<'_>,
-    mismatch: &Mismatch<'_>,
-) -> (&'static str, Proof) {
+pub(super) fn mismatch(text: Text, timeline: &Timeline, mismatch: &Mismatch) -> (&'static str, Proof) {
     let Mismatch { at, revision, problem } = *mismatch;
     let (who, place) = (text.who(at), format!("at revision {revision}, {}", text.ended(at)));
     let last = |key: &str| timeline.last_change(key, revision);
@@ -40,7 +35,7 @@ pub(super) fn mismatch(
             let answered = format!("was answered that this deleted {}", count(deleted as usize, "key"));
             ("wrong-delete", format!("{who} deleted {} {place}, and {answered}", named(key)), key)
         }
-        other => return of_store(text, timeline, at, revision, other),
+        _ => return of_store(text, timeline, mismatch),
     };
     let read = if let Problem::Returned(found) = problem { found.modified } else { 0 };
     let (contrary, other) = match last(key) {
@@ -69,7 +64,7 @@ pub(super) fn mismatch(
 }
 
 /// The proof that a read contradicts a put, or another read of it.
-pub(super) fn conflict(text: Text, timeline: &Timeline<'_>, conflict: &Conflict<'_>) -> Proof {
+pub(super) fn conflict(text: Text, timeline: &Timeline, conflict: &Conflict) -> Proof {
     let Conflict { at, read, other_at, other } = conflict;
     let put =
         timeline.last_change(read.key, read.modified).map(|(.., request)| timeline.requests[request].at);
@@ -84,14 +79,11 @@ pub(super) fn conflict(text: Text, timeline: &Timeline<'_>, conflict: &Conflict<
 }
 
 /// Anomalies that do not concern a single key.
-fn of_store(
-    text: Text,
-    timeline: &Timeline<'_>,
-    at: usize,
-    revision: Revision,
-    problem: Problem<'_>,
-) -> (&'static str, Proof) {
+fn of_store(text: Text, timeline: &Timeline, mismatch: &Mismatch) -> (&'static str, Proof) {
+    let Mismatch { at, revision, problem } = *mismatch;
     let (who, end) = (text.who(at), text.ended(at));
+    let read = |found| format!("{who} read {} at revision {revision} ({end})", shown(text, &found));
+    let unmade = |gap| format!("no request can have created revision {gap}");
     let answered = format!("{who} was answered at {end}");
     let (kind, sentence) = match problem {
         Problem::Unsorted => {
@@ -103,9 +95,8 @@ fn of_store(
             let range = format!("{keys} in the range at revision {revision}");
             ("wrong-count", format!("{answered} that {range}, but there were {right}"))
         }
-        Problem::Version(read, version) => {
-            let read = format!("{who} read {} at revision {revision} ({end})", shown(text, &read));
-            ("unexpected", format!("{read}, but its version was {version}"))
+        Problem::Version(found, right) => {
+            ("unexpected", format!("{}, but its version was {right}", read(found)))
         }
         Problem::Condition(..) => {
             let failed = format!("a transaction of {who} failed at {end}");
@@ -123,13 +114,10 @@ fn of_store(
             let request = timeline.requests.iter().find(|request| request.at == at);
             let answer = request.and_then(|request| request.answer.as_ref());
             let newest = answer.map_or(revision, |answer| answer.revision);
-            let unmade = format!("no request can have created revision {revision}");
-            ("skipped-revision", format!("{answered} with revision {newest}, but {unmade}"))
+            ("skipped-revision", format!("{answered} with revision {newest}, but {}", unmade(revision)))
         }
-        Problem::Unchanged(read, gap) => {
-            let read = format!("{who} read {} at revision {revision} ({end})", shown(text, &read));
-            let unmade = format!("no request can have created revision {gap}");
-            ("stale", format!("{read}, but if that is right, {unmade}"))
+        Problem::Unchanged(found, gap) => {
+            ("stale", format!("{}, but if that is right, {}", read(found), unmade(gap)))
         }
         _ => {
             let revoked = format!("{who} revoked the lease of a key, but was answered at {end}");
@@ -145,7 +133,7 @@ fn named(key: &str) -> String {
 }
 
 /// `"1" of mod revision 2 from "a"`.
-fn shown(text: Text, found: &Found<'_>) -> String {
+fn shown(text: Text, found: &Found) -> String {
     let what = if found.value == ValueId::ABSENT { "a key".to_owned() } else { text.show(found.value) };
     let version = if found.version > 0 { format!(" and version {}", found.version) } else { String::new() };
     format!("{what} of mod revision {}{version} from {}", found.modified, named(found.key))

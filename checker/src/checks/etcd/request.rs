@@ -119,51 +119,37 @@ impl<'a> Request<'a> {
         1 + steps + self.answer.iter().flat_map(|answer| &answer.replies).map(returned).sum::<usize>()
     }
 
-    /// The puts that it may execute.
+    /// The steps that it may execute.
+    pub(super) fn steps(&self) -> impl Iterator<Item = &Step<'a>> {
+        let branches = if let Action::Txn(_, branches) = &self.action { &branches[..] } else { &[] };
+        branches.iter().flatten()
+    }
+
+    /// The puts among them.
     pub(super) fn puts(&self) -> impl Iterator<Item = (&'a str, ValueId)> {
-        let branches = match &self.action {
-            Action::Txn(_, branches) => &branches[..],
-            _ => &[],
-        };
-        branches.iter().flatten().filter_map(|step| match step {
-            Step::Put(key, value, _) => Some((*key, *value)),
+        self.steps().filter_map(|step| match *step {
+            Step::Put(key, value, _) => Some((key, value)),
             _ => None,
         })
     }
 
     /// Key, value and lease of a transaction that only puts one key.
     pub(super) fn single_put(&self) -> Option<(&'a str, ValueId, Lease)> {
-        match &self.action {
-            Action::Txn(conditions, [matched, _]) => match (&conditions[..], &matched[..]) {
-                ([], [Step::Put(key, value, lease)]) => Some((key, *value, *lease)),
-                _ => None,
-            },
-            _ => None,
-        }
-    }
-}
-
-impl<'a> Step<'a> {
-    /// The key that it puts or deletes.
-    pub(super) fn changed(&self) -> Option<&'a str> {
-        match self {
-            Step::Put(key, ..) | Step::Delete(key) => Some(key),
-            Step::Range(_) => None,
-        }
+        let Action::Txn(conditions, [matched, _]) = &self.action else { return None };
+        let [Step::Put(key, value, lease)] = matched[..] else { return None };
+        conditions.is_empty().then_some((key, value, lease))
     }
 }
 
 impl Answer<'_> {
-    /// Whether the request created the revision; `None` if that depends on the state of the store.
-    pub(super) fn is_change(&self, action: &Action<'_>) -> Option<bool> {
-        match action {
-            Action::Revoke(_) => None,
-            _ => Some(self.replies.iter().any(|reply| match reply {
-                Reply::Done => true,
-                Reply::Deleted(deleted) => *deleted > 0,
-                Reply::Found(..) => false,
-            })),
-        }
+    /// Whether the request certainly created the revision. For the revocation of a lease that depends on the store.
+    pub(super) fn is_change(&self) -> bool {
+        self.replies.iter().any(|reply| matches!(reply, Reply::Done | Reply::Deleted(1..)))
+    }
+
+    /// The revision before a certain change.
+    pub(super) fn revision_before(&self) -> Revision {
+        self.revision - Revision::from(self.is_change())
     }
 }
 

@@ -6,11 +6,10 @@
 //! The search can also start at a revision at which the state of the store is unknown. This is a relaxation, so a short window that
 //! is impossible proves a violation, however many gaps precede it.
 
-use super::facts::Priority;
 use super::request::{Action, Lease, Revision};
-use super::store::{Mismatch, Problem, Store};
-use super::timeline::Timeline;
-use crate::meter::{Limit, Poller};
+use super::store::{Executed, Mismatch, Problem, Store};
+use super::timeline::{Priority, Timeline};
+use crate::meter::{Limit, Meter, Poller};
 
 /// With more keys than this on leases without recorded ids, not all combinations of expired keys are tried.
 const COMBINED_KEYS: usize = 8;
@@ -35,16 +34,20 @@ impl Start {
     }
 }
 
-pub(super) enum Outcome<'a> {
-    Explained,
-    /// No choice explains all answers. The furthest revision that was reached, and the answer that was contradicted there.
-    Impossible(Revision, Mismatch<'a>),
-    /// The same, but there are choices that were not tried.
-    Undecided(Revision, Mismatch<'a>),
+/// The furthest revision that a search reached, and the answer that was contradicted there.
+#[derive(Clone, Copy)]
+pub(super) struct DeadEnd<'a> {
+    pub reached: Revision,
+    pub mismatch: Mismatch<'a>,
+    /// Whether all choices were tried.
+    pub is_proven: bool,
 }
 
+/// `None` if all answers are explained.
+pub(super) type Outcome<'a> = Result<Option<DeadEnd<'a>>, Limit>;
+
 /// What created a revision whose request is not known.
-enum RevisionSource<'a> {
+enum Maker<'a> {
     /// The answered revocation of a lease, which may have had keys.
     Revoked(usize),
     /// A request of a group, and whether its conditions matched.
@@ -59,7 +62,7 @@ struct Choice<'a> {
     /// The group whose request fills the gap.
     group: Option<usize>,
     /// The makers that were not tried, the best one last.
-    options: Vec<RevisionSource<'a>>,
+    options: Vec<Maker<'a>>,
 }
 
 pub(super) struct Search<'t, 'a> {
@@ -86,39 +89,31 @@ impl<'t, 'a> Search<'t, 'a> {
     }
 
     /// Goes to a revision, and gives up after `patience` contradictions without progress.
-    pub(super) fn run(
-        mut self,
-        to: Revision,
-        patience: usize,
-        poller: &mut Poller<'_>,
-    ) -> Result<Outcome<'a>, Limit> {
-        let mut revision = self.start.revision();
+    pub(super) fn run(mut self, to: Revision, patience: usize, meter: &Meter) -> Outcome<'a> {
+        meter.check_time()?;
+        let (mut revision, mut poller) = (self.start.revision(), Poller::new(meter));
         let mut result = if let Start::After(_) = self.start { Ok(()) } else { self.compare(revision, None) };
-        let mut furthest: Option<(Revision, Mismatch<'a>)> = None;
-        let mut failures = 0;
+        let (mut furthest, mut failures) = (None::<DeadEnd>, 0);
         loop {
             poller.spend(1000)?;
-            let mismatch = match result {
-                Ok(()) if revision >= to => return Ok(Outcome::Explained),
-                Ok(()) => {
-                    revision += 1;
-                    result = self.create(revision);
-                    continue;
+            let Err(mismatch) = result else {
+                if revision >= to {
+                    return Ok(None);
                 }
-                Err(mismatch) => mismatch,
+                revision += 1;
+                result = self.create(revision);
+                continue;
             };
             failures += 1;
-            if furthest.is_none_or(|(reached, _)| reached < revision) {
-                (furthest, failures) = (Some((revision, mismatch)), 0);
+            if furthest.is_none_or(|end| end.reached < revision) {
+                (furthest, failures) = (Some(DeadEnd { reached: revision, mismatch, is_proven: false }), 0);
             }
-            let (reached, mismatch) = furthest.unwrap_or((revision, mismatch));
             if failures > patience {
-                return Ok(Outcome::Undecided(reached, mismatch));
+                return Ok(furthest);
             }
             match self.choose() {
-                Some((gap, next)) => (revision, result) = (gap, next),
-                None if self.is_exhaustive => return Ok(Outcome::Impossible(reached, mismatch)),
-                None => return Ok(Outcome::Undecided(reached, mismatch)),
+                Some(next) => (revision, result) = next,
+                None => return Ok(furthest.map(|end| DeadEnd { is_proven: self.is_exhaustive, ..end })),
             }
         }
     }
@@ -155,11 +150,11 @@ impl<'t, 'a> Search<'t, 'a> {
                 self.choices.pop();
                 continue;
             };
-            if let RevisionSource::Unknown(group, _) = maker {
+            if let Maker::Unknown(group, _) = maker {
                 choice.group = Some(group);
                 self.used[group] += 1;
             }
-            let answered = if let RevisionSource::Revoked(request) = maker { Some(request) } else { None };
+            let answered = if let Maker::Revoked(request) = maker { Some(request) } else { None };
             let result = self.apply(&maker, gap).and_then(|_| self.compare(gap, answered));
             return Some((gap, result));
         }
@@ -187,62 +182,62 @@ impl<'t, 'a> Search<'t, 'a> {
     }
 
     /// Everything that can have created a revision, the best one last.
-    fn makers(&mut self, gap: Revision) -> Vec<RevisionSource<'a>> {
+    fn makers(&mut self, gap: Revision) -> Vec<Maker<'a>> {
         let (timeline, deadline) = (self.timeline, self.timeline.deadline(gap));
         let mut makers = Vec::new();
         for event in timeline.at(gap).iter().filter(|event| event.begin <= deadline) {
             if let Action::Revoke(_) = timeline.requests[event.request].action {
-                makers.push(RevisionSource::Revoked(event.request));
+                makers.push(Maker::Revoked(event.request));
             }
         }
         for group in timeline.candidates(gap) {
             let next = timeline.groups[*group].begins.get(self.used[*group]);
             if next.is_some_and(|begin| *begin <= deadline) {
-                makers.push(RevisionSource::Unknown(*group, true));
+                makers.push(Maker::Unknown(*group, true));
                 let request = &timeline.requests[timeline.groups[*group].request];
                 let is_conditional =
                     matches!(&request.action, Action::Txn(conditions, _) if !conditions.is_empty());
-                makers.extend(is_conditional.then_some(RevisionSource::Unknown(*group, false)));
+                makers.extend(is_conditional.then_some(Maker::Unknown(*group, false)));
             }
         }
         for (_, lease) in timeline.expiries.iter().take_while(|(earliest, _)| *earliest <= deadline) {
             self.expired(*lease, gap, &mut makers);
         }
-        let mut rated: Vec<(Priority, RevisionSource<'a>)> =
+        let mut rated: Vec<(Priority, Maker<'a>)> =
             makers.into_iter().filter_map(|maker| Some((self.rate(&maker, gap)?, maker))).collect();
         rated.sort_by_key(|(urgency, _)| std::cmp::Reverse(*urgency));
         rated.into_iter().map(|(_, maker)| maker).collect()
     }
 
     /// Adds the expiry of a lease. Leases without a recorded id may have any of their keys.
-    fn expired(&mut self, lease: Lease, gap: Revision, makers: &mut Vec<RevisionSource<'a>>) {
+    fn expired(&mut self, lease: Lease, gap: Revision, makers: &mut Vec<Maker<'a>>) {
         let mut keys = if lease == Lease::Unknown { Vec::new() } else { self.store.attached(lease) };
         if lease != Lease::Unnamed {
-            makers.push(RevisionSource::Expired(lease, keys));
+            makers.push(Maker::Expired(lease, keys));
             return;
         }
-        keys.retain(|key| self.rate(&RevisionSource::Expired(lease, vec![key]), gap).is_some());
+        keys.retain(|key| self.rate(&Maker::Expired(lease, vec![key]), gap).is_some());
         if keys.len() > COMBINED_KEYS {
             self.is_exhaustive = false;
-            makers.push(RevisionSource::Expired(lease, keys.clone()));
-            makers.extend(keys.into_iter().map(|key| RevisionSource::Expired(lease, vec![key])));
+            makers.push(Maker::Expired(lease, keys.clone()));
+            makers.extend(keys.into_iter().map(|key| Maker::Expired(lease, vec![key])));
             return;
         }
         for chosen in 0..1_usize << keys.len() {
             let chosen = keys.iter().enumerate().filter(|(index, _)| chosen >> index & 1 == 1);
-            makers.push(RevisionSource::Expired(lease, chosen.map(|(_, key)| *key).collect()));
+            makers.push(Maker::Expired(lease, chosen.map(|(_, key)| *key).collect()));
         }
     }
 
     /// How urgent it is to use a maker; `None` if it cannot have created the revision.
-    fn rate(&mut self, maker: &RevisionSource<'a>, gap: Revision) -> Option<Priority> {
+    fn rate(&mut self, maker: &Maker<'a>, gap: Revision) -> Option<Priority> {
         let mark = self.store.mark();
         let changed = self.apply(maker, gap);
         let mut urgency = Some((0, 0));
         let mut keys = Vec::new();
-        for (key, before, after) in self.store.changed_since(mark) {
+        for (key, [before, after]) in self.store.changed_since(mark) {
             keys.push(key);
-            let of_key = self.timeline.urgency(key, gap, before, after);
+            let of_key = self.timeline.keys.get(key).and_then(|facts| facts.urgency(gap, before, after));
             let of_key = of_key.or(self.ignores_later_answers.then_some((u8::MAX, 0)));
             urgency = urgency.zip(of_key).map(|(one, other)| one.max(other));
         }
@@ -251,15 +246,15 @@ impl<'t, 'a> Search<'t, 'a> {
         urgency.filter(|_| is_possible && self.timeline.explains_reads(gap, &keys))
     }
 
-    fn apply(&mut self, maker: &RevisionSource<'a>, gap: Revision) -> Result<Option<bool>, Mismatch<'a>> {
+    fn apply(&mut self, maker: &Maker<'a>, gap: Revision) -> Executed<'a> {
         let timeline = self.timeline;
         match maker {
-            RevisionSource::Revoked(request) => self.store.execute(&timeline.requests[*request], true, gap),
-            RevisionSource::Unknown(group, matched) => {
+            Maker::Revoked(request) => self.store.execute(&timeline.requests[*request], true, gap),
+            Maker::Unknown(group, matched) => {
                 let request = &timeline.requests[timeline.groups[*group].request];
                 self.store.execute(request, *matched, gap)
             }
-            RevisionSource::Expired(lease, keys) => Ok(self.store.expire(*lease, keys, gap)),
+            Maker::Expired(lease, keys) => Ok(self.store.expire(*lease, keys, gap)),
         }
     }
 }

@@ -62,6 +62,9 @@ pub(super) enum Problem<'a> {
     Revoked,
 }
 
+/// Whether a request changed a key, or `None` if that is unknown.
+pub(super) type Executed<'a> = Result<Option<bool>, Mismatch<'a>>;
+
 /// What [`Store::undo`] restores.
 #[derive(Debug)]
 enum Change<'a> {
@@ -105,17 +108,14 @@ impl<'a> Store<'a> {
         }
     }
 
-    /// The keys that were changed, with their states before and after. A key whose state became unknown is not among them.
-    pub(super) fn changed_since(
-        &self,
-        mark: usize,
-    ) -> impl Iterator<Item = (&'a str, Option<Slot>, Option<Slot>)> {
-        self.changes[mark..].iter().filter_map(|change| match change {
-            Change::Key(key, before) => {
-                let after = self.keys.get(key).copied();
-                (after.is_some() || self.since.is_none()).then_some((*key, *before, after))
-            }
-            Change::Lease(..) | Change::Known(_) => None,
+    /// The keys that were changed, with their states before and after, if they existed. A key whose state became unknown is not
+    /// among them.
+    pub(super) fn changed_since(&self, mark: usize) -> impl Iterator<Item = (&'a str, [Option<Slot>; 2])> {
+        self.changes[mark..].iter().filter_map(|change| {
+            let Change::Key(key, before) = *change else { return None };
+            let after = self.keys.get(key).copied();
+            let states = [before, after].map(|slot| slot.filter(|slot| slot.exists));
+            (after.is_some() || self.since.is_none()).then_some((key, states))
         })
     }
 
@@ -157,14 +157,8 @@ impl<'a> Store<'a> {
         self.changes.push(Change::Lease(lease, before));
     }
 
-    /// Executes a request at the revision before `next`. `matched` selects the steps of a transaction. Returns whether a key
-    /// changed, or `None` if that is unknown.
-    pub(super) fn execute(
-        &mut self,
-        request: &Request<'a>,
-        matched: bool,
-        next: Revision,
-    ) -> Result<Option<bool>, Mismatch<'a>> {
+    /// Executes a request at the revision before `next`. `matched` selects the steps of a transaction.  
+    pub(super) fn execute(&mut self, request: &Request<'a>, matched: bool, next: Revision) -> Executed<'a> {
         match &request.action {
             Action::Txn(conditions, branches) => {
                 let mismatch = |problem| Err(Mismatch { at: request.at, revision: next - 1, problem });
@@ -219,12 +213,7 @@ impl<'a> Store<'a> {
         }
     }
 
-    fn steps(
-        &mut self,
-        request: &Request<'a>,
-        steps: &[Step<'a>],
-        next: Revision,
-    ) -> Result<Option<bool>, Mismatch<'a>> {
+    fn steps(&mut self, request: &Request<'a>, steps: &[Step<'a>], next: Revision) -> Executed<'a> {
         let mut changed = Some(false);
         for (index, step) in steps.iter().enumerate() {
             let reply = request.answer.as_ref().map(|answer| &answer.replies[index]);
@@ -237,10 +226,8 @@ impl<'a> Store<'a> {
                     None
                 }
                 Step::Delete(key) => {
-                    let answered = reply.and_then(|reply| match reply {
-                        Reply::Deleted(deleted) => Some(*deleted),
-                        _ => None,
-                    });
+                    let answered =
+                        if let Some(Reply::Deleted(deleted)) = reply { Some(*deleted) } else { None };
                     let existed = if self.is_unknown(key) {
                         answered.map(|deleted| deleted > 0)
                     } else {
@@ -277,18 +264,7 @@ impl<'a> Store<'a> {
 
     /// Compares the reply to a range, and remembers what it says about keys that were unknown.
     pub(super) fn reply(&mut self, scope: Scope<'a>, reply: &Reply<'a>) -> Result<(), Problem<'a>> {
-        match reply {
-            Reply::Found(count, found) => self.range(scope, *count, found),
-            _ => Ok(()),
-        }
-    }
-
-    fn range(
-        &mut self,
-        scope: Scope<'a>,
-        count: Option<i64>,
-        found: &[Found<'a>],
-    ) -> Result<(), Problem<'a>> {
+        let Reply::Found(count, found) = reply else { return Ok(()) };
         let is_cut = scope.limit > 0 && found.len() as i64 >= scope.limit;
         let is_sorted = found.is_sorted_by(|one, next| one.key < next.key);
         let is_longer = scope.limit > 0 && found.len() as i64 > scope.limit;
@@ -320,10 +296,10 @@ impl<'a> Store<'a> {
 
     fn returned(&mut self, found: Found<'a>) -> Result<(), Problem<'a>> {
         let Found { key, value, modified, version } = found;
-        let (slot, lease) = match self.keys.get(key) {
-            Some(slot) if slot.exists && slot.modified == modified => (*slot, slot.lease),
+        let slot = match self.keys.get(key) {
+            Some(slot) if slot.exists && slot.modified == modified => *slot,
             None if self.is_unknown(key) && self.since.is_some_and(|since| modified <= since) => {
-                (Slot { exists: true, value, modified, version, lease: Lease::Unknown }, Lease::Unknown)
+                Slot { exists: true, value, modified, version, lease: Lease::Unknown }
             }
             _ => return Err(Problem::Returned(found)),
         };
@@ -335,7 +311,7 @@ impl<'a> Store<'a> {
         }
         if self.since.is_some() {
             let value = if value.is_absent() { slot.value } else { value };
-            self.set(key, Some(Slot { value, version: version.max(slot.version), lease, ..slot }));
+            self.set(key, Some(Slot { value, version: version.max(slot.version), ..slot }));
         }
         Ok(())
     }

@@ -8,13 +8,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::{Nanos, Operations, ValueId};
 use rustc_hash::FxHashMap;
 
-use super::facts::{Conflict, Facts, Priority, Seen};
 use super::request::{Action, Answer, Found, Lease, Reply, Request, Revision, Scope, Step};
 use super::store::{Mismatch, Problem, Slot};
 use crate::sorting::sort_by_key;
 
 /// Ranges over more keys than this do not note which keys they lacked. That affects only the order of a search.
 const NOTED_KEYS: usize = 64;
+
+/// The degrees of a [`Priority`].
+const NEEDED: u8 = 0;
+const POSSIBLE: u8 = 1;
+const UNLIKELY: u8 = 2;
+const NEEDS_ANOTHER: u8 = 3;
 
 /// An answered request at the revision whose state it saw or created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,7 +42,7 @@ pub(super) struct Group {
     is_reserved: bool,
 }
 
-#[derive(Debug)]
+#[derive(Default)]
 pub(super) struct Timeline<'a> {
     pub(super) requests: Vec<Request<'a>>,
     pub(super) conflicts: Vec<Conflict<'a>>,
@@ -49,9 +54,9 @@ pub(super) struct Timeline<'a> {
     /// By revision, ascending: the earliest end of an operation that was answered with this or a later revision, and the position
     /// of one that was answered with this revision.
     deadlines: Vec<(Revision, Nanos, usize)>,
-    keys: BTreeMap<&'a str, Facts>,
-    /// The keys that were read with the mod revision of a gap.
-    seen_gaps: FxHashMap<Revision, BTreeSet<&'a str>>,
+    pub(super) keys: BTreeMap<&'a str, Facts>,
+    /// The keys that were read with the mod revision of a gap, sorted.
+    seen_gaps: FxHashMap<Revision, Vec<&'a str>>,
     /// The groups that may put a key.
     by_key: FxHashMap<&'a str, Vec<usize>>,
     /// The groups that may fill a gap that was not read.
@@ -60,28 +65,18 @@ pub(super) struct Timeline<'a> {
 
 impl<'a> Timeline<'a> {
     pub(super) fn new(requests: Vec<Request<'a>>, operations: &'a Operations) -> Self {
-        let mut timeline = Self {
-            events: events(&requests, operations),
-            conflicts: Vec::new(),
-            groups: Vec::new(),
-            expiries: expiries(&requests, operations),
-            deadlines: deadlines(&requests, operations),
-            keys: BTreeMap::new(),
-            seen_gaps: FxHashMap::default(),
-            by_key: FxHashMap::default(),
-            unreserved: Vec::new(),
-            requests: Vec::new(),
-        };
+        let mut timeline = Self::default();
+        timeline.note_times(&requests, operations);
         requests.iter().enumerate().for_each(|(index, request)| timeline.note_changes(index, request));
         requests.iter().for_each(|request| timeline.note_reads(request));
         timeline.keys.values_mut().for_each(|facts| facts.known.sort_unstable());
-        let mut seen_gaps: FxHashMap<Revision, BTreeSet<&str>> = FxHashMap::default();
         for (key, facts) in &timeline.keys {
-            for gap in facts.seen.keys().filter(|revision| !timeline.is_made(**revision)) {
-                seen_gaps.entry(*gap).or_default().insert(key);
+            for revision in facts.seen.keys() {
+                if timeline.at(*revision).first().is_none_or(|event| event.is_other) {
+                    timeline.seen_gaps.entry(*revision).or_default().push(key);
+                }
             }
         }
-        timeline.seen_gaps = seen_gaps;
         timeline.requests = requests;
         timeline.group(operations);
         timeline
@@ -90,11 +85,6 @@ impl<'a> Timeline<'a> {
     pub(super) fn at(&self, revision: Revision) -> &[Event] {
         let place = |revision| self.events.partition_point(|event| event.revision < revision);
         &self.events[place(revision)..place(revision + 1)]
-    }
-
-    /// Whether a request certainly created a revision.
-    pub(super) fn is_made(&self, revision: Revision) -> bool {
-        self.at(revision).first().is_some_and(|event| !event.is_other)
     }
 
     /// The latest time at which a revision can have been created.
@@ -110,7 +100,7 @@ impl<'a> Timeline<'a> {
 
     /// The contradiction if no request can have created a revision. It is a read of its change, if there is one.
     pub(super) fn unmade(&self, revision: Revision) -> Mismatch<'a> {
-        let read = self.seen_gaps.get(&revision).and_then(BTreeSet::first).map(|key| {
+        let read = self.seen_gaps.get(&revision).and_then(|keys| keys.first()).map(|key| {
             let Seen { value, version, last, at } = self.keys[key].seen[&revision];
             let found = Found { key, value, modified: revision, version };
             Mismatch { at, revision: last, problem: Problem::Returned(found) }
@@ -125,58 +115,91 @@ impl<'a> Timeline<'a> {
         self.deadlines.last().map_or(0, |(answered, ..)| *answered).max(read)
     }
 
-    /// Allows leases from before the history to expire.
-    pub(super) fn add_unrecorded_leases(&mut self) {
-        self.expiries.insert(0, (Nanos(0), Lease::Unknown));
-    }
-
     /// The groups that may fill a gap.
     pub(super) fn candidates(&self, gap: Revision) -> &[usize] {
-        let read = self.seen_gaps.get(&gap).and_then(BTreeSet::first);
+        let read = self.seen_gaps.get(&gap).and_then(|keys| keys.first());
         read.map_or(&self.unreserved, |key| self.by_key.get(key).map_or(&[], Vec::as_slice))
+    }
+
+    /// Finds the events, the deadlines and the expiries.
+    fn note_times(&mut self, requests: &[Request], operations: &Operations) {
+        for (request, Request { at, action, answer }) in requests.iter().enumerate() {
+            let (Some(answer), begin) = (answer, operations.call(*at)) else { continue };
+            let revision = if let Action::Range(_, asked @ 1..) = *action { asked } else { answer.revision };
+            self.events.push(Event { revision, is_other: !answer.is_change(), begin, request });
+            self.deadlines.extend(operations.ret(*at).map(|end| (answer.revision, end, *at)));
+            if let Action::Grant(lease, seconds) = *action {
+                let lifetime = seconds.unwrap_or_default().unsigned_abs().saturating_mul(1_000_000_000);
+                self.expiries.push((Nanos(begin.0.saturating_add(lifetime)), Lease::Id(lease)));
+            }
+        }
+        if requests.iter().flat_map(Request::steps).any(|step| matches!(step, Step::Put(.., Lease::Unnamed)))
+        {
+            self.expiries.push((Nanos(0), Lease::Unnamed));
+        }
+        sort_by_key(&mut self.expiries, |(earliest, _)| *earliest);
+        self.events.sort_unstable();
+        self.deadlines.sort_unstable();
+        for at in (1..self.deadlines.len()).rev() {
+            self.deadlines[at - 1].1 = self.deadlines[at - 1].1.min(self.deadlines[at].1);
+        }
     }
 
     fn note_changes(&mut self, index: usize, request: &Request<'a>) {
         let Action::Txn(_, branches) = &request.action else { return };
-        for key in branches.iter().flatten().filter_map(Step::changed) {
+        for step in request.steps() {
+            let (Step::Put(key, ..) | Step::Delete(key)) = step else { continue };
             self.keys.entry(key).or_default();
         }
-        let Some(Answer { revision, matched, replies }) = &request.answer else { return };
+        let Some(Answer { revision, matched, ref replies }) = request.answer else { return };
         for (step, reply) in branches[usize::from(!matched)].iter().zip(replies) {
-            if let Some(key) = step.changed().filter(|_| !matches!(reply, Reply::Deleted(0))) {
-                let facts = self.keys.entry(key).or_default();
-                facts.known.push((*revision, matches!(step, Step::Put(..)), index));
-                match *step {
-                    Step::Put(_, value, _) => facts
-                        .seen
-                        .insert(*revision, Seen { value, version: 0, last: *revision, at: request.at }),
-                    _ => facts.seen.remove(revision),
-                };
-            }
+            let (key, put) = match (step, reply) {
+                (Step::Range(_), _) | (_, Reply::Deleted(0)) => continue,
+                (Step::Put(key, value, _), _) => (key, Some(*value)),
+                (Step::Delete(key), _) => (key, None),
+            };
+            let Facts { known, seen, .. } = self.keys.entry(key).or_default();
+            known.push((revision, put.is_some(), index));
+            match put {
+                Some(value) => {
+                    seen.insert(revision, Seen { value, version: 0, last: revision, at: request.at })
+                }
+                None => seen.remove(&revision),
+            };
         }
     }
 
     fn note_reads(&mut self, request: &Request<'a>) {
         let Some(answer) = &request.answer else { return };
-        if let (Action::Range(scope, asked), [Reply::Found(_, found)]) =
-            (&request.action, &answer.replies[..])
-        {
-            let revision = if *asked > 0 { *asked } else { answer.revision };
-            found.iter().for_each(|found| self.note_found(found, revision, request.at));
-            self.note_absent(*scope, found, revision);
-        }
-        if let Action::Txn(..) = &request.action {
-            let is_change = answer.is_change(&request.action) == Some(true);
-            let before = answer.revision - Revision::from(is_change);
-            for reply in &answer.replies {
-                let Reply::Found(_, found) = reply else { continue };
+        let before = answer.revision_before();
+        for reply in &answer.replies {
+            let Reply::Found(_, found) = reply else { continue };
+            if let Action::Range(scope, asked) = request.action {
+                let revision = if asked > 0 { asked } else { answer.revision };
+                found.iter().for_each(|found| self.note_found(found, revision, request.at));
+                self.note_absent(scope, found, revision);
+            } else {
                 found.iter().for_each(|found| self.note_found(found, before.max(found.modified), request.at));
             }
         }
     }
 
+    /// Remembers a read at a revision, and the contradiction if an earlier one or the put is different.
     fn note_found(&mut self, found: &Found<'a>, revision: Revision, at: usize) {
-        self.conflicts.extend(self.keys.entry(found.key).or_default().note_found(found, revision, at));
+        let Found { key, value, modified, version } = *found;
+        let puts = &mut self.keys.entry(key).or_default().seen;
+        let seen = puts.entry(modified).or_insert(Seen { value, version, last: revision, at });
+        let is_value = seen.value == value || seen.value.is_absent() || value.is_absent();
+        let is_version = seen.version == version || seen.version == 0 || version == 0;
+        if !is_value || !is_version {
+            let other = Found { value: seen.value, version: seen.version, ..*found };
+            self.conflicts.push(Conflict { at, read: *found, other_at: seen.at, other });
+        }
+        seen.last = seen.last.max(revision);
+        if version > seen.version {
+            (seen.version, seen.at) = (version, at);
+        }
+        seen.value = if seen.value.is_absent() { value } else { seen.value };
     }
 
     fn note_absent(&mut self, scope: Scope<'a>, found: &[Found<'a>], revision: Revision) {
@@ -218,10 +241,10 @@ impl<'a> Timeline<'a> {
         }
         for (place, group) in self.groups.iter_mut().enumerate() {
             group.begins.sort_unstable();
-            let mut keys: Vec<&str> = self.requests[group.request].puts().map(|(key, _)| key).collect();
-            keys.sort_unstable();
-            keys.dedup();
-            keys.into_iter().for_each(|key| self.by_key.entry(key).or_default().push(place));
+            for (key, _) in self.requests[group.request].puts() {
+                let groups = self.by_key.entry(key).or_default();
+                groups.extend((groups.last() != Some(&place)).then_some(place));
+            }
             self.unreserved.extend((!group.is_reserved).then_some(place));
         }
     }
@@ -236,65 +259,80 @@ impl<'a> Timeline<'a> {
     pub(super) fn explains_reads(&self, gap: Revision, changed: &[&'a str]) -> bool {
         self.seen_gaps.get(&gap).is_none_or(|keys| keys.iter().all(|key| changed.contains(key)))
     }
-
-    /// How well a change of a key at a gap agrees with all answers; `None` if it contradicts one of them.
-    pub(super) fn urgency(
-        &self,
-        key: &str,
-        gap: Revision,
-        before: Option<Slot>,
-        after: Option<Slot>,
-    ) -> Option<Priority> {
-        let facts = self.keys.get(key)?;
-        facts.urgency(gap, before.filter(|slot| slot.exists), after.filter(|slot| slot.exists))
-    }
 }
 
-fn events(requests: &[Request<'_>], operations: &Operations) -> Vec<Event> {
-    let event = |(index, request): (usize, &Request<'_>)| {
-        let answer = request.answer.as_ref()?;
-        let revision = match request.action {
-            Action::Range(_, asked @ 1..) => asked,
-            _ => answer.revision,
-        };
-        let is_other = answer.is_change(&request.action) != Some(true);
-        Some(Event { revision, is_other, begin: operations.call(request.at), request: index })
-    };
-    let mut events: Vec<Event> = requests.iter().enumerate().filter_map(event).collect();
-    events.sort_unstable();
-    events
+/// What answers say about a key.
+#[derive(Debug, Default)]
+pub(super) struct Facts {
+    /// Its puts by revision, as known requests made them or reads returned them.
+    pub(super) seen: BTreeMap<Revision, Seen>,
+    /// Revisions at which it did not exist.
+    pub(super) absent: BTreeSet<Revision>,
+    /// The known changes, ascending, whether they are puts, and the indices of their requests.
+    pub(super) known: Vec<(Revision, bool, usize)>,
 }
 
-fn deadlines(requests: &[Request<'_>], operations: &Operations) -> Vec<(Revision, Nanos, usize)> {
-    let end = |request: &Request<'_>| {
-        Some((request.answer.as_ref()?.revision, operations.ret(request.at)?, request.at))
-    };
-    let mut deadlines: Vec<(Revision, Nanos, usize)> = requests.iter().filter_map(end).collect();
-    deadlines.sort_unstable();
-    let mut earliest = Nanos(u64::MAX);
-    for (_, end, _) in deadlines.iter_mut().rev() {
-        earliest = earliest.min(*end);
-        *end = earliest;
-    }
-    deadlines
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Seen {
+    /// `null` when only the key was returned.
+    pub(super) value: ValueId,
+    /// 0 when it was not returned.
+    pub(super) version: i64,
+    /// The last revision at which the key was still in this state.
+    pub(super) last: Revision,
+    /// The position of the operation that made it or returned it first.
+    pub(super) at: usize,
 }
 
-fn expiries(requests: &[Request<'_>], operations: &Operations) -> Vec<(Nanos, Lease)> {
-    let is_unnamed = |step: &Step<'_>| matches!(step, Step::Put(_, _, Lease::Unnamed));
-    let mut expiries = Vec::new();
-    let mut has_unnamed = false;
-    for request in requests {
-        match &request.action {
-            Action::Grant(lease, seconds) => {
-                let lifetime = seconds.unwrap_or_default().unsigned_abs().saturating_mul(1_000_000_000);
-                let earliest = operations.call(request.at).0.saturating_add(lifetime);
-                expiries.push((Nanos(earliest), Lease::Id(*lease)));
+/// A read that contradicts the put of its mod revision, or another read of that put.
+#[derive(Debug)]
+pub(super) struct Conflict<'a> {
+    pub(super) at: usize,
+    pub(super) read: Found<'a>,
+    pub(super) other_at: usize,
+    pub(super) other: Found<'a>,
+}
+
+/// How urgent a change is at a gap, and until which revision; smaller is better. Requests that explain later answers
+/// come first, those with the earliest revision before others.
+pub(super) type Priority = (u8, Revision);
+
+impl Facts {
+    /// How well a change at a gap agrees with all answers; `None` if it contradicts one of them. `put` is the state after a put.
+    pub(super) fn urgency(&self, gap: Revision, before: Option<Slot>, put: Option<Slot>) -> Option<Priority> {
+        if let Some((modified, seen)) = self.seen.range(..=gap).next_back() {
+            let is_value = |slot: Slot| seen.value.is_absent() || slot.value == seen.value;
+            if *modified == gap && !put.is_some_and(is_value) || *modified < gap && seen.last >= gap {
+                return None;
             }
-            Action::Txn(_, branches) => has_unnamed |= branches.iter().flatten().any(is_unnamed),
-            _ => {}
+        }
+        Some(self.outlook(gap, before.map_or(0, |slot| slot.version), put.map(|slot| slot.version)))
+    }
+
+    /// How a change at a gap agrees with the next answer about the key. `put` is the version after a put, or `None` for a deletion.
+    fn outlook(&self, gap: Revision, version: i64, put: Option<i64>) -> Priority {
+        let later = &self.known[self.known.partition_point(|(revision, ..)| *revision <= gap)..];
+        let puts = later.iter().take_while(|(_, is_put, _)| *is_put).count();
+        let never = Revision::MAX;
+        let deleted = later.get(puts).map_or(never, |(revision, ..)| *revision);
+        let next_put = if puts > 0 { later[0].0 } else { never };
+        let absent = self.absent.range(gap..).next().copied().unwrap_or(never);
+        let seen = self.seen.range(gap + 1..).take_while(|(revision, _)| **revision < deleted.min(absent));
+        match ({ seen }.find(|(_, seen)| seen.version > 0), put) {
+            (Some((revision, Seen { version: expected, .. })), _) => {
+                let earlier = later.iter().take_while(|(known, ..)| known < revision).count() as i64 + 1;
+                match put {
+                    Some(put) if put + earlier <= *expected => (NEEDED, *revision),
+                    None if version + earlier > *expected => (NEEDED, *revision),
+                    Some(put) if put > 0 => (NEEDS_ANOTHER, *revision),
+                    _ => (UNLIKELY, *revision),
+                }
+            }
+            (None, Some(_)) if absent < deleted.min(next_put) => (NEEDS_ANOTHER, absent),
+            (None, None) if absent < deleted.min(next_put) => (NEEDED, absent),
+            (None, None) if deleted < next_put => (NEEDS_ANOTHER, deleted),
+            (_, None) => (UNLIKELY, never),
+            (_, Some(_)) => (POSSIBLE, never),
         }
     }
-    expiries.extend(has_unnamed.then_some((Nanos(0), Lease::Unnamed)));
-    sort_by_key(&mut expiries, |(earliest, _)| *earliest);
-    expiries
 }
