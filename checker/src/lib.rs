@@ -70,6 +70,7 @@ mod cycles;
 // For `rerun --shrink`; not part of the public API.
 #[doc(hidden)]
 pub mod delta_debugging;
+mod events;
 mod grouping;
 mod meter;
 mod monotonicity;

@@ -16,20 +16,17 @@
 //!
 //! [`longest_silence`] measures the same for any run, without limits.
 
-mod share;
-
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use history::{FaultPhase, History, NameId, Nanos, Operations, RunEvent};
+use history::{FaultPhase, History, NameId, Nanos, Operation, Operations, Outcome, RunEvent};
+use rustc_hash::FxHashSet;
 
-pub use self::share::successful_share;
-
-use crate::checks::inspection::{Doubt, Inspection, Proof, inspect};
-use crate::coverage::{Times, Window, windows};
+use crate::checks::inspection::{Doubt, Inspection, Proof, doubt_if, inspect};
+use crate::coverage::{Window, windows};
+use crate::events::{FaultEvent, fault_events, phase, stalled, stalls};
 use crate::linearizable::completion;
-use crate::run_health::phase;
-use crate::text::{Precision, count, duration};
+use crate::sorting::merge_ranges;
+use crate::text::{Precision, count, duration, grouped, joined, shorten};
 use crate::{Budget, CheckError, Finding};
 
 /// The limits that a system guarantees.
@@ -55,6 +52,38 @@ pub fn availability(
     Ok(inspect("availability", history, budget, |inspection| service.judge(limits, events, inspection)))
 }
 
+/// Checks that at least this share of the operations of a run ended `ok`, as Maelstrom's option `--availability` does. It is a
+/// number from 0 to 1, which means all. A smaller share is `unavailable`.
+///
+/// Operations during which the harness itself was stalled most of the time do not count, because an answer may have come too late
+/// for them. Nothing is decided before the load is over.
+pub fn successful_share(least: f64, history: &History, events: &[RunEvent], budget: &Budget) -> Finding {
+    inspect("availability", history, budget, |inspection| {
+        let (operations, text, stalls) = (&history.operations, inspection.text, stalls(events));
+        inspection.room_for::<usize>(operations.len())?;
+        if phase(events, "heal").is_none() {
+            return Ok(Some("the load is not over".to_owned()));
+        }
+        let is_stalled = |begin, end| 2 * stalled(&stalls, begin, end).0 > (end - begin).0;
+        let counted = (0..operations.len()).filter(|at| !is_stalled(text.begin(*at), text.end(*at)));
+        let (ok, others): (Vec<usize>, _) = counted.partition(|at| operations.outcome(*at) == Outcome::Ok);
+        let (ok, all) = (ok.len() as u64, (ok.len() + others.len()) as u64);
+        let share = format!("{} of {} operations succeeded", grouped(ok), grouped(all));
+        let needed = if least < 1.0 { format!("{} %", least * 100.0) } else { "all".to_owned() };
+        for at in others.into_iter().filter(|_| (ok as f64 / all as f64) < least) {
+            inspection.report("unavailable", at, |text| {
+                let Operation { f, input, error, .. } = operations.get(at);
+                let argument = if input.is_null() { "" } else { &format!(" {}", shorten(&input)) };
+                let failure = format!("`{f}`{argument} of {} failed at {}", text.who(at), text.ended(at));
+                let reason = error.as_deref().unwrap_or("it was not answered");
+                Proof::by(&[at], format!("{failure}: {reason}. {share}, but {needed} must"))
+            });
+        }
+        inspection.remark = Some(share);
+        Ok(None)
+    })
+}
+
 /// The start and the end of the longest part of a load in which no operation of any client ended `ok`, although
 /// there were requests and a majority of nodes was up and connected. It has no limits, and is no violation.
 ///
@@ -63,7 +92,7 @@ pub fn availability(
 /// every majority.
 pub fn longest_silence(nodes: usize, history: &History, events: &[RunEvent]) -> Option<(Nanos, Nanos)> {
     let operations = &history.operations;
-    let used: BTreeSet<NameId> =
+    let used: FxHashSet<NameId> =
         (0..operations.len()).filter(|at| !operations.is_final(*at)).map(|at| operations.node(at)).collect();
     if used.len() <= nodes.saturating_sub(1) / 2 {
         return None;
@@ -72,34 +101,23 @@ pub fn longest_silence(nodes: usize, history: &History, events: &[RunEvent]) -> 
     let (start, end) = service.load;
     // The time before the first served operation counts, too.
     service.served.insert(service.served.partition_point(|(served, _)| *served < start), (start, 0));
-    let mut outages = steps(&windows(operations, events), events);
-    outages.retain(|step| !step.leaves_quorum);
-    outages.extend(crashes(events, end));
-    let stalls = service.stalls.iter();
-    outages.extend(stalls.map(|(from, to)| Window { fault: 0, from: *from, to: *to, leaves_quorum: false }));
-    let outages = Times::of(&outages).0;
+    let without_quorum =
+        steps(&windows(operations, events), events).into_iter().filter(|step| !step.leaves_quorum);
+    let mut outages = Vec::from_iter(without_quorum.map(|step| (step.from, step.to)));
+    outages.extend(&service.stalls);
+    for (at, event) in events.iter().enumerate() {
+        let RunEvent::Exited { time, node: exited, licensed: false, .. } = event else { continue };
+        let is_restart =
+            |event: &&RunEvent| matches!(event, RunEvent::Started { node, .. } if node == exited);
+        outages.push((*time, events[at..].iter().find(is_restart).map_or(end, RunEvent::time).max(*time)));
+    }
+    merge_ranges(&mut outages, |end, next| next <= end);
     // The times between two outages.
     let ends = [Nanos(0)].into_iter().chain(outages.iter().map(|outage| outage.1));
     let starts = outages.iter().map(|outage| outage.0).chain([end]);
     let undisturbed = ends.zip(starts).filter(|(from, to)| from < to);
-    let gaps = undisturbed.filter_map(|(from, to)| {
-        service.longest_gap(Window { fault: 0, from, to, leaves_quorum: true }, &[])
-    });
+    let gaps = undisturbed.filter_map(|(from, to)| service.longest_gap(from, to, &[]));
     gaps.map(|gap| (gap.from, gap.to)).filter(|(from, to)| from < to).max_by_key(|(from, to)| *to - *from)
-}
-
-/// The times in which a node was down that had exited unexpectedly.
-fn crashes(events: &[RunEvent], end: Nanos) -> Vec<Window> {
-    let crash = |(at, event): (usize, &RunEvent)| {
-        let RunEvent::Exited { time, node: exited, licensed: false, .. } = event else { return None };
-        let restart = events[at..].iter().find_map(|event| match event {
-            RunEvent::Started { time, node, .. } if node == exited => Some(*time),
-            _ => None,
-        });
-        let to = restart.unwrap_or(end).max(*time);
-        Some(Window { fault: 0, from: *time, to, leaves_quorum: false })
-    };
-    events.iter().enumerate().filter_map(crash).collect()
 }
 
 /// The times of requests and of served operations.
@@ -122,6 +140,28 @@ struct Gap {
     beside: usize,
 }
 
+impl Gap {
+    fn length(self) -> Nanos {
+        self.to - self.from
+    }
+
+    /// The proof that it is too long, during or after a fault, or else after everything was healed.
+    fn proof(self, limit: Duration, window: Option<&Window>, events: &[RunEvent]) -> Proof {
+        let [length, limit] = [self.length(), limit.into()].map(duration);
+        let Some(window) = window else {
+            let [from, to] = Precision::show_all([self.from, self.to]);
+            let damage = format!("no write was acknowledged for {length} after everything was healed");
+            return Proof::by(&[self.beside], format!("{damage} (limit {limit}): from {from} to {to}"));
+        };
+        let [from, to, begin, end] = Precision::show_all([self.from, self.to, window.from, window.to]);
+        let event = fault_events(events).find(|event| event.fault == window.fault);
+        let FaultEvent { kind, nodes, .. } = event.expect("invariant: a window begins with an event");
+        let fault = if nodes.is_empty() { kind } else { &format!("{kind} of {}", joined(nodes, ", ")) };
+        let damage = format!("no operation was served for {length} (limit {limit}), from {from} to {to}");
+        Proof::by(&[self.beside], format!("{damage}. `{fault}` was active from {begin} to {end}"))
+    }
+}
+
 impl Service {
     fn read(operations: &Operations, events: &[RunEvent]) -> Result<Self, CheckError> {
         let (mut asked, mut served) = (Vec::new(), Vec::new());
@@ -132,101 +172,59 @@ impl Service {
         asked.sort_unstable();
         served.sort_unstable();
         let end = served.last().map_or(Nanos(0), |(end, _)| *end);
-        let stalls = events.iter().filter_map(|event| match event {
-            RunEvent::Stall { time, length } => Some((*time, *time + *length)),
-            _ => None,
-        });
         let load = (phase(events, "load").unwrap_or_default(), phase(events, "heal").unwrap_or(end));
-        Ok(Self { load, asked, served, stalls: stalls.collect() })
+        Ok(Self { load, asked, served, stalls: stalls(events) })
     }
 
     fn judge(&self, limits: AvailabilityLimits, events: &[RunEvent], inspection: &mut Inspection) -> Doubt {
         inspection.room_for::<(Nanos, Nanos, usize)>(self.asked.len())?;
         let windows = windows(inspection.text.operations, events);
-        let mut longest: Option<Nanos> = None;
         let steps = steps(&windows, events);
+        let (mut longest, mut slowest) = (None, None);
         for step in steps.iter().filter(|step| step.leaves_quorum) {
             inspection.meter.check_time()?;
-            let Some(gap) = self.longest_gap(*step, &steps) else { continue };
-            longest = longest.max(Some(gap.to - gap.from));
-            if gap.to - gap.from > limits.gap.into() {
-                let whole = windows.iter().find(|window| window.fault == step.fault).unwrap_or(step);
-                report("unavailable", *whole, gap, limits.gap, events, inspection);
+            let Some(gap) = self.longest_gap(step.from, step.to, &steps) else { continue };
+            longest = longest.max(Some(gap.length()));
+            if gap.length() > limits.gap.into() {
+                let whole = windows.iter().find(|window| window.fault == step.fault);
+                inspection.report("unavailable", gap.beside, |_| gap.proof(limits.gap, whole, events));
             }
         }
-        let slowest = self.recoveries(limits.recovery, &windows, events, inspection);
-        let slowest = slowest.max(self.last_recovery(limits.recovery, events, inspection));
-        let measured = [
-            longest.map(|gap| format!("longest outage with a majority {gap}")),
-            slowest.map(|gap| format!("slowest recovery after healing {gap}")),
-        ];
-        let nothing_measured = longest.or(slowest).is_none();
-        let faults = count(windows.len(), "fault");
-        let sentence: Vec<String> = [faults].into_iter().chain(measured.into_iter().flatten()).collect();
-        inspection.remark = Some(sentence.join(", "));
-        Ok(match (windows.is_empty(), self.served.is_empty()) {
-            (true, _) => Some("there was no fault".to_owned()),
-            (_, true) => Some("no operation ended ok".to_owned()),
-            _ if nothing_measured => Some(
-                "no fault left a majority, and there was no time to recover after any of them".to_owned(),
-            ),
+        let recoveries =
+            windows.iter().map(|of| (self.recovery(*of, &windows, limits.recovery.into()), Some(of)));
+        for (gap, window) in recoveries.chain([(self.last_recovery(events), None)]) {
+            let Some(gap) = gap.filter(|gap| !self.is_stalled(*gap)) else { continue };
+            slowest = slowest.max(Some(gap.length()));
+            if gap.length() > limits.recovery.into() {
+                inspection
+                    .report("slow-recovery", gap.beside, |_| gap.proof(limits.recovery, window, events));
+            }
+        }
+        let remark = inspection.remark.insert(count(windows.len(), "fault"));
+        remark.extend(longest.map(|gap| format!(", longest outage with a majority {gap}")));
+        remark.extend(slowest.map(|gap| format!(", slowest recovery after healing {gap}")));
+        let unmeasured = "no fault left a majority, and there was no time to recover after any of them";
+        match (windows.is_empty(), self.served.is_empty()) {
+            (true, _) => Ok(Some("there was no fault".to_owned())),
+            (_, true) => Ok(Some("no operation ended ok".to_owned())),
+            _ => doubt_if(longest.or(slowest).is_none(), unmeasured),
+        }
+    }
+
+    /// The recovery after the load, when everything was healed, by the harness's own write.
+    fn last_recovery(&self, events: &[RunEvent]) -> Option<Gap> {
+        let (_, beside) = *self.served.last()?;
+        events.iter().find_map(|event| match *event {
+            RunEvent::Recovered { time, after } => Some(Gap { from: time - after, to: time, beside }),
             _ => None,
         })
-    }
-
-    /// Checks the recovery after each fault of the load; returns the slowest one.
-    fn recoveries(
-        &self,
-        limit: Duration,
-        windows: &[Window],
-        events: &[RunEvent],
-        inspection: &mut Inspection,
-    ) -> Option<Nanos> {
-        let mut slowest: Option<Nanos> = None;
-        for window in windows {
-            let Some(gap) = self.recovery(*window, windows, limit.into()) else { continue };
-            slowest = slowest.max(Some(gap.to - gap.from));
-            if gap.to - gap.from > limit.into() {
-                report("slow-recovery", *window, gap, limit, events, inspection);
-            }
-        }
-        slowest
-    }
-
-    /// Checks the recovery after the load, when everything was healed, by the harness's own write.
-    fn last_recovery(
-        &self,
-        limit: Duration,
-        events: &[RunEvent],
-        inspection: &mut Inspection,
-    ) -> Option<Nanos> {
-        let (to, after) = events.iter().find_map(|event| match event {
-            RunEvent::Recovered { time, after } => Some((*time, *after)),
-            _ => None,
-        })?;
-        let (_, beside) = *self.served.last()?;
-        let gap = Gap { from: to - after, to, beside };
-        if self.is_stalled(gap) {
-            return None;
-        }
-        if after > limit.into() {
-            inspection.report("slow-recovery", beside, |_| {
-                let [after, limit] = [after, limit.into()].map(duration);
-                let [from, to] = Precision::show_all([gap.from, to]);
-                let sentence = format!(
-                    "no write was acknowledged for {after} after everything was healed (limit {limit})"
-                );
-                Proof::by(&[beside], format!("{sentence}: from {from} to {to}"))
-            });
-        }
-        Some(after)
     }
 
     /// The longest part of a window with requests but without a served operation.
     ///
     /// Gaps in which another fault removed the majority are ignored.
-    fn longest_gap(&self, window: Window, windows: &[Window]) -> Option<Gap> {
-        let (from, to) = (window.from.max(self.load.0), window.to.min(self.load.1));
+    fn longest_gap(&self, from: Nanos, to: Nanos, windows: &[Window]) -> Option<Gap> {
+        let (from, to) = (from.max(self.load.0), to.min(self.load.1));
         // From the last operation served before the window to the first one served after it.
         let first = self.served.partition_point(|(end, _)| *end < from).saturating_sub(1);
         let last = (self.served.partition_point(|(end, _)| *end <= to) + 1).min(self.served.len());
@@ -239,7 +237,7 @@ impl Service {
             let touches = |other: &Window| other.from < gap.to && gap.from < other.to;
             windows.iter().any(|other| !other.leaves_quorum && touches(other))
         };
-        gaps.filter(|gap| !self.is_stalled(*gap) && !is_explained(gap)).max_by_key(|gap| gap.to - gap.from)
+        gaps.filter(|gap| !self.is_stalled(*gap) && !is_explained(gap)).max_by_key(|gap| gap.length())
     }
 
     /// From the healing of a fault to the next served operation, unless another fault interferes.
@@ -254,7 +252,7 @@ impl Service {
         let to = if to < from { self.load.1 } else { to };
         let last = next.checked_sub(1).map_or(Nanos(0), |last| self.served[last].0);
         let from = self.asked_after(last).unwrap_or(to).max(from);
-        Some(Gap { from, to, beside }).filter(|gap| !self.is_stalled(*gap))
+        Some(Gap { from, to, beside })
     }
 
     /// The first request after a moment.
@@ -270,50 +268,16 @@ impl Service {
 /// The windows, divided where a step changes whether a majority is left.
 fn steps(windows: &[Window], events: &[RunEvent]) -> Vec<Window> {
     let mut steps = windows.to_vec();
-    for event in events {
-        let RunEvent::Fault {
-            time, fault, phase: FaultPhase::Acted, leaves_quorum: Some(leaves_quorum), ..
-        } = event
-        else {
-            continue;
-        };
-        let is_open = |step: &&mut Window| step.fault == *fault && (step.from..step.to).contains(time);
-        let open = steps.iter_mut().find(is_open);
-        if let Some(step) = open.filter(|step| step.leaves_quorum != *leaves_quorum) {
-            let rest = Window { from: *time, leaves_quorum: *leaves_quorum, ..*step };
-            step.to = *time;
+    for FaultEvent { time, fault, phase, leaves_quorum, .. } in fault_events(events) {
+        let (FaultPhase::Acted, Some(leaves_quorum)) = (phase, leaves_quorum) else { continue };
+        let open = steps.iter_mut().find(|step| step.fault == fault && (step.from..step.to).contains(&time));
+        if let Some(step) = open.filter(|step| step.leaves_quorum != leaves_quorum) {
+            let rest = Window { from: time, leaves_quorum, ..*step };
+            step.to = time;
             steps.push(rest);
         }
     }
     steps
-}
-
-fn report(
-    kind: &str,
-    window: Window,
-    gap: Gap,
-    limit: Duration,
-    events: &[RunEvent],
-    inspection: &mut Inspection,
-) {
-    inspection.report(kind, gap.beside, |_| {
-        let [length, limit] = [gap.to - gap.from, limit.into()].map(duration);
-        let [from, to, begin, end] = Precision::show_all([gap.from, gap.to, window.from, window.to]);
-        let fault = format!("`{}` was active from {begin} to {end}", name(window.fault, events));
-        let sentence = format!("no operation was served for {length} (limit {limit}), from {from} to {to}");
-        Proof::by(&[gap.beside], format!("{sentence}. {fault}"))
-    });
-}
-
-/// The kind of a fault, with its nodes: `partition of n1, n2`.
-fn name(wanted: u32, events: &[RunEvent]) -> String {
-    let named = events.iter().find_map(|event| match event {
-        RunEvent::Fault { fault, kind, nodes, .. } if *fault == wanted => Some((kind, nodes)),
-        _ => None,
-    });
-    let Some((kind, nodes)) = named else { return format!("fault {wanted}") };
-    let nodes: Vec<String> = nodes.iter().map(ToString::to_string).collect();
-    if nodes.is_empty() { kind.clone() } else { format!("{kind} of {}", nodes.join(", ")) }
 }
 
 #[cfg(test)]

@@ -196,9 +196,9 @@ impl<'a> Inspection<'a> {
         };
         self.meter.progress().settle(examined, !self.cases.is_empty());
         let anomalies = self.cases.into_iter().map(Case::anomaly).collect();
-        let mut finding = Finding::new(self.name, examined as u64, anomalies, doubt).measured_by(&self.meter);
-        finding.result.note = finding.result.note.or(self.remark);
-        finding
+        Finding::new(self.name, examined as u64, anomalies, doubt)
+            .measured_by(&self.meter)
+            .with_remark(self.remark)
     }
 }
 

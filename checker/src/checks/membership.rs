@@ -23,6 +23,7 @@ use rustc_hash::FxHashMap;
 
 use crate::checks::inspection::{Inspection, Proof, doubt_if, inspect};
 use crate::checks::row::Row;
+use crate::events::{FaultEvent, fault_events};
 use crate::grouping::Keyed;
 use crate::monotonicity::Numbered;
 use crate::text::count;
@@ -75,10 +76,9 @@ type Report = (Numbered, ValueId);
 /// Whether a node lost data, or was added as another member.
 fn has_lost_data(node: &str, events: &[RunEvent]) -> bool {
     const KINDS: [&str; 5] = ["membership", "wipe", "scenario", "damage", "bit-flip"];
-    events.iter().any(|event| {
-        let RunEvent::Fault { kind, phase, nodes, .. } = event else { return false };
+    fault_events(events).any(|FaultEvent { kind, phase, nodes, .. }| {
         let deletes = KINDS.contains(&kind.split(':').next().unwrap_or_default());
-        deletes && *phase != FaultPhase::Skipped && nodes.iter().any(|other| other.0 == node)
+        deletes && phase != FaultPhase::Skipped && nodes.iter().any(|other| other.0 == node)
     })
 }
 

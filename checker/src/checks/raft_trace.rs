@@ -190,10 +190,8 @@ pub fn raft_trace(traces: &[Trace], damaged: bool) -> io::Result<Finding> {
     let examined = read.iter().map(|lines| lines.events).sum();
     let unreadable = traces.iter().zip(&read).find_map(|(trace, lines)| Some((trace, lines.unreadable?)));
     let doubt = unreadable.map(|(trace, line)| format!("{}:{line} cannot be read", file(&trace.node.0)));
-    let mut finding = Finding::new(NAME, examined, anomalies, doubt);
     let remark = damaged.then(|| "data was damaged on purpose, so lost promises were not checked".to_owned());
-    finding.result.note = finding.result.note.or(remark);
-    Ok(finding)
+    Ok(Finding::new(NAME, examined, anomalies, doubt).with_remark(remark))
 }
 
 fn file(node: &str) -> String {

@@ -5,14 +5,16 @@
 
 mod exits;
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use history::{FaultPhase, Nanos, NodeId, RunEvent};
+use rustc_hash::FxHashMap;
 
 pub use self::exits::{NOT_STARTED, crash, failed_start, forbidden_log, unexplained_crashes};
 
-use crate::text::{Precision, duration};
-use crate::{Anomaly, CheckOutcome, Finding};
+use crate::events::{FaultEvent, Replica, fault_events, phase, replicas, stalled, stalls};
+use crate::grouping::Keyed;
+use crate::sorting::sort_by_key;
+use crate::text::{Precision, duration, joined};
+use crate::{Anomaly, Finding};
 
 /// How long a healed cluster may leave a request for a change of members unanswered, and how long a member may stay
 /// behind the leader without any progress.
@@ -22,14 +24,6 @@ pub const PATIENCE: Nanos = Nanos::from_millis(30_000);
 pub fn first_acknowledged(events: &[RunEvent]) -> Option<Nanos> {
     events.iter().find_map(|event| match event {
         RunEvent::FirstAcknowledged { time } => Some(*time),
-        _ => None,
-    })
-}
-
-/// When a phase of the run began.
-pub(crate) fn phase(events: &[RunEvent], wanted: &str) -> Option<Nanos> {
-    events.iter().find_map(|event| match event {
-        RunEvent::Phase { time, name } if name == wanted => Some(*time),
         _ => None,
     })
 }
@@ -45,40 +39,26 @@ pub(crate) fn nodes_are_external(events: &[RunEvent]) -> bool {
 /// Checks that requests are answered again after all faults were healed: a read and a write within the recovery
 /// limit, and the request to add a removed member again within [`PATIENCE`].
 pub fn recovery(events: &[RunEvent]) -> Finding {
-    let mut anomalies = unavailable(events);
-    let mut note = Some("the run ended before all faults were healed".to_owned());
+    let (mut anomalies, mut remark, mut is_reached) = (unavailable(events), None, false);
     for event in events {
         match event {
             RunEvent::Recovered { after, .. } => {
                 let unknown = "; the nodes report no index, so it is unknown whether all of them caught up";
-                note = Some(format!(
-                    "{} {:.0} ms after healing{}",
-                    asked(events, "answered"),
-                    after.as_millis_f64(),
-                    if reports_no_progress(events) { unknown } else { "" }
-                ));
+                let unknown = if reports_no_progress(events) { unknown } else { "" };
+                let (asked, after) = (asked(events, "answered"), after.as_millis_f64());
+                (is_reached, remark) = (true, Some(format!("{asked} {after:.0} ms after healing{unknown}")));
             }
             RunEvent::NotRecovered { time, limit } => {
-                note = None;
-                let text = format!(
-                    "The system did not recover: {} within {} after all faults were healed. {}.",
-                    asked(events, "not answered"),
-                    duration(*limit),
-                    exited(events, *time)
-                );
-                anomalies.push(anomaly("not-recovered", text));
+                (is_reached, remark) = (true, None);
+                let silence = format!("{} within {}", asked(events, "not answered"), duration(*limit));
+                let damage = format!("The system did not recover: {silence} after all faults were healed");
+                anomalies.push(anomaly("not-recovered", format!("{damage}. {}.", exited(events, *time))));
             }
             _ => {}
         }
     }
-    let reached =
-        events.iter().any(|e| matches!(e, RunEvent::Recovered { .. } | RunEvent::NotRecovered { .. }));
-    let mut finding = Finding::new("recovery", u64::from(reached), anomalies, None);
-    if !reached && finding.anomalies.is_empty() {
-        finding.result.outcome = CheckOutcome::Unknown;
-    }
-    finding.result.note = note;
-    finding
+    let doubt = (!is_reached).then(|| "the run ended before all faults were healed".to_owned());
+    Finding::new("recovery", u64::from(is_reached), anomalies, doubt).with_remark(remark)
 }
 
 /// What the harness asked after all faults were healed, with what happened to it.
@@ -96,12 +76,12 @@ fn asked(events: &[RunEvent], result: &str) -> String {
 
 /// Which nodes had exited at a time, and how.
 fn exited(events: &[RunEvent], at: Nanos) -> String {
-    let mut ended: BTreeMap<&NodeId, Option<String>> = BTreeMap::new();
+    let mut ended: Keyed<&NodeId, Option<String>> = Keyed::new();
     for event in events.iter().filter(|event| event.time() <= at) {
         match event {
-            RunEvent::Started { node, .. } => _ = ended.insert(node, None),
+            RunEvent::Started { node, .. } => *ended.entry(node) = None,
             RunEvent::Exited { time, node, status, .. } => {
-                ended.insert(node, Some(format!("{node} had exited at {} with {status}", show(*time))));
+                *ended.entry(node) = Some(format!("{node} had exited at {} with {status}", show(*time)));
             }
             _ => {}
         }
@@ -109,8 +89,8 @@ fn exited(events: &[RunEvent], at: Nanos) -> String {
     if nodes_are_external(events) {
         return "Whether a node had exited is unknown, because they ran before the test".to_owned();
     }
-    let ended: Vec<String> = ended.into_values().flatten().collect();
-    if ended.is_empty() { "All nodes were running".to_owned() } else { ended.join("; ") }
+    let ended = joined(ended.sorted().into_iter().filter_map(|(_, exit)| exit), "; ");
+    if ended.is_empty() { "All nodes were running".to_owned() } else { ended }
 }
 
 /// Whether a run of several nodes was over without a report of what they had applied. Programs that exchange messages have no log.
@@ -123,61 +103,32 @@ fn reports_no_progress(events: &[RunEvent]) -> bool {
 /// Finds removed members that could not be added again although all members were up and connected, because a request
 /// was not answered. The harness marks these failures with `leaves_quorum`.
 fn unavailable(events: &[RunEvent]) -> Vec<Anomaly> {
-    let mut anomalies = Vec::new();
-    for event in events {
-        let RunEvent::Fault {
-            time,
-            fault,
-            phase: FaultPhase::Failed,
-            leaves_quorum: Some(true),
-            nodes,
-            detail,
-            ..
-        } = event
-        else {
-            continue;
-        };
-        let start = *time - PATIENCE;
-        let others = events.iter().filter_map(|event| match event {
-            RunEvent::Fault { time: at, fault: other, phase, .. } if other != fault && at <= time => {
-                Some((other, (*at, phase)))
-            }
-            _ => None,
-        });
-        let last_phases: BTreeMap<&u32, (Nanos, &FaultPhase)> = others.collect();
-        let are_healed = last_phases.values().all(|(at, phase)| {
-            *at <= start && matches!(phase, FaultPhase::Healed | FaultPhase::Skipped | FaultPhase::Failed)
-        });
-        if are_healed && quiet(events, (start, *time), |node| !nodes.contains(node)) >= PATIENCE {
-            let text = format!(
-                "Member {} could not be added again, although all faults were healed and all other members were up and \
-                 connected for {}: {detail}",
-                names(&nodes.iter().collect::<Vec<_>>()),
-                duration(PATIENCE)
-            );
-            anomalies.push(anomaly("unavailable", text));
-        }
-    }
-    anomalies
+    let failed = fault_events(events).filter(|event| event.phase == FaultPhase::Failed);
+    let unanswered = failed.filter(|event| event.leaves_quorum == Some(true));
+    let in_healed_cluster = unanswered.filter(|&FaultEvent { time, fault, nodes, .. }| {
+        let others = fault_events(events).filter(|other| other.fault != fault && other.time <= time);
+        let last: FxHashMap<u32, FaultEvent> = others.map(|other| (other.fault, other)).collect();
+        let is_over = |phase| matches!(phase, FaultPhase::Healed | FaultPhase::Skipped | FaultPhase::Failed);
+        last.values().all(|last| last.time <= time - PATIENCE && is_over(last.phase))
+            && quiet(events, (time - PATIENCE, time), |node| !nodes.contains(node)) >= PATIENCE
+    });
+    let explained = in_healed_cluster.map(|FaultEvent { nodes, detail, .. }| {
+        let damage = format!("Member {} could not be added again", joined(nodes, ", "));
+        let healed = "all faults were healed and all other members were up and connected";
+        anomaly("unavailable", format!("{damage}, although {healed} for {}: {detail}", duration(PATIENCE)))
+    });
+    explained.collect()
 }
 
 /// The length of a time without the stalls of the test machine; zero if one of some nodes started or exited in it.
 fn quiet(events: &[RunEvent], (from, to): (Nanos, Nanos), concerns: impl Fn(&NodeId) -> bool) -> Nanos {
-    let mut length = to - from;
-    for event in events {
-        match event {
-            RunEvent::Started { time, node, .. } | RunEvent::Exited { time, node, .. }
-                if concerns(node) && (from..=to).contains(time) =>
-            {
-                return Nanos(0);
-            }
-            RunEvent::Stall { time, length: stall } => {
-                length = length - ((*time + *stall).min(to) - (*time).max(from));
-            }
-            _ => {}
+    let restarts = events.iter().any(|event| match event {
+        RunEvent::Started { time, node, .. } | RunEvent::Exited { time, node, .. } => {
+            concerns(node) && (from..=to).contains(time)
         }
-    }
-    length
+        _ => false,
+    });
+    if restarts { Nanos(0) } else { to - from - stalled(&stalls(events), from, to) }
 }
 
 /// Finds programs that broke the protocol by which the nodes talk. `None` when there are none.
@@ -196,80 +147,52 @@ pub fn protocol(events: &[RunEvent]) -> Option<Finding> {
 /// behind the leader for ever. `None` when the nodes do not report what they have applied. Replicas without a digest
 /// are not compared.
 pub fn divergence(events: &[RunEvent]) -> Option<Finding> {
-    let mut last: BTreeMap<(u64, &NodeId), &str> = BTreeMap::new();
-    let mut examined = 0;
-    for event in events {
-        if let RunEvent::Replica { node, applied, digest, .. } = event {
-            last.insert((*applied, node), digest);
-            examined += 1;
-        }
-    }
-    if examined == 0 {
-        return None;
-    }
-    let nodes = last.keys().map(|(_, node)| *node).collect::<BTreeSet<_>>().len();
-    let mut by_applied: BTreeMap<u64, BTreeMap<&str, Vec<&NodeId>>> = BTreeMap::new();
-    for ((applied, node), digest) in last.into_iter().filter(|(_, digest)| !digest.is_empty()) {
-        by_applied.entry(applied).or_default().entry(digest).or_default().push(node);
-    }
-    let mut anomalies: Vec<_> = by_applied
-        .iter()
-        .filter(|(_, digests)| digests.len() > 1)
-        .map(|(applied, digests)| Anomaly {
-            details: groups(digests),
-            ..anomaly("replicas-diverged", divergence_text(*applied, digests))
-        })
-        .collect();
-    anomalies.extend(stuck(events));
-    let comparable = by_applied.values().any(|digests| digests.values().map(Vec::len).sum::<usize>() > 1);
-    let mut finding = Finding::new("replicas", examined, anomalies, None);
-    if by_applied.is_empty() {
-        finding.result.note =
-            Some("the nodes report their progress, but no digests of their data".to_owned());
-    } else if !comparable && nodes > 1 && finding.anomalies.is_empty() {
-        finding.result.outcome = CheckOutcome::Unknown;
-        finding.result.note = Some("no two replicas had applied the same part of the log".to_owned());
-    }
-    Some(finding)
+    let replicas = replicas(events);
+    let first = replicas.first()?;
+    // The last report of each node at each index.
+    let mut last = replicas.clone();
+    last.reverse();
+    sort_by_key(&mut last, |replica| (replica.applied, replica.node));
+    last.dedup_by_key(|replica| (replica.applied, replica.node));
+    last.retain(|replica| !replica.digest.is_empty());
+    sort_by_key(&mut last, |replica| (replica.applied, replica.digest));
+    let mut by_index = last.chunk_by(|one, other| one.applied == other.applied);
+    let anomalies = Vec::from_iter(by_index.clone().filter_map(diverged).chain(stuck(&replicas, events)));
+    let is_alone = replicas.iter().all(|replica| replica.node == first.node);
+    let is_decided =
+        is_alone || last.is_empty() || !anomalies.is_empty() || by_index.any(|all| all.len() > 1);
+    let doubt = (!is_decided).then(|| "no two replicas had applied the same part of the log".to_owned());
+    let remark =
+        last.is_empty().then(|| "the nodes report their progress, but no digests of their data".into());
+    Some(Finding::new("replicas", replicas.len() as u64, anomalies, doubt).with_remark(remark))
+}
+
+/// Compares replicas at the same index, which are sorted by their digests.
+fn diverged(replicas: &[Replica]) -> Option<Anomaly> {
+    let groups = replicas.chunk_by(|one, other| one.digest == other.digest);
+    let names = |group: &[Replica]| joined(group.iter().map(|replica| replica.node), ", ");
+    let damage = "Replicas hold different data, although they applied the log up to the same index";
+    let text =
+        format!("{damage}, {}: {}.", replicas[0].applied, joined(groups.clone().map(names), " against "));
+    let details = Vec::from_iter(groups.map(|group| format!("digest {}: {}", group[0].digest, names(group))));
+    (details.len() > 1).then(|| Anomaly { details, ..anomaly("replicas-diverged", text) })
 }
 
 /// Finds members that made no progress for [`PATIENCE`] although they were behind the leader. The first replica of a
 /// run is the leader's, and a write was acknowledged after it.
-fn stuck(events: &[RunEvent]) -> Vec<Anomaly> {
-    let mut replicas = events.iter().filter_map(|event| match event {
-        RunEvent::Replica { time, node, applied, .. } => Some((*time, node, *applied)),
-        _ => None,
+fn stuck(replicas: &[Replica], events: &[RunEvent]) -> Vec<Anomaly> {
+    let Replica { node: leader, applied: reached, .. } = replicas[0];
+    let mut behind = Vec::from_iter(replicas.iter().filter(|replica| replica.applied < reached));
+    sort_by_key(&mut behind, |replica| (replica.node, replica.applied));
+    let stays = behind.chunk_by(|one, other| (one.node, one.applied) == (other.node, other.applied));
+    let long = stays.filter_map(|stay| {
+        let (Replica { node, applied, time: from, .. }, to) = (*stay[0], stay.last()?.time);
+        let stayed = format!("it stayed at index {applied} of the log for {}", duration(to - from));
+        let ahead = format!("although the leader {leader} had applied {reached} before");
+        let text = format!("Node {node} does not catch up: {stayed}, without load or faults, {ahead}.");
+        (quiet(events, (from, to), |other| other == node) >= PATIENCE).then(|| anomaly("replica-stuck", text))
     });
-    let Some((_, leader, reached)) = replicas.next() else { return Vec::new() };
-    let mut times: BTreeMap<(&NodeId, u64), (Nanos, Nanos)> = BTreeMap::new();
-    for (time, node, applied) in replicas.filter(|(_, _, applied)| *applied < reached) {
-        times.entry((node, applied)).or_insert((time, time)).1 = time;
-    }
-    times.retain(|(node, _), time| quiet(events, *time, |other| other == *node) >= PATIENCE);
-    let text = |((node, applied), (from, to)): ((&NodeId, u64), (Nanos, Nanos))| {
-        format!(
-            "Node {node} does not catch up: it stayed at index {applied} of the log for {}, without load or faults, \
-             although the leader {leader} had applied {reached} before.",
-            duration(to - from)
-        )
-    };
-    times.into_iter().map(|member| anomaly("replica-stuck", text(member))).collect()
-}
-
-fn divergence_text(applied: u64, digests: &BTreeMap<&str, Vec<&NodeId>>) -> String {
-    let groups: Vec<String> = digests.values().map(|nodes| names(nodes)).collect();
-    format!(
-        "Replicas hold different data, although they applied the log up to the same index, {applied}: {}.",
-        groups.join(" against ")
-    )
-}
-
-fn groups(digests: &BTreeMap<&str, Vec<&NodeId>>) -> Vec<String> {
-    digests.iter().map(|(digest, nodes)| format!("digest {digest}: {}", names(nodes))).collect()
-}
-
-fn names(nodes: &[&NodeId]) -> String {
-    nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+    long.collect()
 }
 
 /// A time that is not compared with others.
@@ -286,7 +209,7 @@ mod tests {
     use expect_test::expect;
 
     use super::*;
-    use crate::rows;
+    use crate::{CheckOutcome, rows};
 
     #[test]
     fn broken_protocol_is_a_violation_with_the_line() {

@@ -39,14 +39,9 @@ fn times(anomaly: &Anomaly, operations: &Operations) -> Vec<Nanos> {
 
 /// Adds that all lost writes come before a change of the leader, if it happened before a read that lacks them.
 pub(crate) fn compare_with_leaders(anomaly: &mut Anomaly, history: &History, events: &[RunEvent]) {
-    let Some(affected) = anomaly.affected.as_ref().filter(|_| LOSSES.contains(&&*anomaly.kind)) else {
-        return;
-    };
-    let (Some(last), Some(missed)) =
-        (affected.times.last(), times(anomaly, &history.operations).into_iter().max())
-    else {
-        return;
-    };
+    let (Some(affected), true) = (&anomaly.affected, LOSSES.contains(&&*anomaly.kind)) else { return };
+    let missed = times(anomaly, &history.operations).into_iter().max();
+    let (Some(last), Some(missed)) = (affected.times.last(), missed) else { return };
     let mut leader = None;
     for event in events {
         let RunEvent::Leader { time, node: Some(node), .. } = event else { continue };

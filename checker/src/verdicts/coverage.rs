@@ -7,20 +7,20 @@
 //! [`measure`] can also be called during a run, with the history so far: coverage never decreases.
 
 mod advice;
-mod faults;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use history::{FaultPhase, History, Nanos, NodeId, Operation, Operations, Outcome, RunEvent, RunInfo};
+use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::Value;
 
-use crate::{Coverage, FaultTally};
+use crate::events::{self, FaultEvent, fault_events, faults, phase};
+use crate::grouping::Keyed;
+use crate::sorting::merge_ranges;
+use crate::{Counts, Coverage, FaultTally};
 
 pub(crate) use advice::advice;
 pub use advice::possible_rate;
-pub(crate) use faults::{skipped_late, tallies, with_phase};
 
 /// The minimum coverage of a workload.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -121,14 +121,14 @@ pub fn measure_operations(
     let mut measured = Vec::new();
     let counts = function_counts(operations, &windows, required);
     for ((function, least), [load, _]) in required.functions.iter().zip(&counts) {
-        let what = format!("of {} `{function}` operations ended ok", load.all);
+        let what = format!("of {} `{function}` operations ended ok", load.all());
         measured.push(Measured::new(Need::Operations, load.ok, *least, &what));
     }
     if !info.nemesis.is_empty() {
         measured.extend(effects(info, events));
         if windows.iter().any(|window| window.leaves_quorum) {
             for ((function, least), [_, inside]) in required.functions.iter().zip(&counts) {
-                let ended = format!("of {} `{function}` operations ended ok", inside.all);
+                let ended = format!("of {} `{function}` operations ended ok", inside.all());
                 let what = format!("{ended} while a fault was active that left a quorum");
                 measured.push(Measured::new(Need::OperationsUnderFaults, inside.ok, *least, &what));
             }
@@ -148,32 +148,17 @@ pub fn measure_operations(
 
 impl From<&[Measured]> for Coverage {
     fn from(measured: &[Measured]) -> Self {
-        let (met, missing): (Vec<&Measured>, Vec<&Measured>) =
-            measured.iter().partition(|measured| measured.is_met());
-        let words = |some: Vec<&Measured>| some.into_iter().map(|one| one.words.clone()).collect();
-        Self { met: words(met), missing: words(missing) }
-    }
-}
-
-/// A number of operations, and how many of them ended `ok`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-struct Calls {
-    all: u64,
-    ok: u64,
-}
-
-impl Calls {
-    fn add(&mut self, outcome: Outcome) {
-        self.all += 1;
-        self.ok += u64::from(outcome == Outcome::Ok);
+        let words =
+            |is_met| measured.iter().filter(move |one| one.is_met() == is_met).map(|one| one.words.clone());
+        Self { met: words(true).collect(), missing: words(false).collect() }
     }
 }
 
 /// The calls of each required function during the load: all, and those that ended while an active fault left a
 /// quorum.
-fn function_counts(operations: &Operations, windows: &[Window], required: &Requirements) -> Vec<[Calls; 2]> {
+fn function_counts(operations: &Operations, windows: &[Window], required: &Requirements) -> Vec<[Counts; 2]> {
     let quorate = Times::of(windows.iter().filter(|window| window.leaves_quorum));
-    let mut counts = vec![[Calls::default(); 2]; required.functions.len()];
+    let mut counts = vec![[Counts::default(); 2]; required.functions.len()];
     // Operations after the load must not compensate for an idle load.
     for operation in operations.iter().filter(|o| !o.is_final) {
         let is_inside = operation.ret.is_some_and(|end| quorate.meet(end, end));
@@ -194,7 +179,7 @@ fn function_counts(operations: &Operations, windows: &[Window], required: &Requi
 fn effects(info: &RunInfo, events: &[RunEvent]) -> Vec<Measured> {
     let has_others = info.nemesis.iter().any(|kind| !waits_for_event(kind));
     let of_kind = |FaultTally { kind, evidenced, effective, .. }| {
-        let skipped = faults::usual_reason(&kind, events).filter(|_| evidenced == 0);
+        let skipped = usual_reason(&kind, events).filter(|_| evidenced == 0);
         let reason = skipped.map_or_else(String::new, |reason| format!(" (skipped: {reason})"));
         let verified = format!("`{kind}` faults were verified to be active{reason}");
         let effect = format!("`{kind}` faults had an effect on the system");
@@ -205,6 +190,39 @@ fn effects(info: &RunInfo, events: &[RunEvent]) -> Vec<Measured> {
     };
     let is_required = |tally: &FaultTally| !has_others || !waits_for_event(&tally.kind);
     tallies(info, events).into_iter().filter(is_required).flat_map(of_kind).collect()
+}
+
+/// Counts the faults of each requested kind by phase, in the order of the request.
+pub(crate) fn tallies(info: &RunInfo, events: &[RunEvent]) -> Vec<FaultTally> {
+    let skipped_late = skipped_late(events);
+    let tally = |kind: &String| {
+        let reached = |phase| faults(events, &|event| event.phase == phase && event.kind == kind);
+        FaultTally {
+            kind: kind.clone(),
+            planned: info.schedule.iter().filter(|fault| fault.kind == *kind).count() as u64,
+            skipped: reached(FaultPhase::Skipped).len() as u64,
+            injected: reached(FaultPhase::Injected).difference(&skipped_late).count() as u64,
+            evidenced: reached(FaultPhase::Verified).len() as u64,
+            effective: reached(FaultPhase::Effect).len() as u64,
+        }
+    };
+    info.nemesis.iter().map(tally).collect()
+}
+
+/// Faults that were injected and then skipped, because their precondition no longer held. Verified faults with
+/// skipped parts are not included.
+fn skipped_late(events: &[RunEvent]) -> FxHashSet<u32> {
+    let reached = |phase| faults(events, &|event| event.phase == phase);
+    &(&reached(FaultPhase::Skipped) & &reached(FaultPhase::Injected)) - &reached(FaultPhase::Verified)
+}
+
+/// The most frequent reason why faults of a kind were skipped during the load.
+fn usual_reason<'a>(kind: &str, events: &'a [RunEvent]) -> Option<&'a str> {
+    let (mut reasons, over) = (Keyed::<&str, usize>::new(), phase(events, "heal").unwrap_or(Nanos(u64::MAX)));
+    let skipped =
+        fault_events(events).filter(|event| event.phase == FaultPhase::Skipped && event.kind == kind);
+    skipped.filter(|event| event.time < over).for_each(|event| *reasons.entry(event.detail) += 1);
+    reasons.into_entries().max_by_key(|(reason, count)| (*count, *reason)).map(|(reason, _)| reason)
 }
 
 /// Whether it is a fault like `power@acked`. What follows a colon may be any text.
@@ -228,13 +246,11 @@ fn overlaps(operations: &Operations, windows: &[Window], required: &Requirements
 
 /// Replicas can be compared only after applying the same part of the log; at least two are needed.
 fn replicas(nodes: usize, events: &[RunEvent]) -> Measured {
-    let mut by_applied: BTreeMap<u64, BTreeSet<&NodeId>> = BTreeMap::new();
-    for event in events {
-        if let RunEvent::Replica { node, applied, .. } = event {
-            by_applied.entry(*applied).or_default().insert(node);
-        }
-    }
-    let compared = by_applied.values().map(BTreeSet::len).max().unwrap_or_default();
+    let mut by_applied: FxHashMap<u64, FxHashSet<&NodeId>> = FxHashMap::default();
+    events::replicas(events)
+        .iter()
+        .for_each(|one| _ = by_applied.entry(one.applied).or_default().insert(one.node));
+    let compared = by_applied.values().map(FxHashSet::len).max().unwrap_or_default();
     let what = "replicas were compared at the same index of the log";
     Measured::new(Need::Replicas, compared as u64, nodes.max(2) as u64, what)
 }
@@ -242,11 +258,11 @@ fn replicas(nodes: usize, events: &[RunEvent]) -> Measured {
 /// A client starts its next final read only after the last one was answered, so the last one shows whether
 /// all were.
 fn final_reads(nodes: &[NodeId], operations: &Operations) -> Measured {
-    let reads = (0..operations.len()).filter(|at| operations.is_final(*at)).map(|at| operations.get(at));
-    let last: BTreeMap<NodeId, Outcome> = reads.filter_map(|o| Some((o.node?, o.outcome))).collect();
-    let is_complete = |node: &&NodeId| last.get(*node) == Some(&Outcome::Ok);
-    let silent: Vec<String> =
-        nodes.iter().filter(|node| !is_complete(node)).map(ToString::to_string).collect();
+    let reads = (0..operations.len()).filter(|at| operations.is_final(*at));
+    let last =
+        |node: &str| reads.clone().rfind(|at| operations.names().get(operations.node(*at)) == Some(node));
+    let is_silent = |node: &&str| last(node).is_none_or(|at| operations.outcome(at) != Outcome::Ok);
+    let silent: Vec<&str> = nodes.iter().map(|node| &*node.0).filter(is_silent).collect();
     let words = match &silent[..] {
         [] => format!("final reads were answered through all {} nodes", nodes.len()),
         silent => format!("not every final read was answered through {}", silent.join(", ")),
@@ -257,8 +273,8 @@ fn final_reads(nodes: &[NodeId], operations: &Operations) -> Measured {
 
 /// The nodes that are down at the end because the system refused to add them again. It may do that, so nothing can be read
 /// through them.
-fn refused(events: &[RunEvent]) -> BTreeSet<&NodeId> {
-    let (mut down, mut refused) = (BTreeSet::new(), BTreeSet::new());
+fn refused(events: &[RunEvent]) -> FxHashSet<&NodeId> {
+    let (mut down, mut refused) = (FxHashSet::default(), FxHashSet::default());
     for event in events {
         match event {
             RunEvent::Exited { node, .. } => _ = down.insert(node),
@@ -279,24 +295,19 @@ fn refused(events: &[RunEvent]) -> BTreeSet<&NodeId> {
 pub(crate) fn windows(operations: &Operations, events: &[RunEvent]) -> Vec<Window> {
     let ends = (0..operations.len()).map(|at| operations.ret(at).unwrap_or(operations.call(at)));
     let end = ends.max().unwrap_or_default();
-    let mut open: BTreeMap<u32, Window> = BTreeMap::new();
-    let mut closed = Vec::new();
-    for event in events {
-        let RunEvent::Fault { time, fault, phase, leaves_quorum, .. } = event else { continue };
+    let (mut open, mut closed) = (Keyed::<u32, Option<Window>>::new(), Vec::new());
+    for FaultEvent { time, fault, phase, leaves_quorum, .. } in fault_events(events) {
+        let window =
+            Window { fault, from: time, to: end.max(time), leaves_quorum: leaves_quorum == Some(true) };
         match phase {
-            FaultPhase::Injected => {
-                let leaves_quorum = leaves_quorum.unwrap_or(false);
-                open.insert(*fault, Window { fault: *fault, from: *time, to: end.max(*time), leaves_quorum });
-            }
+            FaultPhase::Injected => *open.entry(fault) = Some(window),
             FaultPhase::Healed => {
-                if let Some(window) = open.remove(fault) {
-                    closed.push(Window { to: *time, ..window });
-                }
+                closed.extend(open.entry(fault).take().map(|open| Window { to: time, ..open }))
             }
             _ => {}
         }
     }
-    closed.extend(open.into_values());
+    closed.extend(open.sorted().into_iter().filter_map(|(_, window)| window));
     closed
 }
 
@@ -326,12 +337,12 @@ struct Access {
 /// Counts overlapping pairs in one pass over the operations, keeping the open ones of each key.
 fn overlapping_pairs(operations: &Operations, windows: &[Window], required: &Requirements) -> u64 {
     let windows = Times::of(windows);
-    let mut open: BTreeMap<Option<String>, Vec<Access>> = BTreeMap::new();
+    let mut open: FxHashMap<Option<String>, Vec<Access>> = FxHashMap::default();
     let mut pairs = 0;
     for operation in operations.iter().filter(|o| o.outcome != Outcome::Fail) {
-        let keys: BTreeSet<Option<&str>> = match micro_operations(&operation) {
+        let keys: FxHashSet<Option<&str>> = match micro_operations(&operation) {
             Some(parts) => parts.iter().map(|part| part[1].as_str()).collect(),
-            None => [operation.key.as_deref()].into(),
+            None => [operation.key.as_deref()].into_iter().collect(),
         };
         for key in keys {
             let access = Access {
@@ -354,21 +365,13 @@ fn overlapping_pairs(operations: &Operations, windows: &[Window], required: &Req
 
 /// The union of some windows as sorted, disjoint intervals: a long run has thousands of faults and millions of
 /// operations.
-pub(crate) struct Times(pub(crate) Vec<(Nanos, Nanos)>);
+struct Times(Vec<(Nanos, Nanos)>);
 
 impl Times {
-    pub(crate) fn of<'a>(windows: impl IntoIterator<Item = &'a Window>) -> Self {
-        let mut all: Vec<(Nanos, Nanos)> =
-            windows.into_iter().map(|window| (window.from, window.to)).collect();
-        all.sort_unstable();
-        let mut apart: Vec<(Nanos, Nanos)> = Vec::new();
-        for (from, to) in all {
-            match apart.last_mut() {
-                Some(last) if from <= last.1 => last.1 = last.1.max(to),
-                _ => apart.push((from, to)),
-            }
-        }
-        Self(apart)
+    fn of<'a>(windows: impl IntoIterator<Item = &'a Window>) -> Self {
+        let mut all = windows.into_iter().map(|window| (window.from, window.to)).collect();
+        merge_ranges(&mut all, |end, next| next <= end);
+        Self(all)
     }
 
     /// Whether an interval, both ends included, intersects one of them.

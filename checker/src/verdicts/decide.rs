@@ -5,12 +5,11 @@
 
 use history::{FaultPhase, Header, History, Nanos, RunEvent, RunInfo};
 
-use crate::coverage::{Requirements, advice, measure, tallies, with_phase};
-use crate::text::count;
+use crate::coverage::{Requirements, advice, measure, tallies};
+use crate::events::{faults, phase};
+use crate::text::{count, joined};
 use crate::verdicts::clarity;
-use crate::{
-    CheckError, CheckOutcome, Counts, Coverage, FaultTally, Finding, RunOutcome, Verdict, run_health,
-};
+use crate::{CheckError, CheckOutcome, Counts, Coverage, Finding, RunOutcome, Verdict, run_health};
 
 /// The verdict on a run, from the findings in its history and the events of its nodes and faults.
 pub fn decide(
@@ -20,7 +19,7 @@ pub fn decide(
     findings: Result<Vec<Finding>, CheckError>,
     required: &Requirements,
 ) -> Verdict {
-    let mut infrastructure = infrastructure_reasons(info, events);
+    let mut infrastructure = infrastructure(info, events);
     let mut found = vec![run_health::recovery(events)];
     if !run_health::nodes_are_external(events) {
         found.splice(0..0, [run_health::crash(events), run_health::forbidden_log(events)]);
@@ -28,13 +27,11 @@ pub fn decide(
     found.extend(run_health::divergence(events));
     found.extend(run_health::protocol(events));
     match findings {
-        Ok(findings) => {
-            found.splice(0..0, findings);
-        }
-        Err(CheckError::Program(reason)) => infrastructure.insert(0, reason),
+        Ok(findings) => _ = found.splice(0..0, findings),
+        Err(CheckError::Program(reason)) => infrastructure = Some(reason),
         Err(error) => {
-            infrastructure
-                .insert(0, format!("the adapter of {} recorded an invalid history: {error}", info.target));
+            infrastructure =
+                Some(format!("the adapter of {} recorded an invalid history: {error}", info.target));
             found.clear();
         }
     }
@@ -49,25 +46,12 @@ pub fn decide(
         has_failed_fast: events.iter().any(|event| matches!(event, RunEvent::FailedFast { .. })),
         advice: advice(info, &history.operations, events, required, &measured),
     };
-    let mut verdict = Verdict {
-        schema: 1,
-        run_id: info.run_id.clone(),
-        plan_id: info.plan_id.clone(),
-        outcome: RunOutcome::Valid,
-        reason: String::new(),
-        target: info.target.clone(),
-        workload: info.workload.clone(),
-        nemesis: info.nemesis.clone(),
-        seed: info.seed,
-        operations: Counts::of(history),
-        checks: Vec::new(),
-        anomalies: Vec::new(),
-        faults: tallies(info, events),
-        coverage: Coverage::from(&measured[..]),
-        repro: info.repro.clone(),
-    };
-    conclude(&mut verdict, found, &context);
-    verdict
+    let RunInfo { run_id, plan_id, target, workload, nemesis, seed, repro, .. } = info.clone();
+    let (faults, coverage) = (tallies(info, events), Coverage::from(&measured[..]));
+    let rest = of_history(None, Counts::of(history));
+    let verdict =
+        Verdict { run_id, plan_id, target, workload, nemesis, seed, faults, coverage, repro, ..rest };
+    conclude(verdict, found, &context)
 }
 
 /// What determines the verdict beside findings and coverage.
@@ -75,8 +59,8 @@ pub fn decide(
 struct Context<'a> {
     /// The history and the events, if they are in memory.
     recorded: Option<(&'a History, &'a [RunEvent])>,
-    /// Errors of the harness; the first one becomes the reason.
-    infrastructure: Vec<String>,
+    /// An error of the harness.
+    infrastructure: Option<String>,
     /// When the user interrupted the run.
     interrupted: Option<String>,
     /// Whether `--fail-fast` ended the load.
@@ -94,21 +78,18 @@ pub fn decide_history(
     findings: Result<Vec<Finding>, CheckError>,
 ) -> Result<Verdict, CheckError> {
     let context = Context { recorded: Some((history, &[])), ..Context::default() };
-    Ok(of_history(history.header.as_ref(), Counts::of(history), findings?, &context))
+    Ok(conclude(of_history(history.header.as_ref(), Counts::of(history)), findings?, &context))
 }
 
 /// The same for a history that is not in memory: its header, the outcomes of its operations, and its findings.
 pub fn decide_counted(header: Option<&Header>, operations: Counts, findings: Vec<Finding>) -> Verdict {
-    of_history(header, operations, findings, &Context::default())
+    conclude(of_history(header, operations), findings, &Context::default())
 }
 
-fn of_history(
-    header: Option<&Header>,
-    operations: Counts,
-    findings: Vec<Finding>,
-    context: &Context<'_>,
-) -> Verdict {
-    let mut verdict = Verdict {
+/// A verdict without findings.
+fn of_history(header: Option<&Header>, operations: Counts) -> Verdict {
+    let missing = (operations.ok == 0).then(|| "no operation of the history ended ok".to_owned());
+    Verdict {
         schema: 1,
         run_id: header.map(|h| h.run_id.clone()).unwrap_or_default(),
         plan_id: String::new(),
@@ -121,18 +102,13 @@ fn of_history(
         operations,
         checks: Vec::new(),
         anomalies: Vec::new(),
-        faults: Vec::<FaultTally>::new(),
-        coverage: Coverage::default(),
+        faults: Vec::new(),
+        coverage: Coverage { met: Vec::new(), missing: Vec::from_iter(missing) },
         repro: String::new(),
-    };
-    if verdict.operations.ok == 0 {
-        verdict.coverage.missing.push("no operation of the history ended ok".into());
     }
-    conclude(&mut verdict, findings, context);
-    verdict
 }
 
-fn conclude(verdict: &mut Verdict, found: Vec<Finding>, context: &Context<'_>) {
+fn conclude(mut verdict: Verdict, found: Vec<Finding>, context: &Context<'_>) -> Verdict {
     for finding in found {
         verdict.checks.push(finding.result);
         verdict.anomalies.extend(finding.anomalies);
@@ -143,14 +119,15 @@ fn conclude(verdict: &mut Verdict, found: Vec<Finding>, context: &Context<'_>) {
     for (i, anomaly) in verdict.anomalies.iter_mut().enumerate() {
         anomaly.id = format!("A{}", i + 1);
     }
-    (verdict.outcome, verdict.reason) = outcome(verdict, context);
+    (verdict.outcome, verdict.reason) = outcome(&verdict, context);
+    verdict
 }
 
 fn outcome(verdict: &Verdict, context: &Context<'_>) -> (RunOutcome, String) {
     if let Some(first) = verdict.anomalies.first() {
         return (RunOutcome::Violation, first.explanation.clone());
     }
-    if let Some(reason) = context.infrastructure.first() {
+    if let Some(reason) = &context.infrastructure {
         return (RunOutcome::Infrastructure, reason.clone());
     }
     let unfinished = verdict.checks.iter().find(|check| check.outcome == CheckOutcome::Unknown);
@@ -172,74 +149,51 @@ fn outcome(verdict: &Verdict, context: &Context<'_>) -> (RunOutcome, String) {
         return (RunOutcome::Unknown, format!("The coverage of the run is too low: {missing}.{advice}"));
     }
     let Counts { ok, info, .. } = verdict.operations;
-    let checks: Vec<&str> = verdict.checks.iter().map(|check| check.name.as_str()).collect();
+    let checks = joined(verdict.checks.iter().map(|check| &check.name), ", ");
     let interrupted = context.interrupted.iter().map(|when| format!(" {when}.")).collect::<String>();
     let unchecked: String =
         verdict.checks.iter().filter_map(|check| Some(format!("; {}", check.unchecked()?))).collect();
     let unknown = if info > 0 { format!(" and {info} of unknown outcome") } else { String::new() };
-    let reason = format!(
-        "{}{unknown} {} every check ({}){unchecked}.{interrupted}",
-        count(ok as usize, "completed operation"),
-        if ok + info == 1 { "satisfies" } else { "satisfy" },
-        checks.join(", ")
-    );
-    (RunOutcome::Valid, reason)
+    let (all, satisfy) =
+        (count(ok as usize, "completed operation"), if ok + info == 1 { "satisfies" } else { "satisfy" });
+    (RunOutcome::Valid, format!("{all}{unknown} {satisfy} every check ({checks}){unchecked}.{interrupted}"))
 }
 
 /// When the user interrupted the run: `The run was interrupted 3.2 s into a load of 30 s`.
 fn interrupted(info: &RunInfo, events: &[RunEvent]) -> Option<String> {
     events.iter().find(|event| matches!(event, RunEvent::Interrupted { .. }))?;
-    let Some(load) = run_health::phase(events, "load") else {
+    let Some(load) = phase(events, "load") else {
         return Some("The run was interrupted before its load began".to_owned());
     };
-    let lasted = run_health::phase(events, "heal").unwrap_or(load).saturating_sub(load).as_secs_f64();
+    let lasted = phase(events, "heal").unwrap_or(load).saturating_sub(load).as_secs_f64();
     let limit = Nanos::from_millis(info.time_limit_ms).as_secs_f64();
     Some(format!("The run was interrupted {lasted:.1} s into a load of {limit} s"))
 }
 
-/// All errors of the harness, as opposed to the system.
-fn infrastructure_reasons(info: &RunInfo, events: &[RunEvent]) -> Vec<String> {
-    let first_ack = run_health::first_acknowledged(events);
+/// The first error of the harness, as opposed to the system.
+fn infrastructure(info: &RunInfo, events: &[RunEvent]) -> Option<String> {
+    let first_ack = run_health::first_acknowledged(events).unwrap_or(Nanos(u64::MAX));
     // The harness's own errors are the most specific, so they come first.
-    let mut reasons: Vec<String> = events
-        .iter()
-        .filter_map(|event| match event {
-            RunEvent::Infrastructure { detail, .. } => Some(detail.clone()),
-            _ => None,
-        })
-        .collect();
-    for event in events {
-        match event {
+    let own = events.iter().filter(|event| matches!(event, RunEvent::Infrastructure { .. }));
+    for event in own.chain(events) {
+        return Some(match event {
+            RunEvent::Infrastructure { detail, .. } => detail.clone(),
             RunEvent::Bypass { detail, .. } => {
-                reasons.push(format!(
-                    "a connection between nodes bypasses the links, so faults do not affect it: {detail}"
-                ));
+                format!("a connection between nodes bypasses the links, so faults do not affect it: {detail}")
             }
             RunEvent::Fault { kind, fault, phase: FaultPhase::Failed, detail, .. } => {
-                reasons.push(format!(
-                    "fault {fault} ({kind}) could not be applied, verified or healed: {detail}"
-                ));
+                format!("fault {fault} ({kind}) could not be applied, verified or healed: {detail}")
             }
-            RunEvent::Exited { time, node, status, licensed: false, .. }
-                if first_ack.is_none_or(|first| *time < first) =>
-            {
-                reasons.push(format!(
-                    "node {node} exited with {status} before any write was acknowledged; see its logs in nodes/{node}"
-                ));
+            RunEvent::Exited { time, node, status, licensed: false, .. } if *time < first_ack => {
+                let exit = format!("node {node} exited with {status} before any write was acknowledged");
+                format!("{exit}; see its logs in nodes/{node}")
             }
-            _ => {}
-        }
+            _ => continue,
+        });
     }
-    reasons.extend(unverified(events).map(|fault| {
-        format!("fault {fault} was injected but never verified; see {}/nemesis.jsonl", info.run_id)
-    }));
-    reasons
-}
-
-/// Faults that were injected, but neither verified nor reported as failed.
-fn unverified(events: &[RunEvent]) -> impl Iterator<Item = u32> {
-    let settled = with_phase(events, &[FaultPhase::Verified, FaultPhase::Failed, FaultPhase::Skipped]);
-    with_phase(events, &[FaultPhase::Injected]).into_iter().filter(move |fault| !settled.contains(fault))
+    let settled = faults(events, &|event| matches!(event.phase, FaultPhase::Verified | FaultPhase::Skipped));
+    let fault = *faults(events, &|event| event.phase == FaultPhase::Injected).difference(&settled).min()?;
+    Some(format!("fault {fault} was injected but never verified; see {}/nemesis.jsonl", info.run_id))
 }
 
 #[cfg(test)]

@@ -197,6 +197,12 @@ impl Finding {
         Self { result, anomalies }
     }
 
+    /// The same finding with a note that does not affect the outcome, unless it has a doubt.
+    pub(crate) fn with_remark(mut self, remark: Option<String>) -> Self {
+        self.result.note = self.result.note.or(remark);
+        self
+    }
+
     /// The same finding with the time and the memory of its check.
     pub(crate) fn measured_by(mut self, meter: &Meter) -> Self {
         self.result.duration_ms = meter.elapsed_ms();

@@ -1,7 +1,7 @@
 //! Availability during and after faults, with times in milliseconds.
 
 use history::{FaultPhase, Nanos, NodeId, Outcome, RunEvent};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::*;
 use crate::CheckOutcome;
@@ -162,4 +162,45 @@ fn load_without_any_successful_operation_is_silent_as_a_whole() {
     let silence = |nodes| longest_silence(nodes, &failed.history(), &events(true, &[]));
     assert_eq!(silence(3), Some((Nanos::from_millis(100), Nanos::from_millis(LOAD_MS))));
     assert_eq!(silence(5), None, "two of five nodes may be a minority");
+}
+
+const SECOND: u64 = 1_000_000_000;
+
+/// Operations of a second each, one after the other, of which the third and the seventh fail.
+fn judged(least: f64, more: &[RunEvent]) -> Finding {
+    let mut rows = Rows::default();
+    for i in 0..10 {
+        let outcome = if i % 4 == 2 { Outcome::Info } else { Outcome::Ok };
+        rows.push(0, ("write", json!(i)), (outcome, Value::Null), (i * SECOND, (i + 1) * SECOND));
+    }
+    rows.operations[2].error = Some("timeout".to_owned());
+    successful_share(least, &rows.history(), more, &Budget::default())
+}
+
+fn over() -> RunEvent {
+    RunEvent::Phase { time: Nanos(10 * SECOND), name: "heal".to_owned() }
+}
+
+#[test]
+fn smaller_share_than_demanded_is_a_violation_that_names_a_failure() {
+    for (least, outcome) in
+        [(0.8, CheckOutcome::Valid), (0.81, CheckOutcome::Violation), (1.0, CheckOutcome::Violation)]
+    {
+        assert_eq!(judged(least, &[over()]).result.outcome, outcome, "{least}");
+    }
+    let anomaly = judged(1.0, &[over()]).anomalies.remove(0);
+    let text = "`write` 2 of process 0 (via n1) failed at 3.0 s: timeout. 8 of 10 operations succeeded, but all must.";
+    assert_eq!((&*anomaly.kind, &*anomaly.explanation), ("unavailable", text));
+}
+
+#[test]
+fn nothing_is_decided_during_the_load_and_stalls_do_not_count() {
+    assert_eq!(judged(1.0, &[]).result.outcome, CheckOutcome::Unknown);
+    let stall = |from: f64, length: f64| RunEvent::Stall {
+        time: Nanos((from * SECOND as f64) as u64),
+        length: Nanos((length * SECOND as f64) as u64),
+    };
+    let outcome = |stalls: [RunEvent; 2]| judged(1.0, &[&stalls[..], &[over()]].concat()).result.outcome;
+    assert_eq!(outcome([stall(2.0, 0.6), stall(6.2, 3.0)]), CheckOutcome::Valid);
+    assert_eq!(outcome([stall(2.0, 0.4), stall(6.2, 3.0)]), CheckOutcome::Violation);
 }

@@ -2,7 +2,9 @@
 
 use history::{Nanos, NodeId, RunEvent};
 
-use super::{anomaly, first_acknowledged, names, show};
+use super::{anomaly, first_acknowledged, show};
+use crate::grouping::Keyed;
+use crate::text::joined;
 use crate::{Anomaly, CheckOutcome, Finding};
 
 /// How many exits of a node are listed.
@@ -41,20 +43,15 @@ struct EndedNode<'a> {
     exits: Vec<(Nanos, &'a str)>,
     /// The forbidden lines of its logs, as text and place.
     lines: Vec<String>,
+    /// Whether it exited after the first acknowledged write.
+    has_crashed: bool,
 }
 
 impl EndedNode<'_> {
-    /// Whether it exited after the first acknowledged write.
-    fn has_crashed(&self, events: &[RunEvent]) -> bool {
-        let first = first_acknowledged(events);
-        self.exits.iter().any(|(time, _)| first.is_some_and(|first| *time >= first))
-    }
-
     /// When and how it exited, and what its log says. All of it is one finding.
     fn anomaly(&self, kind: &str) -> Anomaly {
         let mut exits = self.exits.iter().enumerate().map(|(i, (time, status))| match i {
-            0 => format!("with {status} at {}", show(*time)),
-            i if self.exits[i - 1].1 == *status => format!("again at {}", show(*time)),
+            1.. if self.exits[i - 1].1 == *status => format!("again at {}", show(*time)),
             _ => format!("with {status} at {}", show(*time)),
         });
         let first = exits.by_ref().take(MOST_EXITS).collect::<Vec<_>>().join(", and ");
@@ -72,30 +69,28 @@ impl EndedNode<'_> {
 
 /// The nodes with unexpected exits or forbidden lines, in the order of the events.
 fn ended_nodes(events: &[RunEvent]) -> Vec<EndedNode<'_>> {
-    let mut ended: Vec<EndedNode<'_>> = Vec::new();
+    let mut nodes: Keyed<_, (Vec<(_, &str)>, Vec<_>)> = Keyed::new();
     for event in events {
-        let (node, exit, line) = match event {
+        match event {
             RunEvent::Exited { time, node, status, licensed: false, .. } => {
-                (node, Some((*time, status.as_str())), None)
+                nodes.entry(node).0.push((*time, status))
             }
             RunEvent::ForbiddenLog { node, file, line, text, .. } => {
-                (node, None, Some(format!("{text} ({file}:{line})")))
+                nodes.entry(node).1.push(format!("{text} ({file}:{line})"))
             }
-            _ => continue,
-        };
-        let known = ended.iter().position(|ended| ended.node == node).unwrap_or(ended.len());
-        if known == ended.len() {
-            ended.push(EndedNode { node, exits: Vec::new(), lines: Vec::new() });
+            _ => {}
         }
-        ended[known].exits.extend(exit);
-        ended[known].lines.extend(line);
     }
-    ended
+    let first = first_acknowledged(events);
+    Vec::from_iter(nodes.into_entries().map(|(node, (exits, lines))| {
+        let has_crashed = exits.iter().any(|(time, _)| first.is_some_and(|first| *time >= first));
+        EndedNode { node, exits, lines, has_crashed }
+    }))
 }
 
 /// The nodes that exited unexpectedly after the first acknowledged write, without a forbidden line that explains it.
 pub fn unexplained_crashes(events: &[RunEvent]) -> Vec<&NodeId> {
-    let crashed = ended_nodes(events).into_iter().filter(|ended| ended.has_crashed(events));
+    let crashed = ended_nodes(events).into_iter().filter(|ended| ended.has_crashed);
     crashed.filter(|ended| ended.lines.is_empty()).map(|ended| ended.node).collect()
 }
 
@@ -103,20 +98,15 @@ pub fn unexplained_crashes(events: &[RunEvent]) -> Vec<&NodeId> {
 /// write.
 pub fn crash(events: &[RunEvent]) -> Finding {
     let first = first_acknowledged(events);
-    let crashed = ended_nodes(events).into_iter().filter(|ended| ended.has_crashed(events));
+    let crashed = ended_nodes(events).into_iter().filter(|ended| ended.has_crashed);
     let mut anomalies: Vec<Anomaly> = crashed.map(|ended| ended.anomaly("crash")).collect();
-    let mut examined = 0;
+    let mut examined = events.iter().filter(|event| matches!(event, RunEvent::Exited { .. })).count() as u64;
     for event in events {
-        match event {
-            RunEvent::Exited { .. } => examined += 1,
-            RunEvent::RestartFailed { time, node, detail } => {
-                examined += 1;
-                if first.is_some_and(|first| *time >= first) {
-                    let text = format!("Node {node} did not start again at {}: {detail}", show(*time));
-                    anomalies.push(anomaly("restart-failed", text));
-                }
-            }
-            _ => {}
+        let RunEvent::RestartFailed { time, node, detail } = event else { continue };
+        examined += 1;
+        if first.is_some_and(|first| *time >= first) {
+            let text = format!("Node {node} did not start again at {}: {detail}", show(*time));
+            anomalies.push(anomaly("restart-failed", text));
         }
     }
     Finding::new("crash", examined, anomalies, None)
@@ -129,13 +119,10 @@ pub fn forbidden_log(events: &[RunEvent]) -> Finding {
         let doubt = "a node ended before the test began".to_owned();
         return Finding::new("forbidden-log", 0, Vec::new(), Some(doubt));
     }
-    let (crashed, others): (Vec<_>, Vec<_>) = ended_nodes(events)
-        .into_iter()
-        .filter(|ended| !ended.lines.is_empty())
-        .partition(|ended| ended.has_crashed(events));
-    let mut anomalies = Vec::new();
-    for ended in others {
+    let (mut crashed, mut anomalies) = (Vec::new(), Vec::new());
+    for ended in ended_nodes(events).into_iter().filter(|ended| !ended.lines.is_empty()) {
         match ended.exits.is_empty() {
+            false if ended.has_crashed => crashed.push(ended.node),
             true => anomalies.extend(ended.lines.iter().map(|line| {
                 anomaly("forbidden-log", format!("Node {} logged a forbidden line: {line}", ended.node))
             })),
@@ -151,8 +138,8 @@ pub fn forbidden_log(events: &[RunEvent]) -> Finding {
     let mut finding = Finding::new("forbidden-log", searched.unwrap_or(0), anomalies, doubt);
     if !crashed.is_empty() {
         finding.result.outcome = CheckOutcome::Violation;
-        let nodes: Vec<&NodeId> = crashed.iter().map(|ended| ended.node).collect();
-        finding.result.note = Some(format!("the lines of {} are listed with its crash", names(&nodes)));
+        let nodes = joined(crashed, ", ");
+        finding.result.note = Some(format!("the lines of {nodes} are listed with its crash"));
     }
     finding
 }

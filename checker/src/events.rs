@@ -1,0 +1,66 @@
+//! The events of a run by their kinds.
+
+use history::{FaultPhase, Nanos, NodeId, RunEvent};
+use rustc_hash::FxHashSet;
+
+/// When a phase of the run began.
+pub(crate) fn phase(events: &[RunEvent], wanted: &str) -> Option<Nanos> {
+    events.iter().find_map(|event| match event {
+        RunEvent::Phase { time, name } if name == wanted => Some(*time),
+        _ => None,
+    })
+}
+
+/// The fields of [`RunEvent::Fault`].
+pub(crate) struct FaultEvent<'a> {
+    pub time: Nanos,
+    pub fault: u32,
+    pub kind: &'a str,
+    pub phase: FaultPhase,
+    pub nodes: &'a [NodeId],
+    pub leaves_quorum: Option<bool>,
+    pub detail: &'a str,
+}
+
+pub(crate) fn fault_events(events: &[RunEvent]) -> impl Iterator<Item = FaultEvent<'_>> {
+    events.iter().filter_map(|event| match *event {
+        RunEvent::Fault { time, fault, ref kind, phase, ref nodes, leaves_quorum, ref detail } => {
+            Some(FaultEvent { time, fault, kind, phase, nodes, leaves_quorum, detail })
+        }
+        _ => None,
+    })
+}
+
+/// The numbers of the faults that have such an event.
+pub(crate) fn faults(events: &[RunEvent], is_wanted: &dyn Fn(&FaultEvent) -> bool) -> FxHashSet<u32> {
+    fault_events(events).filter(is_wanted).map(|event| event.fault).collect()
+}
+
+/// The fields of [`RunEvent::Replica`].
+#[derive(Clone, Copy)]
+pub(crate) struct Replica<'a> {
+    pub time: Nanos,
+    pub node: &'a NodeId,
+    pub applied: u64,
+    pub digest: &'a str,
+}
+
+pub(crate) fn replicas(events: &[RunEvent]) -> Vec<Replica<'_>> {
+    Vec::from_iter(events.iter().filter_map(|event| {
+        let RunEvent::Replica { time, ref node, applied, ref digest } = *event else { return None };
+        Some(Replica { time, node, applied, digest })
+    }))
+}
+
+/// The times in which the harness was stalled.
+pub(crate) fn stalls(events: &[RunEvent]) -> Vec<(Nanos, Nanos)> {
+    Vec::from_iter(events.iter().filter_map(|event| match *event {
+        RunEvent::Stall { time, length } => Some((time, time + length)),
+        _ => None,
+    }))
+}
+
+/// How much of a time lies in stalls.
+pub(crate) fn stalled(stalls: &[(Nanos, Nanos)], from: Nanos, to: Nanos) -> Nanos {
+    Nanos(stalls.iter().map(|(begin, end)| (to.min(*end) - from.max(*begin)).0).sum())
+}
