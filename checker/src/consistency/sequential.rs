@@ -20,14 +20,13 @@
 
 use history::{History, Operations, Outcome};
 
-use crate::linearizable::numbers::Numbered;
 use crate::linearizable::objects::object;
 use crate::meter::{Limit, Meter};
 use crate::transactions::{self, Isolation};
 use crate::{Anomaly, Budget, CheckError, CheckOutcome, Finding, Spec, linearizable};
 
 use access::Accesses;
-use problem::Problem;
+use problem::{Item, Problem};
 use saturation::Saturation;
 use search::search;
 
@@ -57,132 +56,83 @@ const WITNESS_PERCENT: u32 = 70;
 pub fn sequential(spec: Spec, history: &History, budget: &Budget) -> Result<Finding, CheckError> {
     let operations = &history.operations;
     // The object reads the history within the time budget.
-    let judge = Judge { spec, history, budget, meter: Meter::start(budget) };
+    let mut meter = Meter::start(budget);
     let Some(object) = object(spec, operations) else {
         // Sequential consistency of transactions has another name.
         return transactions::judge(spec, Isolation::StrongSessionSerializable, history, budget);
     };
-    judge.check(&*object.numbered())
-}
-
-/// The input of a check.
-struct Judge<'a> {
-    spec: Spec,
-    history: &'a History,
-    budget: &'a Budget,
-    meter: Meter,
-}
-
-impl Judge<'_> {
-    fn check(&self, object: &dyn Numbered) -> Result<Finding, CheckError> {
-        let mut meter = self.meter.clone();
-        let operations = &self.history.operations;
-        let is_empty = (0..operations.len()).all(|at| operations.outcome(at) != Outcome::Ok);
-        let judged = if !is_empty && self.is_linearizable(&mut meter)? {
-            Ok(None)
-        } else {
-            let problem = Problem::read(object, operations)?;
-            if is_empty {
-                Err("no operation completed, so there is nothing to check".to_owned())
-            } else {
-                self.judge(&problem, &mut meter).map_err(|limit| self.exhausted(&problem, limit))
-            }
-        };
-        let (anomaly, doubt) = judged.map_or_else(|doubt| (None, Some(doubt)), |anomaly| (anomaly, None));
-        let anomalies = anomaly.into_iter().collect();
-        Ok(Finding::new(NAME, operations.len() as u64, anomalies, doubt).measured_by(&meter))
+    let object = object.numbered();
+    let finding = |anomalies, doubt| Finding::new(NAME, operations.len() as u64, anomalies, doubt);
+    let is_empty = (0..operations.len()).all(|at| operations.outcome(at) != Outcome::Ok);
+    if !is_empty && is_linearizable(spec, history, budget, &meter)? {
+        return Ok(finding(Vec::new(), None).measured_by(&meter));
     }
-
-    /// Whether the history is linearizable in an order that keeps the order of every process. That check treats
-    /// equal timestamps as concurrent, also within a process, so it does not apply to processes with equal
-    /// timestamps.
-    fn is_linearizable(&self, meter: &mut Meter) -> Result<bool, CheckError> {
-        let budget = Budget { time: self.budget.time / 100 * SHORTCUT_PERCENT, ..self.budget.clone() };
-        if has_ties(&self.history.operations) || meter.check_time().is_err() {
-            return Ok(false);
+    let problem = Problem::read(&*object, operations)?;
+    let finding = match (!is_empty).then(|| judge(spec, &problem, budget, &mut meter)) {
+        None => finding(Vec::new(), Some("no operation completed, so there is nothing to check".to_owned())),
+        Some(Ok(anomaly)) => {
+            meter.progress().settle(operations.len(), anomaly.is_some());
+            finding(Vec::from_iter(anomaly), None)
         }
-        let found = linearizable(self.spec, self.history, &budget)?.result;
-        // Count the memory of the other check, which is already released, in the peak.
-        drop(meter.holding(found.peak_memory_bytes));
-        Ok(found.outcome == CheckOutcome::Valid)
-    }
+        Some(Err(limit)) => {
+            let order =
+                format!("the order of {} operations of {} processes", problem.len(), problem.sessions.len());
+            let advice = if matches!(spec, Spec::Register | Spec::Kv) { ADVICE } else { "" };
+            finding(Vec::new(), Some(format!("{order} is undecided: {}{advice}", limit.note(budget))))
+        }
+    };
+    Ok(finding.measured_by(&meter))
+}
 
-    /// Returns an anomaly if there is one.
-    fn judge(&self, problem: &Problem<'_>, meter: &mut Meter) -> Result<Option<Anomaly>, Limit> {
+/// Whether the history is linearizable in an order that keeps the order of every process. That check treats
+/// equal timestamps as concurrent, also within a process, so it does not apply to processes with equal
+/// timestamps.
+fn is_linearizable(spec: Spec, history: &History, all: &Budget, meter: &Meter) -> Result<bool, CheckError> {
+    if has_ties(&history.operations) || meter.check_time().is_err() {
+        return Ok(false);
+    }
+    let budget = Budget { time: all.time / 100 * SHORTCUT_PERCENT, ..all.clone() };
+    let found = linearizable(spec, history, &budget)?.result;
+    // Count the memory of the other check, which is already released, in the peak.
+    drop(meter.holding(found.peak_memory_bytes));
+    Ok(found.outcome == CheckOutcome::Valid)
+}
+
+/// Returns an anomaly if there is one.
+fn judge(spec: Spec, problem: &Problem, all: &Budget, meter: &mut Meter) -> Result<Option<Anomaly>, Limit> {
+    meter.check_time()?;
+    meter.hold(problem.bytes())?;
+    // All keys together count as one part.
+    meter.progress().begin(NAME, 1, problem.operations.len());
+    let accesses = Accesses::read(problem, spec);
+    if let Some(relations) = (spec == Spec::Set).then(|| growing::relations(problem)).flatten() {
+        // The results require no more than these relations.
+        return Ok(explain::cycle(problem, &Saturation::new(&accesses, &relations, meter)?, meter));
+    }
+    if let Some(anomaly) = accesses.read_of_unwritten_value(problem.operations) {
+        return Ok(Some(anomaly));
+    }
+    // The search also works without the inferred order.
+    let guide = (!accesses.keys.is_empty()).then(|| Saturation::new(&accesses, &[], meter));
+    let guide = guide.and_then(Result::ok).filter(|order| meter.hold(order.bytes()).is_ok());
+    if let Some(anomaly) = guide.as_ref().and_then(|order| explain::cycle(problem, order, meter)) {
+        return Ok(Some(anomaly));
+    }
+    if witness::exists(problem, &accesses, &mut meter.until(all, WITNESS_PERCENT)) == Ok(true) {
+        return Ok(None);
+    }
+    drop(accesses);
+    problem.object.forget_states(0);
+    // A single key needs a copy. Without memory for it, only all keys together are checked.
+    for (key, places) in problem.places_by_key().iter().enumerate() {
         meter.check_time()?;
-        meter.hold(problem.bytes())?;
-        // All keys together count as one part.
-        let operations = self.history.operations.len();
-        meter.progress().begin(NAME, 1, operations);
-        let anomaly = self.infer_and_search(problem, meter)?;
-        meter.progress().settle(operations, anomaly.is_some());
-        Ok(anomaly)
-    }
-
-    fn infer_and_search(&self, problem: &Problem<'_>, meter: &mut Meter) -> Result<Option<Anomaly>, Limit> {
-        let in_cycle = |order: &Saturation, meter: &Meter| {
-            order.cycle(meter).map(|cycle| explain::cycle(problem, order, &cycle))
-        };
-        let relations = (self.spec == Spec::Set).then(|| growing::relations(problem));
-        if let Some(relations) = relations.flatten() {
-            // The results require no more than these relations.
-            let order = Saturation::new(&Accesses::unnamed(problem), &relations, meter)?;
-            return Ok(in_cycle(&order, meter));
-        }
-        let accesses = match self.spec {
-            Spec::Register | Spec::Kv => Accesses::read(problem, false),
-            Spec::VersionedRegister => Accesses::read(problem, true),
-            _ => Accesses::unnamed(problem),
-        };
-        if let Some(anomaly) = accesses.read_of_unwritten_value(problem.operations) {
+        let Ok(mut meter) = meter.holding((places.len() * size_of::<Item>()) as u64) else { continue };
+        if let Ok(Some(anomaly)) = search(&problem.of_key(key, places), None, KEY_STEPS, &mut meter) {
             return Ok(Some(anomaly));
         }
-        // The search also works without the inferred order.
-        let guide = (!accesses.keys.is_empty()).then(|| {
-            let order = Saturation::new(&accesses, &[], meter)?;
-            meter.hold(order.bytes()).map(|()| order)
-        });
-        let guide = guide.and_then(Result::ok);
-        if let Some(anomaly) = guide.as_ref().and_then(|order| in_cycle(order, meter)) {
-            return Ok(Some(anomaly));
-        }
-        let mut in_part = meter.until(self.budget, WITNESS_PERCENT);
-        if witness::exists(problem, &accesses, &mut in_part) == Ok(true) {
-            return Ok(None);
-        }
-        drop((in_part, accesses));
         problem.object.forget_states(0);
-        self.search_all(problem, guide.as_ref(), meter)
     }
-
-    /// Searches every key separately, and then all keys together.
-    fn search_all(
-        &self,
-        problem: &Problem<'_>,
-        guide: Option<&Saturation>,
-        meter: &mut Meter,
-    ) -> Result<Option<Anomaly>, Limit> {
-        // A single key needs a copy. Without memory for it, only all keys together are checked.
-        for (key, places) in problem.places_by_key().iter().enumerate() {
-            meter.check_time()?;
-            let Ok(mut meter) = meter.holding(problem.bytes_of(places.len())) else { continue };
-            let alone = problem.of_key(key as u32, places);
-            if let Ok(Some(stuck)) = search(&alone, None, Some(KEY_STEPS), &mut meter) {
-                return Ok(Some(explain::stuck(&alone, &stuck)));
-            }
-            problem.object.forget_states(0);
-        }
-        let stuck = search(problem, guide, None, meter)?;
-        Ok(stuck.map(|stuck| explain::stuck(problem, &stuck)))
-    }
-
-    fn exhausted(&self, problem: &Problem<'_>, limit: Limit) -> String {
-        let what = limit.note(self.budget);
-        let (operations, processes) = (problem.len(), problem.sessions.len());
-        let has_values = matches!(self.spec, Spec::Register | Spec::Kv);
-        let advice = if has_values { ADVICE } else { "" };
-        format!("the order of {operations} operations of {processes} processes is undecided: {what}{advice}")
-    }
+    search(problem, guide.as_ref(), u64::MAX, meter)
 }
 
 /// What to do when a register is undecided.

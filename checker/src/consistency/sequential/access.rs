@@ -7,9 +7,9 @@ use history::{Operations, ValueId};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::problem::{Place, Problem};
-use crate::Anomaly;
 use crate::sessions::trace::{AccessNames, access_names};
 use crate::text::{show_value, who};
+use crate::{Anomaly, Spec};
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Access {
@@ -32,6 +32,7 @@ pub(super) struct KeyAccesses {
 }
 
 /// The accesses of a history of registers.
+#[derive(Default)]
 pub(super) struct Accesses {
     /// Whether writes are identified by versions, which also show their order.
     pub is_versioned: bool,
@@ -66,8 +67,14 @@ struct Draft {
 }
 
 impl Accesses {
-    pub(super) fn read(problem: &Problem<'_>, is_versioned: bool) -> Self {
-        let operations = problem.operations;
+    /// Other objects than registers have no keys with unique names.
+    pub(super) fn read(problem: &Problem<'_>, spec: Spec) -> Self {
+        let (operations, is_versioned) = (problem.operations, spec == Spec::VersionedRegister);
+        let lengths = problem.sessions.iter().map(|session| session.len() as u32).collect();
+        let mut accesses = Self { is_versioned, lengths, ..Self::default() };
+        if !matches!(spec, Spec::Register | Spec::VersionedRegister | Spec::Kv) {
+            return accesses;
+        }
         let cas = operations.names().find("cas");
         let mut drafts: Vec<Draft> = problem.keys.iter().map(|_| Draft::default()).collect();
         for (place, item) in problem.items() {
@@ -87,16 +94,8 @@ impl Accesses {
             let access = Access { place, read, write };
             draft.all.push(Attempt { access, is_certain, position: item.call.position, expected });
         }
-        let mut accesses = Self { is_versioned, ..Self::unnamed(problem) };
         (0..).zip(drafts).for_each(|(key, draft)| accesses.add(key, draft));
         accesses
-    }
-
-    /// Operations whose reads do not identify writes.
-    pub(super) fn unnamed(problem: &Problem<'_>) -> Self {
-        let lengths = problem.sessions.iter().map(|session| session.len() as u32).collect();
-        let (keys, unnecessary, never_written) = (Vec::new(), Vec::new(), Vec::new());
-        Self { is_versioned: false, lengths, keys, unnecessary, never_written }
     }
 
     fn add(&mut self, key: u32, draft: Draft) {

@@ -1,10 +1,10 @@
 //! Explains a violation: by a cycle of operations, or by the longest possible order.
 
-use super::problem::{Item, Problem};
+use super::problem::{Item, Prefix, Problem};
 use super::saturation::{Edge, Node, Reason, Saturation};
-use super::search::Stuck;
 use crate::Anomaly;
-use crate::text::{count, number, who};
+use crate::meter::Meter;
+use crate::text::{count, joined, number, who};
 
 /// The kind of the anomalies.
 pub(super) const KIND: &str = "nonsequential";
@@ -22,8 +22,9 @@ const DEFINITION: &str =
 /// The maximum number of keys whose states are shown.
 const MAX_KEYS: usize = 5;
 
-/// A cycle of operations that must each come before the next one.
-pub(super) fn cycle(problem: &Problem<'_>, saturation: &Saturation, cycle: &[Edge]) -> Anomaly {
+/// A cycle of operations that must each come before the next one, if there is one.
+pub(super) fn cycle(problem: &Problem<'_>, saturation: &Saturation, meter: &Meter) -> Option<Anomaly> {
+    let cycle = saturation.cycle(meter)?;
     let item = |node: Node| problem.item(saturation.place(node));
     let name = |node: Node| problem.name(item(node));
     let mut evidence: Vec<Edge> = cycle.to_vec();
@@ -36,10 +37,10 @@ pub(super) fn cycle(problem: &Problem<'_>, saturation: &Saturation, cycle: &[Edg
         }
         at += 1;
     }
-    let mut nodes: Vec<Node> = evidence.iter().flat_map(|edge| [edge.from, edge.to, edge.also()]).collect();
-    nodes.sort_unstable();
-    nodes.dedup();
-    let items = nodes.iter().map(|node| item(*node));
+    let nodes = evidence.iter().flat_map(|edge| match edge.reason {
+        Reason::BeforeRead(third) | Reason::Overwrites(third) => vec![edge.from, edge.to, third],
+        _ => vec![edge.from, edge.to],
+    });
     let details = evidence.iter().map(|edge| {
         let (first, second) = (name(edge.from), name(edge.to));
         let because = match edge.reason {
@@ -58,43 +59,19 @@ pub(super) fn cycle(problem: &Problem<'_>, saturation: &Saturation, cycle: &[Edg
         };
         format!("{first} comes before {second}: {because}")
     });
-    let details: Vec<String> = details.collect();
-    let steps: Vec<String> = cycle.iter().map(|edge| name(edge.from)).collect();
-    let explanation = format!(
-        "{DAMAGE}: {} must each come before the next one, and the last before the first.",
-        steps.join(", ")
-    );
-    anomaly(problem, explanation, items.collect(), details)
-}
-
-impl Edge {
-    /// The third operation that an inferred edge depends on, or one of the two.
-    fn also(&self) -> Node {
-        match self.reason {
-            Reason::BeforeRead(node) | Reason::Overwrites(node) => node,
-            _ => self.from,
-        }
-    }
+    let steps = joined(cycle.iter().map(|edge| name(edge.from)), ", ");
+    let proof = format!("{steps} must each come before the next one, and the last before the first");
+    Some(anomaly(problem, &proof, nodes.map(item).collect(), details.collect()))
 }
 
 /// The search failed: explains the longest order that was found.
-pub(super) fn stuck(problem: &Problem<'_>, stuck: &Stuck) -> Anomaly {
-    let fronts: Vec<&Item> = problem
-        .sessions
-        .iter()
-        .zip(&stuck.done)
-        .filter_map(|(session, done)| session.get(*done as usize))
-        .collect();
-    let done: usize = stuck.done.iter().map(|done| *done as usize).sum();
-    let explanation = format!(
-        "{DAMAGE}: the longest possible order has {done} of {}, and none of these can follow: {}.",
-        count(problem.len(), "operation"),
-        fronts.iter().take(MAX_KEYS).map(|item| problem.name(item)).collect::<Vec<_>>().join(", "),
-    );
-    let mut items: Vec<&Item> = problem.sessions.iter().flatten().collect();
-    if items.len() > MAX_LISTED {
-        items.clone_from(&fronts);
-    }
+pub(super) fn stuck(problem: &Problem<'_>, stuck: &Prefix) -> Anomaly {
+    let sessions = problem.sessions.iter().zip(&stuck.done);
+    let fronts: Vec<&Item> = sessions.filter_map(|(session, done)| session.get(*done as usize)).collect();
+    let (done, all) = (stuck.done.iter().sum::<u32>(), count(problem.len(), "operation"));
+    let names = joined(fronts.iter().take(MAX_KEYS).map(|item| problem.name(item)), ", ");
+    let proof =
+        format!("the longest possible order has {done} of {all}, and none of these can follow: {names}");
     let shown = stuck.states.iter().enumerate().take(MAX_KEYS).map(|(key, state)| {
         let noun = problem.object.noun();
         let name = problem.operations.names().get(problem.keys[key]);
@@ -103,18 +80,20 @@ pub(super) fn stuck(problem: &Problem<'_>, stuck: &Stuck) -> Anomaly {
     });
     let refused = fronts.iter().take(MAX_LISTED).map(|item| format!("{} cannot follow", problem.name(item)));
     let details = shown.chain(refused).collect();
-    anomaly(problem, explanation, items, details)
+    let items = if problem.len() > MAX_LISTED { fronts } else { problem.sessions.iter().flatten().collect() };
+    anomaly(problem, &proof, items, details)
 }
 
-fn anomaly(problem: &Problem<'_>, explanation: String, items: Vec<&Item>, details: Vec<String>) -> Anomaly {
+fn anomaly(problem: &Problem<'_>, proof: &str, items: Vec<&Item>, details: Vec<String>) -> Anomaly {
     let key = items.first().map(|item| item.key);
     let key = key.filter(|key| items.iter().all(|item| item.key == *key));
     let key = key.and_then(|key| problem.operations.names().get(problem.keys[key as usize]));
     let mut indices: Vec<u64> =
         items.iter().map(|item| problem.operations.index(item.call.position as usize)).collect();
     indices.sort_unstable();
+    indices.dedup();
     let definition = Some(DEFINITION.to_owned());
-    Anomaly { details, definition, ..Anomaly::new(KIND, key, &explanation, indices) }
+    Anomaly { details, definition, ..Anomaly::new(KIND, key, &format!("{DAMAGE}: {proof}."), indices) }
 }
 
 impl Problem<'_> {

@@ -7,8 +7,9 @@
 use history::{Operations, ValueId};
 use rustc_hash::FxHashMap;
 
-use super::problem::{Item, Place, Problem};
+use super::problem::{Place, Problem};
 use super::saturation::{Known, Reason};
+use crate::linearizable::object::function;
 
 /// The operations on one key.
 #[derive(Default)]
@@ -35,7 +36,13 @@ pub(super) fn relations(problem: &Problem<'_>) -> Option<Vec<Known>> {
     let operations = problem.operations;
     let mut keys: Vec<Key> = problem.keys.iter().map(|_| Key::default()).collect();
     for (place, item) in problem.items() {
-        keys[item.key as usize].insert(operations, item, place)?;
+        let (Key { adds, reads }, at) = (&mut keys[item.key as usize], item.call.position as usize);
+        let (input, output) = (operations.input(at), operations.output(at));
+        match function(operations, at) {
+            "add" if adds.insert(input, (place, item.call.is_certain())).is_none() => {}
+            "read" => reads.push((operations.values().list(output)?.len(), place, output)),
+            _ => return None,
+        }
     }
     let mut relations = Vec::new();
     for key in keys {
@@ -47,22 +54,6 @@ pub(super) fn relations(problem: &Problem<'_>) -> Option<Vec<Known>> {
 }
 
 impl Key {
-    fn insert(&mut self, operations: &Operations, item: &Item, place: Place) -> Option<()> {
-        let at = item.call.position as usize;
-        match operations.names().get(operations.function(at))? {
-            "add" => {
-                let add = (place, item.call.is_certain());
-                self.adds.insert(operations.input(at), add).is_none().then_some(())
-            }
-            "read" => {
-                let output = operations.output(at);
-                self.reads.push((operations.values().list(output)?.len(), place, output));
-                Some(())
-            }
-            _ => None,
-        }
-    }
-
     /// Adds the relations, or returns some that contradict each other; `None` for a read that needs an explanation of
     /// its own: of an element that was never added, or is there twice.
     fn relate(mut self, operations: &Operations, relations: &mut Vec<Known>) -> Option<Option<[Known; 4]>> {
@@ -75,10 +66,8 @@ impl Key {
                 return None;
             }
             if elements != last.elements {
-                let added: Option<Vec<Place>> = without(&elements, &last.elements)
-                    .map(|element| Some(self.adds.get(element)?.0))
-                    .collect();
-                let added = added.filter(|added| !added.is_empty())?;
+                let added = without(&elements, &last.elements).map(|element| Some(self.adds.get(element)?.0));
+                let added = added.collect::<Option<Vec<Place>>>().filter(|added| !added.is_empty())?;
                 // An element that is gone again shows that the reads have no order.
                 if let Some(gone) = without(&last.elements, &elements).next() {
                     let (earlier, gone) = (last.reads[0], self.adds.get(gone)?.0);

@@ -6,6 +6,7 @@
 use std::hash::Hasher;
 
 use hashbrown::HashTable;
+use hashbrown::hash_table::Entry;
 use rustc_hash::FxHasher;
 
 /// The minimum length of a block.
@@ -32,32 +33,26 @@ impl Nodes {
     }
 
     pub(super) fn contains(&self, row: &[u32]) -> bool {
-        self.places.find(hash(row), |place| self.row(*place) == row).is_some()
+        let is_same = |place: &u32| row_of(&self.blocks, self.rows_per_block, self.width, *place) == row;
+        self.places.find(hash(row), is_same).is_some()
     }
 
-    /// Adds a row that the set does not contain.
-    pub(super) fn insert(&mut self, row: &[u32]) {
-        debug_assert!(row.len() == self.width && !self.contains(row));
-        let place = self.places.len();
-        if place.is_multiple_of(self.rows_per_block) {
-            self.blocks.push(Vec::with_capacity(self.rows_per_block * self.width));
-        }
-        if let Some(block) = self.blocks.last_mut() {
-            block.extend_from_slice(row);
-        }
-        let Self { width, rows_per_block, blocks, places } = self;
-        let rehash = |place: &u32| hash(row_of(blocks, *rows_per_block, *width, *place));
-        places.insert_unique(hash(row), place as u32, rehash);
+    /// Adds a row; returns whether it is new.
+    pub(super) fn insert(&mut self, row: &[u32]) -> bool {
+        let Self { width, rows_per_block, ref mut blocks, ref mut places } = *self;
+        let (place, stored) = (places.len(), |place: &u32| row_of(blocks, rows_per_block, width, *place));
+        let entry = places.entry(hash(row), |other| stored(other) == row, |other| hash(stored(other)));
+        let Entry::Vacant(entry) = entry else { return false };
+        entry.insert(place as u32);
+        blocks.resize_with(place / rows_per_block + 1, || Vec::with_capacity(rows_per_block * width));
+        blocks[place / rows_per_block].extend_from_slice(row);
+        true
     }
 
     /// The memory that it uses, in bytes.
     pub(super) fn bytes(&self) -> usize {
         let block = size_of::<Vec<u32>>() + size_of::<u32>() * self.rows_per_block * self.width;
         self.blocks.len() * block + self.places.allocation_size()
-    }
-
-    fn row(&self, place: u32) -> &[u32] {
-        row_of(&self.blocks, self.rows_per_block, self.width, place)
     }
 }
 
@@ -89,9 +84,7 @@ mod tests {
             number = number.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
             let row = [number >> 28, number >> 24 & 15, number >> 20 & 15, number >> 16 & 15, 7];
             assert_eq!(nodes.contains(&row), expected.contains(&row));
-            if expected.insert(row) {
-                nodes.insert(&row);
-            }
+            assert_eq!(nodes.insert(&row), expected.insert(row));
         }
         assert!(nodes.blocks.len() > 2, "{}", nodes.blocks.len());
         assert!(expected.iter().all(|row| nodes.contains(row)));

@@ -4,7 +4,7 @@ use history::{NameId, Operations, Outcome};
 
 use crate::CheckError;
 use crate::grouping::Keyed;
-use crate::linearizable::numbers::{Numbered, NumberedCall};
+use crate::linearizable::numbers::{Numbered, NumberedCall, State};
 use crate::model::Effect;
 
 /// An operation by its process and its index there.
@@ -15,6 +15,7 @@ pub(super) struct Place {
 }
 
 /// One operation of a process.
+#[derive(Clone)]
 pub(super) struct Item {
     pub call: NumberedCall,
     /// The index of its key in [`Problem::keys`].
@@ -66,14 +67,11 @@ impl<'a> Problem<'a> {
     }
 
     /// The operations of one key, given their places.
-    pub(super) fn of_key(&self, key: u32, places: &[Place]) -> Self {
-        let item = |place: &Place| {
-            let item = self.item(*place);
-            Item { call: item.call.clone(), key: 0, is_pure: item.is_pure }
-        };
+    pub(super) fn of_key(&self, key: usize, places: &[Place]) -> Self {
+        let item = |place: &Place| Item { key: 0, ..self.item(*place).clone() };
         let sessions = places.chunk_by(|one, other| one.session == other.session);
         let sessions = sessions.map(|places| places.iter().map(item).collect()).collect();
-        Self { sessions, keys: vec![self.keys[key as usize]], ..*self }
+        Self { sessions, keys: vec![self.keys[key]], ..*self }
     }
 
     /// The number of operations.
@@ -85,11 +83,35 @@ impl<'a> Problem<'a> {
     pub(super) fn bytes(&self) -> u64 {
         let items: usize = self.sessions.iter().map(Vec::capacity).sum();
         let keys = self.keys.capacity() * size_of::<NameId>();
-        self.bytes_of(items) + (2 * items * size_of::<Place>() + keys) as u64 + self.object.object_bytes()
+        (items * (size_of::<Item>() + 2 * size_of::<Place>()) + keys) as u64 + self.object.object_bytes()
+    }
+}
+
+/// The beginning of an order.
+#[derive(Clone)]
+pub(super) struct Prefix {
+    /// The number of completed operations of every process.
+    pub done: Vec<u32>,
+    /// The state of every key, and the operation that left it.
+    pub states: Vec<State>,
+    pub holders: Vec<Option<Place>>,
+    /// The number of completed operations that certainly took effect.
+    pub certain: usize,
+}
+
+impl Prefix {
+    pub(super) fn empty(Problem { object, sessions, keys, .. }: &Problem) -> Self {
+        let (states, holders) = (vec![object.initial(); keys.len()], vec![None; keys.len()]);
+        Self { done: vec![0; sessions.len()], states, holders, certain: 0 }
     }
 
-    /// The memory of some operations, in bytes.
-    pub(super) fn bytes_of(&self, items: usize) -> u64 {
-        (items * size_of::<Item>()) as u64
+    /// The next operation of a process.
+    pub(super) fn place(&self, session: usize) -> Place {
+        Place { session: session as u32, index: self.done[session] }
+    }
+
+    /// The positions and the states, which decide what can follow.
+    pub(super) fn node(&self) -> Vec<u32> {
+        self.done.iter().copied().chain(self.states.iter().map(|state| state.0)).collect()
     }
 }

@@ -10,12 +10,15 @@
 //! The predecessors of an operation are stored as one number per process: how many of its operations come
 //! before.
 
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::FxHashMap;
 
 use super::access::{Access, Accesses, KeyAccesses};
-use super::problem::Place;
+use super::problem::{Place, Prefix};
 use crate::cycles::shortest_path;
 use crate::meter::{Limit, Meter, Poller};
+
+/// The maximum number of nodes from which short cycles are searched.
+const MAX_STARTS: usize = 64;
 
 /// The number of an operation; those of one process are consecutive.
 pub(super) type Node = u32;
@@ -65,7 +68,7 @@ pub(super) struct Saturation {
     /// For every process whether its last operation is unnecessary.
     unnecessary: Vec<bool>,
     /// Nodes that are in a cycle or come after one.
-    unordered: Vec<Node>,
+    pub unordered: Vec<Node>,
     added: u32,
 }
 
@@ -145,10 +148,11 @@ impl Saturation {
         self.before(node).iter().zip(done).all(|(before, done)| before <= done)
     }
 
-    /// Whether an operation other than `next` still has to read a write, which is written only once.
-    pub(super) fn is_awaited(&self, write: Place, done: &[u32], next: Place) -> bool {
-        let readers = self.readers.get(&write).map_or(&[][..], Vec::as_slice);
-        readers.iter().any(|read| *read != next && done[read.session as usize] <= read.index)
+    /// Whether an operation other than `next` still has to read the value of a key, which is written only once.
+    pub(super) fn is_awaited(&self, prefix: &Prefix, key: usize, next: Place) -> bool {
+        let mut readers =
+            prefix.holders[key].and_then(|write| self.readers.get(&write)).into_iter().flatten();
+        readers.any(|read| *read != next && prefix.done[read.session as usize] <= read.index)
     }
 
     /// Whether a value was written only once, and read.
@@ -280,31 +284,15 @@ impl Saturation {
         }
     }
 
-    /// Whether no operation must come before itself.
-    pub(super) fn is_acyclic(&self) -> bool {
-        self.unordered.is_empty()
-    }
-
     fn edges_from(&self, node: Node) -> impl Iterator<Item = Edge> + '_ {
         let place = self.place(node);
         let has_next = node + 1 < self.offsets[place.session as usize + 1];
         let next = has_next.then_some(Edge { from: node, to: node + 1, reason: Reason::Process, age: 0 });
         self.edges[node as usize].iter().copied().chain(next)
     }
-}
 
-/// The memory for the numbers of predecessors, and for the edges, reads and accesses of each operation.
-fn base_bytes(nodes: usize, sessions: usize) -> u64 {
-    let per_node = size_of::<Vec<Edge>>() + 4 * size_of::<Place>() + 2 * size_of::<Access>();
-    (nodes * (sessions * size_of::<u32>() + per_node)) as u64
-}
-
-/// The maximum number of nodes from which short cycles are searched.
-const MAX_STARTS: usize = 64;
-
-impl Saturation {
     /// A cycle, if there is one; a short one if there is time.
-    pub(in crate::consistency::sequential) fn cycle(&self, meter: &Meter) -> Option<Vec<Edge>> {
+    pub(super) fn cycle(&self, meter: &Meter) -> Option<Vec<Edge>> {
         let starts = self.unordered.iter().take(MAX_STARTS).take_while(|_| meter.check_time().is_ok());
         let cycles = starts.filter_map(|node| self.path(*node, *node, u32::MAX));
         cycles.min_by_key(Vec::len).or_else(|| self.any_cycle())
@@ -314,20 +302,12 @@ impl Saturation {
     /// into a cycle.
     fn any_cycle(&self) -> Option<Vec<Edge>> {
         let mut into: FxHashMap<Node, Edge> = FxHashMap::default();
-        let unordered: FxHashSet<Node> = self.unordered.iter().copied().collect();
-        for node in &self.unordered {
-            for edge in self.edges_from(*node).filter(|edge| unordered.contains(&edge.to)) {
-                into.entry(edge.to).or_insert(edge);
-            }
+        for edge in self.unordered.iter().flat_map(|node| self.edges_from(*node)) {
+            into.entry(edge.to).or_insert(edge);
         }
-        let mut node = *self.unordered.first()?;
-        for _ in &self.unordered {
-            node = into.get(&node)?.from;
-        }
-        let mut cycle = vec![into[&node]];
-        while cycle[cycle.len() - 1].from != node {
-            cycle.push(into[&cycle[cycle.len() - 1].from]);
-        }
+        let node =
+            self.unordered.iter().try_fold(*self.unordered.first()?, |to, _| Some(into.get(&to)?.from))?;
+        let mut cycle = shortest_path(node, node, |to| [(into[&to], into[&to].from)].into_iter())?;
         cycle.reverse();
         Some(cycle)
     }
@@ -340,11 +320,17 @@ impl Saturation {
     }
 
     /// The path between other operations from which an edge was inferred.
-    pub(in crate::consistency::sequential) fn evidence_for(&self, edge: Edge) -> Vec<Edge> {
+    pub(super) fn evidence_for(&self, edge: Edge) -> Vec<Edge> {
         match edge.reason {
             Reason::BeforeRead(read) => self.path(edge.from, read, edge.age).unwrap_or_default(),
             Reason::Overwrites(write) => self.path(write, edge.to, edge.age).unwrap_or_default(),
             _ => Vec::new(),
         }
     }
+}
+
+/// The memory for the numbers of predecessors, and for the edges, reads and accesses of each operation.
+fn base_bytes(nodes: usize, sessions: usize) -> u64 {
+    let per_node = size_of::<Vec<Edge>>() + 4 * size_of::<Place>() + 2 * size_of::<Access>();
+    (nodes * (sessions * size_of::<u32>() + per_node)) as u64
 }

@@ -14,7 +14,7 @@ use history::Nanos;
 
 use super::access::{Accesses, KeyAccesses};
 use super::nodes::Nodes;
-use super::problem::{Item, Place, Problem};
+use super::problem::{Item, Place, Prefix, Problem};
 use super::saturation::{Known, Reason, Saturation};
 use crate::linearizable::numbers::{Kind, State, Transitions};
 use crate::meter::{Limit, Meter};
@@ -31,10 +31,7 @@ const INTERVAL: usize = 32;
 pub(super) fn exists(problem: &Problem<'_>, accesses: &Accesses, meter: &mut Meter) -> Result<bool, Limit> {
     let order = Saturation::new(accesses, &in_real_time(problem), meter)?;
     let meter = meter.holding(order.bytes())?;
-    if !order.is_acyclic() {
-        return Ok(false);
-    }
-    Search::new(problem, accesses, &order).finds_order(&meter)
+    Ok(order.unordered.is_empty() && Search::new(problem, accesses, &order).finds_order(&meter)?)
 }
 
 /// Pairs of changes of which the first ended before the second began, without those that follow from others.
@@ -44,33 +41,16 @@ fn in_real_time(problem: &Problem<'_>) -> Vec<Known> {
         changes.map(|(place, item)| (item.call.start, item.call.end_or_never(), place)).collect();
     let mut ended = changes.clone();
     ended.sort_unstable_by_key(|(_, end, place)| (*end, *place));
-    let latest_starts: Vec<Nanos> = ended
-        .iter()
-        .scan(Nanos(0), |latest, (start, _, _)| {
-            *latest = (*latest).max(*start);
-            Some(*latest)
-        })
-        .collect();
+    // From here on, each has the latest start of the changes that had ended by then.
+    (1..ended.len()).for_each(|at| ended[at].0 = ended[at].0.max(ended[at - 1].0));
     let mut pairs = Vec::new();
     for (start, _, place) in changes {
-        let before = ended.partition_point(|(_, end, _)| *end < start);
-        let Some(latest_start) = before.checked_sub(1).map(|last| latest_starts[last]) else { continue };
-        let direct = ended[..before].iter().rev().take_while(|(_, end, _)| *end >= latest_start);
+        let before = &ended[..ended.partition_point(|(_, end, _)| *end < start)];
+        let Some(&(latest_start, ..)) = before.last() else { continue };
+        let direct = before.iter().rev().take_while(|(_, end, _)| *end >= latest_start);
         pairs.extend(direct.map(|(_, _, earlier)| (*earlier, place, Reason::Assumed)));
     }
     pairs
-}
-
-/// The beginning of an order.
-#[derive(Clone)]
-struct Prefix {
-    /// The number of completed operations of every process.
-    done: Vec<u32>,
-    /// The state of every key, and the operation that left it.
-    states: Vec<State>,
-    holders: Vec<Option<Place>>,
-    /// The number of completed operations that certainly took effect.
-    certain: usize,
 }
 
 struct Search<'a> {
@@ -100,7 +80,9 @@ impl<'a> Search<'a> {
 
     /// Extends prefixes change by change. At a dead end, it goes back and keeps more of them for a while.
     fn finds_order(&self, meter: &Meter) -> Result<bool, Limit> {
-        let (mut saved, mut furthest) = (vec![vec![self.start()]], 0);
+        let mut start = Prefix::empty(self.problem);
+        self.complete(&mut start);
+        let (mut saved, mut furthest) = (vec![vec![start]], 0);
         let (mut width, mut back) = (WIDTH, 1);
         while width <= MAX_WIDTH {
             let mut meter = meter.holding(self.bytes_of(saved.iter().map(Vec::len).sum()))?;
@@ -125,19 +107,6 @@ impl<'a> Search<'a> {
         Ok(false)
     }
 
-    /// What is possible before every change.
-    fn start(&self) -> Prefix {
-        let (sessions, keys) = (self.problem.sessions.len(), self.problem.keys.len());
-        let mut start = Prefix {
-            done: vec![0; sessions],
-            states: vec![self.problem.object.initial(); keys],
-            holders: vec![None; keys],
-            certain: 0,
-        };
-        self.complete(&mut start);
-        start
-    }
-
     /// The best prefixes with one more change.
     fn extended(
         &self,
@@ -153,7 +122,7 @@ impl<'a> Search<'a> {
                 prefixes.extend(with_unknown);
             }
             let extended = self.with_certain(&prefixes[at]).into_iter();
-            next.extend(extended.filter(|prefix| is_new(&mut known, prefix)));
+            next.extend(extended.filter(|prefix| known.insert(&prefix.node())));
             at += 1;
             meter.check_time()?;
             meter.check_memory(self.bytes_of(prefixes.len() + next.len()))?;
@@ -221,11 +190,7 @@ impl<'a> Search<'a> {
     }
 
     /// The changes that can come next: those that certainly took effect, or the others.
-    fn changes<'b>(
-        &'b self,
-        prefix: &'b Prefix,
-        certain: bool,
-    ) -> impl Iterator<Item = (usize, &'a Item)> + 'b {
+    fn changes(&self, prefix: &Prefix, certain: bool) -> impl Iterator<Item = (usize, &'a Item)> {
         (0..prefix.done.len()).filter_map(move |session| {
             let item = self.next(prefix, session).filter(|item| !item.is_pure)?;
             let item = Some(item).filter(|item| self.is_certain(prefix.place(session), item) == certain)?;
@@ -242,8 +207,7 @@ impl<'a> Search<'a> {
         let (item, place) = (self.next(prefix, session)?, prefix.place(session));
         let key = item.key as usize;
         let state = self.transitions.next(prefix.states[key], kind)?;
-        let is_awaited = |holder| self.order.is_awaited(holder, &prefix.done, place);
-        if state != prefix.states[key] && prefix.holders[key].is_some_and(is_awaited) {
+        if state != prefix.states[key] && self.order.is_awaited(prefix, key, place) {
             return None;
         }
         let mut next = prefix.clone();
@@ -285,22 +249,4 @@ impl<'a> Search<'a> {
             }
         }
     }
-}
-
-impl Prefix {
-    /// The next operation of a process.
-    fn place(&self, session: usize) -> Place {
-        Place { session: session as u32, index: self.done[session] }
-    }
-}
-
-/// Whether no other prefix has the same operations and states.
-fn is_new(known: &mut Nodes, prefix: &Prefix) -> bool {
-    let states = prefix.states.iter().map(|state| state.0);
-    let node: Vec<u32> = prefix.done.iter().copied().chain(states).collect();
-    let is_new = !known.contains(&node);
-    if is_new {
-        known.insert(&node);
-    }
-    is_new
 }
