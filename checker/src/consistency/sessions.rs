@@ -35,13 +35,12 @@
 
 use history::History;
 
-use crate::meter::{Limit, Meter};
-use crate::text::{Text, count};
+use crate::meter::Meter;
+use crate::text::{Text, count, notes};
 use crate::{Budget, CheckError, CheckOutcome, Finding, Spec, sequential};
 
 use explain::Explainer;
 use order::Order;
-use rules::claims;
 use trace::Trace;
 
 mod explain;
@@ -183,7 +182,7 @@ fn examine(history: &History, trace: &Trace, guarantee: Guarantee, budget: &Budg
     let operations = &history.operations;
     let mut meter = Meter::start(budget);
     meter.progress().begin(guarantee.name(), 1, operations.len());
-    let (anomalies, note) = match order(trace, guarantee, &mut meter) {
+    let (anomalies, note) = match Order::new(trace, guarantee, &mut meter) {
         Ok(order) => {
             let cycles = order.cycles();
             meter.progress().settle(operations.len(), !cycles.is_empty());
@@ -196,26 +195,14 @@ fn examine(history: &History, trace: &Trace, guarantee: Guarantee, budget: &Budg
     Finding::new(guarantee.name(), operations.len() as u64, anomalies, note).measured_by(&meter)
 }
 
-/// The order of the writes that a guarantee requires.
-fn order(trace: &Trace, guarantee: Guarantee, meter: &mut Meter) -> Result<Order, Limit> {
-    meter.hold(trace.bytes())?;
-    Order::new(trace, claims(trace, guarantee, meter)?, meter)
-}
-
 fn remarks(trace: &Trace, guarantee: Guarantee, order: &Order, cycles: usize) -> Option<String> {
-    let mut remarks = Vec::new();
-    if cycles > MAX_ANOMALIES {
-        remarks.push(format!("{cycles} violations, {MAX_ANOMALIES} of them are shown"));
-    }
-    if order.claims.examined == 0 {
-        remarks.push(format!("{}, so there is nothing to check", guarantee.needs()));
-    }
-    if trace.unattributed > 0 {
-        let reads = count(trace.unattributed, "read");
-        remarks
-            .push(format!("{reads} returned a value that was written several times or never: not checked"));
-    }
-    (!remarks.is_empty()).then(|| remarks.join("; "))
+    let unattributed = format!("{} returned a value", count(trace.unattributed, "read"));
+    notes([
+        (cycles > MAX_ANOMALIES).then(|| format!("{cycles} violations, {MAX_ANOMALIES} of them are shown")),
+        (order.claims.examined == 0).then(|| format!("{}, so there is nothing to check", guarantee.needs())),
+        (trace.unattributed > 0)
+            .then(|| unattributed + " that was written several times or never: not checked"),
+    ])
 }
 
 #[cfg(test)]

@@ -4,12 +4,12 @@
 use history::ValueId;
 
 use super::Guarantee;
-use super::order::{Cycle, Edge, Order};
+use super::order::{Cycle, Order};
 use super::rules::{Claim, Source};
 use super::trace::{NONE, Trace, WriteId};
 use crate::Anomaly;
 use crate::checks::inspection::Proof;
-use crate::text::{Text, capitalized};
+use crate::text::{Text, capitalized, joined};
 
 /// The maximum number of claims of a cycle among which the best proof is searched.
 const MAX_COMPARED: usize = 10_000;
@@ -58,8 +58,7 @@ impl Explainer<'_> {
             (explanation, vec![accessed, older])
         } else {
             let steps = self.cycle(cycle);
-            let texts: Vec<&str> = steps.iter().map(|step| step.text.as_str()).collect();
-            let texts = capitalized(&texts.join("; "));
+            let texts = capitalized(&joined(steps.iter().map(|step| &step.text), "; "));
             (format!("{damage}, in any order of the writes. {texts}"), steps)
         };
         let positions = steps.iter().flat_map(|step| &step.positions).filter(|at| **at != NONE);
@@ -71,22 +70,12 @@ impl Explainer<'_> {
     /// The first claim that the known order of two values contradicts.
     fn contradiction(&self, cycle: &Cycle) -> Option<Instance> {
         let claims = cycle.claims.iter().take(MAX_COMPARED).map(|claim| self.order.claims.all[*claim]);
-        claims.filter_map(|claim| self.contradicted(claim)).min_by_key(|instance| {
-            let last = instance.claim.last;
-            (self.text.end(last as usize), last, instance.write)
+        let contradicted = claims.filter_map(|claim| {
+            self.instances(claim).take(MAX_COMPARED).find(|one| self.trace.is_older(claim.target, one.write))
+        });
+        contradicted.min_by_key(|Instance { claim, write, .. }| {
+            (self.text.end(claim.last as usize), claim.last, *write)
         })
-    }
-
-    fn contradicted(&self, claim: Claim) -> Option<Instance> {
-        let is_contradicted = |write: WriteId| self.trace.is_older(claim.target, write);
-        let (write, at) = match claim.source {
-            Source::Own(write, at) => Some((write, at)).filter(|_| is_contradicted(write)),
-            Source::Past(last, _) => {
-                let mut past = self.order.claims.past(last).take(MAX_COMPARED);
-                past.find(|link| is_contradicted(link.write)).map(|link| (link.write, link.position))
-            }
-        }?;
-        Some(Instance { claim, write, at })
     }
 
     /// The steps of the shortest cycle that was found.
@@ -97,76 +86,57 @@ impl Explainer<'_> {
         });
         let shortest = paths.min_by_key(|(at, _, path)| (path.len(), *at));
         let Some((_, closing, path)) = shortest else { return Vec::new() };
-        let mut steps = Vec::new();
-        let mut from = closing.target;
-        for edge in path {
-            self.take(edge, &mut from, &mut steps);
+        let claimed = |claim, write| {
+            let instance = self.instances(claim).find(|instance| instance.write == write);
+            self.meets(instance.expect("invariant: a path enters a claim at one of its writes"))
+        };
+        let (mut steps, mut from) = (Vec::new(), closing.target);
+        // An edge to a write is a claim, or the last edge of the known order of two values.
+        for edge in path.iter().filter(|edge| self.order.write(edge.to).is_some()) {
+            steps.push(match edge.claim() {
+                Some(claim) => claimed(self.order.claims.all[claim], from),
+                None => self.is_older(from, edge.to),
+            });
+            from = edge.to;
         }
-        steps.push(self.meets(self.instance(closing, from)));
+        steps.push(claimed(closing, from));
         steps
     }
 
-    /// Adds an edge of the path: a claim, or the last edge of the known order of two values.
-    fn take(&self, edge: Edge, from: &mut WriteId, steps: &mut Vec<Step>) {
-        let Some(next) = self.order.write(edge.to) else { return };
-        match edge.claim() {
-            Some(claim) => steps.push(self.meets(self.instance(self.order.claims.all[claim], *from))),
-            None => steps.push(self.is_older(*from, next)),
-        }
-        *from = next;
-    }
-
-    /// The instance of a claim for one of the values of its source.
-    fn instance(&self, claim: Claim, write: WriteId) -> Instance {
-        let at = match claim.source {
-            Source::Own(_, at) => at,
-            Source::Past(last, _) => {
-                let mut past = self.order.claims.past(last);
-                let link = past.find(|link| link.write == write);
-                link.expect("invariant: a path enters a past at one of its writes").position
-            }
+    /// The instances of a claim for the values of its source, the last one first.
+    fn instances(&self, claim: Claim) -> impl Iterator<Item = Instance> {
+        let (own, past) = match claim.source {
+            Source::Own(write, at) => (Some((write, at)), None),
+            Source::Past(last, _) => (None, Some(self.order.claims.past(last))),
         };
-        Instance { claim, write, at }
+        let past = past.into_iter().flatten().map(|link| (link.write, link.position));
+        past.chain(own).map(move |(write, at)| Instance { claim, write, at })
     }
 
     /// `process 3 read 7 at 1.203 s after it had itself written 9, acknowledged at 1.180 s`.
-    fn meets(&self, instance: Instance) -> Step {
-        let Instance { claim, write, at } = instance;
-        let (accessed, target) = (self.show(write), self.show(claim.target));
-        let last = format!("{} read {target} at {}", self.who(claim.last), self.ended(claim.last));
-        let before = self.ended(at);
-        let text = match (self.guarantee, claim.source) {
-            (Guarantee::ReadYourWrites, _) => {
-                format!("{last} after it had itself written {accessed}, acknowledged at {before}")
-            }
-            (_, Source::Own(..)) => format!("{last} after it had read {accessed} at {before}"),
-            (_, Source::Past(..)) if claim.seen == claim.last => {
-                let verb = self.verb();
-                let end = self.ended(claim.last);
-                format!(
-                    "{} wrote {target} at {end} after it had {verb} {accessed} at {before}",
-                    self.who(claim.last)
-                )
-            }
-            (_, Source::Past(_, then)) => {
-                let seen = self.seen(claim.seen);
-                let (writer, verb) = (self.who(then), self.verb());
-                format!(
-                    "{last} after it had read {seen} at {}, which {writer} wrote after it had {verb} {accessed} at {before}",
-                    self.ended(claim.seen)
-                )
-            }
-        };
+    fn meets(&self, Instance { claim, write, at }: Instance) -> Step {
         let made = |write: WriteId| self.trace.writes[write as usize].position;
         let mut positions = vec![at, claim.seen, claim.last, made(write), made(claim.target)];
-        if let Source::Past(_, then) = claim.source {
-            positions.push(then);
-        }
-        Step { text, positions }
-    }
-
-    fn verb(&self) -> &'static str {
-        if self.guarantee == Guarantee::MonotonicWrites { "written" } else { "read" }
+        let (accessed, then) = (self.show(write), self.ended(at));
+        let before = match self.guarantee {
+            Guarantee::ReadYourWrites => format!("itself written {accessed}, acknowledged at {then}"),
+            Guarantee::MonotonicWrites => format!("written {accessed} at {then}"),
+            _ => format!("read {accessed} at {then}"),
+        };
+        let (did, before) = match claim.source {
+            Source::Own(..) => ("read", before),
+            Source::Past(..) if claim.seen == claim.last => ("wrote", before),
+            Source::Past(_, writer) => {
+                positions.push(writer);
+                let (text, seen) = (self.text, claim.seen as usize);
+                let key = text.operations.names().get(text.operations.key(seen)).unwrap_or("without a name");
+                let (value, end) = (text.show(text.operations.output(seen)), text.ended(seen));
+                let written = format!("which {} wrote after it had {before}", self.who(writer));
+                ("read", format!("read {value} of key {key} at {end}, {written}"))
+            }
+        };
+        let (who, target, end) = (self.who(claim.last), self.show(claim.target), self.ended(claim.last));
+        Step { text: format!("{who} {did} {target} at {end} after it had {before}"), positions }
     }
 
     /// `7 was acknowledged at 1.100 s, before process 2 invoked the write of 9 at 1.150 s`.
@@ -181,17 +151,10 @@ impl Explainer<'_> {
             format!("{old_name} is the assumed initial value")
         } else if old.known < new.call {
             let is_read = old.known_by != old.position;
-            let how = if is_read {
-                format!("read by {}", self.who(old.known_by))
-            } else {
-                "acknowledged".to_owned()
-            };
-            format!(
-                "{old_name} was {how} at {}, before {} began to write {new_name} at {}",
-                self.text.time(old.known),
-                self.who(new.position),
-                self.text.time(new.call)
-            )
+            let how = if is_read { &format!("read by {}", self.who(old.known_by)) } else { "acknowledged" };
+            let (known, who, call) =
+                (self.text.time(old.known), self.who(new.position), self.text.time(new.call));
+            format!("{old_name} was {how} at {known}, before {who} began to write {new_name} at {call}")
         } else {
             format!("{} wrote {old_name} before {new_name}", self.who(old.position))
         };
@@ -204,13 +167,6 @@ impl Explainer<'_> {
             return format!("version {}", write.name);
         }
         self.text.show(ValueId(write.name as u32))
-    }
-
-    /// The value that a read returned, with its key: `9 of key y`.
-    fn seen(&self, at: u32) -> String {
-        let (operations, at) = (self.text.operations, at as usize);
-        let key = operations.names().get(operations.key(at)).unwrap_or("without a name");
-        format!("{} of key {key}", self.text.show(operations.output(at)))
     }
 
     fn who(&self, at: u32) -> String {

@@ -9,8 +9,9 @@
 //! time at which a write became known. There are edges from a write to the moment at which it was known, from
 //! moments to later ones, and from the last moment before an invocation to the invoked write.
 
+use super::Guarantee;
 use super::rules::{Claims, Source};
-use super::trace::{Trace, WriteId};
+use super::trace::{NONE, Trace, WriteId};
 use crate::cycles::{self, Graph, shortest_path};
 use crate::grouping::Groups;
 use crate::meter::{Limit, Meter, Poller};
@@ -71,7 +72,10 @@ impl Graph for Order {
 }
 
 impl Order {
-    pub(super) fn new(trace: &Trace, claims: Claims, meter: &mut Meter) -> Result<Self, Limit> {
+    /// The order of the writes that a guarantee requires.
+    pub(super) fn new(trace: &Trace, guarantee: Guarantee, meter: &mut Meter) -> Result<Self, Limit> {
+        meter.hold(trace.bytes())?;
+        let claims = Claims::of(trace, guarantee, meter)?;
         let (edges, starts, components) = Default::default();
         let mut graph =
             Self { claims, writes: trace.writes.len(), edges, starts, cyclic: Groups::empty(), components };
@@ -136,26 +140,19 @@ impl Order {
     }
 
     fn add_sessions(&mut self, trace: &Trace, writes: &mut [WriteId]) {
-        sort_by_number(writes, |write| {
-            let write = &trace.writes[write as usize];
-            u64::from(write.session) << 32 | u64::from(write.index)
-        });
-        for pair in writes.windows(2) {
-            if trace.writes[pair[0] as usize].session == trace.writes[pair[1] as usize].session {
-                self.add(pair[0], pair[1]);
-            }
-        }
+        let of = |write: WriteId| &trace.writes[write as usize];
+        sort_by_number(writes, |write| u64::from(of(write).session) << 32 | u64::from(of(write).index));
+        let pairs = writes.windows(2).filter(|pair| of(pair[0]).session == of(pair[1]).session);
+        pairs.for_each(|pair| self.add(pair[0], pair[1]));
     }
 
     fn add_moments(&mut self, trace: &Trace, writes: &mut [WriteId], first: Node) -> Node {
         let of = |write: &WriteId| &trace.writes[*write as usize];
         writes.sort_unstable_by_key(|write| (of(write).known, *write));
-        let known: Vec<WriteId> =
-            writes.iter().copied().filter(|write| of(write).known_by != super::trace::NONE).collect();
-        for (at, write) in known.iter().enumerate() {
-            let moment = first + at as Node;
+        let known: Vec<WriteId> = writes.iter().copied().filter(|write| of(write).known_by != NONE).collect();
+        for (moment, write) in (first..).zip(&known) {
             self.add(*write, moment);
-            if at > 0 {
+            if moment > first {
                 self.add(moment - 1, moment);
             }
         }

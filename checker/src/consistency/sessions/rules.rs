@@ -7,7 +7,7 @@
 use rustc_hash::FxHashMap;
 
 use super::Guarantee;
-use super::trace::{Access, Trace, WriteId};
+use super::trace::{Access, NONE, Trace, Write, WriteId};
 use crate::meter::{Limit, Meter};
 
 /// The index of a link in [`Claims::links`].
@@ -53,6 +53,18 @@ pub(super) struct Claims {
 }
 
 impl Claims {
+    pub(super) fn of(trace: &Trace, guarantee: Guarantee, meter: &mut Meter) -> Result<Self, Limit> {
+        let of_reads = matches!(guarantee, Guarantee::MonotonicReads | Guarantee::WritesFollowReads);
+        let mut claims = Self::default();
+        match guarantee {
+            Guarantee::MonotonicReads | Guarantee::ReadYourWrites => {
+                claims.add_own(trace, of_reads, meter)?
+            }
+            _ => claims.add_others(trace, of_reads, meter)?,
+        }
+        Ok(claims)
+    }
+
     /// The links of a past, the last one first.
     pub(super) fn past(&self, last: LinkId) -> impl Iterator<Item = &Link> {
         let link = |link: LinkId| &self.links[link as usize];
@@ -71,195 +83,129 @@ impl Claims {
             self.all.push(Claim { source, target, seen, last });
         }
     }
-}
 
-pub(super) fn claims(trace: &Trace, guarantee: Guarantee, meter: &mut Meter) -> Result<Claims, Limit> {
-    let mut claims = Claims::default();
-    match guarantee {
-        Guarantee::MonotonicReads => own(trace, &mut claims, meter, |access| access.read)?,
-        Guarantee::ReadYourWrites => own(trace, &mut claims, meter, acknowledged_write)?,
-        Guarantee::MonotonicWrites => others(trace, &mut claims, meter, |access| access.write)?,
-        Guarantee::WritesFollowReads => others(trace, &mut claims, meter, |access| access.read)?,
-    }
-    Ok(claims)
-}
-
-fn acknowledged_write(access: &Access) -> Option<WriteId> {
-    access.write.filter(|_| access.is_acknowledged)
-}
-
-/// The number of accesses between two checks of the limits.
-const STRIDE: usize = 1024;
-
-/// Claims that no read of a session is older than the session's own earlier accesses.
-fn own(
-    trace: &Trace,
-    claims: &mut Claims,
-    meter: &mut Meter,
-    accessed: impl Fn(&Access) -> Option<WriteId>,
-) -> Result<(), Limit> {
-    let mut accesses = 0_usize;
-    for session in &trace.sessions {
-        let mut before: FxHashMap<u32, (WriteId, u32)> = FxHashMap::default();
-        for access in session {
-            if let (Some(target), Some((write, at))) = (access.read, before.get(&access.key)) {
-                claims.add(Source::Own(*write, *at), target, access.position, access.position);
-            }
-            if let Some(write) = accessed(access) {
-                let newest = newest(trace, before.get(&access.key).copied(), (write, access.position));
-                before.insert(access.key, newest);
-            }
-            accesses += 1;
-            if accesses.is_multiple_of(STRIDE) {
-                meter.check_time()?;
-                meter.check_memory(claims.bytes())?;
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Versions may contradict the order of the session, so the newest is kept; without versions that is the last
-/// one.
-fn newest(trace: &Trace, before: Option<(WriteId, u32)>, next: (WriteId, u32)) -> (WriteId, u32) {
-    before.filter(|before| trace.is_versioned && trace.is_older(next.0, before.0)).unwrap_or(next)
-}
-
-/// The links of the pasts, by session and key.
-type SessionLinks = FxHashMap<(u32, u32), Vec<LinkId>>;
-
-/// Claims that a write is not older than the earlier accesses of its session, and that sessions which saw the
-/// write read no older values of other keys.
-fn others(
-    trace: &Trace,
-    claims: &mut Claims,
-    meter: &mut Meter,
-    accessed: impl Fn(&Access) -> Option<WriteId>,
-) -> Result<(), Limit> {
-    let mut pasts = SessionLinks::default();
-    let mut sessions_of_key: Vec<Vec<u32>> = vec![Vec::new(); trace.keys.len()];
-    for (session, accesses) in trace.sessions.iter().enumerate() {
-        let session = session as u32;
-        for (index, access) in accesses.iter().enumerate() {
-            let past = pasts.get(&(session, access.key)).and_then(|links| links.last().copied());
-            if let (Some(link), Some(write)) = (past, access.write) {
-                let source = Source::Past(link, access.position);
-                claims.add(source, write, access.position, access.position);
-                // Without versions this claim can hardly be contradicted, so it does not count as a check.
-                claims.examined -= u64::from(!trace.is_versioned);
-            }
-            let Some(write) = accessed(access) else { continue };
-            let link = Link { write, position: access.position, index: index as u32, before: past };
-            claims.links.push(link);
-            let links = pasts.entry((session, access.key)).or_default();
-            if links.is_empty() {
-                sessions_of_key[access.key as usize].push(session);
-            }
-            links.push(claims.links.len() as LinkId - 1);
-        }
+    fn check(&self, meter: &mut Meter) -> Result<(), Limit> {
         meter.check_time()?;
-        meter.check_memory(claims.bytes())?;
+        meter.check_memory(self.bytes())
     }
-    let observations = Observations { trace, pasts: &pasts, sessions_of_key: &sessions_of_key };
-    observations.collect(claims, meter)
-}
 
-struct Observations<'a> {
-    trace: &'a Trace,
-    pasts: &'a SessionLinks,
-    /// The sessions with a past of a key.
-    sessions_of_key: &'a [Vec<u32>],
-}
-
-/// The latest write of another session that was seen: its index in that session, its key, its operation and the
-/// read.
-#[derive(Debug, Clone, Copy)]
-struct Seen {
-    index: u32,
-    key: u32,
-    position: u32,
-    by: u32,
-}
-
-/// The latest seen write of a session, and the latest one of another key.
-type Latest = [Option<Seen>; 2];
-
-impl Observations<'_> {
-    fn collect(&self, claims: &mut Claims, meter: &mut Meter) -> Result<(), Limit> {
-        let mut visits = 0_usize;
-        for (session, accesses) in self.trace.sessions.iter().enumerate() {
-            let mut seen: FxHashMap<u32, Latest> = FxHashMap::default();
-            for access in accesses {
-                let Some(target) = access.read else { continue };
-                visits += self.claim(&seen, access, target, claims);
-                self.record(&mut seen, session as u32, access, target);
-                visits += 1;
-                if visits >= STRIDE {
-                    visits = 0;
-                    meter.check_time()?;
-                    meter.check_memory(claims.bytes())?;
+    /// Claims that no read of a session is older than the session's own earlier reads, or acknowledged writes.
+    fn add_own(&mut self, trace: &Trace, of_reads: bool, meter: &mut Meter) -> Result<(), Limit> {
+        let mut accesses = 0_usize;
+        for session in &trace.sessions {
+            let mut before: FxHashMap<u32, (WriteId, u32)> = FxHashMap::default();
+            for &Access { position, key, read, write, is_acknowledged } in session {
+                if let (Some(target), Some((write, at))) = (read, before.get(&key)) {
+                    self.add(Source::Own(*write, *at), target, position, position);
+                }
+                // Versions may contradict the order of the session, so the newest is kept; without versions that is the last one.
+                let is_older =
+                    |write| before.get(&key).is_some_and(|(newest, _)| trace.is_older(write, *newest));
+                let accessed = if of_reads { read } else { write.filter(|_| is_acknowledged) };
+                if let Some(write) = accessed.filter(|write| !trace.is_versioned || !is_older(*write)) {
+                    before.insert(key, (write, position));
+                }
+                accesses += 1;
+                if accesses.is_multiple_of(STRIDE) {
+                    self.check(meter)?;
                 }
             }
         }
         Ok(())
     }
 
-    /// Adds the claims that follow from seen writes of other sessions; returns the number of examined sessions.
-    fn claim(
-        &self,
-        seen: &FxHashMap<u32, Latest>,
-        access: &Access,
-        target: WriteId,
-        claims: &mut Claims,
-    ) -> usize {
-        let candidates = &self.sessions_of_key[access.key as usize];
-        let mut claim = |session: &u32, latest: &Latest| {
-            let other_key = latest.iter().flatten().find(|seen| seen.key != access.key);
-            let (Some(seen), Some(links)) = (other_key, self.pasts.get(&(*session, access.key))) else {
-                return;
-            };
-            let length = links.partition_point(|link| claims.links[*link as usize].index < seen.index);
-            if let Some(link) = length.checked_sub(1).map(|last| links[last]) {
-                claims.add(Source::Past(link, seen.position), target, seen.by, access.position);
-            }
-        };
-        // The result must not depend on the order of the hash map.
-        if candidates.len() <= seen.len() {
-            candidates.iter().for_each(|session| {
-                if let Some(latest) = seen.get(session) {
-                    claim(session, latest);
+    /// Claims that a write is not older than the earlier reads, or writes, of its session, and that sessions which saw the
+    /// write read no older values of other keys.
+    fn add_others(&mut self, trace: &Trace, of_reads: bool, meter: &mut Meter) -> Result<(), Limit> {
+        let mut pasts: Vec<Vec<Past>> = vec![Vec::new(); trace.keys.len()];
+        for (session, accesses) in (0..).zip(&trace.sessions) {
+            for (index, &Access { position, key, read, write, .. }) in (0..).zip(accesses) {
+                let of_key = &mut pasts[key as usize];
+                let own = of_key.last_mut().filter(|(of, _)| *of == session).map(|(_, links)| links);
+                let before = own.as_ref().and_then(|links| links.last().copied());
+                if let (Some(link), Some(write)) = (before, write) {
+                    self.add(Source::Past(link, position), write, position, position);
+                    // Without versions this claim can hardly be contradicted, so it does not count as a check.
+                    self.examined -= u64::from(!trace.is_versioned);
                 }
-            });
-            candidates.len()
-        } else {
-            let mut sessions: Vec<&u32> = seen.keys().collect();
-            sessions.sort_unstable();
-            sessions.iter().for_each(|session| claim(session, &seen[session]));
-            sessions.len()
+                let Some(write) = (if of_reads { read } else { write }) else { continue };
+                match own {
+                    Some(links) => links.push(self.links.len() as LinkId),
+                    None => of_key.push((session, vec![self.links.len() as LinkId])),
+                }
+                self.links.push(Link { write, position, index, before });
+            }
+            self.check(meter)?;
         }
+        let mut visits = 0;
+        for (session, accesses) in (0..).zip(&trace.sessions) {
+            let mut seen = Seen::default();
+            for (access, read) in accesses.iter().filter_map(|access| Some((access, access.read?))) {
+                visits += 1 + self.add_seen(&seen, &pasts[access.key as usize], access, read);
+                let Write { session: writer, index, key, position, .. } = trace.writes[read as usize];
+                if writer != NONE && writer != session {
+                    SeenWrite { index, key, position, by: access.position }
+                        .record(seen.entry(writer).or_default());
+                }
+                if visits >= STRIDE {
+                    visits = 0;
+                    self.check(meter)?;
+                }
+            }
+        }
+        Ok(())
     }
 
-    fn record(&self, seen: &mut FxHashMap<u32, Latest>, session: u32, access: &Access, read: WriteId) {
-        let write = self.trace.writes[read as usize];
-        if write.session == super::trace::NONE || write.session == session {
-            return;
+    /// Adds the claims on a read that follow from seen writes of other sessions; returns the number of examined sessions.
+    fn add_seen(&mut self, seen: &Seen, pasts: &[Past], access: &Access, target: WriteId) -> usize {
+        let claim = |(session, links): &Past| {
+            let mut latest = seen.get(session).into_iter().flatten().flatten();
+            let Some(seen) = latest.find(|seen| seen.key != access.key) else { return };
+            let length = links.partition_point(|link| self.links[*link as usize].index < seen.index);
+            if let Some(link) = links[..length].last() {
+                self.add(Source::Past(*link, seen.position), target, seen.by, access.position);
+            }
+        };
+        if pasts.len() <= seen.len() {
+            pasts.iter().for_each(claim);
+        } else {
+            let places =
+                seen.keys().filter_map(|session| pasts.binary_search_by_key(session, |past| past.0).ok());
+            // The result must not depend on the order of the hash map.
+            let mut places = Vec::from_iter(places);
+            places.sort_unstable();
+            places.into_iter().map(|at| &pasts[at]).for_each(claim);
         }
-        let found =
-            Seen { index: write.index, key: write.key, position: write.position, by: access.position };
-        let [first, second] = seen.entry(write.session).or_default();
-        match first {
-            Some(latest) if latest.index >= found.index => {
-                let is_other = found.key != latest.key;
-                if is_other && second.is_none_or(|second| second.index < found.index) {
-                    *second = Some(found);
-                }
-            }
-            _ => {
-                let replaced = first.replace(found);
-                if replaced.is_some_and(|replaced| replaced.key != found.key) {
-                    *second = replaced;
-                }
-            }
+        pasts.len().min(seen.len())
+    }
+}
+
+/// The number of accesses between two checks of the limits.
+const STRIDE: usize = 1024;
+
+/// A session, and the links of its accesses to a key. The pasts of a key are sorted by session.
+type Past = (u32, Vec<LinkId>);
+
+/// By session: the latest of its writes that was seen, and the latest one of another key.
+type Seen = FxHashMap<u32, [Option<SeenWrite>; 2]>;
+
+/// A write of another session: its index in that session, its key, its operation and the read that saw it.
+#[derive(Clone, Copy)]
+struct SeenWrite {
+    index: u32,
+    key: u32,
+    position: u32,
+    by: u32,
+}
+
+impl SeenWrite {
+    fn record(self, [first, second]: &mut [Option<Self>; 2]) {
+        let is_later = |other: Option<Self>| other.is_none_or(|other| other.index < self.index);
+        let is_of_other_key = first.is_some_and(|first| first.key != self.key);
+        if is_later(*first) {
+            *second = first.replace(self).filter(|_| is_of_other_key).or(*second);
+        } else if is_of_other_key && is_later(*second) {
+            *second = Some(self);
         }
     }
 }

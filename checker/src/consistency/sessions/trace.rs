@@ -1,6 +1,6 @@
 //! The accesses of every session, in order: the writes that its reads returned, and its own writes.
 
-use history::{History, NameId, Nanos, Operations, Outcome, Process, ValueId, Values};
+use history::{History, NameId, Nanos, Operations, Outcome, Process, ValueId};
 use rustc_hash::FxHashMap;
 
 use crate::CheckError;
@@ -67,9 +67,11 @@ impl Trace {
     /// Reads a history whose results are known to contain versions, or not.
     pub(super) fn read_as(history: &History, is_versioned: bool) -> Result<Self, CheckError> {
         let operations = &history.operations;
-        let mut reader = Reader::new(operations, is_versioned);
-        let accesses =
-            (0..operations.len()).map(|at| reader.access_names(at)).collect::<Result<Vec<_>, _>>()?;
+        let (trace, (keys, names, processes)) =
+            (Self { is_versioned, ..Self::default() }, Default::default());
+        let mut reader = Reader { operations, trace, keys, names, processes };
+        let names = |at| completion(operations, at).and_then(|_| access_names(operations, at, is_versioned));
+        let accesses = (0..operations.len()).map(names).collect::<Result<Vec<_>, _>>()?;
         accesses.iter().enumerate().for_each(|(at, access_names)| reader.note_write(at, access_names));
         accesses.iter().enumerate().for_each(|(at, access_names)| reader.note_access(at, access_names));
         Ok(reader.trace)
@@ -116,22 +118,7 @@ struct Reader<'a> {
     processes: FxHashMap<Process, (u32, Nanos)>,
 }
 
-impl<'a> Reader<'a> {
-    fn new(operations: &'a Operations, is_versioned: bool) -> Self {
-        Self {
-            operations,
-            trace: Trace { is_versioned, ..Trace::default() },
-            keys: FxHashMap::default(),
-            names: FxHashMap::default(),
-            processes: FxHashMap::default(),
-        }
-    }
-
-    fn access_names(&self, at: usize) -> Result<AccessNames, CheckError> {
-        completion(self.operations, at)?;
-        access_names(self.operations, at, self.trace.is_versioned)
-    }
-
+impl Reader<'_> {
     /// The number of a key. A new key gets its initial value.
     fn key(&mut self, name: NameId) -> u32 {
         if let Some(key) = self.keys.get(&name) {
@@ -148,16 +135,8 @@ impl<'a> Reader<'a> {
     /// Adds a write without an operation.
     fn write(&mut self, key: u32, name: u64) -> WriteId {
         let write = self.trace.writes.len() as WriteId;
-        self.trace.writes.push(Write {
-            key,
-            name,
-            position: NONE,
-            session: NONE,
-            index: NONE,
-            call: Nanos(0),
-            known: NEVER,
-            known_by: NONE,
-        });
+        let ([position, session, index, known_by], call) = ([NONE; 4], Nanos(0));
+        self.trace.writes.push(Write { key, name, position, session, index, call, known: NEVER, known_by });
         self.names.insert((key, name), Some(write));
         write
     }
@@ -258,7 +237,9 @@ fn is_versioned(history: &History) -> bool {
         return values.integer(operations.output(write)).is_some();
     }
     let mut reads = of("read").peekable();
-    reads.peek().is_some() && reads.all(|at| read_version(values, operations.output(at)).is_some())
+    let has_version =
+        |read| matches!(values.list(read), Some([_, version]) if values.integer(*version) >= Some(0));
+    reads.peek().is_some() && reads.all(|at| has_version(operations.output(at)))
 }
 
 /// The names that an operation read and wrote, according to its result. The absent value and the first version
@@ -268,10 +249,9 @@ pub(crate) fn access_names(
     at: usize,
     is_versioned: bool,
 ) -> Result<AccessNames, CheckError> {
-    if is_versioned { versioned_access(operations, at) } else { plain_access(operations, at) }
-}
-
-fn plain_access(operations: &Operations, at: usize) -> Result<AccessNames, CheckError> {
+    if is_versioned {
+        return versioned_access(operations, at);
+    }
     let (values, input, output) = (operations.values(), operations.input(at), operations.output(at));
     let outcome = operations.outcome(at);
     let name = |value: ValueId| Some(u64::from(value.0));
@@ -312,10 +292,3 @@ fn versioned_access(operations: &Operations, at: usize) -> Result<AccessNames, C
 
 /// The functions of a register.
 const KNOWN: &str = "`read` (or `get`), `write` (or `put`), `cas` and `delete`";
-
-fn read_version(values: &Values, output: ValueId) -> Option<u64> {
-    match values.list(output)? {
-        [_, version] => u64::try_from(values.integer(*version)?).ok(),
-        _ => None,
-    }
-}
