@@ -3,6 +3,9 @@
 use history::{FaultPhase, History, Nanos, NodeId, Operation, Outcome, Process, RunEvent};
 use serde_json::Value;
 
+use crate::Finding;
+use crate::text::joined;
+
 /// Operations that are not stored in columns yet.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Rows {
@@ -27,6 +30,13 @@ impl Rows {
         row.output = if outcome == Outcome::Ok { output } else { Value::Null };
         (row.call, row.ret, row.outcome) = (Nanos(call), Some(Nanos(ret)), outcome);
         self.operations.push(row);
+    }
+}
+
+impl Finding {
+    /// The kinds of the anomalies, with commas between them.
+    pub(crate) fn kinds(&self) -> String {
+        joined(self.anomalies.iter().map(|anomaly| &anomaly.kind), ", ")
     }
 }
 

@@ -1,327 +1,183 @@
 //! Correct traces, and one trace for each violation.
+//!
+//! Lines are written as the event and the values of its [`FIELDS`], with semicolons between lines.
+
+use std::collections::HashMap;
 
 use super::*;
 use crate::CheckOutcome;
 
+/// The events with their fields. Those at the end may be left out.
+const FIELDS: &str = "begin term vote base entries joins; vote term vote; write io entries from base; durable io; \
+                      granted term to; acknowledged term to index; lead term; commit term index; applied index digest; \
+                      members since voters outgoing; elected term votes; read term index round answered; \
+                      counted term index stored";
+
+/// A leader of term 1 that has stored two entries, and how it commits them.
+const ELECTED: &str = "vote 1 n1; write 1; durable 1; write 2 [[1,1,11],[2,1,12]]; lead 1; durable 2";
+const COMMITS: &str = "commit 1 2; applied 2 aa";
+
+/// A follower that has acknowledged these entries.
+const FOLLOWER: &str = "vote 1 n1; write 1; durable 1; granted 1 n1; write 2 [[1,1,11],[2,1,12]]; durable 2; acknowledged 1 n1 2";
+
+/// The line as JSON. That of an unknown event is incomplete.
+fn json(line: &str) -> String {
+    let (event, values) = line.split_once(' ').unwrap_or((line, ""));
+    let known: HashMap<&str, &str> = FIELDS.split("; ").filter_map(|fields| fields.split_once(' ')).collect();
+    let Some(fields) = known.get(event) else { return format!("{{\"event\":\"{event}\n") };
+    let quoted = |values: String, name| values.replace(name, &format!("{name:?}"));
+    let values = ["n1", "n2", "n3", "n4", "aa", "bb"].into_iter().fold(values.to_owned(), quoted);
+    let fields = fields.split(' ').zip(values.split(' ')).map(|(name, value)| format!(",{name:?}:{value}"));
+    format!("{{\"event\":{event:?}{}}}\n", String::from_iter(fields))
+}
+
+/// The traces of nodes that begin without data.
 fn traces(nodes: &[&str]) -> Vec<Trace> {
-    let trace = |(i, text): (usize, &&str)| {
-        let text = (*text).to_owned();
+    let trace = |(number, lines): (usize, &&str)| {
+        let lines = ["begin 0 null [0,0] []"].into_iter().chain(lines.split_terminator("; "));
+        let text = format!("\n{}", String::from_iter(lines.map(json)));
         let open = Box::new(move || Ok(Box::new(io::Cursor::new(text.clone())) as Box<dyn BufRead>));
-        Trace { node: NodeId::numbered(i + 1), open }
+        Trace { node: NodeId::numbered(number), open }
     };
-    nodes.iter().enumerate().map(trace).collect()
+    (1..).zip(nodes).map(trace).collect()
 }
 
-fn kinds(nodes: &[&str]) -> Vec<String> {
+fn kinds(nodes: &[&str]) -> String {
     let finding = raft_trace(&traces(nodes), false).unwrap();
-    assert_eq!(finding.result.outcome == CheckOutcome::Valid, finding.anomalies.is_empty());
-    finding.anomalies.into_iter().map(|anomaly| anomaly.kind).collect()
+    assert_ne!(finding.result.outcome, CheckOutcome::Unknown, "{nodes:?}");
+    finding.kinds()
 }
 
-const BEGIN: &str = r#"{"event":"begin","term":0,"vote":null,"base":[0,0],"entries":[]}
-"#;
-
-fn begun(lines: &str) -> String {
-    format!("\n{BEGIN}{}\n", lines.trim().lines().map(str::trim).collect::<Vec<_>>().join("\n"))
-}
-
-/// A leader of term 1 that commits two entries.
 fn leader() -> String {
-    begun(
-        r#"{"event":"vote","term":1,"vote":"n1"}
-            {"event":"write","io":1}
-            {"event":"durable","io":1}
-            {"event":"write","io":2,"entries":[[1,1,11],[2,1,12]]}
-            {"event":"lead","term":1}
-            {"event":"durable","io":2}
-            {"event":"commit","term":1,"index":2}
-            {"event":"applied","index":2,"digest":"aa"}"#,
-    )
+    format!("{ELECTED}; {COMMITS}")
 }
 
 fn follower(more: &str) -> String {
-    begun(&format!(
-        r#"{{"event":"vote","term":1,"vote":"n1"}}
-            {{"event":"write","io":1}}
-            {{"event":"durable","io":1}}
-            {{"event":"granted","term":1,"to":"n1"}}
-            {{"event":"write","io":2,"entries":[[1,1,11],[2,1,12]]}}
-            {{"event":"durable","io":2}}
-            {{"event":"acknowledged","term":1,"to":"n1","index":2}}
-            {more}"#
-    ))
+    format!("{FOLLOWER}; {more}")
 }
 
 #[test]
-fn correct_traces_are_valid_even_with_an_incomplete_line() {
-    let restarted = format!(
-        "{}{{\"event\":\"ackn\n{}",
-        follower("").trim_end(),
-        r#"{"event":"begin","term":1,"vote":"n1","base":[1,1],"entries":[[2,1,12]]}
-{"event":"commit","term":1,"index":2}
-{"event":"applied","index":2,"digest":"aa"}
-"#
-    );
-    let restarted = restarted.replace("}{\"event\":\"ackn", "}\n{\"event\":\"ackn");
-    assert_eq!(kinds(&[&leader(), &restarted]), [""; 0]);
+fn incomplete_line_is_allowed_only_before_a_restart() {
+    let restarted = follower(&format!("ackn; begin 1 n1 [1,1] [[2,1,12]]; {COMMITS}"));
+    assert_eq!(kinds(&[&leader(), &restarted]), "");
+    let result = raft_trace(&traces(&[&leader().replace("lead 1", "le")]), false).unwrap().result;
+    assert_eq!(result.outcome, CheckOutcome::Unknown);
+    assert_eq!(result.note.as_deref(), Some("nodes/n1/trace.jsonl:7 cannot be read"));
 }
 
 #[test]
-fn unreadable_line_makes_the_check_unknown() {
-    let broken = leader().replace(r#"{"event":"lead","term":1}"#, "{\"event\":\"le");
-    let finding = raft_trace(&traces(&[&broken]), false).unwrap();
-    assert_eq!(finding.result.outcome, CheckOutcome::Unknown);
-    assert_eq!(finding.result.note.as_deref(), Some("nodes/n1/trace.jsonl:7 cannot be read"));
+fn node_that_disagrees_with_the_leader_is_a_violation() {
+    for (other, kind) in [
+        (&*follower("lead 1"), "two-leaders"),
+        (&FOLLOWER.replace("[2,1,12]", "[2,1,13]"), "log-mismatch"),
+        // The same entry after different ones.
+        (&FOLLOWER.replace("[1,1,11]", "[1,0,11]"), "log-mismatch"),
+        ("vote 2 n2; write 1 [[1,2,99]]; lead 2", "leader-incomplete"),
+        // A leader need not have entries that were committed later.
+        ("vote 1 n2; write 1 [[1,0,99]]; lead 1", "two-leaders"),
+        ("write 1 [[1,0,99]]; commit 1 1", "commit-differs"),
+        (&follower("commit 1 2; applied 2 bb"), "applied-differs"),
+    ] {
+        assert_eq!(kinds(&[&leader(), other]), kind, "{other}");
+    }
 }
 
 #[test]
-fn two_leaders_of_a_term_are_a_violation() {
-    assert_eq!(kinds(&[&leader(), &follower(r#"{"event":"lead","term":1}"#)]), ["two-leaders"]);
-}
-
-#[test]
-fn leader_that_truncates_its_log_is_a_violation() {
-    let cut = leader()
-        .replace(r#"{"event":"commit","term":1,"index":2}"#, r#"{"event":"write","io":3,"from":2}"#)
-        .replace(r#"{"event":"applied","index":2,"digest":"aa"}"#, "");
-    assert_eq!(kinds(&[&cut]), ["leader-truncates"]);
-}
-
-#[test]
-fn entries_of_one_name_that_differ_are_found() {
-    assert_eq!(kinds(&[&leader(), &follower("").replace("[2,1,12]", "[2,1,13]")]), ["log-mismatch"]);
-}
-
-#[test]
-fn same_entry_after_different_ones_is_found() {
-    let other = follower("").replace("[1,1,11]", "[1,0,11]");
-    assert_eq!(kinds(&[&leader(), &other]), ["log-mismatch"]);
-}
-
-#[test]
-fn leader_without_a_committed_entry_is_a_violation() {
-    let lacking = begun(
-        r#"{"event":"vote","term":2,"vote":"n2"}
-            {"event":"write","io":1,"entries":[[1,2,99]]}
-            {"event":"lead","term":2}"#,
-    );
-    assert_eq!(kinds(&[&leader(), &lacking]), ["leader-incomplete"]);
-    // It need not have entries that were committed later.
-    let earlier = lacking.replace("\"term\":2", "\"term\":1").replace("[1,2,99]", "[1,0,99]");
-    assert_eq!(kinds(&[&leader(), &earlier]), ["two-leaders"]);
-}
-
-#[test]
-fn different_commits_and_states_are_found() {
-    let differs = begun(
-        r#"{"event":"write","io":1,"entries":[[1,0,99]]}
-            {"event":"commit","term":1,"index":1}"#,
-    );
-    assert_eq!(kinds(&[&leader(), &differs]), ["commit-differs"]);
-    let state = r#"{"event":"commit","term":1,"index":2}
-            {"event":"applied","index":2,"digest":"bb"}"#;
-    assert_eq!(kinds(&[&leader(), &follower(state)]), ["applied-differs"]);
-}
-
-#[test]
-fn truncated_committed_entry_is_a_violation() {
-    let cut = r#"{"event":"commit","term":1,"index":2}
-            {"event":"vote","term":2,"vote":null}
-            {"event":"write","io":3,"from":2}"#;
-    assert_eq!(kinds(&[&leader(), &follower(cut)]), ["committed-truncated"]);
-}
-
-#[test]
-fn decreasing_term_and_second_vote_are_violations() {
-    assert_eq!(kinds(&[&follower(r#"{"event":"vote","term":0,"vote":null}"#)]), ["term-regressed"]);
-    assert_eq!(kinds(&[&follower(r#"{"event":"vote","term":1,"vote":"n2"}"#)]), ["second-vote"]);
-    let twice = r#"{"event":"granted","term":1,"to":"n3"}"#;
-    assert_eq!(kinds(&[&follower(twice)]), ["second-vote"]);
+fn node_that_contradicts_itself_is_a_violation() {
+    assert_eq!(kinds(&[&format!("{ELECTED}; write 3 [] 2")]), "leader-truncates");
+    for (more, kind) in [
+        ("commit 1 2; vote 2 null; write 3 [] 2", "committed-truncated"),
+        ("vote 0 null", "term-regressed"),
+        ("vote 1 n2", "second-vote"),
+        ("granted 1 n3", "second-vote"),
+        ("applied 2 aa", "out-of-order"),
+        ("commit 1 3", "out-of-order"),
+        ("acknowledged 1 n1 3", "out-of-order"),
+    ] {
+        assert_eq!(kinds(&[&follower(more)]), kind, "{more}");
+    }
 }
 
 #[test]
 fn candidate_may_forget_its_own_vote_when_another_node_leads() {
-    let candidate = |then: &str| {
-        begun(&format!(
-            r#"{{"event":"vote","term":1,"vote":"n3"}}
-                {{"event":"vote","term":1,"vote":{then}}}"#
-        ))
-    };
-    let (forgets, votes_again) = (candidate("null"), candidate(r#""n1""#));
-    assert_eq!(kinds(&[&leader(), &begun(""), &forgets]), [""; 0]);
-    assert_eq!(kinds(&[&begun(""), &begun(""), &forgets]), ["second-vote"]);
-    assert_eq!(kinds(&[&leader(), &begun(""), &votes_again]), ["second-vote"]);
-}
-
-fn restarted(begin: &str) -> Vec<String> {
-    kinds(&[&follower(&format!(r#"{{"event":"begin",{begin}}}"#))])
+    assert_eq!(kinds(&[&leader(), "", "vote 1 n3; vote 1 null"]), "");
+    assert_eq!(kinds(&["", "", "vote 1 n3; vote 1 null"]), "second-vote");
+    assert_eq!(kinds(&[&leader(), "", "vote 1 n3; vote 1 n1"]), "second-vote");
 }
 
 #[test]
-fn promised_entries_must_survive_a_restart() {
-    assert_eq!(restarted(r#""term":1,"vote":"n1","base":[0,0],"entries":[[1,1,11],[2,1,12]]"#), [""; 0]);
-    assert_eq!(restarted(r#""term":1,"vote":"n1","base":[2,1],"entries":[]"#), [""; 0]);
-    assert_eq!(restarted(r#""term":2,"vote":null,"base":[0,0],"entries":[[1,1,11],[2,1,12]]"#), [""; 0]);
-    for lost in [
-        r#""term":1,"vote":"n1","base":[0,0],"entries":[[1,1,11]]"#,
-        r#""term":1,"vote":"n1","base":[1,1],"entries":[]"#,
-        r#""term":1,"vote":null,"base":[0,0],"entries":[[1,1,11],[2,1,12]]"#,
-        r#""term":0,"vote":null,"base":[0,0],"entries":[[1,1,11],[2,1,12]]"#,
+fn promises_must_survive_a_restart() {
+    for (more, kind) in [
+        ("begin 1 n1 [0,0] [[1,1,11],[2,1,12]]", ""),
+        ("begin 1 n1 [2,1] []", ""),
+        ("begin 2 null [0,0] [[1,1,11],[2,1,12]]", ""),
+        ("begin 1 n1 [0,0] [[1,1,11]]", "promise-broken"),
+        ("begin 1 n1 [1,1] []", "promise-broken"),
+        ("begin 1 null [0,0] [[1,1,11],[2,1,12]]", "promise-broken"),
+        ("begin 0 null [0,0] [[1,1,11],[2,1,12]]", "promise-broken"),
+        ("begin 0 null [0,0] []", "promise-broken"),
+        // It joins as a new member.
+        ("begin 0 null [0,0] [] true", ""),
+        // Entries that are not durable may be lost, and truncated ones may return.
+        ("vote 2 null; write 3 [[2,2,22],[3,2,23]] 2; begin 1 n1 [0,0] [[1,1,11],[2,1,12]]", ""),
+        ("vote 2 null; write 3 [[2,2,22],[3,2,23]] 2; begin 1 n1 [0,0] []", "promise-broken"),
     ] {
-        assert_eq!(restarted(lost), ["promise-broken"], "{lost}");
+        assert_eq!(kinds(&[&follower(more)]), kind, "{more}");
     }
-    let wiped = r#""term":0,"vote":null,"base":[0,0],"entries":[]"#;
-    assert_eq!(restarted(wiped), ["promise-broken"]);
-    assert_eq!(restarted(&format!(r#""joins":true,{wiped}"#)), [""; 0]);
-    let wiped = follower(&format!(r#"{{"event":"begin",{wiped}}}"#));
-    assert_eq!(raft_trace(&traces(&[&wiped]), true).unwrap().anomalies, []);
-}
-
-#[test]
-fn entries_that_are_not_durable_may_be_lost_and_truncated_ones_may_return() {
-    let more = r#"{"event":"vote","term":2,"vote":null}
-            {"event":"write","io":3,"from":2,"entries":[[2,2,22],[3,2,23]]}
-            {"event":"begin","term":1,"vote":"n1","base":[0,0],"entries":[[1,1,11],[2,1,12]]}"#;
-    assert_eq!(kinds(&[&follower(more)]), [""; 0]);
-    let lost = more.replace("[[1,1,11],[2,1,12]]}", "[]}");
-    assert_eq!(kinds(&[&follower(&lost)]), ["promise-broken"]);
-}
-
-#[test]
-fn uncommitted_entries_must_not_be_applied() {
-    assert_eq!(kinds(&[&follower(r#"{"event":"applied","index":2,"digest":"aa"}"#)]), ["out-of-order"]);
-    assert_eq!(kinds(&[&follower(r#"{"event":"commit","term":1,"index":3}"#)]), ["out-of-order"]);
-    let more = r#"{"event":"acknowledged","term":1,"to":"n1","index":3}"#;
-    assert_eq!(kinds(&[&follower(more)]), ["out-of-order"]);
+    assert_eq!(kinds(&["vote 7 null; write 1; begin 0 null [0,0] []"]), "");
+    assert_eq!(kinds(&["vote 7 null; write 1; durable 1; begin 0 null [0,0] []"]), "promise-broken");
+    let damaged = raft_trace(&traces(&[&follower("begin 0 null [0,0] []")]), true);
+    assert_eq!(damaged.unwrap().anomalies, []);
 }
 
 #[test]
 fn situations_are_counted_over_all_nodes() {
-    let successor = follower(
-        r#"{"event":"begin","term":1,"vote":"n1","base":[0,0],"entries":[[1,1,11],[2,1,12]]}
-            {"event":"granted","term":2,"to":"n3"}
-            {"event":"write","io":1,"entries":[[3,3,13]]}
-            {"event":"lead","term":3}
-            {"event":"write","io":2,"from":3,"entries":[[3,4,14]]}
-            {"event":"write","io":3,"base":[9,4]}"#,
-    );
+    let elected = "begin 1 n1 [0,0] [[1,1,11],[2,1,12]]; granted 2 n3; write 1 [[3,3,13]]; lead 3";
+    let successor = follower(&format!("{elected}; write 2 [[3,4,14]] 3; write 3 [] null [9,4]"));
     let counted = situations(&traces(&[&leader(), &successor])).unwrap();
     assert_eq!(SITUATIONS.map(|name| counted[name]), [2, 1, 1, 1, 1, 1]);
 }
 
-/// A leader of term 1 among three voters, with these lines after its first two entries were written.
-fn leader_of_three(more: &str) -> Vec<String> {
-    kinds(&[&begun(&format!(
-        r#"{{"event":"members","since":0,"voters":["n1","n2","n3"],"outgoing":[]}}
-            {{"event":"vote","term":1,"vote":"n1"}}
-            {{"event":"write","io":1,"entries":[[1,0,10]]}}
-            {{"event":"durable","io":1}}
-            {{"event":"write","io":2,"entries":[[2,1,12]]}}
-            {{"event":"lead","term":1}}
-            {more}"#
-    ))])
-}
-
 #[test]
-fn leader_commits_only_what_a_majority_has_stored() {
-    let counted = |index: u64, stored: &str| {
-        format!(r#"{{"event":"counted","term":1,"index":{index},"stored":[{stored}]}}"#)
-    };
-    let durable = r#"{"event":"durable","io":2}"#;
-    let both = r#"["n1",2],["n2",2],["n3",0]"#;
-    assert_eq!(leader_of_three(&format!("{durable}\n{}", counted(2, both))), [""; 0]);
-    assert_eq!(leader_of_three(&counted(2, r#"["n1",0],["n2",2],["n3",2]"#)), [""; 0]);
-    assert_eq!(leader_of_three(&counted(2, both)), ["committed-early"], "its own copy is not durable");
-    let one = counted(2, r#"["n1",2],["n2",1],["n3",1]"#);
-    assert_eq!(leader_of_three(&format!("{durable}\n{one}")), ["committed-early"]);
-    assert_eq!(leader_of_three(&counted(1, both)), ["committed-early"], "an entry of an earlier term");
-}
-
-#[test]
-fn both_majorities_of_a_joint_configuration_must_have_stored_an_entry() {
-    let change = r#"{"event":"counted","term":1,"index":2,"stored":[["n2",2],["n3",2]]}
-            {"event":"write","io":3,"entries":[[3,1,13]]}
-            {"event":"members","since":3,"voters":["n1"],"outgoing":["n1","n2","n3"]}"#;
-    let commit = |stored: &str| {
-        leader_of_three(&format!(
-            r#"{change}
-            {{"event":"durable","io":3}}
-            {{"event":"counted","term":1,"index":3,"stored":[["n1",3],{stored}]}}"#
-        ))
-    };
-    assert_eq!(commit(r#"["n2",3],["n3",0]"#), [""; 0]);
-    assert_eq!(commit(r#"["n2",0],["n3",0]"#), ["committed-early"]);
-}
-
-#[test]
-fn voters_change_through_a_joint_configuration_one_change_after_the_other() {
-    let members = |since: u64, voters: &str, outgoing: &str| {
-        format!(r#"{{"event":"members","since":{since},"voters":[{voters}],"outgoing":[{outgoing}]}}"#)
-    };
-    let (all, two) = (r#""n1","n2","n3""#, r#""n1","n2""#);
-    let committed = |index| format!(r#"{{"event":"commit","term":1,"index":{index}}}"#);
-    let joint = format!("{}\n{}", committed(2), members(2, two, all));
-    assert_eq!(leader_of_three(&format!("{joint}\n{}", members(3, two, ""))), [""; 0]);
-    assert_eq!(leader_of_three(&members(2, two, "")), ["members-unsafe"]);
-    assert_eq!(leader_of_three(&format!("{joint}\n{}", members(3, r#""n1""#, two))), ["members-unsafe"]);
-    let learners = format!("{}\n{}", members(2, all, ""), members(3, all, ""));
-    assert_eq!(leader_of_three(&learners), ["members-unsafe"], "the first change is not committed");
-    assert_eq!(leader_of_three(&format!("{}\n{learners}", committed(2))), [""; 0]);
+fn leader_needs_a_majority_to_be_elected_to_commit_to_read_and_to_change_voters() {
+    let leader =
+        "members 0 [n1,n2,n3] []; vote 1 n1; write 1 [[1,0,10]]; durable 1; write 2 [[2,1,12]]; lead 1";
+    let joint = "counted 1 2 [[n2,2],[n3,2]]; write 3 [[3,1,13]]; members 3 [n1] [n1,n2,n3]; durable 3";
+    for (more, kind) in [
+        ("elected 1 [n3]", ""),
+        // That node does not vote.
+        ("elected 1 [n4]", "elected-early"),
+        ("durable 2; counted 1 2 [[n1,2],[n2,2],[n3,0]]", ""),
+        ("counted 1 2 [[n1,0],[n2,2],[n3,2]]", ""),
+        ("durable 2; counted 1 2 [[n1,2],[n2,1],[n3,1]]", "committed-early"),
+        // Its own copy is not durable, or the entry is of an earlier term.
+        ("counted 1 2 [[n1,2],[n2,2],[n3,0]]", "committed-early"),
+        ("counted 1 1 [[n1,2],[n2,2],[n3,0]]", "committed-early"),
+        // Both majorities of a joint configuration must have stored an entry.
+        (&format!("{joint}; counted 1 3 [[n1,3],[n2,3],[n3,0]]"), ""),
+        (&format!("{joint}; counted 1 3 [[n1,3],[n2,0],[n3,0]]"), "committed-early"),
+        ("read 1 2 4 [[n2,3],[n3,4]]", ""),
+        ("read 1 2 4 [[n2,3],[n3,3]]", "read-early"),
+        ("read 1 2 null []", "read-early"),
+        // No entry of its term is committed.
+        ("read 1 1 4 [[n2,4]]", "read-early"),
+        // Voters change through a joint configuration, and after the previous change was committed.
+        ("commit 1 2; members 2 [n1,n2] [n1,n2,n3]; members 3 [n1,n2] []", ""),
+        ("members 2 [n1,n2] []", "members-unsafe"),
+        ("commit 1 2; members 2 [n1,n2] [n1,n2,n3]; members 3 [n1] [n1,n2]", "members-unsafe"),
+        ("members 2 [n1,n2,n3] []; members 3 [n1,n2,n3] []", "members-unsafe"),
+        ("commit 1 2; members 2 [n1,n2,n3] []; members 3 [n1,n2,n3] []", ""),
+    ] {
+        assert_eq!(kinds(&[&format!("{leader}; {more}")]), kind, "{more}");
+    }
 }
 
 #[test]
 fn follower_acknowledges_only_durable_entries_that_its_leader_has() {
-    let early = follower("").replace(r#"{"event":"durable","io":2}"#, "");
-    assert_eq!(kinds(&[&leader(), &early]), ["acknowledged-early"]);
-    let installed = early.replace(r#""entries":[[1,1,11],[2,1,12]]"#, r#""base":[2,1]"#);
-    assert_eq!(kinds(&[&leader(), &installed]), [""; 0]);
-    let successor = begun(
-        r#"{"event":"write","io":1,"entries":[[1,1,11]]}
-            {"event":"vote","term":2,"vote":"n2"}
-            {"event":"write","io":2,"entries":[[2,2,22]]}
-            {"event":"lead","term":2}"#,
-    );
-    let acknowledged = |index| {
-        let more = format!(
-            r#"{{"event":"vote","term":2,"vote":"n2"}}
-            {{"event":"acknowledged","term":2,"to":"n2","index":{index}}}"#
-        );
-        kinds(&[&begun(""), &successor, &follower(&more)])
-    };
-    assert_eq!(acknowledged(1), [""; 0]);
-    assert_eq!(acknowledged(2), ["acknowledged-another"]);
-}
-
-#[test]
-fn leader_needs_the_votes_of_a_majority() {
-    let elected =
-        |votes: &str| leader_of_three(&format!(r#"{{"event":"elected","term":1,"votes":[{votes}]}}"#));
-    assert_eq!(elected(r#""n3""#), [""; 0]);
-    assert_eq!(elected(r#""n4""#), ["elected-early"], "it does not vote");
-}
-
-#[test]
-fn leader_answers_reads_only_while_a_majority_confirms_it() {
-    let read = |index: u64, round: &str, answered: &str| {
-        leader_of_three(&format!(
-            r#"{{"event":"read","term":1,"index":{index},"round":{round},"answered":[{answered}]}}"#
-        ))
-    };
-    assert_eq!(read(2, "4", r#"["n2",3],["n3",4]"#), [""; 0]);
-    assert_eq!(read(2, "4", r#"["n2",3],["n3",3]"#), ["read-early"]);
-    assert_eq!(read(2, "null", ""), ["read-early"]);
-    assert_eq!(read(1, "4", r#"["n2",4]"#), ["read-early"], "no entry of its term is committed");
-}
-
-#[test]
-fn durable_term_must_survive_a_restart() {
-    let restart = |written: &str| {
-        kinds(&[&begun(&format!(
-            r#"{{"event":"vote","term":7,"vote":null}}
-            {{"event":"write","io":1}}{written}
-            {{"event":"begin","term":0,"vote":null,"base":[0,0],"entries":[]}}"#
-        ))])
-    };
-    assert_eq!(restart(""), [""; 0]);
-    assert_eq!(restart("\n{\"event\":\"durable\",\"io\":1}"), ["promise-broken"]);
+    let early = FOLLOWER.replace("durable 2; ", "");
+    assert_eq!(kinds(&[&leader(), &early]), "acknowledged-early");
+    assert_eq!(kinds(&[&leader(), &early.replace("[[1,1,11],[2,1,12]]", "[] null [2,1]")]), "", "a snapshot");
+    let successor = "write 1 [[1,1,11]]; vote 2 n2; write 2 [[2,2,22]]; lead 2";
+    assert_eq!(kinds(&["", successor, &follower("vote 2 n2; acknowledged 2 n2 1")]), "");
+    assert_eq!(kinds(&["", successor, &follower("vote 2 n2; acknowledged 2 n2 2")]), "acknowledged-another");
 }
