@@ -45,15 +45,8 @@ mod tests {
     use super::*;
 
     fn pairs(numbered: &[(i64, u64, u64)]) -> Vec<(usize, usize)> {
-        let numbered = numbered.iter().enumerate();
-        let mut numbered: Vec<Numbered> = numbered
-            .map(|(at, (number, begin, end))| Numbered {
-                number: *number,
-                begin: Nanos(*begin),
-                end: Nanos(*end),
-                at,
-            })
-            .collect();
+        let one = |(at, &(number, begin, end))| Numbered { number, begin: Nanos(begin), end: Nanos(end), at };
+        let mut numbered: Vec<Numbered> = numbered.iter().enumerate().map(one).collect();
         let mut pairs = Vec::new();
         nonmonotonic_pairs(&mut numbered, |earlier, later| pairs.push((earlier.at, later.at)));
         pairs

@@ -1,10 +1,12 @@
-//! Histories as rows that tests can modify, and events of faults.
+//! Histories as rows that tests can modify, and events of runs.
+
+use std::time::Duration;
 
 use history::{FaultPhase, History, Nanos, NodeId, Operation, Outcome, Process, RunEvent};
 use serde_json::Value;
 
-use crate::Finding;
 use crate::text::joined;
+use crate::{Budget, CheckOutcome, Finding};
 
 /// Operations that are not stored in columns yet.
 #[derive(Debug, Clone, Default)]
@@ -31,6 +33,18 @@ impl Rows {
         (row.call, row.ret, row.outcome) = (Nanos(call), Some(Nanos(ret)), outcome);
         self.operations.push(row);
     }
+
+    /// The operation that was appended last.
+    pub(crate) fn last(&mut self) -> &mut Operation {
+        self.operations.last_mut().expect("it was pushed")
+    }
+
+    /// Sorts and numbers the operations by their invocations.
+    pub(crate) fn sorted(mut self) -> Self {
+        self.operations.sort_by_key(|operation| (operation.call, operation.process));
+        (0..).zip(&mut self.operations).for_each(|(index, operation)| operation.index = index);
+        self
+    }
 }
 
 impl Finding {
@@ -55,4 +69,30 @@ pub(crate) fn fault(
 ) -> RunEvent {
     let (kind, nodes, detail) = (kind.to_owned(), vec![NodeId::numbered(node)], String::new());
     RunEvent::Fault { time, fault, kind, phase, nodes, leaves_quorum, detail }
+}
+
+pub(crate) fn phase(millis: u64, name: &str) -> RunEvent {
+    RunEvent::Phase { time: Nanos::from_millis(millis), name: name.to_owned() }
+}
+
+/// The exit of a node with `signal 9`.
+pub(crate) fn exited(millis: u64, node: usize, licensed: bool) -> RunEvent {
+    let (time, node) = (Nanos::from_millis(millis), NodeId::numbered(node));
+    RunEvent::Exited { time, node, pid: 7, status: "signal 9".to_owned(), licensed }
+}
+
+pub(crate) fn replica(node: usize, applied: u64, digest: &str) -> RunEvent {
+    RunEvent::Replica { time: Nanos(0), node: NodeId::numbered(node), applied, digest: digest.to_owned() }
+}
+
+/// Asserts that a check is undecided without time and with little memory, and that it says which is missing.
+pub(crate) fn assert_limits_are_named(memory_bytes: u64, check: impl Fn(&Budget) -> Vec<Finding>) {
+    let time = Budget { time: Duration::ZERO, ..Budget::default() };
+    let memory = Budget { memory_bytes, ..Budget::default() };
+    for (budget, words) in [(time, "the time budget"), (memory, "the memory budget")] {
+        for Finding { result, .. } in check(&budget) {
+            assert_eq!(result.outcome, CheckOutcome::Unknown);
+            assert!(result.note.as_ref().unwrap().contains(words), "{result:?}");
+        }
+    }
 }

@@ -209,7 +209,8 @@ mod tests {
     use expect_test::expect;
 
     use super::*;
-    use crate::{CheckOutcome, rows};
+    use crate::CheckOutcome;
+    use crate::rows::{self, replica};
 
     #[test]
     fn broken_protocol_is_a_violation_with_the_line() {
@@ -220,10 +221,6 @@ mod tests {
         expect!["Node n2 printed a line that is no message: `got 17` (at 1.2 s)."]
             .assert_eq(&found.anomalies[0].explanation);
         assert!(protocol(&[]).is_none());
-    }
-
-    fn replica(node: usize, applied: u64, digest: &str) -> RunEvent {
-        replica_at(0, node, applied, digest)
     }
 
     fn replica_at(second: u64, node: usize, applied: u64, digest: &str) -> RunEvent {
@@ -239,8 +236,7 @@ mod tests {
     }
 
     fn ended(second: u64, node: usize) -> RunEvent {
-        let (time, node, status) = (at(second), NodeId::numbered(node), "signal 9".to_owned());
-        RunEvent::Exited { time, node, pid: 7, status, licensed: true }
+        rows::exited(1000 * second, node, true)
     }
 
     fn stall(second: u64) -> RunEvent {
@@ -299,14 +295,11 @@ mod tests {
             vec![started(0, 1), started(0, 2), fault(10, 4, FaultPhase::Injected, Some(true)), ended(11, 3)]
         };
         let failed = || fault(90, 4, FaultPhase::Failed, Some(true));
-        let kinds = |events: Vec<RunEvent>, last: RunEvent| {
-            let finding = recovery(&[removed(), events, vec![last]].concat());
-            finding.anomalies.into_iter().map(|anomaly| anomaly.kind).collect::<Vec<_>>()
-        };
+        let kinds = |events, last| recovery(&[removed(), events, vec![last]].concat()).kinds();
         let other = |second, phase| fault(second, 5, phase, None);
         let healed_before = vec![other(20, FaultPhase::Injected), other(59, FaultPhase::Healed), stall(58)];
-        assert_eq!(kinds(healed_before, failed()), ["unavailable"]);
-        assert_eq!(kinds(vec![failed()], other(95, FaultPhase::Injected)), ["unavailable"], "it came later");
+        assert_eq!(kinds(healed_before, failed()), "unavailable");
+        assert_eq!(kinds(vec![failed()], other(95, FaultPhase::Injected)), "unavailable", "it came later");
         let injected = || other(20, FaultPhase::Injected);
         for (reason, events, last) in [
             ("another fault was active", vec![injected(), other(61, FaultPhase::Healed)], failed()),
@@ -316,7 +309,7 @@ mod tests {
             ("it is another failure", Vec::new(), fault(90, 4, FaultPhase::Failed, None)),
             ("it was refused", Vec::new(), fault(90, 4, FaultPhase::Skipped, None)),
         ] {
-            assert_eq!(kinds(events, last), [""; 0], "{reason}");
+            assert_eq!(kinds(events, last), "", "{reason}");
         }
     }
 

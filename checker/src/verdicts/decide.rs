@@ -201,6 +201,7 @@ mod tests {
     use history::NodeId;
 
     use super::*;
+    use crate::rows::{self, phase};
 
     fn info() -> RunInfo {
         let (nemesis, nodes) =
@@ -208,78 +209,39 @@ mod tests {
         RunInfo { nemesis, nodes, concurrency: 3, rate: 10.0, time_limit_ms: 30_000, ..RunInfo::default() }
     }
 
-    fn phase(millis: u64, name: &str) -> RunEvent {
-        RunEvent::Phase { time: Nanos::from_millis(millis), name: name.to_owned() }
-    }
-
     fn fault(millis: u64, kind: &str, phase: FaultPhase, detail: &str) -> RunEvent {
-        RunEvent::Fault {
-            time: Nanos::from_millis(millis),
-            fault: 0,
-            kind: kind.to_owned(),
-            phase,
-            nodes: Vec::new(),
-            leaves_quorum: None,
-            detail: detail.to_owned(),
-        }
-    }
-
-    fn reason(events: &[RunEvent]) -> (RunOutcome, String) {
-        let required = Requirements {
-            functions: vec![("read", 25)],
-            readers: vec!["read"],
-            writers: vec!["write"],
-            overlaps: 0,
-            final_reads: false,
-            replicas: false,
-        };
-        let verdict = decide(&info(), &History::default(), events, Ok(Vec::new()), &required);
-        (verdict.outcome, verdict.reason)
+        let (time, kind, detail) = (Nanos::from_millis(millis), kind.to_owned(), detail.to_owned());
+        RunEvent::Fault { time, fault: 0, kind, phase, nodes: Vec::new(), leaves_quorum: None, detail }
     }
 
     /// Coverage is low in each of these runs, but only because of another cause.
     #[test]
     fn reason_names_the_cause_and_not_its_consequences() {
-        let time = Nanos::from_millis(1);
+        let time = Nanos::from_millis(2);
         let infrastructure = |detail: &str| RunEvent::Infrastructure { time, detail: detail.to_owned() };
-        let full = "less than 16 MiB are free on the disk of store";
-        let exited = |millis| RunEvent::Exited {
-            time: Nanos::from_millis(millis),
-            node: NodeId::numbered(2),
-            pid: 7,
-            status: "exit status 1".to_owned(),
-            licensed: false,
-        };
-        let never = "node n2 exited with exit status 1 before any write";
-        let acknowledged = || RunEvent::FirstAcknowledged { time: Nanos::from_millis(2) };
-        let interrupted = || RunEvent::Interrupted { time: Nanos::from_millis(9000) };
-        let failed = fault(1, "kill", FaultPhase::Failed, "n1 (pid 7) has not ended");
-        for (events, outcome, words) in [
-            (
-                vec![phase(1000, "load"), phase(4200, "heal"), interrupted()],
-                RunOutcome::Unknown,
-                "The run was interrupted 3.2 s into a load of 30 s, before its coverage was sufficient.",
-            ),
-            (
-                vec![interrupted()],
-                RunOutcome::Unknown,
-                "The run was interrupted before its load began, before its coverage was sufficient.",
-            ),
-            (vec![phase(1, "load"), infrastructure(full)], RunOutcome::Infrastructure, full),
-            (vec![exited(1)], RunOutcome::Infrastructure, never),
-            (vec![exited(1), acknowledged()], RunOutcome::Infrastructure, never),
-            (vec![acknowledged(), exited(3)], RunOutcome::Violation, "Node n2 crashed with exit status 1"),
-            (
-                vec![infrastructure("cannot start node n1")],
-                RunOutcome::Infrastructure,
-                "cannot start node n1",
-            ),
-            (vec![failed], RunOutcome::Infrastructure, "n1 (pid 7) has not ended"),
-        ] {
-            let (found, reason) = reason(&events);
-            assert_eq!(found, outcome, "{reason}");
-            assert!(reason.contains(words), "{reason}");
-        }
+        let runs: [&[RunEvent]; 8] = [
+            &[phase(1000, "load"), phase(4200, "heal"), RunEvent::Interrupted { time }],
+            &[RunEvent::Interrupted { time }],
+            &[phase(1, "load"), infrastructure("less than 16 MiB are free on the disk of store")],
+            &[rows::exited(1, 2, false)],
+            &[rows::exited(1, 2, false), RunEvent::FirstAcknowledged { time }],
+            &[RunEvent::FirstAcknowledged { time }, rows::exited(3, 2, false)],
+            &[infrastructure("cannot start node n1")],
+            &[fault(1, "kill", FaultPhase::Failed, "n1 (pid 7) has not ended")],
+        ];
+        let required = Requirements { functions: vec![("read", 25)], ..Requirements::default() };
+        let verdicts = runs.map(|run| decide(&info(), &History::default(), run, Ok(Vec::new()), &required));
+        expect_test::expect![[r#"
+            Unknown: The run was interrupted 3.2 s into a load of 30 s, before its coverage was sufficient.
+            Unknown: The run was interrupted before its load began, before its coverage was sufficient.
+            Infrastructure: less than 16 MiB are free on the disk of store
+            Infrastructure: node n2 exited with signal 9 before any write was acknowledged; see its logs in nodes/n2
+            Infrastructure: node n2 exited with signal 9 before any write was acknowledged; see its logs in nodes/n2
+            Violation: Node n2 crashed with signal 9 at 0.0 s; see its logs in nodes/n2.
+            Infrastructure: cannot start node n1
+            Infrastructure: fault 0 (kill) could not be applied, verified or healed: n1 (pid 7) has not ended
+        "#]]
+        .assert_eq(&verdicts.map(|verdict| format!("{:?}: {}\n", verdict.outcome, verdict.reason)).concat());
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Availability during and after faults, with times in milliseconds.
 
-use history::{FaultPhase, Nanos, NodeId, Outcome, RunEvent};
+use expect_test::expect;
+use history::{FaultPhase, Nanos, Outcome, RunEvent};
 use serde_json::{Value, json};
 
 use super::*;
@@ -31,12 +32,14 @@ fn fault(fault: u32, phase: FaultPhase, millis: u64, leaves_quorum: bool) -> Run
     rows::fault(Nanos::from_millis(millis), (fault, "partition"), phase, (1, Some(leaves_quorum)))
 }
 
+fn stall(from: u64, length: u64) -> RunEvent {
+    RunEvent::Stall { time: Nanos::from_millis(from), length: Nanos::from_millis(length) }
+}
+
 /// A load of ten seconds with a fault from the first second to the fifth, and other events.
 fn events(leaves_quorum: bool, others: &[RunEvent]) -> Vec<RunEvent> {
-    let phase =
-        |name: &str, millis| RunEvent::Phase { time: Nanos::from_millis(millis), name: name.to_owned() };
     let faults = [(FaultPhase::Injected, 1000), (FaultPhase::Healed, 5000)];
-    let mut events = vec![phase("load", 0), phase("heal", LOAD_MS)];
+    let mut events = vec![rows::phase(0, "load"), rows::phase(LOAD_MS, "heal")];
     events.extend(faults.map(|(phase, millis)| fault(0, phase, millis, leaves_quorum)));
     events.extend_from_slice(others);
     events.sort_by_key(RunEvent::time);
@@ -47,13 +50,8 @@ fn judge(ends: &[u64], events: &[RunEvent]) -> Finding {
     availability(LIMITS, &client(ends).history(), events, &Budget::default()).unwrap()
 }
 
-fn kinds(finding: &Finding) -> String {
-    finding.anomalies.iter().map(|anomaly| anomaly.kind.as_str()).collect::<Vec<_>>().join(", ")
-}
-
 #[test]
 fn faults_decide_which_gaps_are_violations() {
-    let stall = RunEvent::Stall { time: Nanos::from_millis(2000), length: Nanos::from_millis(1000) };
     // Leaves no majority, and is never healed.
     let another = |millis| fault(1, FaultPhase::Injected, millis, false);
     let (outage, slow) = ([500, 1500, 4000, 5100, 9900], [500, 4900, 6100, 9000]);
@@ -61,13 +59,13 @@ fn faults_decide_which_gaps_are_violations() {
         ("there is a majority", &outage[..], events(true, &[]), "unavailable"),
         ("there is no majority", &outage, events(false, &[]), ""),
         ("another fault removes the majority", &outage, events(true, &[another(3000)]), ""),
-        ("the harness is stalled", &outage, events(true, &[stall]), ""),
+        ("the harness is stalled", &outage, events(true, &[stall(2000, 1000)]), ""),
         ("nothing is served until the end", &[500, 11_000], events(true, &[]), "unavailable, slow-recovery"),
         ("the recovery takes 0.9 s", &[500, 4900, 5900, 9000], events(false, &[]), ""),
         ("the recovery takes 1.1 s", &slow, events(false, &[]), "slow-recovery"),
         ("another fault follows the first one", &slow, events(false, &[another(5500)]), ""),
     ] {
-        assert_eq!(kinds(&judge(ends, &events)), expected, "{reason}");
+        assert_eq!(judge(ends, &events).kinds(), expected, "{reason}");
     }
 }
 
@@ -76,7 +74,7 @@ fn steps_of_a_scenario_say_when_a_majority_is_left() {
     let outage = |from: u64, to: u64| {
         let steps = [(1500, true), (4000, false)];
         let steps = steps.map(|(millis, leaves)| fault(0, FaultPhase::Acted, millis, leaves));
-        kinds(&judge(&[500, 1100, from, to, 4990, 5100, 9900], &events(false, &steps)))
+        judge(&[500, 1100, from, to, 4990, 5100, 9900], &events(false, &steps)).kinds()
     };
     assert_eq!(outage(1600, 3700), "unavailable");
     assert_eq!(outage(2500, 4400), "");
@@ -88,7 +86,7 @@ fn time_without_requests_is_no_slow_recovery() {
     let mut rows = client(&[500, 4900]);
     push(&mut rows, 2, Outcome::Ok, (7000, 7100));
     let finding = availability(LIMITS, &rows.history(), &events(false, &[]), &Budget::default()).unwrap();
-    assert_eq!(kinds(&finding), "");
+    assert_eq!(finding.kinds(), "");
 }
 
 #[test]
@@ -103,31 +101,19 @@ fn explanations_and_notes_have_the_measured_times() {
             RunEvent::Recovered { time: Nanos::from_millis(12_000), after: Nanos::from_millis(after) };
         judge(&[500, 1500, 3000, 4900, 5100, 9900], &events(true, &[recovered]))
     };
-    assert_eq!(kinds(&recovered(900)), "");
+    assert_eq!(recovered(900).kinds(), "");
     assert_eq!(
         recovered(1500).anomalies[0].explanation,
         "No write was acknowledged for 1.5 s after everything was healed (limit 1.0 s): from 10.5 s to 12.0 s."
     );
+    let noted = |Finding { result, .. }| format!("{:?}: {}", result.outcome, result.note.unwrap());
+    // A gap that begins before the fault counts from the beginning of the fault.
+    expect!["Valid: 1 fault, longest outage with a majority 1.900 s, slowest recovery after healing 0.100 s"]
+        .assert_eq(&noted(judge(&[500, 2900, 4500, 5100, 9900], &events(true, &[]))));
     let another = fault(1, FaultPhase::Injected, 5500, false);
-    for (ends, events, outcome, note) in [
-        (
-            // A gap that begins before the fault counts from the beginning of the fault.
-            &[500, 2900, 4500, 5100, 9900][..],
-            events(true, &[]),
-            CheckOutcome::Valid,
-            "1 fault, longest outage with a majority 1.900 s, slowest recovery after healing 0.100 s",
-        ),
-        (
-            &[500, 4900, 6100, 9900],
-            events(false, &[another]),
-            CheckOutcome::Unknown,
-            "no fault left a majority, and there was no time to recover after any of them",
-        ),
-        (&[500, 9900], Vec::new(), CheckOutcome::Unknown, "there was no fault"),
-    ] {
-        let result = judge(ends, &events).result;
-        assert_eq!((result.outcome, result.note.as_deref()), (outcome, Some(note)));
-    }
+    expect!["Unknown: no fault left a majority, and there was no time to recover after any of them"]
+        .assert_eq(&noted(judge(&[500, 4900, 6100, 9900], &events(false, &[another]))));
+    expect!["Unknown: there was no fault"].assert_eq(&noted(judge(&[500, 9900], &[])));
 }
 
 /// The longest silence for the clients of three nodes, of which only one gets answers, at `ends`.
@@ -140,13 +126,7 @@ fn silence(ends: &[u64], events: &[RunEvent]) -> Option<(u64, u64)> {
 
 #[test]
 fn longest_silence_is_measured_only_while_a_majority_is_up() {
-    let crash = RunEvent::Exited {
-        time: Nanos::from_millis(5200),
-        node: NodeId::numbered(1),
-        pid: 7,
-        status: "signal 6".to_owned(),
-        licensed: false,
-    };
+    let crash = rows::exited(5200, 1, false);
     let ends = [500, 1500, 4000, 5100, 9900];
     assert_eq!(silence(&ends, &events(true, &[])), Some((5101, 9900)));
     assert_eq!(silence(&ends, &events(true, &[crash])), Some((1501, 4000)), "a node is down after its crash");
@@ -164,21 +144,15 @@ fn load_without_any_successful_operation_is_silent_as_a_whole() {
     assert_eq!(silence(5), None, "two of five nodes may be a minority");
 }
 
-const SECOND: u64 = 1_000_000_000;
-
 /// Operations of a second each, one after the other, of which the third and the seventh fail.
 fn judged(least: f64, more: &[RunEvent]) -> Finding {
     let mut rows = Rows::default();
     for i in 0..10 {
         let outcome = if i % 4 == 2 { Outcome::Info } else { Outcome::Ok };
-        rows.push(0, ("write", json!(i)), (outcome, Value::Null), (i * SECOND, (i + 1) * SECOND));
+        push(&mut rows, 0, outcome, (1000 * i, 1000 * (i + 1)));
     }
-    rows.operations[2].error = Some("timeout".to_owned());
+    (rows.operations[2].input, rows.operations[2].error) = (json!(2), Some("timeout".to_owned()));
     successful_share(least, &rows.history(), more, &Budget::default())
-}
-
-fn over() -> RunEvent {
-    RunEvent::Phase { time: Nanos(10 * SECOND), name: "heal".to_owned() }
 }
 
 #[test]
@@ -186,21 +160,18 @@ fn smaller_share_than_demanded_is_a_violation_that_names_a_failure() {
     for (least, outcome) in
         [(0.8, CheckOutcome::Valid), (0.81, CheckOutcome::Violation), (1.0, CheckOutcome::Violation)]
     {
-        assert_eq!(judged(least, &[over()]).result.outcome, outcome, "{least}");
+        assert_eq!(judged(least, &[rows::phase(LOAD_MS, "heal")]).result.outcome, outcome, "{least}");
     }
-    let anomaly = judged(1.0, &[over()]).anomalies.remove(0);
-    let text = "`write` 2 of process 0 (via n1) failed at 3.0 s: timeout. 8 of 10 operations succeeded, but all must.";
+    let anomaly = judged(1.0, &[rows::phase(LOAD_MS, "heal")]).anomalies.remove(0);
+    let text = "`read` 2 of process 0 (via n1) failed at 3.0 s: timeout. 8 of 10 operations succeeded, but all must.";
     assert_eq!((&*anomaly.kind, &*anomaly.explanation), ("unavailable", text));
 }
 
 #[test]
 fn nothing_is_decided_during_the_load_and_stalls_do_not_count() {
     assert_eq!(judged(1.0, &[]).result.outcome, CheckOutcome::Unknown);
-    let stall = |from: f64, length: f64| RunEvent::Stall {
-        time: Nanos((from * SECOND as f64) as u64),
-        length: Nanos((length * SECOND as f64) as u64),
-    };
-    let outcome = |stalls: [RunEvent; 2]| judged(1.0, &[&stalls[..], &[over()]].concat()).result.outcome;
-    assert_eq!(outcome([stall(2.0, 0.6), stall(6.2, 3.0)]), CheckOutcome::Valid);
-    assert_eq!(outcome([stall(2.0, 0.4), stall(6.2, 3.0)]), CheckOutcome::Violation);
+    let outcome =
+        |first| judged(1.0, &[first, stall(6200, 3000), rows::phase(LOAD_MS, "heal")]).result.outcome;
+    assert_eq!(outcome(stall(2000, 600)), CheckOutcome::Valid);
+    assert_eq!(outcome(stall(2000, 400)), CheckOutcome::Violation);
 }

@@ -10,49 +10,47 @@ use crate::rows::Rows;
 
 mod oracle;
 
-/// `[f, input, output, call, return]`; the output `"?"` means an unknown outcome.
-fn judged(operations: &[[Value; 5]]) -> Finding {
+/// Function, input, output and invocation; it takes 5 ns. The output `"?"` means an unknown outcome.
+type Exchange = (&'static str, Value, Value, u64);
+
+fn judged(operations: &[Exchange]) -> Finding {
     let mut rows = Rows::default();
-    for (process, [f, input, output, call, ret]) in operations.iter().enumerate() {
+    for (process, (f, input, output, call)) in (0..).zip(operations.to_vec()) {
         let outcome = if output == "?" { Outcome::Info } else { Outcome::Ok };
-        let times = (call.as_u64().unwrap(), ret.as_u64().unwrap());
-        let asked = (f.as_str().unwrap(), input.clone());
-        rows.push(process as u32, asked, (outcome, output.clone()), times);
+        rows.push(process, (f, input), (outcome, output), (call, call + 5));
     }
     etcd(&rows.history(), &Budget::default()).unwrap()
 }
 
 /// The anomalies of a history that is valid without one.
-fn kinds(operations: &[[Value; 5]]) -> Vec<String> {
+fn kinds(operations: &[Exchange]) -> String {
     let finding = judged(operations);
-    let is_valid = finding.result.outcome == CheckOutcome::Valid;
-    assert_eq!(is_valid, finding.anomalies.is_empty(), "{finding:?}");
-    finding.anomalies.into_iter().map(|anomaly| anomaly.kind).collect()
+    assert_ne!(finding.result.outcome, CheckOutcome::Unknown, "{finding:?}");
+    finding.kinds()
 }
 
-fn put(value: &str, output: Value, call: u64) -> [Value; 5] {
-    [json!("txn"), json!([[], [["put", "a", value, false]], []]), output, json!(call), json!(call + 5)]
+fn put(value: &str, output: Value, call: u64) -> Exchange {
+    ("txn", json!([[], [["put", "a", value, false]], []]), output, call)
 }
 
 fn made(revision: i64) -> Value {
     json!([revision, true, [null]])
 }
 
-fn get(revision: i64, found: Value, call: u64) -> [Value; 5] {
-    [json!("range"), json!(["a", "", 0, 0]), json!([revision, found]), json!(call), json!(call + 5)]
+fn get(revision: i64, found: Value, call: u64) -> Exchange {
+    ("range", json!(["a", "", 0, 0]), json!([revision, found]), call)
 }
 
-fn list(limit: i64, asked: i64, revision: i64, found: Value, call: u64) -> [Value; 5] {
-    [json!("range"), json!(["a", "c", limit, asked]), json!([revision, found]), json!(call), json!(call + 5)]
+fn list(limit: i64, asked: i64, revision: i64, found: Value, call: u64) -> Exchange {
+    ("range", json!(["a", "c", limit, asked]), json!([revision, found]), call)
 }
 
 #[test]
 fn answers_that_agree_with_their_revisions_are_valid() {
     let both = json!([["a", "1", 2], ["b", "1", 3]]);
-    let b =
-        [json!("txn"), json!([[["b", 0]], [["put", "b", "1", false]], []]), made(3), json!(10), json!(15)];
+    let b = ("txn", json!([[["b", 0]], [["put", "b", "1", false]], []]), made(3), 10);
     let delete = json!([[["a", 2]], [["delete", "a"]], [["range", "a", "", 0]]]);
-    let deleted = [json!("txn"), delete, json!([4, true, [1]]), json!(40), json!(45)];
+    let deleted = ("txn", delete, json!([4, true, [1]]), 40);
     let history = [
         put("1", made(2), 0),
         b,
@@ -63,14 +61,14 @@ fn answers_that_agree_with_their_revisions_are_valid() {
         list(0, 3, 4, both, 60),
         list(0, 0, 4, json!([["b", null, 3]]), 70),
     ];
-    assert_eq!(kinds(&history), [""; 0]);
+    assert_eq!(kinds(&history), "");
 }
 
 #[test]
 fn answers_that_contradict_their_revisions_are_violations() {
     let (one, two) = (put("1", made(2), 0), put("2", made(3), 10));
     let compare = |asked: i64, output: Value| {
-        [json!("txn"), json!([[["a", asked]], [["put", "a", "9", false]], []]), output, json!(20), json!(25)]
+        ("txn", json!([[["a", asked]], [["put", "a", "9", false]], []]), output, 20)
     };
     for (operations, kind) in [
         (vec![one.clone(), two.clone(), get(2, json!([["a", "1", 2]]), 20)], "old-revision"),
@@ -83,36 +81,32 @@ fn answers_that_contradict_their_revisions_are_violations() {
         (vec![one.clone(), two.clone(), compare(2, made(4))], "wrong-compare"),
         (vec![one.clone(), two.clone(), compare(3, json!([3, false, []]))], "wrong-compare"),
     ] {
-        assert_eq!(kinds(&operations), [kind], "{operations:?}");
+        assert_eq!(kinds(&operations), kind, "{operations:?}");
     }
 }
 
 #[test]
 fn operations_of_unknown_outcome_explain_their_possible_changes() {
     let unknown = put("2", json!("?"), 10);
-    assert_eq!(kinds(&[put("1", made(2), 0), unknown.clone(), get(3, json!([["a", "2", 3]]), 20)]), [""; 0]);
-    assert_eq!(kinds(&[put("1", made(2), 0), unknown.clone(), get(2, json!([["a", "1", 2]]), 20)]), [""; 0]);
-    assert_eq!(kinds(&[put("1", made(2), 0), unknown, get(3, json!([["a", "3", 3]]), 20)]), ["unexpected"]);
+    assert_eq!(kinds(&[put("1", made(2), 0), unknown.clone(), get(3, json!([["a", "2", 3]]), 20)]), "");
+    assert_eq!(kinds(&[put("1", made(2), 0), unknown.clone(), get(2, json!([["a", "1", 2]]), 20)]), "");
+    assert_eq!(kinds(&[put("1", made(2), 0), unknown, get(3, json!([["a", "3", 3]]), 20)]), "unexpected");
 }
 
 #[test]
 fn lease_expires_after_its_time_to_live() {
     const HOUR: u64 = 3_600_000_000_000;
-    let grant = [json!("lease-grant"), json!(3600), json!([1, 7]), json!(0), json!(5)];
-    let leased = |lease: Value| {
-        let step = [
-            vec![json!("put"), json!("a"), json!("1"), json!(true)],
-            Vec::from_iter((lease != 0).then_some(lease)),
-        ];
-        [json!("txn"), json!([[], [step.concat()], []]), made(2), json!(10), json!(15)]
-    };
+    let grant = ("lease-grant", json!(3600), json!([1, 7]), 0);
+    let txn = |put: Value| ("txn", json!([[], [put], []]), made(2), 10);
+    let leased = |lease: i64| txn(json!(["put", "a", "1", true, lease]));
+    let unnamed = || txn(json!(["put", "a", "1", true]));
     let gone = |call| get(3, json!([]), call);
-    assert_eq!(kinds(&[grant.clone(), leased(json!(7)), gone(HOUR)]), [""; 0]);
-    assert_eq!(kinds(&[grant.clone(), leased(json!(7)), gone(HOUR - 10)]), ["skipped-revision"]);
-    assert_eq!(kinds(&[grant, leased(json!(8)), gone(HOUR)]), ["unexpected"], "there is no lease 8");
+    assert_eq!(kinds(&[grant.clone(), leased(7), gone(HOUR)]), "");
+    assert_eq!(kinds(&[grant.clone(), leased(7), gone(HOUR - 10)]), "skipped-revision");
+    assert_eq!(kinds(&[grant, leased(8), gone(HOUR)]), "unexpected", "there is no lease 8");
     // The time to live of a lease without an id is unknown.
-    assert_eq!(kinds(&[get(1, json!([]), 0), leased(json!(0)), gone(20)]), [""; 0]);
-    assert_eq!(kinds(&[get(1, json!([]), 0), leased(json!(0)), get(2, json!([]), 20)]), ["lost"]);
+    assert_eq!(kinds(&[get(1, json!([]), 0), unnamed(), gone(20)]), "");
+    assert_eq!(kinds(&[get(1, json!([]), 0), unnamed(), get(2, json!([]), 20)]), "lost");
 }
 
 #[test]
@@ -121,14 +115,14 @@ fn store_that_may_have_been_used_before_is_never_valid() {
     let finding = judged(&[old(8, 0), put("1", made(9), 10), get(9, json!([["a", "1", 9]]), 20)]);
     assert_eq!(finding.result.outcome, CheckOutcome::Unknown);
     expect!["no recorded request created the revisions up to 8, so either the store was not empty at the beginning, or it skipped them; begin with an empty store to decide it"].assert_eq(&finding.result.note.unwrap());
-    assert_eq!(kinds(&[old(8, 0), put("1", made(9), 10), old(9, 20)]), ["stale"]);
+    assert_eq!(kinds(&[old(8, 0), put("1", made(9), 10), old(9, 20)]), "stale");
     // Requests of unknown outcome can have created the first revisions of an empty store.
-    assert_eq!(kinds(&[put("1", json!("?"), 0), put("2", made(3), 10)]), [""; 0]);
+    assert_eq!(kinds(&[put("1", json!("?"), 0), put("2", made(3), 10)]), "");
 }
 
 #[test]
 fn valid_outcome_names_what_was_not_checked() {
-    let compact = [json!("compact"), json!(1), json!(null), json!(20), json!(25)];
+    let compact = ("compact", json!(1), json!(null), 20);
     let finding = judged(&[get(1, json!([]), 0), compact]);
     assert_eq!(
         (finding.result.outcome, finding.result.unchecked()),

@@ -42,16 +42,10 @@ struct Client {
     /// Whether it shares its partitions; `None` while it has none.
     is_shared: Option<bool>,
     positions: [usize; PARTITIONS],
-    begin: Option<Begin>,
+    /// The invocation of the transaction, and the positions at that time.
+    begin: Option<(u64, [usize; PARTITIONS])>,
     input: Vec<Value>,
     output: Vec<Value>,
-}
-
-/// The invocation of a transaction, and the positions of its consumer at that time.
-#[derive(Clone, Copy)]
-struct Begin {
-    call: u64,
-    positions: [usize; PARTITIONS],
 }
 
 /// The random numbers of one step.
@@ -107,7 +101,7 @@ impl Simulation {
     /// Adds a part to the transaction of a client.
     fn add(&mut self, who: usize, input: Value, output: Value) {
         let (call, client) = (self.now, &mut self.clients[who]);
-        client.begin.get_or_insert(Begin { call, positions: client.positions });
+        client.begin.get_or_insert((call, client.positions));
         client.input.push(input);
         client.output.push(output);
     }
@@ -140,11 +134,11 @@ impl Simulation {
     fn end(&mut self, who: usize, outcome: Outcome, is_committed: bool) {
         let process = self.process(who);
         let client = &mut self.clients[who];
-        let Some(begin) = client.begin.take() else { return };
+        let Some((invoked, positions)) = client.begin.take() else { return };
         let (input, mut output) = (std::mem::take(&mut client.input), std::mem::take(&mut client.output));
         match outcome {
             Outcome::Ok => {}
-            Outcome::Fail => client.positions = begin.positions,
+            Outcome::Fail => client.positions = positions,
             Outcome::Info => *client = Client::default(),
         }
         for partition in &mut self.partitions {
@@ -161,10 +155,10 @@ impl Simulation {
         let is_poll = input == [json!(["poll"])];
         let output = if is_poll { output.remove(0) } else { Value::Array(output) };
         let call = if is_poll { ("poll", Value::Null) } else { ("txn", Value::Array(input)) };
-        self.rows.push(process, call, (outcome, Value::Null), (begin.call, self.now));
+        self.rows.push(process, call, (outcome, Value::Null), (invoked, self.now));
         if outcome != Outcome::Fail {
             // A producer can get offsets before the outcome is unknown.
-            self.rows.operations.last_mut().unwrap().output = output;
+            self.rows.last().output = output;
         }
     }
 
@@ -202,10 +196,6 @@ fn draws() -> impl Strategy<Value = Vec<Draw>> {
     proptest::collection::vec(any::<Draw>(), 1..120)
 }
 
-fn kinds(finding: Finding) -> Vec<String> {
-    finding.anomalies.into_iter().map(|anomaly| anomaly.kind).collect()
-}
-
 proptest! {
     #![proptest_config(cases(2000, 2000))]
 
@@ -222,8 +212,8 @@ proptest! {
         let mut simulation = Simulation::run(&draws);
         if let Some((_, slot)) = simulation.acknowledged() {
             *slot = Slot::Nothing;
-            let kinds = kinds(simulation.judge());
-            prop_assert!(kinds.iter().any(|kind| kind == "lost-write" || kind == "unseen"), "{:?}", kinds);
+            let kinds = simulation.judge().kinds();
+            prop_assert!(kinds.split(", ").any(|kind| kind == "lost-write" || kind == "unseen"), "{:?}", kinds);
         }
     }
 
@@ -233,7 +223,7 @@ proptest! {
         if let Some((partition, slot)) = simulation.acknowledged() {
             let message = *slot;
             simulation.partitions[partition].push(message);
-            prop_assert_eq!(kinds(simulation.judge()), ["duplicate"]);
+            prop_assert_eq!(simulation.judge().kinds(), "duplicate");
         }
     }
 }

@@ -147,20 +147,7 @@ pub fn forbidden_log(events: &[RunEvent]) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn second(second: u64) -> Nanos {
-        Nanos::from_millis(second * 1000)
-    }
-
-    fn exited(time: u64, licensed: bool) -> RunEvent {
-        RunEvent::Exited {
-            time: Nanos(time),
-            node: NodeId::numbered(1),
-            pid: 7,
-            status: "exit status 2".into(),
-            licensed,
-        }
-    }
+    use crate::rows::exited;
 
     fn forbidden(node: usize, line: u64, text: &str) -> RunEvent {
         let (time, file) = (Nanos(9), format!("nodes/n{node}/stdout.log"));
@@ -170,8 +157,8 @@ mod tests {
     #[test]
     fn crash_is_one_finding_with_all_exits_and_forbidden_lines_of_the_node() {
         let events = |more: &[RunEvent]| {
-            let first = RunEvent::FirstAcknowledged { time: second(2) };
-            let exits = [exited(second(1).0, false), first, exited(second(6).0, false)];
+            let first = RunEvent::FirstAcknowledged { time: Nanos::from_millis(2000) };
+            let exits = [exited(1000, 1, false), first, exited(6000, 1, false)];
             [&exits[..], more].concat()
         };
         let found = |events: &[RunEvent]| {
@@ -181,7 +168,7 @@ mod tests {
         };
         let logged = events(&[forbidden(1, 3, "KeyError: 'a'"), forbidden(1, 9, "KeyError: 'b'")]);
         let [anomaly] = &found(&logged)[..] else { panic!("{:?}", found(&logged)) };
-        let text = "Node n1 crashed with exit status 2 at 1.0 s, and again at 6.0 s. Its log says: KeyError: 'b' \
+        let text = "Node n1 crashed with signal 9 at 1.0 s, and again at 6.0 s. Its log says: KeyError: 'b' \
                     (nodes/n1/stdout.log:9).";
         assert_eq!((anomaly.kind.as_str(), anomaly.explanation.as_str()), ("crash", text));
         assert_eq!(anomaly.details.len(), 2);
@@ -195,23 +182,27 @@ mod tests {
     #[test]
     fn node_that_ends_by_itself_before_the_first_write_did_not_start() {
         let failed = |detail: &str, events: &[RunEvent]| {
-            let reason = RunEvent::Infrastructure { time: second(1), detail: detail.into() };
+            let reason = RunEvent::Infrastructure { time: Nanos::from_millis(1000), detail: detail.into() };
             let events = [events, &[reason]].concat();
             failed_start(&events).map(|(node, status)| format!("{node}: {status}"))
         };
-        let exit = || exited(6, false);
-        assert_eq!(failed("KeyError", &[exit()]).as_deref(), Some("n1: exit status 2"));
+        let exit = || exited(6, 1, false);
+        assert_eq!(failed("KeyError", &[exit()]).as_deref(), Some("n1: signal 9"));
         let logged = forbidden_log(&[exit(), forbidden(1, 3, "KeyError")]);
         assert_eq!((logged.result.outcome, logged.anomalies.len()), (CheckOutcome::Unknown, 0));
         assert_eq!(failed("bind: Address already in use", &[exit()]), None, "it is the fault of the machine");
-        assert_eq!(failed("", &[exited(6, true)]), None, "it was stopped");
-        let first = RunEvent::FirstAcknowledged { time: Nanos(5) };
+        assert_eq!(failed("", &[exited(6, 1, true)]), None, "it was stopped");
+        let first = RunEvent::FirstAcknowledged { time: Nanos::from_millis(5) };
         assert_eq!(failed("", &[first, exit()]), None, "it is a crash");
     }
 
     #[test]
     fn early_or_expected_exit_is_no_crash() {
-        let events = [exited(4, false), RunEvent::FirstAcknowledged { time: Nanos(5) }, exited(6, true)];
+        let events = [
+            exited(4, 1, false),
+            RunEvent::FirstAcknowledged { time: Nanos::from_millis(5) },
+            exited(6, 1, true),
+        ];
         let finding = crash(&events);
         assert_eq!(finding.result.outcome, CheckOutcome::Valid);
         assert_eq!(finding.result.examined, 2);

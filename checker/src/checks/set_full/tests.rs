@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use crate::oracle::is_linearizable;
-use crate::rows::Rows;
+use crate::rows::{Rows, assert_limits_are_named};
 use crate::simulation::cases;
 use crate::{Budget, CheckError, CheckOutcome, Spec, set_full};
 
@@ -16,7 +16,7 @@ type Draw = (bool, u8, u64, u64, u8);
 fn push(history: &mut Rows, f: &str, value: Value, time: (u64, u64), outcome: Outcome) {
     let (input, output) = if f == "add" { (value, Value::Null) } else { (Value::Null, value) };
     history.push(history.operations.len() as u32, (f, input), (outcome, output), time);
-    history.operations.last_mut().expect("it was pushed").is_final = f == "read";
+    history.last().is_final = f == "read";
 }
 
 fn history(draws: &[Draw], elements: u8) -> Rows {
@@ -59,7 +59,7 @@ proptest! {
             let is_named = |operation: &&Operation| anomaly.operations.contains(&operation.index);
             let operations = history.operations.iter().filter(is_named).cloned().collect();
             let named = Rows { operations };
-            prop_assert!(set_full(&named.history(), &Budget::default()).unwrap().result.outcome == CheckOutcome::Violation, "{:?}", anomaly);
+            prop_assert!(outcome(&named) == CheckOutcome::Violation, "{:?}", anomaly);
         }
     }
 }
@@ -87,21 +87,13 @@ fn large_set_is_valid_until_one_read_misses_one_element() {
     let read = history.operations.iter_mut().filter(|operation| operation.f == "read").nth(50).unwrap();
     read.output.as_array_mut().unwrap().remove(7);
     let finding = set_full(&history.history(), &Budget::default()).unwrap();
-    assert_eq!(finding.anomalies.len(), 1);
-    assert_eq!(finding.anomalies[0].kind, "stale");
+    assert_eq!(finding.kinds(), "stale");
     assert_eq!(finding.anomalies[0].operations.len(), 3);
 }
 
 #[test]
 fn exhausted_budget_is_unknown_and_named_in_the_note() {
-    let history = large(200, 10);
-    let memory = Budget { memory_bytes: 1000, ..Budget::default() };
-    let time = Budget { time: std::time::Duration::ZERO, ..Budget::default() };
-    for (budget, word) in [(memory, "memory"), (time, "time")] {
-        let result = set_full(&history.history(), &budget).unwrap().result;
-        assert_eq!(result.outcome, CheckOutcome::Unknown);
-        assert!(result.note.unwrap().contains(word));
-    }
+    assert_limits_are_named(1000, |budget| vec![set_full(&large(200, 10).history(), budget).unwrap()]);
 }
 
 #[test]

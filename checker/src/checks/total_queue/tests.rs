@@ -65,10 +65,8 @@ impl Simulation {
     /// Lets time pass. Messages return to the head of the queue.
     fn pass(&mut self, time: u64) {
         self.now += time;
-        let is_over = |(at, _): &(u64, i64)| *at <= self.now;
-        let (returned, held): (Vec<_>, Vec<_>) = self.held.iter().copied().partition(is_over);
-        self.held = held;
-        returned.into_iter().for_each(|(_, message)| self.messages.insert(0, message));
+        let returned = self.held.extract_if(.., |(at, _)| *at <= self.now);
+        returned.for_each(|(_, message)| self.messages.insert(0, message));
     }
 
     /// Empties the queue after some time, and returns the history.
@@ -79,7 +77,7 @@ impl Simulation {
             let message = (!self.messages.is_empty()).then(|| self.messages.remove(0));
             let times = (self.now, self.now + STEP / 2);
             self.rows.push(PROCESSES as u32, ("receive", Value::Null), (Outcome::Ok, json!(message)), times);
-            self.rows.operations.last_mut().expect("it was pushed").is_final = true;
+            self.rows.last().is_final = true;
             if message.is_none() {
                 return self.rows.history();
             }
@@ -100,10 +98,6 @@ fn draws() -> impl Strategy<Value = Vec<Draw>> {
     proptest::collection::vec(any::<Draw>(), 1..60)
 }
 
-fn kinds(finding: Finding) -> Vec<String> {
-    finding.anomalies.into_iter().map(|anomaly| anomaly.kind).collect()
-}
-
 /// Long enough for every message to return.
 const LONG: u64 = 2 * REDELIVERY.0;
 
@@ -117,7 +111,7 @@ proptest! {
         let budget = Budget::default();
         let finding = message_queue(&history, &budget).unwrap();
         prop_assert_ne!(finding.result.outcome, CheckOutcome::Violation, "{:?}", finding);
-        prop_assert_eq!(kinds(delivery_order(&history, &budget).unwrap()), [""; 0]);
+        prop_assert_eq!(delivery_order(&history, &budget).unwrap().kinds(), "");
         let finding = message_queue(&Simulation::run(&draws).end(LONG), &budget).unwrap();
         prop_assert_eq!(finding.result.outcome, CheckOutcome::Valid, "{:?}", finding);
     }
@@ -132,7 +126,7 @@ proptest! {
         simulation.messages.retain(|message| *message != lost);
         let finding = message_queue(&simulation.end(0), &Budget::default()).unwrap();
         prop_assert!(finding.anomalies[0].explanation.contains(&format!("value {lost} is lost")), "{:?}", finding);
-        prop_assert_eq!(kinds(finding), ["lost"]);
+        prop_assert_eq!(finding.kinds(), "lost");
     }
 
     /// Without failures, because the first delivery of a message may be that to a consumer without an answer.
@@ -148,7 +142,7 @@ proptest! {
         let at = at.index(number as usize - 1);
         simulation.messages.swap(at, at + 1);
         let history = simulation.end(0);
-        prop_assert_eq!(kinds(delivery_order(&history, &Budget::default()).unwrap()), ["wrong-order"]);
+        prop_assert_eq!(delivery_order(&history, &Budget::default()).unwrap().kinds(), "wrong-order");
         prop_assert_eq!(message_queue(&history, &Budget::default()).unwrap().result.outcome, CheckOutcome::Valid);
     }
 }

@@ -22,7 +22,7 @@ fn simulate(draws: &[Draw]) -> Rows {
     let mut changes: Vec<(usize, u64, Option<usize>)> = Vec::new();
     let mut push = |key: usize, call: (&str, Value), answer: (Outcome, Value), time: (u64, u64)| {
         rows.push(rows.operations.len() as u32, call, answer, time);
-        rows.operations.last_mut().expect("it was pushed").key = Some(KEYS[key].to_owned());
+        rows.last().key = Some(KEYS[key].to_owned());
     };
     for (step, (kind, shape, before, after)) in draws.iter().enumerate() {
         let (now, key, revision) = (1000 + 10 * step as u64, usize::from(shape % 2), changes.len() as u64);
@@ -85,8 +85,8 @@ proptest! {
             let (key, revision) = choice.get(&writes);
             let last = rows.operations.iter_mut().rfind(|row| row.key == *key).expect("every key is watched");
             last.output.as_array_mut().expect("a list").retain(|change| change[0] != *revision);
-            let kinds: Vec<String> = judge(&rows).anomalies.into_iter().map(|anomaly| anomaly.kind).collect();
-            prop_assert!(kinds == ["gap"] || kinds == ["unseen"], "{:?}", kinds);
+            let kinds = judge(&rows).kinds();
+            prop_assert!(kinds == "gap" || kinds == "unseen", "{:?}", kinds);
         }
     }
 }

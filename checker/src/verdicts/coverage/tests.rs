@@ -1,11 +1,10 @@
-//! Which operations and faults count for coverage.
+//! Which operations and faults count for coverage, the advice, and the rate that clients could have reached.
 
 use serde_json::json;
 
 use super::*;
-use crate::rows::{self, fault};
-
-mod load;
+use crate::rows::{self, Rows, fault};
+use crate::{RunOutcome, decide};
 
 fn operation(index: u64, f: &str, call: u64, ret: u64) -> Operation {
     let (key, node) = (Some("a".to_owned()), Some(NodeId::numbered(1)));
@@ -14,14 +13,7 @@ fn operation(index: u64, f: &str, call: u64, ret: u64) -> Operation {
 }
 
 fn required() -> Requirements {
-    Requirements {
-        functions: vec![("read", 1)],
-        readers: vec!["read"],
-        writers: vec!["write"],
-        overlaps: 1,
-        final_reads: false,
-        replicas: false,
-    }
+    Requirements { readers: vec!["read"], writers: vec!["write"], overlaps: 1, ..at_least(1) }
 }
 
 fn window(from: u64, to: u64) -> Window {
@@ -30,15 +22,8 @@ fn window(from: u64, to: u64) -> Window {
 
 #[test]
 fn overlap_counts_only_inside_a_window_and_only_between_read_and_write() {
-    let operations = [
-        operation(0, "write", 0, 10),
-        operation(1, "read", 5, 15),
-        operation(2, "read", 6, 16),
-        operation(3, "write", 50, 60),
-        operation(4, "read", 55, 65),
-    ]
-    .into_iter()
-    .collect();
+    let all = [("write", 0), ("read", 5), ("read", 6), ("write", 50), ("read", 55)];
+    let operations = (0..).zip(all).map(|(index, (f, call))| operation(index, f, call, call + 10)).collect();
     assert_eq!(overlapping_pairs(&operations, &[window(0, 20)], &required()), 2);
     assert_eq!(overlapping_pairs(&operations, &[window(0, 100), window(2, 3)], &required()), 3);
     assert_eq!(overlapping_pairs(&operations, &[], &required()), 0);
@@ -57,7 +42,7 @@ fn overlaps_outside_faults_count_when_no_fault_leaves_a_quorum() {
 fn faults_at_events_are_required_only_if_there_are_no_others() {
     let needs = |nemesis: &[&str]| {
         let needed =
-            effects(&load::info(nemesis, 0.0), &[]).into_iter().filter_map(|measured| match measured.need {
+            effects(&info(nemesis, 0.0), &[]).into_iter().filter_map(|measured| match measured.need {
                 Need::Verified(kind) => Some(kind),
                 _ => None,
             });
@@ -108,12 +93,7 @@ fn adjacent_operations_do_not_overlap() {
 
 #[test]
 fn replicas_are_not_compared_at_different_indices() {
-    let replica = |(node, applied)| RunEvent::Replica {
-        time: Nanos(1),
-        node: NodeId::numbered(node),
-        applied,
-        digest: String::new(),
-    };
+    let replica = |(node, applied)| rows::replica(node, applied, "");
     let is_met = |nodes: usize, reported: &[(usize, u64)]| {
         replicas(nodes, &reported.iter().copied().map(replica).collect::<Vec<_>>()).is_met()
     };
@@ -140,4 +120,110 @@ fn node_that_the_system_refused_to_add_again_needs_no_final_reads() {
     assert_eq!(refused(&[exited.clone(), skipped.clone()]), 1);
     assert_eq!(refused(&[exited.clone(), skipped.clone(), started.clone()]), 0, "a later attempt succeeded");
     assert_eq!(refused(&[exited, started, skipped]), 0, "it is up");
+}
+
+/// A load of 10 s. Faults are active from its beginning to its middle.
+const LOAD_MS: u64 = 10_000;
+const HEALED_MS: u64 = 5_000;
+
+fn info(nemesis: &[&str], rate: f64) -> RunInfo {
+    let (nemesis, nodes) =
+        (nemesis.iter().map(|name| (*name).to_owned()).collect(), vec![NodeId::numbered(1)]);
+    RunInfo { nemesis, nodes, concurrency: 3, rate, time_limit_ms: LOAD_MS, ..RunInfo::default() }
+}
+
+fn faults(kind: &str, phases: &[(u64, FaultPhase)]) -> Vec<RunEvent> {
+    let event = |(millis, phase): &(u64, FaultPhase)| {
+        fault(Nanos::from_millis(*millis), (0, kind), *phase, (1, Some(true)))
+    };
+    phases.iter().map(event).collect()
+}
+
+/// Adds reads that begin a millisecond after each other, and take equally long. The first ones end ok.
+fn read(rows: &mut Rows, start_ms: u64, [ok, all]: [u64; 2], length_ms: u64) {
+    for at in 0..all {
+        let time = [start_ms + at, start_ms + at + length_ms].map(|millis| Nanos::from_millis(millis).0);
+        let outcome = if at < ok { Outcome::Ok } else { Outcome::Fail };
+        rows.push(at as u32, ("read", Value::Null), (outcome, Value::Null), time.into());
+    }
+}
+
+/// The first missing requirement and the advice, for a run with so many successful and all reads during its faults, and
+/// afterwards. Of the faults only the first one is carried out.
+fn missing(
+    info: RunInfo,
+    [during_faults, afterwards]: [[u64; 2]; 2],
+    read_ms: u64,
+    required: Requirements,
+) -> (String, String) {
+    use FaultPhase::{Effect, Healed, Injected, Verified};
+    let phases = [(0, Injected), (0, Verified), (0, Effect), (HEALED_MS, Healed)];
+    let mut events: Vec<RunEvent> =
+        info.nemesis.first().into_iter().flat_map(|kind| faults(kind, &phases)).collect();
+    let time = Nanos::from_millis(LOAD_MS + 1);
+    events.push(RunEvent::Recovered { time, after: Nanos(1) });
+    events.push(RunEvent::LogsSearched { time, lines: 1 });
+    let mut rows = Rows::default();
+    read(&mut rows, 0, during_faults, read_ms);
+    read(&mut rows, HEALED_MS + 1, afterwards, read_ms);
+    let verdict = decide(&info, &rows.history(), &events, Ok(Vec::new()), &required);
+    assert_eq!(verdict.outcome, RunOutcome::Unknown, "{}", verdict.reason);
+    let missing = verdict.coverage.missing[0].clone();
+    let advice = verdict.reason.split_once(&format!("{missing}. ")).expect("the reason has an advice").1;
+    (missing, advice.to_owned())
+}
+
+fn at_least(reads: u64) -> Requirements {
+    Requirements { functions: vec![("read", reads)], ..Requirements::default() }
+}
+
+#[test]
+fn advice_names_what_the_measured_load_lacked() {
+    let run = |nemesis: &[&str], reads, required| missing(info(nemesis, 10.0), reads, 60, required);
+    let overlaps = Requirements { writers: vec!["write"], overlaps: 1, ..at_least(1) };
+    let final_reads = Requirements { final_reads: true, ..at_least(1) };
+    for ((missing, found), advice) in [
+        (run(&[], [[0, 0], [100, 100]], at_least(101)), "Use a longer --time-limit or a higher --rate."),
+        // A higher rate would only add waiting operations.
+        (run(&[], [[0, 0], [20, 20]], at_least(101)), "Use a longer --time-limit."),
+        (missing(info(&[], 0.0), [[0, 0], [100, 100]], 60, at_least(101)), "Use a longer --time-limit."),
+        (
+            missing(info(&[], 10.0), [[0, 0], [20, 20]], 1100, at_least(101)),
+            "Use a lower --rate (the clients could have kept up with 2) or a longer --time-limit.",
+        ),
+        (
+            run(&["kill"], [[5, 50], [48, 50]], at_least(10)),
+            "10 % of the operations during faults succeeded, and 96 % of the others. Use fewer faults \
+             (--nemesis-interval) or a longer --time-limit.",
+        ),
+        // The faults did not cause the failures.
+        (run(&["kill"], [[9, 20], [9, 20]], at_least(10)), "Use a longer --time-limit."),
+        (
+            run(&["kill"], [[50, 50], [50, 50]], overlaps),
+            "Use a longer --time-limit, a higher --rate or more clients (--concurrency).",
+        ),
+        (
+            run(&["kill", "pause"], [[5, 50], [48, 50]], at_least(1)),
+            "Use a longer --time-limit or fewer kinds of faults (--nemesis).",
+        ),
+        (run(&[], [[0, 0], [9, 9]], final_reads), "See the logs of the nodes (nodes/*/*.log)."),
+        (run(&[], [[0, 0], [0, 100]], at_least(25)), "See the most frequent errors of the clients."),
+    ] {
+        assert_eq!(found, advice, "{missing}");
+    }
+    let (missing, _) = run(&["kill"], [[5, 50], [48, 50]], at_least(10));
+    let expected = "only 5 of 50 `read` operations ended ok while a fault was active that left a quorum, at least 10 needed";
+    assert_eq!(missing, expected);
+}
+
+#[test]
+fn possible_rate_follows_from_operations_without_faults() {
+    let mut rows = Rows::default();
+    read(&mut rows, 0, [9, 9], 300);
+    read(&mut rows, HEALED_MS + 1, [3, 5], 30);
+    let operations = rows.history().operations;
+    let until = |healed| faults("pause", &[(0, FaultPhase::Injected), (healed, FaultPhase::Healed)]);
+    assert_eq!(possible_rate(3, &operations, &until(HEALED_MS)), Some(100.0));
+    assert_eq!(possible_rate(3, &operations, &until(LOAD_MS)), Some(10.0), "there are no others");
+    assert_eq!(possible_rate(3, &Operations::default(), &[]), None);
 }

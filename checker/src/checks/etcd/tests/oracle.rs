@@ -174,7 +174,6 @@ fn history(draws: &[Draw]) -> Rows {
     let (mut store, mut rows) = (Plain::new(), Rows::default());
     let (mut open, mut abandoned) = ([const { None }; CLIENTS], Vec::new());
     let first = ("range", json!(["a", "", 0, 0]));
-    let mut processes: u32 = 0;
     for (now, draw) in draws.iter().enumerate() {
         let now = Nanos(now as u64);
         let Some(slot) = open.get_mut(draw.0) else {
@@ -183,8 +182,7 @@ fn history(draws: &[Draw]) -> Rows {
             match (abandoned.pop(), expiring) {
                 (Some(at), _) => {
                     let row: &Operation = &rows.operations[at];
-                    let (f, input) = (row.f.clone(), row.input.clone());
-                    store.apply(&f, &input, &Value::Null);
+                    store.apply(&row.f, &row.input, &Value::Null);
                 }
                 (None, Some(lease)) => store.revoke(&lease),
                 _ => {}
@@ -195,26 +193,20 @@ fn history(draws: &[Draw]) -> Rows {
             let row: &mut Operation = &mut rows.operations[at];
             match output {
                 None if draw.1 < 50 => abandoned.push(at),
-                None => {
-                    let before = store.clone();
-                    match store.apply(&row.f, &row.input, &json!(100 + at)) {
-                        // Clients use a lease only after its id was returned.
-                        Some(output) if row.f == "lease-grant" => {
-                            (row.ret, row.outcome, row.output) = (Some(now), Outcome::Ok, output);
-                        }
-                        Some(output) => *slot = Some((at, Some(output))),
-                        None => store = before,
+                None => match store.apply(&row.f, &row.input, &json!(100 + at)) {
+                    // Clients use a lease only after its id was returned.
+                    Some(output) if row.f == "lease-grant" => {
+                        (row.ret, row.outcome, row.output) = (Some(now), Outcome::Ok, output);
                     }
-                }
+                    output => *slot = output.is_some().then_some((at, output)),
+                },
                 Some(output) => (row.ret, row.outcome, row.output) = (Some(now), Outcome::Ok, output),
             }
         } else {
             let (f, input) = if rows.operations.is_empty() { first.clone() } else { request(&store, *draw) };
-            let mut row = operation(rows.operations.len() as u64, processes, f, input);
-            row.call = now;
-            processes += 1;
-            *slot = Some((rows.operations.len(), None));
-            rows.operations.push(row);
+            let at = rows.operations.len();
+            *slot = Some((at, None));
+            rows.operations.push(Operation { call: now, ..operation(at as u64, at as u32, f, input) });
         }
     }
     rows
@@ -246,20 +238,9 @@ fn shown(rows: &Rows) -> String {
     rows.operations.iter().map(line).collect()
 }
 
-fn assert_agreement(rows: &Rows) -> Result<(), TestCaseError> {
-    // An answer with revision 1 shows that the store was empty at first.
-    let is_first = |row: &Operation| row.outcome == Outcome::Ok && row.output[0] == 1;
-    let Ok(finding) = etcd(&rows.history(), &Budget::default()) else { return Ok(()) };
-    if !rows.operations.iter().any(is_first) {
-        return Ok(());
-    }
-    let expected = if is_explained(&rows.operations, 0, &Plain::new()) {
-        CheckOutcome::Valid
-    } else {
-        CheckOutcome::Violation
-    };
-    prop_assert_eq!(finding.result.outcome, expected, "{}\n{:?}", shown(rows), finding);
-    Ok(())
+/// An answer with revision 1 shows that the store was empty at first.
+fn begins_empty(rows: &Rows) -> bool {
+    rows.operations.iter().any(|row| row.outcome == Outcome::Ok && row.output[0] == 1)
 }
 
 fn draws(steps: usize) -> impl Strategy<Value = Vec<Draw>> {
@@ -273,8 +254,7 @@ proptest! {
     fn simulated_history_is_valid(draws in draws(200)) {
         let rows = history(&draws);
         let finding = etcd(&rows.history(), &Budget::default()).unwrap();
-        let has_first = rows.operations.iter().any(|row| row.outcome == Outcome::Ok && row.output[0] == 1);
-        prop_assert!(!has_first || finding.result.outcome == CheckOutcome::Valid, "{}\n{:?}", shown(&rows), finding);
+        prop_assert!(!begins_empty(&rows) || finding.result.outcome == CheckOutcome::Valid, "{}\n{:?}", shown(&rows), finding);
     }
 
     #[test]
@@ -286,6 +266,10 @@ proptest! {
             let row = row.index(rows.operations.len());
             falsify(&mut rows.operations[row].output, &mut place, by);
         }
-        assert_agreement(&rows)?;
+        if let (true, Ok(finding)) = (begins_empty(&rows), etcd(&rows.history(), &Budget::default())) {
+            let is_valid = is_explained(&rows.operations, 0, &Plain::new());
+            let expected = if is_valid { CheckOutcome::Valid } else { CheckOutcome::Violation };
+            prop_assert_eq!(finding.result.outcome, expected, "{}\n{:?}", shown(&rows), finding);
+        }
     }
 }
