@@ -1,21 +1,21 @@
 //! Compares small histories with all interleavings of the processes over raw JSON, and with stateright's
-//! tester.
+//! tester, and the levels of consistency with each other.
 
-use history::{Operation, Outcome};
+use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
 use serde_json::Value;
 use stateright::semantics::{ConsistencyTester, SequentialConsistencyTester};
 
-use super::play::{Draw, play};
+use super::*;
 use crate::linearizable::object::Object;
 use crate::linearizable::objects::register::RegisterObject;
 use crate::model::{Register, RegisterOp};
 use crate::oracle::some_order;
 use crate::plain::{empty, steps};
-use crate::rows::Rows;
+use crate::sessions::Guarantee;
 use crate::simulation::{cases, corrupt};
-use crate::{Budget, CheckOutcome, Spec, linearizable, sequential};
+use crate::{Claim, linearizable};
 
 /// The operations that did not fail.
 fn effective(rows: &Rows) -> Vec<&Operation> {
@@ -48,69 +48,39 @@ fn stateright(rows: &Rows) -> bool {
         match step.ret {
             _ if operation.outcome == Outcome::Fail => {}
             None if step.op == RegisterOp::Read => {}
-            None => {
-                tester.on_invoke(operation.process.0, step.op).unwrap();
-            }
-            Some(ret) => {
-                tester.on_invret(operation.process.0, step.op, ret).unwrap();
-            }
+            None => _ = tester.on_invoke(operation.process.0, step.op).unwrap(),
+            Some(ret) => _ = tester.on_invret(operation.process.0, step.op, ret).unwrap(),
         }
     }
     tester.is_consistent()
 }
 
-fn outcome(spec: Spec, rows: &Rows) -> CheckOutcome {
-    sequential(spec, &rows.history(), &Budget::default()).unwrap().result.outcome
+/// Tests random histories with at most so many operations and keys, and with draws as `adjusted`. Most have one or two wrong
+/// results, which the test is told.
+fn run(spec: Spec, (operations, keys): (usize, u8), adjusted: fn(&mut Draw), test: impl Fn(&Rows, bool)) {
+    let wrong = vec((0..20_usize, 0..20_usize), 1..3);
+    let all = (vec(any::<Draw>(), 3..=operations), 1..=keys, proptest::option::weighted(0.8, wrong));
+    let outcome = TestRunner::new(cases(200, 4000)).run(&all, |(mut draws, keys, wrong)| {
+        draws.iter_mut().for_each(adjusted);
+        let mut rows = play(spec, &draws, 3, keys);
+        wrong.iter().flatten().for_each(|(which, whose)| corrupt(&mut rows.operations, *which, *whose));
+        prop_assume!(rows.operations.iter().any(|row| row.outcome == Outcome::Ok));
+        test(&rows, wrong.is_some());
+        Ok(())
+    });
+    assert!(outcome.is_ok(), "{spec}: {}", outcome.unwrap_err());
 }
 
-fn draws() -> impl Strategy<Value = Vec<Draw>> {
-    let draw = (any::<u8>(), (any::<u8>(), any::<u8>(), any::<u8>()), any::<u8>(), any::<u8>());
-    proptest::collection::vec(draw, 3..10)
-}
-
-type Corruption = Option<((usize, usize), Option<(usize, usize)>)>;
-
-fn corruptions() -> impl Strategy<Value = Corruption> {
-    let pair = || (0..20_usize, 0..20_usize);
-    proptest::option::weighted(0.8, (pair(), proptest::option::of(pair())))
-}
-
-fn broken(spec: Spec, draws: &[Draw], keys: u8, corruptions: Corruption) -> Rows {
-    let mut rows = play(spec, draws, 3, keys);
-    if let Some((first, second)) = corruptions {
-        corrupt(&mut rows.operations, first.0, first.1);
-        if let Some(second) = second {
-            corrupt(&mut rows.operations, second.0, second.1);
-        }
-    }
-    rows
-}
-
-fn run(test: impl Fn(Vec<Draw>, u8, Corruption) -> Result<(), TestCaseError>) {
-    let outcome = TestRunner::new(cases(200, 4000))
-        .run(&(draws(), 1..3_u8, corruptions()), |(draws, keys, corruptions)| test(draws, keys, corruptions));
-    assert!(outcome.is_ok(), "{}", outcome.unwrap_err());
-}
-
-/// Compares the verdict with all interleavings.
-fn agrees(spec: Spec, rows: &Rows, is_corrupt: bool) -> Result<(), TestCaseError> {
-    prop_assume!(rows.operations.iter().any(|row| row.outcome == Outcome::Ok));
-    let expected = exhaustive(spec, rows);
-    prop_assert!(expected || is_corrupt, "what was played is consistent: {:#?}", rows);
-    prop_assert_eq!(outcome(spec, rows) != CheckOutcome::Violation, expected, "{}: {:#?}", spec, rows);
-    let linearizable = linearizable(spec, &rows.history(), &Budget::default()).unwrap().result.outcome;
-    let must_hold = linearizable == CheckOutcome::Valid && !has_tie(rows);
-    prop_assert!(expected || !must_hold, "linearizable, so sequentially consistent: {}: {:#?}", spec, rows);
-    Ok(())
-}
-
-#[test]
-fn every_object_agrees_with_all_interleavings() {
-    for spec in Spec::OBJECTS {
-        run(|draws, keys, corruptions| {
-            agrees(spec, &broken(spec, &draws, keys, corruptions), corruptions.is_some())
-        });
-    }
+/// Compares verdicts with all interleavings.
+fn agree(spec: Spec, adjusted: fn(&mut Draw)) {
+    run(spec, (9, 2), adjusted, |rows, is_corrupt| {
+        let expected = exhaustive(spec, rows);
+        assert!(expected || is_corrupt, "what was played is consistent: {rows:#?}");
+        assert_eq!(outcome(spec, rows) != CheckOutcome::Violation, expected, "{rows:#?}");
+        let linearizable = linearizable(spec, &rows.history(), &Budget::default()).unwrap().result.outcome;
+        let must_hold = linearizable == CheckOutcome::Valid && !has_tie(rows);
+        assert!(expected || !must_hold, "linearizable, so sequentially consistent: {rows:#?}");
+    });
 }
 
 /// Linearizability treats equal timestamps as concurrent, also within a process.
@@ -123,37 +93,52 @@ fn has_tie(rows: &Rows) -> bool {
 }
 
 #[test]
+fn every_object_agrees_with_all_interleavings() {
+    Spec::OBJECTS.into_iter().for_each(|spec| agree(spec, |_| ()));
+}
+
+#[test]
 fn registers_agree_with_stateright() {
-    run(|draws, _, corruptions| {
-        let rows = broken(Spec::Register, &draws, 1, corruptions);
-        prop_assume!(rows.operations.iter().any(|row| row.outcome == Outcome::Ok));
-        let found = outcome(Spec::Register, &rows) != CheckOutcome::Violation;
-        prop_assert_eq!(found, stateright(&rows), "{:#?}", rows);
-        Ok(())
-    });
+    let is_accepted = |rows: &Rows| outcome(Spec::Register, rows) != CheckOutcome::Violation;
+    run(
+        Spec::Register,
+        (9, 1),
+        |_| (),
+        |rows, _| assert_eq!(is_accepted(rows), stateright(rows), "{rows:#?}"),
+    );
 }
 
 /// Registers with unique values, which are mostly decided by inference.
 #[test]
 fn registers_of_different_values_agree_with_all_interleavings() {
-    run(|draws, keys, corruptions| {
-        // Half of the compare-and-sets expect the present value.
-        let unique = |(process, (function, first, second), pause, roll): Draw| {
-            (process, (function, first, second & 8), pause, roll)
-        };
-        let draws: Vec<Draw> = draws.into_iter().map(unique).collect();
-        agrees(Spec::Register, &broken(Spec::Register, &draws, keys, corruptions), corruptions.is_some())
-    });
+    // Half of the compare-and-sets expect the present value.
+    agree(Spec::Register, |(_, (_, _, second), ..)| *second &= 8);
 }
 
 /// Sets without removals, which are decided without a search.
 #[test]
 fn growing_sets_agree_with_all_interleavings() {
-    run(|draws, keys, corruptions| {
-        let grows = |(process, (function, first, _), pause, roll): Draw| {
-            (process, (function % 2 * 3, first, if function % 2 == 0 { 0 } else { 8 }), pause, roll)
-        };
-        let draws: Vec<Draw> = draws.into_iter().map(grows).collect();
-        agrees(Spec::Set, &broken(Spec::Set, &draws, keys, corruptions), corruptions.is_some())
-    });
+    agree(Spec::Set, |(_, (f, _, second), ..)| (*f, *second) = if *f % 2 == 0 { (0, 0) } else { (3, 8) });
+}
+
+#[test]
+fn history_that_satisfies_a_level_satisfies_every_weaker_one() {
+    let strong = [Claim::Linearizable, Claim::Sequential, Claim::Sessions];
+    let is_valid = |finding: &Finding| finding.result.outcome == CheckOutcome::Valid;
+    let is_empty =
+        |finding: &Finding| finding.result.note.iter().any(|note| note.contains("nothing to check"));
+    // A pause keeps the timestamps of a process apart: equal ones count as concurrent for linearizability alone.
+    let with_pause = |(.., pause, _): &mut Draw| *pause |= 1;
+    for spec in [Spec::Register, Spec::VersionedRegister] {
+        run(spec, (13, 2), with_pause, |rows, _| {
+            let (history, mut is_implied) = (rows.history(), false);
+            for claim in strong.into_iter().chain(Guarantee::ALL.map(Claim::Session)) {
+                let found = claim.judge(spec, &history, &Budget::default()).unwrap();
+                let holds = found.iter().all(|finding| is_valid(finding) || is_empty(finding));
+                assert!(holds || !is_implied, "{claim}: {found:?} {rows:#?}");
+                // The single guarantees do not imply each other.
+                is_implied |= strong.contains(&claim) && found.iter().all(is_valid);
+            }
+        });
+    }
 }

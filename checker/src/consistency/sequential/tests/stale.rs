@@ -5,15 +5,12 @@
 //! compare-and-sets expect what their client has read.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use history::{Nanos, Outcome};
 use serde_json::{Value, json};
 
-use super::play::{push, row};
-use crate::rows::Rows;
+use super::*;
 use crate::simulation::Random;
-use crate::{Budget, CheckOutcome, Claim, Finding, Spec, linearizable, sequential};
+use crate::{Claim, linearizable};
 
 #[derive(Debug, Clone, Copy)]
 struct Shape {
@@ -100,15 +97,6 @@ fn stale(shape: Shape) -> Rows {
     rows
 }
 
-/// So much time that a busy machine decides nothing.
-fn unhurried() -> Budget {
-    Budget { time: Duration::from_hours(1), ..Budget::default() }
-}
-
-fn judge(spec: Spec, rows: &Rows) -> Finding {
-    sequential(spec, &rows.history(), &unhurried()).unwrap()
-}
-
 #[test]
 fn stale_reads_of_thousands_of_operations_are_sequentially_consistent() {
     let shapes = [
@@ -126,10 +114,9 @@ fn stale_reads_of_thousands_of_operations_are_sequentially_consistent() {
         assert_eq!(result.outcome, CheckOutcome::Valid, "{shape:?}: {result:?}");
         for weaker in [Claim::Sessions, "monotonic-writes".parse().unwrap()] {
             let findings = weaker.judge(Spec::Register, &rows.history(), &unhurried()).unwrap();
-            assert!(
-                findings.iter().all(|finding| finding.result.outcome == CheckOutcome::Valid),
-                "{findings:?}"
-            );
+            findings
+                .iter()
+                .for_each(|found| assert_eq!(found.result.outcome, CheckOutcome::Valid, "{found:?}"));
         }
     }
 }
@@ -139,11 +126,8 @@ fn stale_reads_of_thousands_of_operations_are_sequentially_consistent() {
 fn process_that_goes_back_among_thousands_of_stale_reads_is_a_violation() {
     for seed in 1..4 {
         let mut rows = stale(Shape { seed, ..DEFAULT });
-        let end = rows.operations.iter().filter_map(|row| row.ret).max().unwrap().0;
         let accesses = [(900, "write", 1), (900, "write", 2), (901, "read", 2), (901, "read", 1)];
-        for (call, (process, f, value)) in (end + 1..).step_by(10).zip(accesses) {
-            push(&mut rows, process, (f, "new", json!(value)), call);
-        }
+        append(&mut rows, accesses.map(|(process, f, value)| (process, f, "new", Some(value))));
         let finding = judge(Spec::Register, &rows);
         assert_eq!(finding.result.outcome, CheckOutcome::Violation, "{seed}");
         assert_eq!(finding.anomalies[0].key.as_deref(), Some("new"));
@@ -179,10 +163,6 @@ fn stale_reads_of_a_growing_set_are_sequentially_consistent() {
         let lost = reads.nth(100).unwrap().output.as_array_mut().unwrap().remove(0);
         let finding = judge(Spec::Set, &rows);
         assert_eq!(finding.result.outcome, CheckOutcome::Violation, "{seed} without {lost}");
-        assert!(
-            finding.anomalies[0].details.iter().any(|line| line.contains("did not read")),
-            "{:?}",
-            finding.anomalies
-        );
+        assert!(finding.anomalies[0].details.iter().any(|line| line.contains("did not read")), "{finding:?}");
     }
 }

@@ -1,16 +1,15 @@
 //! An independent oracle that uses raw rows, every order of the writes of every key, and the literal
 //! definitions.
 
-use history::{Nanos, Operation, Outcome};
+use history::{Operation, Outcome};
 use proptest::prelude::*;
-use proptest::test_runner::TestRunner;
 use serde_json::{Value, json};
 
-use super::row;
+use super::judge;
 use crate::oracle::some_order;
 use crate::rows::Rows;
 use crate::simulation::cases;
-use crate::{Budget, CheckOutcome, session_guarantees};
+use crate::{Budget, CheckOutcome};
 
 /// A drawn operation: key, kind, value, pause before it, duration, outcome.
 type Draw = (u8, u8, u8, u8, u8, u8);
@@ -19,88 +18,49 @@ const SESSIONS: usize = 3;
 
 /// Sessions with the drawn operations; reads return any value of their key.
 fn history(draws: &[Vec<Draw>], versioned: bool) -> Rows {
-    let mut rows = Rows::default();
-    let mut written = 0;
-    let mut versions = [0_u64; 2];
-    for (process, session) in draws.iter().enumerate() {
+    let (mut rows, mut choices, mut writes_of_keys) = (Rows::default(), Vec::new(), [Vec::new(), Vec::new()]);
+    for (process, session) in (0..).zip(draws) {
         let mut now = 0;
-        for (key, kind, value, pause, length, roll) in session {
-            let (call, ret) = (now + u64::from(*pause), now + u64::from(*pause) + u64::from(*length));
-            now = ret;
-            let is_write = kind.is_multiple_of(2);
-            written += u64::from(is_write);
-            let name = ["x", "y"][usize::from(*key % 2)];
-            let mut operation =
-                if is_write { row("write", name, json!(written)) } else { row("read", name, Value::Null) };
-            operation.process = history::Process(process as u32);
-            (operation.call, operation.ret, operation.outcome) = (Nanos(call), Some(Nanos(ret)), Outcome::Ok);
-            if is_write && *roll < 20 {
-                operation.outcome = if *roll < 10 { Outcome::Fail } else { Outcome::Info };
+        for &(key, kind, choice, pause, length, roll) in session {
+            let (at, key, call) = (choices.len(), usize::from(key % 2), now + u64::from(pause));
+            now = call + u64::from(length);
+            if kind.is_multiple_of(2) {
+                let outcome = [Outcome::Fail, Outcome::Info, Outcome::Ok][usize::from(roll / 10).min(2)];
+                rows.push(process, ("write", json!(at + 1)), (outcome, Value::Null), (call, now));
+                writes_of_keys[key].push(at);
+            } else {
+                rows.push(process, ("read", Value::Null), (Outcome::Ok, Value::Null), (call, now));
             }
-            if versioned && is_write {
-                let version = &mut versions[usize::from(*key % 2)];
-                *version += 1;
-                operation.output = json!(*version);
-            }
-            operation.error = Some(value.to_string());
-            let is_over = operation.outcome == Outcome::Info;
-            rows.operations.push(operation);
-            if is_over {
+            choices.push(usize::from(choice));
+            rows.last().key = Some(["x", "y"][key].to_owned());
+            if rows.last().outcome == Outcome::Info {
                 break;
             }
         }
     }
-    if versioned {
-        shuffle_versions(&mut rows);
-    }
-    give_reads(&mut rows, versioned);
-    rows.operations.sort_by_key(|operation| (operation.call, operation.process));
-    rows.operations.iter_mut().enumerate().for_each(|(index, operation)| {
-        operation.index = index as u64;
-        operation.error = None;
-        if operation.outcome != Outcome::Ok {
-            operation.output = Value::Null;
-        }
-    });
-    rows
-}
-
-/// Makes versions contradict sessions and time: every other write of a key may swap its version with the
-/// previous one.
-fn shuffle_versions(rows: &mut Rows) {
-    for key in ["x", "y"] {
-        let of_key =
-            |operation: &&mut Operation| operation.f == "write" && operation.key.as_deref() == Some(key);
-        let mut writes: Vec<&mut Operation> = rows.operations.iter_mut().filter(of_key).collect();
-        for at in (1..writes.len()).step_by(2) {
-            let roll: u8 = writes[at].error.as_ref().unwrap().parse().unwrap();
-            if roll.is_multiple_of(3) {
-                let other = writes[at - 1].output.clone();
-                writes[at - 1].output = std::mem::replace(&mut writes[at].output, other);
-            }
+    for mut writes in writes_of_keys {
+        // Versions contradict sessions and time: every other write may swap its version with the previous one.
+        writes.chunks_exact_mut(2).filter(|pair| choices[pair[1]] % 3 == 0).for_each(|pair| pair.reverse());
+        for (version, at) in (1..).zip(writes) {
+            let write = &mut rows.operations[at];
+            write.output = json!((versioned && write.outcome == Outcome::Ok).then_some(version));
         }
     }
+    give_reads(&mut rows, &choices, versioned);
+    rows.sorted()
 }
 
-fn give_reads(rows: &mut Rows, versioned: bool) {
-    let all = rows.operations.clone();
-    for read in rows.operations.iter_mut().filter(|operation| operation.f == "read") {
-        let happened = |write: &&Operation| {
-            write.f == "write"
-                && write.key == read.key
-                && write.outcome != Outcome::Fail
-                && write.call <= read.ret.unwrap()
-        };
-        let known = |write: &&Operation| !versioned || write.outcome == Outcome::Ok;
-        let writes: Vec<&Operation> = all.iter().filter(happened).filter(known).collect();
-        let roll: usize = read.error.as_ref().unwrap().parse().unwrap();
-        let chosen = (roll % (writes.len() + 1)).checked_sub(1).map(|at| writes[at]);
-        read.output = match (chosen, versioned) {
-            (Some(write), false) => write.input.clone(),
-            (None, false) => Value::Null,
-            (Some(write), true) => json!([write.input, write.output]),
-            (None, true) => json!([null, 0]),
-        };
+fn give_reads(rows: &mut Rows, choices: &[usize], versioned: bool) {
+    let is_known =
+        |row: &&Operation| row.outcome == Outcome::Ok || !versioned && row.outcome == Outcome::Info;
+    let all: Vec<Operation> = rows.operations.iter().filter(is_known).cloned().collect();
+    for (read, choice) in rows.operations.iter_mut().zip(choices).filter(|(row, _)| row.f == "read") {
+        let writes =
+            all.iter().filter(|row| row.f == "write" && row.key == read.key && Some(row.call) <= read.ret);
+        let mut states = vec![json!([null, 0])];
+        states.extend(writes.map(|write| json!([write.input, write.output])));
+        let state = &states[choice % states.len()];
+        read.output = if versioned { state } else { &state[0] }.clone();
     }
 }
 
@@ -204,50 +164,25 @@ fn draws() -> impl Strategy<Value = Vec<Vec<Draw>>> {
     proptest::collection::vec(proptest::collection::vec(draw, 1..6), SESSIONS)
 }
 
-fn agree(draws: &[Vec<Draw>], versioned: bool) -> Result<(), TestCaseError> {
-    let rows = history(draws, versioned);
-    let mut judged = rows.history();
-    judged.header = Some(super::header(versioned));
-    let findings = session_guarantees(&judged, &Budget::default()).unwrap();
-    let expected = holds(&rows, versioned);
-    for (finding, expected) in findings.iter().zip(expected) {
-        let found = finding.result.outcome != CheckOutcome::Violation;
-        prop_assert_eq!(
-            found,
-            expected,
-            "{}: {:#?} {:#?}",
-            finding.result.name,
-            finding.anomalies,
-            rows.operations
-        );
+fn agree(rows: &Rows, versioned: bool) {
+    let findings = |rows: &Rows| judge(rows, versioned, &Budget::default());
+    for (guarantee, (finding, holds)) in findings(rows).iter().zip(holds(rows, versioned)).enumerate() {
+        assert_eq!(finding.result.outcome != CheckOutcome::Violation, holds, "{finding:#?} {rows:#?}");
+        // The operations of an anomaly are a violation by themselves.
         for anomaly in &finding.anomalies {
-            prop_assert!(proves_alone(&rows, anomaly, versioned), "{:#?} {:#?}", anomaly, rows.operations);
+            let mut named = rows.clone();
+            named.operations.retain(|row| anomaly.operations.contains(&row.index));
+            assert!(!findings(&named)[guarantee].anomalies.is_empty(), "{anomaly:#?} {rows:#?}");
         }
     }
-    Ok(())
 }
 
-/// Whether the operations of an anomaly are a violation by themselves.
-fn proves_alone(rows: &Rows, anomaly: &crate::Anomaly, versioned: bool) -> bool {
-    let mut judged = rows.history();
-    judged.operations.retain(|row| anomaly.operations.contains(&row.index));
-    judged.header = Some(super::header(versioned));
-    let findings = session_guarantees(&judged, &Budget::default()).unwrap();
-    let same = findings.iter().find(|finding| finding.result.name == anomaly.kind).unwrap();
-    same.result.outcome == CheckOutcome::Violation
-}
+proptest! {
+    #![proptest_config(cases(500, 20_000))]
 
-fn agree_on_many(versioned: bool) {
-    let outcome = TestRunner::new(cases(500, 20_000)).run(&draws(), |draws| agree(&draws, versioned));
-    assert!(outcome.is_ok(), "{}", outcome.unwrap_err());
-}
-
-#[test]
-fn verdicts_without_versions_are_exact() {
-    agree_on_many(false);
-}
-
-#[test]
-fn verdicts_with_versions_are_exact() {
-    agree_on_many(true);
+    #[test]
+    fn verdicts_with_and_without_versions_are_exact(draws in draws()) {
+        agree(&history(&draws, false), false);
+        agree(&history(&draws, true), true);
+    }
 }
