@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use checker::{
-    Anomaly, Budget, CheckError, CheckOutcome, Claim, Delivery, Finding, Observation, OwnedLock, Spec, bank,
+    Anomaly, Budget, CheckError, CheckOutcome, Claim, Delivery, Finding, Observation, OwnedLock, bank,
     broadcast, causal_reverse, delivery_order, echo, growing_ids, insert_order, lease, lock, log, long_fork,
     membership, message_queue, pn_counter, protected_set, session_guarantees, set_full, stale_reads,
     total_queue, unique_ids, watch, write_skew,
@@ -24,11 +24,7 @@ fn drawn_histories_get_the_expected_verdict_and_explanation() {
     for path in drawings() {
         let text = std::fs::read_to_string(&path).unwrap();
         let drawing = drawing::parse(&text);
-        let findings = if drawing.check == "sessions" {
-            session_guarantees(&drawing.history, &Budget::default()).unwrap()
-        } else {
-            vec![judge(&drawing)]
-        };
+        let findings = judge(&drawing, &Budget::default()).unwrap();
         outcomes.extend(findings.iter().map(|finding| finding.result.outcome));
         for anomaly in findings.iter().flat_map(|finding| &finding.anomalies) {
             let anchor = format!(r#"<a id="{}"></a>"#, checker::verdict::anchor(anomaly.name()));
@@ -64,27 +60,24 @@ fn drawings() -> Vec<PathBuf> {
     paths
 }
 
-fn judge(drawing: &Drawing) -> Finding {
-    let budget = Budget::default();
-    match drawing.check.as_str() {
-        "insert-order" => insert_order(&drawing.history, &budget).unwrap(),
-        "pn-counter" => pn_counter(&drawing.history, &budget).unwrap(),
-        "protected-set" => set_full(&protected_set(&drawing.history), &budget).unwrap(),
-        "stale-reads" => stale_reads(STALENESS, &drawing.history, &budget).unwrap(),
-        "total-queue" => total_queue(Delivery::Once, &drawing.history, &budget).unwrap(),
-        "total-queue unstated" => total_queue(Delivery::Unstated, &drawing.history, &budget).unwrap(),
-        "total-queue at-least-once" => total_queue(Delivery::AtLeastOnce, &drawing.history, &budget).unwrap(),
-        name => match CHECKS.iter().find(|(check, _)| *check == name) {
-            Some((_, check)) => check(&drawing.history, &budget).unwrap(),
-            None if let Some(lock) = OwnedLock::find(name) => lock.judge(&drawing.history, &budget).unwrap(),
-            None => {
-                let (name, claim) = name.split_once(' ').unwrap_or((name, "linearizable"));
-                let spec: Spec = name.parse().unwrap_or_else(|error| panic!("{error}"));
-                let claim: Claim = claim.parse().unwrap_or_else(|error| panic!("{error}"));
-                claim.judge(spec, &drawing.history, &budget).unwrap().remove(0)
-            }
-        },
-    }
+fn judge(Drawing { check, history, .. }: &Drawing, budget: &Budget) -> Result<Vec<Finding>, CheckError> {
+    let finding = match check.as_str() {
+        "sessions" => return session_guarantees(history, budget),
+        "insert-order" => insert_order(history, budget),
+        "pn-counter" => pn_counter(history, budget),
+        "protected-set" => set_full(&protected_set(history), budget),
+        "stale-reads" => stale_reads(STALENESS, history, budget),
+        "total-queue" => total_queue(Delivery::Once, history, budget),
+        "total-queue unstated" => total_queue(Delivery::Unstated, history, budget),
+        "total-queue at-least-once" => total_queue(Delivery::AtLeastOnce, history, budget),
+        name if let Some((_, check)) = CHECKS.iter().find(|(of, _)| *of == name) => check(history, budget),
+        name if let Some(lock) = OwnedLock::find(name) => lock.judge(history, budget),
+        name => {
+            let (spec, claim) = name.split_once(' ').unwrap_or((name, "linearizable"));
+            return claim.parse::<Claim>().unwrap().judge(spec.parse().unwrap(), history, budget);
+        }
+    };
+    Ok(vec![finding?])
 }
 
 /// The bound of staleness in drawings for `stale-reads`.
@@ -113,21 +106,13 @@ const CHECKS: [(&str, Check); 16] = [
 ];
 
 fn show(finding: &Finding) -> String {
-    let mut text = String::new();
-    let outcome = format!("{:?}", finding.result.outcome).to_lowercase();
-    match &finding.result.note {
-        Some(note) => writeln!(text, "{outcome} ({note})").unwrap(),
-        None => writeln!(text, "{outcome}").unwrap(),
-    }
+    let note = finding.result.note.as_ref().map_or_else(String::new, |note| format!(" ({note})"));
+    let mut text = format!("{:?}", finding.result.outcome).to_lowercase() + &note + "\n";
     for anomaly in &finding.anomalies {
-        let Anomaly { kind, title, operations, explanation, .. } = anomaly;
+        let Anomaly { kind, title, operations, explanation, definition, details, .. } = anomaly;
         let wrong = anomaly.contradiction.map_or_else(String::new, |index| format!(", wrong is {index}"));
         writeln!(text, "\n{title} ({kind}) {operations:?}{wrong}\n{explanation}").unwrap();
-        anomaly
-            .definition
-            .iter()
-            .chain(&anomaly.details)
-            .for_each(|line| writeln!(text, "  {line}").unwrap());
+        definition.iter().chain(details).for_each(|line| writeln!(text, "  {line}").unwrap());
         for Observation { operation, has, lacks } in &anomaly.observations {
             writeln!(text, "  #{operation} has {has:?}, lacks {lacks:?}").unwrap();
         }

@@ -128,15 +128,8 @@ fn json(text: &str) -> Value {
 /// Numbers the invocations as in a recorded file.
 fn number(operations: &mut [Operation]) {
     operations.sort_by_key(|operation| (operation.call, operation.process));
-    let mut events: Vec<(Nanos, bool, usize)> = Vec::new();
-    for (at, operation) in operations.iter().enumerate() {
-        events.push((operation.call, false, at));
-        events.extend(operation.ret.map(|end| (end, true, at)));
-    }
-    events.sort_unstable();
-    for (index, (_, is_return, at)) in events.into_iter().enumerate() {
-        if !is_return {
-            operations[at].index = index as u64;
-        }
+    let ends: Vec<Nanos> = operations.iter().filter_map(|operation| operation.ret).collect();
+    for (at, operation) in operations.iter_mut().enumerate() {
+        operation.index = (at + ends.iter().filter(|end| **end < operation.call).count()) as u64;
     }
 }

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use checker::CheckOutcome;
-use history::import::{Format, read_history_as};
+use history::import::read_history_as;
 use history::{Operation, Outcome};
 use serde_json::Value;
 
@@ -47,58 +47,26 @@ fn step(step: &Value, keys: &mut Vec<Value>) -> (u8, Step) {
     }
 }
 
-/// An example: its name, the models that allow it according to the file, and its transactions.
-fn read(file: &Path) -> (String, Vec<String>, Datatype, Vec<Transaction>) {
-    let text = std::fs::read_to_string(file).unwrap();
-    let named = text.lines().find_map(|line| line.strip_prefix("; Allowed by: ")).unwrap();
-    let history = read_history_as(file, Some(Format::Edn)).unwrap().0;
-    let mut keys = Vec::new();
-    let transactions = history.operations.iter().map(|row| transaction(&row, &mut keys)).collect();
-    let datatype = if text.contains("[:w ") { Datatype::Registers } else { Datatype::Lists };
-    let name = file.file_stem().unwrap().to_str().unwrap().to_owned();
-    let models = named.split(' ').filter(|model| *model != "nothing").map(str::to_owned).collect();
-    (name, models, datatype, transactions)
-}
-
 #[test]
-fn published_examples_are_allowed_by_the_models_that_they_name() {
-    judge_examples("published");
-}
-
-#[test]
-fn hidden_violations_of_registers_are_allowed_by_the_models_that_they_name() {
-    judge_examples("hidden");
-}
-
-#[test]
-fn published_examples_show_their_anomalies() {
-    let files = examples("published");
-    assert!(files.len() >= 20, "the examples are there");
-    for file in files {
-        let text = std::fs::read_to_string(&file).unwrap();
-        let expected = text.lines().find_map(|line| line.strip_prefix("; Anomaly: ")).unwrap();
-        let history = read_history_as(&file, None).unwrap().0;
-        let (name, _, datatype, _) = read(&file);
-        let found = judge(datatype, "strict-serializable", &history).anomalies;
-        let is_shown = found.iter().any(|anomaly| anomaly.kind == expected);
-        assert!(is_shown || expected == "none" && found.is_empty(), "{name}: {found:?}");
-    }
-}
-
-fn judge_examples(folder: &str) {
-    let mut wrong = String::new();
-    for (name, named, datatype, transactions) in examples(folder).iter().map(|file| read(file)) {
-        let found = allowed(datatype, &transactions);
-        if found != named {
-            wrong += &format!("{name}: the oracle says {found:?}\n");
-        }
-        let history = recorded(datatype, &transactions);
-        let is_violation =
-            |model: &&str| judge(datatype, model, &history).result.outcome == CheckOutcome::Violation;
-        let judged: Vec<&str> = models().into_iter().filter(|model| !is_violation(model)).collect();
-        if judged != named {
-            wrong += &format!("{name}: the checker says {judged:?}\n");
+fn examples_are_allowed_by_the_models_that_they_name_and_published_ones_show_their_anomalies() {
+    let published = examples("published");
+    assert!(published.len() >= 20, "the examples are there");
+    for file in published.iter().chain(&examples("hidden")) {
+        let (text, name) = (std::fs::read_to_string(file).unwrap(), file.display());
+        let field = |prefix| text.lines().find_map(|line| line.strip_prefix(prefix)).unwrap();
+        let named = Vec::from_iter(field("; Allowed by: ").split(' ').filter(|model| *model != "nothing"));
+        let datatype = if text.contains("[:w ") { Datatype::Registers } else { Datatype::Lists };
+        let (imported, mut keys) = (read_history_as(file, None).unwrap().0, Vec::new());
+        let transactions = Vec::from_iter(imported.operations.iter().map(|row| transaction(&row, &mut keys)));
+        assert_eq!(allowed(datatype, &transactions), named, "the oracle on {name}");
+        let (history, mut accepted) = (recorded(datatype, &transactions), models());
+        accepted.retain(|model| judge(datatype, model, &history).result.outcome != CheckOutcome::Violation);
+        assert_eq!(accepted, named, "the checker on {name}");
+        if published.contains(file) {
+            let (found, expected) =
+                (judge(datatype, "strict-serializable", &imported).anomalies, field("; Anomaly: "));
+            let is_shown = found.iter().any(|anomaly| anomaly.kind == expected);
+            assert!(is_shown || expected == "none" && found.is_empty(), "{name}: {found:?}");
         }
     }
-    assert!(wrong.is_empty(), "{wrong}");
 }

@@ -38,17 +38,13 @@ fn recorded(datatype: Datatype, transactions: &[Transaction]) -> History {
         operations.push(&Operation {
             index: index as u64,
             process: Process(transaction.process),
-            node: None,
             f: "txn".to_owned(),
-            key: None,
             input: steps(datatype, transaction, false),
             output: if outcome == Outcome::Ok { steps(datatype, transaction, true) } else { Value::Null },
-            intended: Nanos(transaction.call),
             call: Nanos(transaction.call),
             ret: Some(Nanos(transaction.ret)),
             outcome,
-            is_final: false,
-            error: None,
+            ..Operation::default()
         });
     }
     History { header: None, operations }
@@ -148,9 +144,8 @@ fn violation_of_a_model_violates_every_stronger_one() {
             let is_violated = |model: &Isolation| outcome(*model) == CheckOutcome::Violation;
             let violated: Vec<Isolation> = Isolation::ALL.into_iter().filter(is_violated).collect();
             for weak in &violated {
-                let missed = Isolation::ALL
-                    .into_iter()
-                    .find(|strong| strong.implies(*weak) && !violated.contains(strong));
+                let mut stronger = Isolation::ALL.into_iter().filter(|strong| strong.implies(*weak));
+                let missed = stronger.find(|strong| !violated.contains(strong));
                 prop_assert!(
                     missed.is_none(),
                     "{weak:?}, not {missed:?}: {}",
@@ -165,11 +160,8 @@ fn violation_of_a_model_violates_every_stronger_one() {
 /// The comparisons with the oracle need histories that some models allow and stronger ones forbid.
 #[test]
 fn random_histories_distinguish_each_model_from_stronger_ones() {
-    let models = axioms::models();
-    let pairs = models
-        .iter()
-        .enumerate()
-        .flat_map(|(at, stronger)| models[..at].iter().map(move |weaker| (weaker, stronger)));
+    let models = &axioms::models();
+    let pairs = (0..models.len()).flat_map(|at| models[..at].iter().map(move |weaker| (weaker, &models[at])));
     let mut same: Vec<(&&str, &&str)> = pairs.collect();
     let mut runner = TestRunner::deterministic();
     for _ in 0..HISTORIES_TO_DISTINGUISH_MODELS {

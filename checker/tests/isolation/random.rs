@@ -24,22 +24,11 @@ type Rank = (u8, usize);
 pub(crate) struct Draw {
     pause: u64,
     length: u64,
-    ending: Ending,
+    /// Whether it is committed, if that is known, and whether its writes take effect.
+    ending: (Option<bool>, bool),
     priority: u8,
     /// The key, whether the step is a write, and the version that a read returns.
     steps: Vec<(u8, bool, Version)>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Ending {
-    Committed,
-    Aborted,
-    /// The outcome is an abort, but the writes took effect.
-    AbortedWithEffect,
-    /// The outcome is unknown, and the writes took effect.
-    UnknownWithEffect,
-    /// The outcome is unknown, and the writes did not take effect.
-    UnknownWithoutEffect,
 }
 
 /// The version that a read returns.
@@ -60,11 +49,11 @@ pub(crate) fn draws(keys: u8) -> impl Strategy<Value = Vec<Vec<Draw>>> {
     ];
     let steps = proptest::collection::vec((0..keys, any::<bool>(), version), 1..4);
     let ending = prop_oneof![
-        16 => Just(Ending::Committed),
-        2 => Just(Ending::Aborted),
-        1 => Just(Ending::AbortedWithEffect),
-        1 => Just(Ending::UnknownWithEffect),
-        1 => Just(Ending::UnknownWithoutEffect),
+        16 => Just((Some(true), true)),
+        2 => Just((Some(false), false)),
+        1 => Just((Some(false), true)),
+        1 => Just((None, true)),
+        1 => Just((None, false)),
     ];
     let draw = (0..4_u64, 1..8_u64, ending, any::<u8>(), steps)
         .prop_map(|(pause, length, ending, priority, steps)| Draw { pause, length, ending, priority, steps });
@@ -97,11 +86,7 @@ pub(crate) fn initialized(keys: u8, draws: &[Vec<Draw>]) -> Vec<Transaction> {
     std::iter::once(first).chain(filled(Datatype::Registers, all, &finals)).collect()
 }
 
-fn filled(
-    datatype: Datatype,
-    all: Vec<(Transaction, &Draw)>,
-    finals: &BTreeMap<u8, Vec<(Rank, u64)>>,
-) -> Vec<Transaction> {
+fn filled(datatype: Datatype, all: Vec<(Transaction, &Draw)>, finals: &Lists) -> Vec<Transaction> {
     let fill = |(at, (transaction, draw)): (usize, (Transaction, &Draw))| Transaction {
         steps: steps(datatype, at, draw, finals),
         ..transaction
@@ -121,11 +106,7 @@ fn scheduled(draws: &[Vec<Draw>]) -> Vec<(Transaction, &Draw)> {
     for (process, session) in (0..).zip(draws) {
         let mut now = START;
         for draw in session {
-            let committed = match draw.ending {
-                Ending::Committed => Some(true),
-                Ending::Aborted | Ending::AbortedWithEffect => Some(false),
-                Ending::UnknownWithEffect | Ending::UnknownWithoutEffect => None,
-            };
+            let (committed, _) = draw.ending;
             let call = now + draw.pause;
             now = call + draw.length;
             all.push((Transaction { process, call, ret: now, committed, steps: Vec::new() }, draw));
@@ -145,13 +126,15 @@ fn element(at: usize, step: usize) -> u64 {
 }
 
 /// The effective writes of each key, with the ranks of their transactions.
-fn final_lists(all: &[(Transaction, &Draw)]) -> BTreeMap<u8, Vec<(Rank, u64)>> {
+type Lists = BTreeMap<u8, Vec<(Rank, u64)>>;
+
+fn final_lists(all: &[(Transaction, &Draw)]) -> Lists {
     let mut ranks: Vec<Rank> = all.iter().enumerate().map(|(at, (_, draw))| (draw.priority, at)).collect();
     ranks.sort_unstable();
-    let mut lists: BTreeMap<u8, Vec<(Rank, u64)>> = BTreeMap::new();
+    let mut lists: Lists = BTreeMap::new();
     for rank @ (_, at) in ranks {
         let draw = all[at].1;
-        let has_effect = !matches!(draw.ending, Ending::Aborted | Ending::UnknownWithoutEffect);
+        let (_, has_effect) = draw.ending;
         for (step, (key, is_write, _)) in draw.steps.iter().enumerate() {
             let list = lists.entry(*key).or_default();
             if *is_write && has_effect {
@@ -162,12 +145,7 @@ fn final_lists(all: &[(Transaction, &Draw)]) -> BTreeMap<u8, Vec<(Rank, u64)>> {
     lists
 }
 
-fn steps(
-    datatype: Datatype,
-    at: usize,
-    draw: &Draw,
-    finals: &BTreeMap<u8, Vec<(Rank, u64)>>,
-) -> Vec<(u8, Step)> {
+fn steps(datatype: Datatype, at: usize, draw: &Draw, finals: &Lists) -> Vec<(u8, Step)> {
     let mut known: BTreeMap<u8, Vec<u64>> = BTreeMap::new();
     let mut steps = Vec::new();
     for (step, (key, is_write, version)) in draw.steps.iter().enumerate() {
