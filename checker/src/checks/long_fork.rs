@@ -11,8 +11,6 @@
 //! If the reads of a group have an order, each is contained in the next larger one. So it is enough to sort
 //! them by size and compare neighbours. The definition follows Jepsen's `long-fork`.
 
-use std::collections::BTreeMap;
-
 use history::{History, ValueId};
 use rustc_hash::FxHashMap;
 
@@ -37,12 +35,14 @@ fn judge(visibility: &Visibility<'_>, inspection: &mut Inspection) -> Doubt {
     inspection.room_for::<ValueId>(elements)?;
     visibility.unexpected(inspection);
     // By key and requested elements: the distinct results, each with the first of its reads.
-    let mut groups: BTreeMap<(u32, Vec<ValueId>), FxHashMap<Vec<ValueId>, usize>> = BTreeMap::new();
+    let mut groups: FxHashMap<_, FxHashMap<Vec<ValueId>, usize>> = FxHashMap::default();
     for read in &visibility.reads {
         let asked = (read.place, sorted(read.asked.unwrap_or_default()));
         groups.entry(asked).or_default().entry(sorted(read.seen)).or_insert(read.at);
     }
-    for ((place, _), answers) in &groups {
+    let mut groups = Vec::from_iter(groups.iter().filter(|(_, answers)| answers.len() > 1));
+    sort_by_key(&mut groups, |(asked, _)| *asked);
+    for &((place, _), answers) in &groups {
         inspection.meter.check_time()?;
         let mut answers = Vec::from_iter(answers);
         sort_by_key(&mut answers, |(seen, at)| (seen.len(), **at));
@@ -63,8 +63,7 @@ fn judge(visibility: &Visibility<'_>, inspection: &mut Inspection) -> Doubt {
             });
         }
     }
-    let is_compared = groups.values().any(|answers| answers.len() > 1);
-    doubt_if(!is_compared, "no two reads of the same elements had different results")
+    doubt_if(groups.is_empty(), "no two reads of the same elements had different results")
 }
 
 fn sorted(elements: &[ValueId]) -> Vec<ValueId> {

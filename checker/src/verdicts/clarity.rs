@@ -4,6 +4,7 @@ use history::{History, Nanos, Operations, RunEvent};
 
 use crate::Anomaly;
 use crate::coverage::windows;
+use crate::sorting::sort_by_key;
 use crate::text::Precision;
 use crate::verdict::LOSSES;
 
@@ -12,12 +13,12 @@ use crate::verdict::LOSSES;
 ///
 /// Every operation, every fault at that time and every second between them makes a proof harder to follow. Equally clear
 /// ones keep their order.
-pub(crate) fn sort(anomalies: &mut [Anomaly], history: &History, events: &[RunEvent]) {
+pub(crate) fn sort(anomalies: &mut Vec<Anomaly>, history: &History, events: &[RunEvent]) {
     if anomalies.len() < 2 {
         return;
     }
     let faults = windows(&history.operations, events);
-    anomalies.sort_by_cached_key(|anomaly| {
+    let rank = |anomaly: &Anomaly| {
         let times = times(anomaly, &history.operations);
         let (first, last) = (times.iter().min().copied(), times.iter().max().copied());
         let (first, last) = (first.unwrap_or_default(), last.unwrap_or_default());
@@ -27,7 +28,10 @@ pub(crate) fn sort(anomalies: &mut [Anomaly], history: &History, events: &[RunEv
         let is_loss = LOSSES.contains(&&*anomaly.kind);
         let is_unavailable = anomaly.kind == "unavailable";
         (is_unavailable, times.is_empty(), !is_loss, anomaly.operations.len() + faults + seconds)
-    });
+    };
+    let mut ranked = Vec::from_iter(anomalies.drain(..).map(|anomaly| (rank(&anomaly), anomaly)));
+    sort_by_key(&mut ranked, |(rank, _)| *rank);
+    anomalies.extend(ranked.into_iter().map(|(_, anomaly)| anomaly));
 }
 
 /// When the operations of an anomaly began and ended.
@@ -84,7 +88,7 @@ mod tests {
     fn lost_writes_come_first_and_then_what_is_easy_to_follow() {
         let events = [(FaultPhase::Injected, 4000), (FaultPhase::Healed, 6000)]
             .map(|(phase, millis)| fault(Nanos::from_millis(millis), (0, "kill"), phase, (1, None)));
-        let mut anomalies = [
+        let mut anomalies = vec![
             anomaly("unavailable", "unavailable", &[3]),
             anomaly("crash", "crash", &[]),
             anomaly("long", "stale", &[0, 9]),

@@ -1,8 +1,9 @@
 //! The state of one node while its trace is replayed, and whether it had sufficient reasons to become the leader, commit entries
 //! or answer reads.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
+use rustc_hash::FxHashSet;
 use serde::Deserialize;
 
 use super::{Position, Trace, TraceEntry, TraceEvent, file};
@@ -84,9 +85,9 @@ pub(super) enum Evidence {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub(super) struct Members {
     pub(super) since: u64,
-    voters: BTreeSet<String>,
+    voters: FxHashSet<String>,
     /// The old voters of a joint configuration, else empty.
-    outgoing: BTreeSet<String>,
+    outgoing: FxHashSet<String>,
 }
 
 /// The state of one node, up to a line of its trace.

@@ -23,7 +23,7 @@ struct Committed {
 #[derive(Default)]
 pub(super) struct Judge {
     damaged: bool,
-    leaders: BTreeMap<u64, String>,
+    leaders: FxHashMap<u64, String>,
     /// By index and term: the digest, and the term of the previous entry.
     entries: FxHashMap<(u64, u64), (u64, u64)>,
     committed: BTreeMap<u64, Committed>,

@@ -19,6 +19,7 @@ use super::saturation::{Known, Reason, Saturation};
 use crate::linearizable::numbers::{Kind, State, Transitions};
 use crate::meter::{Limit, Meter};
 use crate::model::Effect;
+use crate::sorting::sort_by_key;
 
 /// The number of orders that are kept, at first and at most.
 const WIDTH: usize = 8;
@@ -129,7 +130,7 @@ impl<'a> Search<'a> {
         }
         meter.count_steps(prefixes.len() as u64);
         next.extend(prefixes.into_iter().filter(|prefix| prefix.certain == self.certain));
-        next.sort_by_key(|prefix| Reverse(prefix.certain));
+        sort_by_key(&mut next, |prefix| Reverse(prefix.certain));
         next.truncate(width);
         Ok(next)
     }
