@@ -23,6 +23,5 @@ pub(crate) use components::{Graph, components};
 pub(crate) use cyclic_graph::{CyclicGraph, View};
 pub(crate) use edges::{Dependency, Edges, Fan, bits};
 pub(crate) use explain::{Explain, Link, MicroOp};
-
 pub(crate) use graph::{Dependencies, Timeline, by_invocation};
 pub(crate) use search::{Step, short_cycle, shortest_path};

@@ -175,8 +175,8 @@ fn infrastructure(info: &RunInfo, events: &[RunEvent]) -> Option<String> {
     let first_ack = run_health::first_acknowledged(events).unwrap_or(Nanos(u64::MAX));
     // The harness's own errors are the most specific, so they come first.
     let own = events.iter().filter(|event| matches!(event, RunEvent::Infrastructure { .. }));
-    for event in own.chain(events) {
-        return Some(match event {
+    let reason = |event: &RunEvent| {
+        Some(match event {
             RunEvent::Infrastructure { detail, .. } => detail.clone(),
             RunEvent::Bypass { detail, .. } => {
                 format!("a connection between nodes bypasses the links, so faults do not affect it: {detail}")
@@ -188,12 +188,15 @@ fn infrastructure(info: &RunInfo, events: &[RunEvent]) -> Option<String> {
                 let exit = format!("node {node} exited with {status} before any write was acknowledged");
                 format!("{exit}; see its logs in nodes/{node}")
             }
-            _ => continue,
-        });
-    }
+            _ => return None,
+        })
+    };
     let settled = faults(events, &|event| matches!(event.phase, FaultPhase::Verified | FaultPhase::Skipped));
-    let fault = *faults(events, &|event| event.phase == FaultPhase::Injected).difference(&settled).min()?;
-    Some(format!("fault {fault} was injected but never verified; see {}/nemesis.jsonl", info.run_id))
+    own.chain(events).find_map(reason).or_else(|| {
+        let fault =
+            *faults(events, &|event| event.phase == FaultPhase::Injected).difference(&settled).min()?;
+        Some(format!("fault {fault} was injected but never verified; see {}/nemesis.jsonl", info.run_id))
+    })
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ const NEEDS_ANOTHER: u8 = 3;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Event {
     pub(super) revision: Revision,
-    /// Whether it certainly created the revision; such an event is the first one of its revision.
+    /// False if it certainly created the revision, which makes it the first event of that revision.
     pub(super) is_other: bool,
     pub(super) begin: Nanos,
     pub(super) request: usize,

@@ -18,7 +18,8 @@ const ELECTED: &str = "vote 1 n1; write 1; durable 1; write 2 [[1,1,11],[2,1,12]
 const COMMITS: &str = "commit 1 2; applied 2 aa";
 
 /// A follower that has acknowledged these entries.
-const FOLLOWER: &str = "vote 1 n1; write 1; durable 1; granted 1 n1; write 2 [[1,1,11],[2,1,12]]; durable 2; acknowledged 1 n1 2";
+const FOLLOWER: &str = "vote 1 n1; write 1; durable 1; granted 1 n1; \
+                        write 2 [[1,1,11],[2,1,12]]; durable 2; acknowledged 1 n1 2";
 
 /// The line as JSON. That of an unknown event is incomplete.
 fn json(line: &str) -> String {

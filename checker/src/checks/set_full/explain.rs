@@ -1,4 +1,4 @@
-//! Explains anomalies of sets: one per kind, with the operations that prove the first case, and the names of
+//! Explains anomalies of sets: one per kind, with the operations that prove one case, and the names of
 //! the others.
 
 use history::{Nanos, Outcome, ValueId};
@@ -39,15 +39,13 @@ impl Ledger<'_> {
     }
 
     fn of_kind(&self, kind: &str, all: &[Named], prove: Prove) -> Option<Anomaly> {
-        let is_acknowledged = |by: Option<(Nanos, Position)>| {
-            by.is_some_and(|(_, at)| {
-                self.operations.outcome(at) == Outcome::Ok && function(self.operations, at) == "add"
-            })
-        };
-        // The best example of a missing element is known by its acknowledgement, or else was acknowledged after a read.
+        let is_ok_add =
+            |at| self.operations.outcome(at) == Outcome::Ok && function(self.operations, at) == "add";
+        let is_acknowledged = |by: Option<(Nanos, Position)>| by.is_some_and(|(_, at)| is_ok_add(at));
+        //The best example of a missing element is known by its acknowledgement, or else was acknowledged after a read.
         let doubt = |(_, element): &&Named| [element.known, element.added].map(|by| !is_acknowledged(by));
-        let (name, element) =
-            *if let "lost" | "stale" = kind { all.iter().min_by_key(doubt) } else { all.first() }?;
+        let is_missing = matches!(kind, "lost" | "stale");
+        let &(name, element) = if is_missing { all.iter().min_by_key(doubt)? } else { all.first()? };
         let are_acknowledged =
             kind == "lost" && all.iter().all(|(_, element)| is_acknowledged(element.known));
         let what = if are_acknowledged { "acknowledged element" } else { "element" };
@@ -70,10 +68,8 @@ impl Ledger<'_> {
     }
 
     /// Two reads, each with the number of an element that the other lacks.
-    pub(super) fn long_fork(
-        &self,
-        [(one, first), (other, second)]: [(Position, usize); 2],
-    ) -> Option<Anomaly> {
+    pub(super) fn long_fork(&self, reads: [(Position, usize); 2]) -> Option<Anomaly> {
+        let [(one, first), (other, second)] = reads;
         let both @ [(first, _), (second, _)] = [first, second].map(|id| self.element(id));
         let operations = [both[0].1.added?.1, both[1].1.added?.1, one, other];
         Some(self.anomaly("long-fork", &both, &|text| {

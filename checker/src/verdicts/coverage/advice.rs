@@ -52,12 +52,9 @@ fn for_clients(info: &RunInfo, operations: &Operations, events: &[RunEvent], nee
     let harmed = share(during).filter(|during| *during < HARMED_PART * share(without).unwrap_or(1.0));
     let shares = harmed.map_or_else(String::new, |during| {
         let percent = |share: f64| (100.0 * share).round();
-        let others = share(without).map(|share| format!(", and {} % of the others", percent(share)));
-        format!(
-            "{} % of the operations during faults succeeded{}. ",
-            percent(during),
-            others.unwrap_or_default()
-        )
+        let others = |share| format!(", and {} % of the others", percent(share));
+        let others = share(without).map_or_else(String::new, others);
+        format!("{} % of the operations during faults succeeded{others}. ", percent(during))
     });
     let load_ms = info.load_ms.unwrap_or(info.time_limit_ms) as f64;
     let has_kept_up = (during.all() + without.all()) as f64 >= STARTED_SHARE * info.rate * load_ms / 1000.0;
