@@ -234,13 +234,21 @@ fn snapshots(trace: &Trace, version_order: &VersionOrder, inspection: &mut Inspe
     let numbers: FxHashMap<(u32, ValueId), i64> = numbers.collect();
     let text = inspection.text;
     for read in &trace.reads {
+        let unwritten = trace.writers.source(text, read.sequence, read.value, read.at).err();
+        let last = version_order.last_until(read.sequence, read.number);
         let number = match read.value.is_absent() {
-            true => trace.writers.source(text, read.sequence, read.value, read.at).err().map(|_| i64::MIN),
+            true => unwritten.map(|_| i64::MIN),
             false => numbers.get(&(read.sequence, read.value)).copied(),
         };
+        // Until its first change, a key may have a value from before the history.
+        if let (None, Some(unwritten), Some(_)) = (number, unwritten, last) {
+            inspection.report("wrong-snapshot", read.at, |text| {
+                let seen = format!("value {} was read", text.show(read.value));
+                unwritten.proof(text, read.at, &seen, "written").of_key(NameId(read.sequence))
+            });
+        }
         // A change with an unknown revision may be the last one.
         let Some(number) = number else { continue };
-        let last = version_order.last_until(read.sequence, read.number);
         let newer = last.filter(|last| last.value != read.value && last.number > number);
         if newer.is_none() && number <= read.number {
             continue;
