@@ -63,7 +63,8 @@ fn judge(inspection: &mut Inspection) -> Doubt {
     }
     sort_by_key(&mut late, |(key, _)| *key);
     let queues = late.chunk_by(|one, other| one.0 == other.0);
-    for (key, late) in queues.filter(|late| Some(&late.len()) > unanswered.get(&late[0].0)).flatten() {
+    let allowed = |key| unanswered.get(&key).copied().unwrap_or(0);
+    for (key, late) in queues.filter(|late| late.len() > allowed(late[0].0)).flatten() {
         inspection.report("wrong-order", late[3], |text| proof(text, *late).of_key(*key));
     }
     Ok(None)

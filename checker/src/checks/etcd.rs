@@ -172,15 +172,13 @@ fn report_contradictions(
     inspection: &mut Inspection,
 ) -> Result<(), Limit> {
     let mut found = contradiction(timeline, start, &inspection.meter)?;
-    if let Some(DeadEnd { reached, mismatch: first @ Mismatch { problem: Problem::Unmade, .. }, .. }) =
-        &mut found
-    {
+    if let Some(first) = found.as_mut().filter(|end| matches!(end.mismatch.problem, Problem::Unmade)) {
         // A later answer may show that the request that created this revision had no effect.
         let search = Search::new(timeline, start).ignoring_later_answers();
         if let Some(DeadEnd { mismatch, .. }) = search.run(timeline.newest(), PATIENCE, &inspection.meter)?
             && let Problem::Returned(read) = mismatch.problem
         {
-            *first = Mismatch { problem: Problem::Unchanged(read, *reached), ..mismatch };
+            first.mismatch = Mismatch { problem: Problem::Unchanged(read, first.reached), ..mismatch };
         }
     }
     while let Some(DeadEnd { reached, mismatch, .. }) = found {

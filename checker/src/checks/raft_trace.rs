@@ -35,10 +35,10 @@ use std::collections::BTreeMap;
 use std::io::{self, BufRead};
 use std::mem::take;
 
-use self::node_state::{Evidence, Log};
 use history::NodeId;
 use serde::Deserialize;
 
+use self::node_state::{Evidence, Log};
 use self::replay::Judge;
 use crate::Finding;
 

@@ -97,11 +97,13 @@ pub(crate) fn never_removed(operations: &Operations) -> usize {
             Outcome::Info | Outcome::Fail => {}
         }
     }
+    if unknown.is_empty() {
+        return usize::try_from(remaining).unwrap_or(0);
+    }
     // Values that operations of unknown outcome may have inserted are counted one by one.
     let value = |at: &usize| (operations.key(*at), operations.input(*at));
     let mut uncertain: FxHashMap<_, i64> = unknown.iter().map(|at| (value(at), 0)).collect();
-    let examined = if unknown.is_empty() { 0 } else { operations.len() };
-    for at in (0..examined).filter(|at| operations.outcome(*at) == Outcome::Ok) {
+    for at in (0..operations.len()).filter(|at| operations.outcome(*at) == Outcome::Ok) {
         let (value, change) =
             if inserts(at) { (operations.input(at), 1) } else { (operations.output(at), -1) };
         let found_nothing = change < 0 && value.is_absent();

@@ -247,9 +247,9 @@ fn overlaps(operations: &Operations, windows: &[Window], required: &Requirements
 /// Replicas can be compared only after applying the same part of the log; at least two are needed.
 fn replicas(nodes: usize, events: &[RunEvent]) -> Measured {
     let mut by_applied: FxHashMap<u64, FxHashSet<&NodeId>> = FxHashMap::default();
-    events::replicas(events)
-        .iter()
-        .for_each(|one| _ = by_applied.entry(one.applied).or_default().insert(one.node));
+    for replica in events::replicas(events) {
+        by_applied.entry(replica.applied).or_default().insert(replica.node);
+    }
     let compared = by_applied.values().map(FxHashSet::len).max().unwrap_or_default();
     let what = "replicas were compared at the same index of the log";
     Measured::new(Need::Replicas, compared as u64, nodes.max(2) as u64, what)

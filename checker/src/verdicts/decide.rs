@@ -154,8 +154,8 @@ fn outcome(verdict: &Verdict, context: &Context<'_>) -> (RunOutcome, String) {
     let unchecked: String =
         verdict.checks.iter().filter_map(|check| Some(format!("; {}", check.unchecked()?))).collect();
     let unknown = if info > 0 { format!(" and {info} of unknown outcome") } else { String::new() };
-    let (all, satisfy) =
-        (count(ok as usize, "completed operation"), if ok + info == 1 { "satisfies" } else { "satisfy" });
+    let all = count(ok as usize, "completed operation");
+    let satisfy = if ok + info == 1 { "satisfies" } else { "satisfy" };
     (RunOutcome::Valid, format!("{all}{unknown} {satisfy} every check ({checks}){unchecked}.{interrupted}"))
 }
 

@@ -157,7 +157,7 @@ impl<'a> Store<'a> {
         self.changes.push(Change::Lease(lease, before));
     }
 
-    /// Executes a request at the revision before `next`. `matched` selects the steps of a transaction.  
+    /// Executes a request at the revision before `next`. `matched` selects the steps of a transaction.
     pub(super) fn execute(&mut self, request: &Request<'a>, matched: bool, next: Revision) -> Executed<'a> {
         match &request.action {
             Action::Txn(conditions, branches) => {

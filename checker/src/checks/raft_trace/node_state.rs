@@ -55,7 +55,7 @@ impl Log {
     }
 }
 
-/// A line for these rules. [`super::TraceEvent`] has all others.
+/// A line with the reasons for a step. [`super::TraceEvent`] has all others.
 #[derive(Deserialize)]
 #[serde(tag = "event", rename_all = "lowercase", deny_unknown_fields)]
 pub(super) enum Evidence {

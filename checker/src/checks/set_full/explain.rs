@@ -42,7 +42,7 @@ impl Ledger<'_> {
         let is_ok_add =
             |at| self.operations.outcome(at) == Outcome::Ok && function(self.operations, at) == "add";
         let is_acknowledged = |by: Option<(Nanos, Position)>| by.is_some_and(|(_, at)| is_ok_add(at));
-        //The best example of a missing element is known by its acknowledgement, or else was acknowledged after a read.
+        // The best example of a missing element is known by its acknowledgement, or else was acknowledged after a read.
         let doubt = |(_, element): &&Named| [element.known, element.added].map(|by| !is_acknowledged(by));
         let is_missing = matches!(kind, "lost" | "stale");
         let &(name, element) = if is_missing { all.iter().min_by_key(doubt)? } else { all.first()? };

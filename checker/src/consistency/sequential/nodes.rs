@@ -39,6 +39,7 @@ impl Nodes {
 
     /// Adds a row; returns whether it is new.
     pub(super) fn insert(&mut self, row: &[u32]) -> bool {
+        debug_assert_eq!(row.len(), self.width);
         let Self { width, rows_per_block, ref mut blocks, ref mut places } = *self;
         let (place, stored) = (places.len(), |place: &u32| row_of(blocks, rows_per_block, width, *place));
         let entry = places.entry(hash(row), |other| stored(other) == row, |other| hash(stored(other)));

@@ -203,7 +203,10 @@ impl SeenWrite {
         let is_later = |other: Option<Self>| other.is_none_or(|other| other.index < self.index);
         let is_of_other_key = first.is_some_and(|first| first.key != self.key);
         if is_later(*first) {
-            *second = first.replace(self).filter(|_| is_of_other_key).or(*second);
+            if is_of_other_key {
+                *second = *first;
+            }
+            *first = Some(self);
         } else if is_of_other_key && is_later(*second) {
             *second = Some(self);
         }

@@ -67,8 +67,8 @@ impl Trace {
     /// Reads a history whose results are known to contain versions, or not.
     pub(super) fn read_as(history: &History, is_versioned: bool) -> Result<Self, CheckError> {
         let operations = &history.operations;
-        let (trace, (keys, names, processes)) =
-            (Self { is_versioned, ..Self::default() }, Default::default());
+        let trace = Self { is_versioned, ..Self::default() };
+        let (keys, names, processes) = Default::default();
         let mut reader = Reader { operations, trace, keys, names, processes };
         let names = |at| completion(operations, at).and_then(|_| access_names(operations, at, is_versioned));
         let accesses = (0..operations.len()).map(names).collect::<Result<Vec<_>, _>>()?;

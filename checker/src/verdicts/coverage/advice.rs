@@ -33,7 +33,9 @@ pub(crate) fn advice(
             "Use a longer --time-limit or fewer kinds of faults (--nemesis)."
         }
         Need::Verified(_) | Need::Effect(_) => "Use a longer --time-limit.",
-        _ => &for_clients(info, operations, events, need),
+        Need::Operations | Need::OperationsUnderFaults | Need::Overlaps => {
+            &for_clients(info, operations, events, need)
+        }
     };
     Some(advice.to_owned())
 }
