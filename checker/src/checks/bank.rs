@@ -177,10 +177,8 @@ impl Bank {
         let text = inspection.text;
         let mut report = |kind, how: &str, why: &str| {
             inspection.report(kind, at, |text| {
-                Proof::by(
-                    &[at],
-                    format!("account {} was read{how} by {}{why}", text.show(name), text.who_when(at)),
-                )
+                let (name, who) = (text.show(name), text.who_when(at));
+                Proof::by(&[at], format!("account {name} was read{how} by {who}{why}"))
             });
         };
         match balance {
@@ -191,11 +189,8 @@ impl Bank {
             Some(_) => {}
         }
         if let (Some(_), Err(why)) = (self.opened, self.inserts.source(text, PLACE, name, at)) {
-            report(
-                "unexpected-account",
-                "",
-                &format!(", although it was {}", why.describe(text, "inserted")),
-            );
+            let why = why.describe(text, "inserted");
+            report("unexpected-account", "", &format!(", although it was {why}"));
         }
         if twice {
             report("duplicated-account", " twice", "");

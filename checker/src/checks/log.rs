@@ -118,10 +118,8 @@ fn offsets(version_order: &VersionOrder, inspection: &mut Inspection) {
     for both @ [one, other] in version_order.copies() {
         inspection.report("duplicate", other.at, |text| {
             let damage = format!("{} has {} twice", partition(text, one), text.show(one.value));
-            Proof::by_both(
-                &damage,
-                both.map(|copy| says(text, copy.at, format!("at offset {}", copy.number))),
-            )
+            let offsets = both.map(|copy| says(text, copy.at, format!("at offset {}", copy.number)));
+            Proof::by_both(&damage, offsets)
         });
     }
 }

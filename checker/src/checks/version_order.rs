@@ -31,10 +31,8 @@ impl VersionOrder {
 
     /// Pairs of different values at the same number.
     pub(crate) fn conflicts(&self) -> impl Iterator<Item = [Entry; 2]> {
-        self.entries
-            .array_windows()
-            .filter(|[a, b]| (a.sequence, a.number) == (b.sequence, b.number))
-            .copied()
+        let pairs = self.entries.array_windows().copied();
+        pairs.filter(|[a, b]| (a.sequence, a.number) == (b.sequence, b.number))
     }
 
     /// Pairs of the same value with different numbers.

@@ -73,12 +73,8 @@ impl<'a> Visibility<'a> {
                     continue;
                 };
                 inspection.report("unexpected", at, |text| {
-                    unwritten.proof(
-                        text,
-                        at,
-                        &format!("element {} was read", text.show(*element)),
-                        "inserted",
-                    )
+                    let seen = format!("element {} was read", text.show(*element));
+                    unwritten.proof(text, at, &seen, "inserted")
                 });
             }
         }

@@ -167,11 +167,7 @@ pub(super) fn read(operations: &Operations) -> Result<(Vec<Request<'_>>, bool), 
                 is_compacted = true;
                 continue;
             }
-            _ => {
-                return Err(
-                    row.unknown("etcd", "`range`, `txn`, `lease-grant`, `lease-revoke` and `compact`")
-                );
-            }
+            _ => return Err(row.unknown("etcd", FUNCTIONS)),
         };
         let mut action = row.takes(action(row.values, row.function, row.input), expected)?;
         let answer = row.is_ok.then(|| row.observes(answer(row.values, &mut action, row.output), ANSWER));
@@ -183,6 +179,7 @@ pub(super) fn read(operations: &Operations) -> Result<(Vec<Request<'_>>, bool), 
     Ok((requests, is_compacted))
 }
 
+const FUNCTIONS: &str = "`range`, `txn`, `lease-grant`, `lease-revoke` and `compact`";
 const ANSWER: &str = "a revision, whether the conditions matched, and a result for every step";
 
 fn action<'a>(values: &'a Values, name: &str, input: ValueId) -> Option<Action<'a>> {

@@ -265,23 +265,23 @@ impl<'a> Timeline<'a> {
 #[derive(Debug, Default)]
 pub(super) struct Facts {
     /// Its puts by revision, as known requests made them or reads returned them.
-    pub(super) seen: BTreeMap<Revision, Seen>,
+    seen: BTreeMap<Revision, Seen>,
     /// Revisions at which it did not exist.
-    pub(super) absent: BTreeSet<Revision>,
+    absent: BTreeSet<Revision>,
     /// The known changes, ascending, whether they are puts, and the indices of their requests.
-    pub(super) known: Vec<(Revision, bool, usize)>,
+    known: Vec<(Revision, bool, usize)>,
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Seen {
+struct Seen {
     /// `null` when only the key was returned.
-    pub(super) value: ValueId,
+    value: ValueId,
     /// 0 when it was not returned.
-    pub(super) version: i64,
+    version: i64,
     /// The last revision at which the key was still in this state.
-    pub(super) last: Revision,
+    last: Revision,
     /// The position of the operation that made it or returned it first.
-    pub(super) at: usize,
+    at: usize,
 }
 
 /// A read that contradicts the put of its mod revision, or another read of that put.

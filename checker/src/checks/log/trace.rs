@@ -78,11 +78,7 @@ impl Trace {
                 "assign" | "crash" | "subscribe" if row.outcome == Outcome::Fail => {}
                 "assign" | "crash" => trace.consumers.push(Step::Moved { at, is_shared: false }),
                 "subscribe" => trace.consumers.push(Step::Moved { at, is_shared: true }),
-                _ => {
-                    return Err(
-                        row.unknown("log", "`send`, `poll`, `txn`, `assign`, `subscribe` and `crash`")
-                    );
-                }
+                _ => return Err(row.unknown("log", FUNCTIONS)),
             }
         }
         trace.forget_uncommitted(operations);
@@ -172,5 +168,6 @@ impl Trace {
     }
 }
 
+const FUNCTIONS: &str = "`send`, `poll`, `txn`, `assign`, `subscribe` and `crash`";
 const MESSAGE: &str = "a partition and a value that is unique within it";
 const PARTS: &str = r#"a list of ["send", partition, value] and ["poll"]"#;

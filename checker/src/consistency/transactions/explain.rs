@@ -61,10 +61,8 @@ impl Explain for Log<'_> {
             Dependency::Rw if self.is_list => format!("{one} missed {then} in {key}, written by {other}"),
             why => {
                 let (did, at) = if why.is_anti() { ("read", "from") } else { ("wrote", "to") };
-                format!(
-                    "{one} {did} {had} {at} {key}, which {other} replaced by {then}{}",
-                    self.shown_by(link, &then)
-                )
+                let shown = self.shown_by(link, &then);
+                format!("{one} {did} {had} {at} {key}, which {other} replaced by {then}{shown}")
             }
         }
     }

@@ -100,11 +100,10 @@ impl<'a> Search<'a> {
 
     /// Moves every transaction behind those from which it reads.
     fn follow_reads(&mut self, poller: &mut Poller) -> Result<(), Stop> {
-        for writer in
-            (0..self.facts.happened.len() as u32).filter(|writer| self.facts.happened[*writer as usize])
-        {
-            for reader in self.facts.known.arrows(writer).iter().map(|arrow| arrow.node()) {
-                if self.facts.happened[reader as usize] {
+        let Facts { happened, known, .. } = self.facts;
+        for writer in (0..happened.len() as u32).filter(|writer| happened[*writer as usize]) {
+            for reader in known.arrows(writer).iter().map(|arrow| arrow.node()) {
+                if happened[reader as usize] {
                     let relation = [self.sequence.commit(writer), self.sequence.snapshot(reader)];
                     self.sequence.put(relation).map_err(|_| Stop::Impossible)?;
                 }
