@@ -18,7 +18,8 @@
 //! * `conflicting-revision`: one revision has two values;
 //! * `duplicate`: one value has two revisions;
 //! * `nonmonotonic-write`: a write that began after another was acknowledged has the smaller revision;
-//! * `wrong-snapshot`: a `read` contradicts the changes up to its revision;
+//! * `wrong-snapshot`: a `read` contradicts the changes up to its revision. Only before the first of them may it
+//!   return a value that no operation wrote;
 //! * `unseen`: a final watch did not deliver a change that was known before it began.
 //!
 //! The definitions follow the `watch` workloads of Jepsen's etcd and d-engine tests. Those compare whole logs
