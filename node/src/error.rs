@@ -19,47 +19,9 @@ pub enum NodeError {
         /// The error of the system.
         source: io::Error,
     },
-    /// The node is not part of its own cluster.
-    #[error("node {id} is not in the cluster ({known}); add it to the list of nodes or correct its id")]
-    NotInCluster {
-        /// The node's id.
-        id: String,
-        /// The ids in the cluster.
-        known: String,
-    },
-    /// A node id is invalid.
-    #[error("{name:?} is not a node id; use 1 to {limit} letters, digits, '-', '_' and '.'")]
-    NodeName {
-        /// The name.
-        name: String,
-        /// The longest allowed name in bytes.
-        limit: usize,
-    },
-    /// The heartbeat interval is too long for the election timeout.
-    #[error(
-        "heartbeat of {heartbeat_ms} ms and election timeout of {election_ms} ms are incompatible; \
-         the election timeout must be at least three heartbeats"
-    )]
-    Timing {
-        /// The heartbeat interval.
-        heartbeat_ms: u64,
-        /// The shortest election timeout.
-        election_ms: u64,
-    },
-    /// A mutant was requested in a build without mutants.
-    #[error("mutant {id} is not in this build; build with --features mutants")]
-    NoMutants {
-        /// The id.
-        id: String,
-    },
-    /// The requested mutant does not exist.
-    #[error("unknown mutant {id}; this build has {known}")]
-    UnknownMutant {
-        /// The id.
-        id: String,
-        /// The ids that exist.
-        known: String,
-    },
+    /// The options are invalid, for this reason.
+    #[error("{0}")]
+    Options(String),
     /// The write-ahead log cannot be used.
     #[error(transparent)]
     Storage(#[from] WalError),

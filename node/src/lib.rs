@@ -47,9 +47,7 @@ mod wal;
 mod worker;
 
 pub use self::error::NodeError;
-#[cfg(feature = "mutants")]
-pub use self::mutant::{Detector, Mutant};
-pub use self::mutant::{control_ids, mutant_ids};
+pub use self::mutant::{Detector, Mutant, control_ids, mutant_ids};
 pub use self::options::Options;
 pub use self::wal::WalError;
 

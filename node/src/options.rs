@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::error::NodeError;
+use crate::mutant::{Mutant, mutant, mutant_ids};
 use crate::raft::{Config, Membership, Millis, NODE_ID_BYTES, NodeId};
 
 /// The options of one node.
@@ -50,15 +51,6 @@ pub struct Options {
 const MIN_HEARTBEATS_PER_ELECTION: u64 = 3;
 
 impl Options {
-    pub(crate) fn id(&self) -> Result<NodeId, NodeError> {
-        let id = node_id(&self.id)?;
-        if !self.cluster.contains_key(&self.id) {
-            let known: Vec<&str> = self.cluster.keys().map(String::as_str).collect();
-            return Err(NodeError::NotInCluster { id: self.id.clone(), known: known.join(", ") });
-        }
-        Ok(id)
-    }
-
     /// The other nodes and their peer addresses.
     pub(crate) fn peers(&self) -> Result<BTreeMap<NodeId, SocketAddr>, NodeError> {
         let others = self.cluster.iter().filter(|(name, _)| **name != self.id);
@@ -67,60 +59,49 @@ impl Options {
 
     /// The configuration of the protocol core.
     pub(crate) fn config(&self) -> Result<Config, NodeError> {
-        let id = self.id()?;
-        let (heartbeat, election) = (millis(self.heartbeat), millis(self.election));
-        if heartbeat.0 == 0 || election.0 < MIN_HEARTBEATS_PER_ELECTION * heartbeat.0 {
-            return Err(NodeError::Timing { heartbeat_ms: heartbeat.0, election_ms: election.0 });
+        let mutant = self.mutant.as_deref().map(find_mutant).transpose()?;
+        let id = node_id(&self.id)?;
+        if !self.cluster.contains_key(&self.id) {
+            let known = self.cluster.keys().cloned().collect::<Vec<_>>().join(", ");
+            return Err(NodeError::Options(format!(
+                "node {id} is not in the cluster ({known}); add it to the list of nodes or correct its id"
+            )));
         }
-        let mut config = Config::new(id, heartbeat, election);
+        let (heartbeat_ms, election_ms) = (millis(self.heartbeat), millis(self.election));
+        if heartbeat_ms == 0 || election_ms < MIN_HEARTBEATS_PER_ELECTION * heartbeat_ms {
+            return Err(NodeError::Options(format!(
+                "heartbeat of {heartbeat_ms} ms and election timeout of {election_ms} ms are incompatible; \
+                 the election timeout must be at least three heartbeats"
+            )));
+        }
+        let mut config = Config { mutant, ..Config::new(id, Millis(heartbeat_ms), Millis(election_ms)) };
         // A follower that is behind by less than half a snapshot interval needs no snapshot.
         config.limits.retained_entries = self.snapshot_entries / 2;
-        config.lease_reads = self.lease_reads;
-        #[cfg(feature = "mutants")]
-        let config = self.mutated(config)?;
+        // Mutant C6 uses the wrong clock for leases, so it needs leases.
+        config.lease_reads = self.lease_reads || mutant!(config, C6);
         Ok(config)
     }
 
     /// The founders, which are the members of an empty log.
     pub(crate) fn founders(&self) -> Result<Membership, NodeError> {
-        let founders = if self.join { BTreeMap::new() } else { self.peers()? };
-        let me = self.id()?;
-        let me = (!self.join).then_some(me);
-        Ok(Membership::of_voters(founders.into_keys().chain(me)))
+        let founders = self.cluster.keys().filter(|_| !self.join).map(|name| node_id(name));
+        founders.collect::<Result<Vec<_>, _>>().map(Membership::of_voters)
     }
+}
 
-    #[cfg(feature = "mutants")]
-    fn mutated(&self, config: Config) -> Result<Config, NodeError> {
-        let mutant = self.mutant()?;
-        // Mutant C6 uses the wrong clock for leases, so it needs leases.
-        let lease_reads = config.lease_reads || mutant == Some(crate::mutant::Mutant::C6);
-        Ok(Config { mutant, lease_reads, ..config })
-    }
-
-    #[cfg(feature = "mutants")]
-    fn mutant(&self) -> Result<Option<crate::mutant::Mutant>, NodeError> {
-        let parse = |id: &String| {
-            crate::mutant::Mutant::parse(id).ok_or_else(|| NodeError::UnknownMutant {
-                id: id.clone(),
-                known: crate::mutant_ids().iter().map(|(id, _)| *id).collect::<Vec<_>>().join(", "),
-            })
-        };
-        self.mutant.as_ref().map(parse).transpose()
-    }
-
-    /// Returns an error if a mutant is requested in a build without mutants.
-    pub(crate) fn check_mutant_support(&self) -> Result<(), NodeError> {
-        match &self.mutant {
-            Some(id) if !cfg!(feature = "mutants") => Err(NodeError::NoMutants { id: id.clone() }),
-            _ => Ok(()),
-        }
-    }
+fn find_mutant(id: &str) -> Result<Mutant, NodeError> {
+    let known: Vec<&str> = mutant_ids().iter().map(|(id, _)| *id).collect();
+    Mutant::parse(id).ok_or(NodeError::Options(match known[..] {
+        [] => format!("mutant {id} is not in this build; build with --features mutants"),
+        _ => format!("unknown mutant {id}; this build has {}", known.join(", ")),
+    }))
 }
 
 fn node_id(name: &str) -> Result<NodeId, NodeError> {
-    NodeId::new(name).ok_or_else(|| NodeError::NodeName { name: name.to_owned(), limit: NODE_ID_BYTES })
+    let advice = format!("use 1 to {NODE_ID_BYTES} letters, digits, '-', '_' and '.'");
+    NodeId::new(name).ok_or_else(|| NodeError::Options(format!("{name:?} is not a node id; {advice}")))
 }
 
-fn millis(duration: Duration) -> Millis {
-    Millis(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX / 4))
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX / 4)
 }

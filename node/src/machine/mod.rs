@@ -53,7 +53,6 @@ pub(crate) struct Machine {
     /// The digest of all applied entries.
     chain: Chain,
     /// The mutant to run.
-    #[cfg(feature = "mutants")]
     mutant: Option<crate::mutant::Mutant>,
 }
 
@@ -94,13 +93,7 @@ impl Machine {
         let chain = Chain::from_bits(u64::read(&mut input)?);
         let (sessions, data) = (Sessions::decode(&mut input)?, Data::decode(&mut input)?);
         finish(&input)?;
-        Ok(Self {
-            data,
-            sessions,
-            chain,
-            #[cfg(feature = "mutants")]
-            mutant: None,
-        })
+        Ok(Self { data, sessions, chain, mutant: None })
     }
 
     /// Applies a committed entry and returns the result, if it is a proposal.
@@ -190,7 +183,6 @@ impl Machine {
     }
 
     /// The same state, run by a mutant.
-    #[cfg(feature = "mutants")]
     pub(crate) fn with_mutant(self, mutant: Option<crate::mutant::Mutant>) -> Self {
         Self { mutant, ..self }
     }

@@ -79,22 +79,13 @@ pub struct Config {
     /// nodes.
     pub lease_reads: bool,
     /// The mutant to run.
-    #[cfg(feature = "mutants")]
     pub mutant: Option<crate::mutant::Mutant>,
 }
 
 impl Config {
     /// A configuration with default limits and without a mutant.
     pub fn new(id: NodeId, heartbeat: Millis, election: Millis) -> Self {
-        Self {
-            id,
-            heartbeat,
-            election,
-            limits: Limits::default(),
-            lease_reads: false,
-            #[cfg(feature = "mutants")]
-            mutant: None,
-        }
+        Self { id, heartbeat, election, limits: Limits::default(), lease_reads: false, mutant: None }
     }
 }
 

@@ -192,10 +192,9 @@ impl Core {
         Status { role, term, leader, commit, applied, last, base, damaged }
     }
 
-    /// The mutant that this node runs.
-    #[cfg(feature = "mutants")]
-    pub fn mutant(&self) -> Option<crate::mutant::Mutant> {
-        self.config.mutant
+    /// The configuration of this node.
+    pub fn config(&self) -> &Config {
+        &self.config
     }
 
     /// The log in memory.

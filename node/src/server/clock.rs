@@ -19,10 +19,6 @@ pub(super) struct Clock {
 
 impl Clock {
     /// Starts a clock at 0.
-    #[cfg_attr(
-        not(feature = "mutants"),
-        expect(unused_variables, reason = "only mutant C6 uses another clock")
-    )]
     pub(super) fn start(config: &Config) -> Self {
         let source = if mutant!(config, C6) { ClockId::Realtime } else { ClockId::Boottime };
         Self { source, origin_ms: read_ms(source) }

@@ -129,7 +129,6 @@ impl Driver {
         let Recovered { hard_state, snapshot, entries, damage } = recovered;
         let machine = snapshot.as_ref().map(|snapshot| Machine::decode(snapshot.state.clone()));
         let machine = machine.transpose()?.unwrap_or_default();
-        #[cfg(feature = "mutants")]
         let machine = machine.with_mutant(config.mutant);
         let entries = Log::recovered(snapshot.as_ref(), founders.clone(), entries);
         peers.connect_recovered(entries.members());
@@ -300,8 +299,7 @@ impl Driver {
     /// Replaces the state machine by a received one that includes the entries up to `last`, and returns the
     /// old one.
     fn install(&mut self, last: Index, machine: Machine) -> Machine {
-        #[cfg(feature = "mutants")]
-        let machine = machine.with_mutant(self.core.mutant());
+        let machine = machine.with_mutant(self.core.config().mutant);
         self.snapshot_at = last;
         self.counters.snapshots_installed += 1;
         self.applied_bytes = 0;

@@ -118,14 +118,11 @@ pub async fn serve(
     listeners: Listeners,
     stop: impl Future<Output = ()>,
 ) -> Result<(), NodeError> {
-    options.check_mutant_support()?;
     let config = options.config()?;
     let peers = options.peers()?;
     let log = EventLog::new(config.id);
     let folder = Folder::new(RealDisk, &options.data);
-    let wal_config = WalConfig::new(config.id);
-    #[cfg(feature = "mutants")]
-    let wal_config = WalConfig { mutant: config.mutant, ..wal_config };
+    let wal_config = WalConfig { mutant: config.mutant, ..WalConfig::new(config.id) };
     let (wal, recovered) = Wal::open(folder.clone(), wal_config)?;
 
     let (identity, founders) =

@@ -289,8 +289,7 @@ impl Cluster {
         let before = process.applied;
         let machine =
             process.received.take().ok_or("the installed snapshot is not the one that was stored last")?;
-        #[cfg(feature = "mutants")]
-        let machine = machine.with_mutant(process.core.mutant());
+        let machine = machine.with_mutant(process.core.config().mutant);
         process.machine = machine;
         (process.applied, process.snapshot_at) = (last, last);
         if last <= before || last.0 as usize > self.oracle.safety.committed.len() {

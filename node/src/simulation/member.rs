@@ -132,7 +132,6 @@ impl Member {
         self.compare(&recovered)?;
         let state = recovered.snapshot.as_ref().map(|snapshot| Machine::decode(snapshot.state.clone()));
         let machine = state.transpose().map_err(|error| error.to_string())?.unwrap_or_default();
-        #[cfg(feature = "mutants")]
         let machine = machine.with_mutant(self.config.mutant);
         let applied = recovered.base().index;
         self.term = recovered.hard_state.term;

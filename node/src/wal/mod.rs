@@ -68,20 +68,13 @@ pub(crate) struct WalConfig {
     /// Makes the marks of batches unpredictable: values of clients are in the same files.
     pub(crate) salt: u32,
     /// The mutant to run.
-    #[cfg(feature = "mutants")]
     pub(crate) mutant: Option<crate::mutant::Mutant>,
 }
 
 impl WalConfig {
     /// A configuration with default sizes and without a mutant.
     pub(crate) fn new(id: NodeId) -> Self {
-        Self {
-            id,
-            sizes: SegmentSizes::default(),
-            salt: random() as u32,
-            #[cfg(feature = "mutants")]
-            mutant: None,
-        }
+        Self { id, sizes: SegmentSizes::default(), salt: random() as u32, mutant: None }
     }
 }
 

@@ -126,7 +126,6 @@ struct Replay {
     base: LogPosition,
     /// The term of the log at the last index of the snapshot, if it has that entry.
     term_at_base: Option<Term>,
-    #[cfg_attr(not(feature = "mutants"), expect(dead_code, reason = "only mutants use it"))]
     config: WalConfig,
 }
 

@@ -12,7 +12,6 @@ use super::disk::Disk;
 use super::error::{WalError, corrupt};
 use super::folder::{Folder, TEMPORARY_SUFFIX};
 use crate::codec::{Codec, DecodeError, codec};
-#[cfg(feature = "mutants")]
 use crate::mutant::mutant;
 use crate::raft::{NodeId, Snapshot};
 
@@ -29,7 +28,6 @@ pub(crate) fn save<D: Disk>(
     config: WalConfig,
     snapshot: &Snapshot,
 ) -> Result<(), WalError> {
-    #[cfg(feature = "mutants")]
     if mutant!(config, E12)
         && let Some(before) = load(folder, config.id)?
     {

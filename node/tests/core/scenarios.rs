@@ -59,9 +59,7 @@ impl World {
                     self.each(|world, member| world.pass(member, 150));
                 }
             }
-            #[cfg(feature = "mutants")]
             ("turn-back", 3) => self.member(node(1)).now.0 -= u64::from(node(2)),
-            #[cfg(feature = "mutants")]
             ("mutant", 2) => self.mutant = Some(node::Mutant::parse(words[1]).expect("a catalogued id")),
             ("deliver", 1) => self.deliver(MAX_DELIVERIES),
             ("deliver", 2) => self.deliver(usize::from(node(1))),

@@ -45,7 +45,6 @@ pub(crate) struct World {
     requests: u64,
     pub(crate) limits: Limits,
     pub(crate) lease_reads: bool,
-    #[cfg(feature = "mutants")]
     pub(crate) mutant: Option<node::Mutant>,
     safety: Safety,
     /// The number of entries that were applied on any node when a read arrived.
@@ -142,7 +141,6 @@ impl World {
         let config = Config {
             limits: self.limits,
             lease_reads: self.lease_reads,
-            #[cfg(feature = "mutants")]
             mutant: self.mutant,
             ..Config::new(id(number), Millis(20), Millis(150))
         };

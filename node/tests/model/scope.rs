@@ -44,7 +44,6 @@ pub(crate) struct Scope {
     pub(crate) disks: Vec<Storage>,
     /// The steps before the initial state.
     pub(crate) prologue: Vec<Step>,
-    #[cfg(feature = "mutants")]
     pub(crate) mutant: Option<node::Mutant>,
 }
 
@@ -104,7 +103,6 @@ impl Scope {
         let one_by_one = Limits { append_bytes: 1, inflight_messages: 1, ..config.limits };
         Config {
             limits: if self.one_by_one { one_by_one } else { config.limits },
-            #[cfg(feature = "mutants")]
             mutant: self.mutant,
             ..config
         }
