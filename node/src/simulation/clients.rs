@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 
-use super::coverage::Coverage;
-use super::oracle::{Oracle, Violation};
+use super::Coverage;
+use super::oracle::Oracle;
 use super::rng::Rng;
 use crate::codec::Codec;
 use crate::machine::{
     Action, Applied, Command, Expected, Proposal, SESSION_TTL_MS, SessionError, SessionWrite,
 };
-use crate::raft::{LogPosition, RequestId};
+use crate::raft::RequestId;
 
 const CLIENTS: usize = 4;
 const IN_FLIGHT: usize = 4;
@@ -28,38 +28,25 @@ impl WriteId {
         self.0.to_string().into()
     }
 
-    pub(crate) fn read(value: &Bytes) -> Result<Self, Violation> {
-        let number = std::str::from_utf8(value).ok().and_then(|text| text.parse().ok());
-        number.map(Self).ok_or_else(|| format!("no client wrote {value:?}"))
+    pub(crate) fn read(value: &Bytes) -> Self {
+        Self(String::from_utf8_lossy(value).parse().expect("a value that a client wrote"))
     }
 }
 
 /// The purpose of a request.
 #[derive(Clone, Copy, Debug)]
 enum Purpose {
-    Register {
-        client: usize,
-    },
-    Write {
-        client: usize,
-        session: u64,
-        sequence: u64,
-        id: WriteId,
-    },
-    /// A write without a session, which is sent only once.
-    Plain {
-        id: WriteId,
-    },
+    /// A session for this client.
+    Register(usize),
+    /// A write. Without a session it is sent only once.
+    Write(WriteId, Option<SessionWrite>),
 }
 
 #[derive(Debug, Default)]
 struct Client {
     session: Option<u64>,
     last_sequence: u64,
-    /// All responses up to this number have arrived.
-    answered: u64,
-    /// Later responses that have arrived.
-    answered_later: BTreeSet<u64>,
+    /// The writes without a response, by their number.
     open: BTreeMap<u64, (WriteId, Command)>,
 }
 
@@ -71,7 +58,7 @@ pub(crate) struct Clients {
     late: VecDeque<(Purpose, Bytes)>,
     writes: u64,
     /// Writes that were acknowledged to clients.
-    acknowledged: BTreeSet<WriteId>,
+    pub(crate) acknowledged: BTreeSet<WriteId>,
 }
 
 impl Clients {
@@ -87,7 +74,7 @@ impl Clients {
         };
         self.sent.insert(request, purpose);
         // A write without a session is applied as often as it arrives, so it is never sent again.
-        if !matches!(purpose, Purpose::Plain { .. }) {
+        if !matches!(purpose, Purpose::Write(_, None)) {
             self.late.push_back((purpose, command.clone()));
         }
         if self.late.len() > DELAYED_REQUESTS {
@@ -112,13 +99,13 @@ impl Clients {
     fn plain(&mut self, rng: &mut Rng) -> (Purpose, Bytes) {
         let (id, command) = self.new_write(rng);
         let action = Action::Write { in_session: None, command };
-        (Purpose::Plain { id }, encode(action, rng))
+        (Purpose::Write(id, None), encode(action, rng))
     }
 
     fn session_write(&mut self, rng: &mut Rng, coverage: &mut Coverage) -> (Purpose, Bytes) {
         let number = rng.below(CLIENTS);
         let Some(session) = self.clients[number].session else {
-            return (Purpose::Register { client: number }, encode(Action::Register, rng));
+            return (Purpose::Register(number), encode(Action::Register, rng));
         };
         let is_new = self.clients[number].open.len() < IN_FLIGHT && rng.percent(60);
         let sequence = if is_new || self.clients[number].open.is_empty() {
@@ -134,61 +121,41 @@ impl Clients {
         };
         let client = &self.clients[number];
         let (id, command) = client.open[&sequence].clone();
-        let in_session = Some(SessionWrite { session, sequence, answered: client.answered });
-        let purpose = Purpose::Write { client: number, session, sequence, id };
-        (purpose, encode(Action::Write { in_session, command }, rng))
+        let in_session = Some(SessionWrite { session, sequence, answered: client.answered() });
+        (Purpose::Write(id, in_session), encode(Action::Write { in_session, command }, rng))
     }
 
     /// Handles the result of a request.
-    pub(crate) fn answered(
-        &mut self,
-        request: RequestId,
-        applied: Applied,
-        oracle: &Oracle,
-        coverage: &mut Coverage,
-    ) -> Result<(), Violation> {
-        let Some(purpose) = self.sent.remove(&request) else {
-            return Ok(());
-        };
-        match (purpose, applied) {
-            (Purpose::Register { client }, Applied::Registered(session)) => {
-                let client = &mut self.clients[client];
-                if client.session.is_none() {
-                    *client = Client { session: Some(session), ..Client::default() };
+    pub(crate) fn answered(&mut self, request: RequestId, applied: Applied, oracle: &Oracle) {
+        match (self.sent.remove(&request), applied) {
+            (None, _) => {}
+            (Some(Purpose::Register(client)), Applied::Registered(session)) => {
+                self.clients[client].session.get_or_insert(session);
+            }
+            (Some(Purpose::Write(id, in_session)), Applied::Written(outcome)) => {
+                self.acknowledged.insert(id);
+                oracle.check_applied_at(id, outcome.position);
+                if let Some(write) = in_session
+                    && let Some(client) = self.sender(write)
+                {
+                    client.open.remove(&write.sequence);
                 }
-                Ok(())
             }
-            (Purpose::Plain { id }, Applied::Written(outcome)) => {
-                self.acknowledge(id, outcome.position, oracle, coverage)
-            }
-            (Purpose::Write { client, session, sequence, id }, Applied::Written(outcome)) => {
-                self.clients[client].record_response(session, sequence);
-                self.acknowledge(id, outcome.position, oracle, coverage)
-            }
-            (Purpose::Write { client, session, .. }, Applied::Rejected(SessionError::Expired)) => {
-                let client = &mut self.clients[client];
-                if client.session == Some(session) {
-                    *client = Client::default();
+            (Some(Purpose::Write(id, Some(write))), Applied::Rejected(error)) => {
+                match (error, self.sender(write)) {
+                    (SessionError::Expired | SessionError::Acknowledged, None) => {}
+                    (SessionError::Expired, Some(client)) => *client = Client::default(),
+                    (SessionError::Acknowledged, Some(client)) if write.sequence <= client.answered() => {}
+                    _ => panic!("{id:?} is rejected with {error:?}"),
                 }
-                Ok(())
             }
-            (
-                Purpose::Write { client, session, sequence, .. },
-                Applied::Rejected(SessionError::Acknowledged),
-            ) if self.clients[client].has_response(session, sequence) => Ok(()),
-            (purpose, applied) => Err(format!("{purpose:?} is answered with {applied:?}")),
+            (Some(purpose), applied) => panic!("{purpose:?} is answered with {applied:?}"),
         }
     }
 
-    fn acknowledge(
-        &mut self,
-        id: WriteId,
-        at: LogPosition,
-        oracle: &Oracle,
-        coverage: &mut Coverage,
-    ) -> Result<(), Violation> {
-        coverage.acknowledged += usize::from(self.acknowledged.insert(id));
-        oracle.check_acknowledged(id, at)
+    /// The client that sent a write, unless it has left that session.
+    fn sender(&mut self, write: SessionWrite) -> Option<&mut Client> {
+        self.clients.iter_mut().find(|client| client.session == Some(write.session))
     }
 
     /// Handles a request without a result.
@@ -199,34 +166,16 @@ impl Clients {
     /// Handles the early acknowledgement of mutant B6.
     #[cfg(feature = "mutants")]
     pub(crate) fn acknowledged_early(&mut self, request: RequestId) {
-        if let Some(Purpose::Write { id, .. } | Purpose::Plain { id }) = self.sent.remove(&request) {
+        if let Some(Purpose::Write(id, _)) = self.sent.remove(&request) {
             self.acknowledged.insert(id);
-        }
-    }
-
-    /// Checks that no acknowledged write is lost.
-    pub(crate) fn finish(&self, oracle: &Oracle) -> Result<(), Violation> {
-        match self.acknowledged.iter().find(|id| !oracle.has(**id)) {
-            Some(id) => Err(format!("{id:?} was acknowledged and is lost")),
-            None => Ok(()),
         }
     }
 }
 
 impl Client {
-    fn record_response(&mut self, session: u64, sequence: u64) {
-        if self.session != Some(session) || sequence <= self.answered {
-            return;
-        }
-        self.open.remove(&sequence);
-        self.answered_later.insert(sequence);
-        while self.answered_later.remove(&(self.answered + 1)) {
-            self.answered += 1;
-        }
-    }
-
-    fn has_response(&self, session: u64, sequence: u64) -> bool {
-        self.session != Some(session) || sequence <= self.answered
+    /// All responses up to this number have arrived.
+    fn answered(&self) -> u64 {
+        self.open.keys().next().map_or(self.last_sequence, |first| first - 1)
     }
 }
 

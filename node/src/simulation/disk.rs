@@ -44,7 +44,7 @@ struct State {
 }
 
 /// The disk of a node.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(crate) struct SimulatedDisk(Arc<Mutex<State>>);
 
 impl fmt::Debug for SimulatedDisk {

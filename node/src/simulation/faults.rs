@@ -1,9 +1,6 @@
 //! The random faults, and the requests of clients and operators.
 
-use std::collections::BTreeMap;
-
 use super::cluster::Cluster;
-use super::oracle::Violation;
 use crate::raft::{Change, Input, Membership, NodeId, RoleName};
 
 /// A power failure happens within this number of disk operations, which is more than any write or start
@@ -12,30 +9,29 @@ const MAX_OPERATIONS_LEFT: usize = 40;
 
 impl Cluster {
     /// Executes one random event.
-    pub(super) fn random_event(&mut self) -> Result<(), Violation> {
+    pub(super) fn random_event(&mut self) {
         let node = self.any_node();
         match self.rng.below(2000) {
             0..4 => self.kill(node),
             4..7 => self.cut_power(node),
-            7 => return self.cut_power_everywhere(),
+            7 => self.cut_power_everywhere(),
             8..10 => self.fail_disk(node),
-            10..26 => return self.start(node),
+            10..26 => self.start(node),
             26..32 => self.member(node).paused = true,
-            32..56 if self.ends() => return self.resume(node),
+            32..56 if self.ends() => self.resume(node),
             56..68 => self.network.split(&self.ids, &mut self.rng),
             68..88 if self.ends() => self.network.heal(),
             32..88 => {}
-            88..108 => return self.change(),
-            108..120 => return self.transfer(),
-            120..124 => self.begin_snapshot(node),
-            124..168 => return self.run_snapshot_task(node),
+            88..108 => self.change(),
+            108..120 => self.transfer(),
+            120..124 => self.member(node).process.iter_mut().for_each(|process| process.begin_snapshot()),
+            124..168 => self.run_snapshot_task(node),
             168..170 => self.damage(node),
-            170..280 => return self.tick(),
-            280..730 => return self.sync(node),
-            730..890 => return self.ask(node),
-            _ => return self.deliver(),
+            170..280 => self.tick(),
+            280..730 => self.sync(node),
+            730..890 => self.ask(node),
+            _ => self.deliver(),
         }
-        Ok(())
     }
 
     pub(super) fn any_node(&mut self) -> NodeId {
@@ -64,12 +60,10 @@ impl Cluster {
     }
 
     /// Cuts the power of all nodes, which restart at once.
-    fn cut_power_everywhere(&mut self) -> Result<(), Violation> {
-        for position in 0..self.ids.len() {
-            self.lose_power(self.ids[position]);
-        }
+    fn cut_power_everywhere(&mut self) {
+        self.for_all(Self::lose_power);
         self.network.clear();
-        (0..self.ids.len()).try_for_each(|position| self.start(self.ids[position]))
+        self.for_all(Self::start);
     }
 
     /// Makes the next sync fail, or fills the disk until the next start.
@@ -86,12 +80,13 @@ impl Cluster {
     fn damage(&mut self, node: NodeId) {
         let is_sound = |id: NodeId| id != node && !self.members[&id].may_be_damaged;
         let allows = |members: &Membership| members.all_voters().is_empty() || members.has_quorum(is_sound);
-        let logs = || self.members.values().filter_map(|member| Some(member.process.as_ref()?.core.log()));
+        let logs = || self.cores().map(|core| core.log());
         let votes = logs().any(|log| log.members().votes(node));
         let is_known = logs().count() == self.ids.len() && logs().all(|log| allows(log.members()));
         // A paused leader may have such a request in its inbox, and does not know about the damage when it
         // resumes.
-        let is_ordered = self.members.values().any(|member| member.has_change_in_inbox());
+        let mut waiting = self.members.values().flat_map(|member| &member.inbox);
+        let is_ordered = waiting.any(|input| matches!(input, Input::Change { .. }));
         if votes && is_known && !is_ordered && self.members[&node].disk.flip_bit() {
             self.kill(node);
             self.member(node).may_be_damaged = true;
@@ -99,23 +94,25 @@ impl Cluster {
     }
 
     /// Resumes a paused process, which then receives the queued messages.
-    pub(super) fn resume(&mut self, node: NodeId) -> Result<(), Violation> {
+    pub(super) fn resume(&mut self, node: NodeId) {
         let member = self.member(node);
         member.paused = false;
-        std::mem::take(&mut member.inbox).into_iter().try_for_each(|input| self.step(node, input))
+        std::mem::take(&mut member.inbox).into_iter().for_each(|input| self.step(node, input));
     }
 
     /// Requests a membership change, and possibly a second one before the first is complete.
-    fn change(&mut self) -> Result<(), Violation> {
-        self.request_change()?;
-        if self.rng.percent(50) { self.request_change() } else { Ok(()) }
+    fn change(&mut self) {
+        self.request_change();
+        if self.rng.percent(50) {
+            self.request_change();
+        }
     }
 
     /// Requests a random change, which may be invalid.
-    fn request_change(&mut self) -> Result<(), Violation> {
+    fn request_change(&mut self) {
         let (one, other) = (self.any_node(), self.any_node());
         let change = match self.rng.below(4) {
-            0 => Change { add: BTreeMap::from([(one, None)]), ..Change::default() },
+            0 => Change { add: [(one, None)].into(), ..Change::default() },
             1 => Change { promote: [one].into(), ..Change::default() },
             2 => Change { remove: [one].into(), ..Change::default() },
             _ => Change { promote: [one].into(), remove: [other].into(), ..Change::default() },
@@ -123,26 +120,22 @@ impl Cluster {
         // A leader that does not know about the damage could remove so many voters that the majority needs
         // the damaged one.
         if !change.remove.is_empty() && self.members.values().any(|member| member.may_be_damaged) {
-            return Ok(());
+            return;
         }
         let request = self.new_request();
         let leader = self.some_leader(one);
-        self.step(leader, Input::Change { request, change })
+        self.step(leader, Input::Change { request, change });
     }
 
-    fn transfer(&mut self) -> Result<(), Violation> {
+    fn transfer(&mut self) {
         let to = self.any_node();
         let (request, leader) = (self.new_request(), self.some_leader(to));
-        self.step(leader, Input::Transfer { request, to: Some(to) })
+        self.step(leader, Input::Transfer { request, to: Some(to) });
     }
 
     /// The nodes in the leader role; there may be several.
     pub(super) fn leaders(&self) -> Vec<NodeId> {
-        let leads = |id: &NodeId| {
-            let process = self.members[id].process.as_ref();
-            process.is_some_and(|process| process.core.status().role == RoleName::Leader)
-        };
-        self.ids.iter().copied().filter(leads).collect()
+        self.ids.iter().copied().filter(|id| self.members[id].host.is(RoleName::Leader)).collect()
     }
 
     /// One of the leaders, or `node` if there is none.
@@ -152,7 +145,7 @@ impl Cluster {
     }
 
     /// Sends a read or a write to a leader, or to `node` if there is none.
-    pub(super) fn ask(&mut self, node: NodeId) -> Result<(), Violation> {
+    pub(super) fn ask(&mut self, node: NodeId) {
         let node = self.some_leader(node);
         if self.rng.percent(30) {
             return self.send_read(node);
@@ -163,23 +156,21 @@ impl Cluster {
         if let Some(applied) =
             self.members[&node].process.as_ref().and_then(|p| p.machine.earlier_result(&command))
         {
-            return self.clients.answered(request, applied, &self.oracle, &mut self.coverage);
+            return self.clients.answered(request, applied, &self.oracle);
         }
-        self.step(node, Input::Propose { request, command })
+        self.step(node, Input::Propose { request, command });
     }
 
-    pub(super) fn send_read(&mut self, node: NodeId) -> Result<(), Violation> {
-        let (request, answered) = (self.new_request(), self.oracle.answered_reads);
-        self.oracle.reads.insert(request, self.oracle.safety.committed.len());
-        self.step(node, Input::Read { request })?;
-        self.coverage.leased_reads += self.oracle.answered_reads - answered;
-        Ok(())
+    pub(super) fn send_read(&mut self, node: NodeId) {
+        let (request, answered) = (self.new_request(), self.coverage.reads);
+        self.safety.reads.insert(request, self.safety.committed.len());
+        self.step(node, Input::Read { request });
+        self.coverage.leased_reads += self.coverage.reads - answered;
     }
 
-    pub(super) fn deliver(&mut self) -> Result<(), Violation> {
-        match self.network.deliver(&mut self.rng) {
-            Some((from, to, message)) => self.step(to, Input::Receive { from, message }),
-            None => Ok(()),
+    pub(super) fn deliver(&mut self) {
+        if let Some((from, to, message)) = self.network.deliver(&mut self.rng) {
+            self.step(to, Input::Receive { from, message });
         }
     }
 }

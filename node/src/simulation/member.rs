@@ -1,35 +1,29 @@
 //! One simulated node: the real core, log and state machine on a simulated disk.
+//!
+//! Whatever the log reports as durable also becomes durable in the model of storage (`host`). A start must
+//! recover exactly that.
 
 use std::collections::VecDeque;
 use std::fmt;
 use std::path::Path;
 
 use super::disk::SimulatedDisk;
-use super::mirror::Mirror;
-use super::oracle::Violation;
+use super::host::{Host, Storage};
 use crate::machine::Machine;
-use crate::raft::{
-    Config, Core, Index, Input, IoId, Jitter, Membership, Millis, Persist, Snapshot, Store, Term,
-};
+use crate::raft::{Config, Entry, HardState, Index, Input, Jitter, Membership, Millis, NodeId, Term};
 use crate::server::{SnapshotResult, SnapshotTask};
 use crate::wal::{Folder, Recovered, SegmentSizes, Wal, WalConfig, WalError};
 
 /// Small segments, so that a run fills several of them.
 const SIZES: SegmentSizes = SegmentSizes { first_bytes: 1 << 10, max_bytes: 4 << 10, part_bytes: 512 };
 
-/// The capacity of the inbox of a paused process; further messages are lost.
-const INBOX_INPUTS: usize = 50;
-
-/// The running process of a node.
+/// The running process of a node, besides its core.
 pub(crate) struct Process {
-    pub(crate) core: Core,
     pub(crate) machine: Machine,
     pub(crate) applied: Index,
     /// The last index of the latest requested snapshot.
     pub(crate) snapshot_at: Index,
     wal: Wal<SimulatedDisk>,
-    /// Writes that are not started.
-    queue: VecDeque<Persist>,
     /// The queue of the snapshot thread.
     pub(crate) tasks: VecDeque<SnapshotTask>,
     /// The decoded state of a received snapshot, until the core installs it.
@@ -47,11 +41,11 @@ impl Process {
 }
 
 /// A node with or without a running process.
+#[derive(Default)]
 pub(crate) struct Member {
+    pub(crate) host: Host,
     pub(crate) process: Option<Process>,
     pub(crate) disk: SimulatedDisk,
-    /// The state that was reported as durable.
-    pub(crate) durable: Mirror,
     pub(crate) paused: bool,
     /// Whether a bit has flipped that may still be undetected or unrepaired.
     pub(crate) may_be_damaged: bool,
@@ -59,31 +53,21 @@ pub(crate) struct Member {
     pub(crate) inbox: Vec<Input>,
     /// The rate of its clock, in percent of the true time.
     rate_percent: u64,
-    pub(crate) term: Term,
     /// The term in which the node leads, and the number of committed entries that were compared with its log.
     pub(crate) compared: (Term, usize),
-    /// The writes that were in progress when the process ended.
-    unreported_writes: Vec<Persist>,
-    unreported_snapshot: Option<Snapshot>,
-    config: Config,
+    /// The durable state if the write or snapshot has succeeded during which the process ended.
+    unreported: Option<Storage>,
+    /// The states before the disk was damaged, which other nodes still rely on.
+    lost: Vec<Storage>,
+}
+
+fn wal_config(config: &Config) -> WalConfig {
+    WalConfig { id: config.id, sizes: SIZES, salt: 0, mutant: config.mutant }
 }
 
 impl Member {
-    pub(crate) fn new(config: Config, disk: SimulatedDisk, rate_percent: u64) -> Self {
-        Self {
-            process: None,
-            disk,
-            durable: Mirror::default(),
-            paused: false,
-            may_be_damaged: false,
-            inbox: Vec::new(),
-            rate_percent,
-            term: Term(0),
-            compared: (Term(0), 0),
-            unreported_writes: Vec::new(),
-            unreported_snapshot: None,
-            config,
-        }
+    pub(crate) fn new(disk: SimulatedDisk, rate_percent: u64) -> Self {
+        Self { disk, rate_percent, ..Self::default() }
     }
 
     /// The time on its clock.
@@ -91,154 +75,117 @@ impl Member {
         Millis(now.0 * self.rate_percent / 100)
     }
 
-    /// Queues an input for a paused process.
-    pub(crate) fn queue_input(&mut self, input: Input) {
-        if !matches!(input, Input::Tick { .. }) && self.inbox.len() < INBOX_INPUTS {
-            self.inbox.push(input);
-        }
-    }
-
-    /// Whether the inbox contains a membership change.
-    pub(crate) fn has_change_in_inbox(&self) -> bool {
-        self.inbox.iter().any(|input| matches!(input, Input::Change { .. }))
-    }
-
     fn folder(&self) -> Folder<SimulatedDisk> {
         Folder::new(self.disk.clone(), Path::new("/data"))
     }
 
-    fn wal_config(&self) -> WalConfig {
-        let config = WalConfig { sizes: SIZES, salt: 0, ..WalConfig::new(self.config.id) };
-        #[cfg(feature = "mutants")]
-        let config = WalConfig { mutant: self.config.mutant, ..config };
-        config
+    pub(crate) fn running(&mut self) -> &mut Process {
+        self.process.as_mut().expect("a node that runs")
     }
 
     /// Starts the process from the disk; an empty disk gets the `founders`. The process stays down if the
     /// disk fails meanwhile.
-    pub(crate) fn start(
-        &mut self,
-        founders: &Membership,
-        now: Millis,
-        jitter: Jitter,
-    ) -> Result<(), Violation> {
-        let now = self.clock(now);
-        self.paused = false;
-        let (wal, recovered) = match Wal::open(self.folder(), self.wal_config()) {
+    pub(crate) fn start(&mut self, config: Config, founders: &Membership, now: Millis, jitter: Jitter) {
+        (self.paused, self.compared) = (false, (Term(0), 0));
+        self.disk.repair();
+        let (wal, recovered) = match Wal::open(self.folder(), wal_config(&config)) {
             Ok(opened) => opened,
             Err(error @ WalError::Io { .. }) => return self.fail(&error),
-            Err(error) => return Err(format!("the log on an undamaged disk cannot be opened: {error}")),
+            Err(error) => panic!("the log on an undamaged disk cannot be opened: {error}"),
         };
-        self.compare(&recovered)?;
         let state = recovered.snapshot.as_ref().map(|snapshot| Machine::decode(snapshot.state.clone()));
-        let machine = state.transpose().map_err(|error| error.to_string())?.unwrap_or_default();
-        let machine = machine.with_mutant(self.config.mutant);
-        let applied = recovered.base().index;
-        self.term = recovered.hard_state.term;
-        self.compared = (Term(0), 0);
-        // The storage model is equal to what was recovered.
-        let core = self.durable.storage.start(self.config.clone(), founders.clone(), now, jitter);
-        self.process = Some(Process {
-            core,
-            machine,
-            applied,
-            snapshot_at: applied,
-            wal,
-            queue: VecDeque::new(),
-            tasks: VecDeque::new(),
-            received: None,
-        });
-        Ok(())
+        let machine =
+            state.transpose().expect("a whole state").unwrap_or_default().with_mutant(config.mutant);
+        let (applied, tasks) = (recovered.base().index, VecDeque::new());
+        self.process = Some(Process { machine, applied, snapshot_at: applied, wal, tasks, received: None });
+        self.compare(config.id, recovered);
+        self.host.start(config, founders, self.clock(now), jitter);
     }
 
-    /// Checks that a start recovers all durable state, or reports damage if there may be any.
-    fn compare(&mut self, found: &Recovered) -> Result<(), Violation> {
-        let writes = std::mem::take(&mut self.unreported_writes);
-        let snapshot = self.unreported_snapshot.take();
-        if let Some(reason) = &found.damage {
-            self.durable.damaged(found);
-            return match self.may_be_damaged {
-                true => Ok(()),
-                false => Err(format!("{} reports damage on an undamaged disk: {reason}", self.config.id)),
-            };
+    /// Checks that a start recovers all durable state, or reports damage if there may be any. The model of
+    /// storage is then equal to what was recovered.
+    fn compare(&mut self, node: NodeId, found: Recovered) {
+        let (durable, unreported) = (&mut self.host.storage, self.unreported.take());
+        if let Recovered { hard_state, snapshot, entries, damage: Some(reason) } = found {
+            assert!(self.may_be_damaged, "{node} reports damage on an undamaged disk: {reason}");
+            let left = Storage { hard_state, snapshot, entries, ..durable.lost() };
+            return self.lost.push(std::mem::replace(durable, left));
         }
-        self.may_be_damaged = false;
-        self.durable
-            .compare(found, writes, snapshot)
-            .map_err(|error| format!("{} lost durable state: {error}", self.config.id))
+        let is_found = |storage: &mut Storage| {
+            storage.recover() == found.entries
+                && (storage.hard_state, &storage.snapshot) == (found.hard_state, &found.snapshot)
+        };
+        if !is_found(durable) {
+            *durable = unreported.unwrap_or_else(|| durable.clone());
+            assert!(is_found(durable), "{node} lost durable state: durable {durable:?}, found {found:?}");
+        }
+        (durable.is_damaged, self.may_be_damaged) = (false, false);
+        self.lost.clear();
     }
 
-    /// Kills the process. The page cache survives.
+    /// Kills the process, and returns whether it ran. The page cache survives.
     pub(crate) fn kill(&mut self) -> bool {
         self.inbox.clear();
+        self.host.crash();
         self.process.take().is_some()
     }
 
     /// Ends the process after a disk error, which must have been injected.
-    fn fail(&mut self, error: &dyn fmt::Display) -> Result<(), Violation> {
+    fn fail(&mut self, error: &dyn fmt::Display) {
+        assert!(self.disk.take_failure(), "the log fails on a working disk: {error}");
+        self.host.crash();
         self.process = None;
-        match self.disk.take_failure() {
-            true => Ok(()),
-            false => Err(format!("the log of {} fails on a working disk: {error}", self.config.id)),
-        }
     }
 
-    /// Queues a write.
-    pub(crate) fn write(&mut self, write: Persist) {
-        self.running().queue.push_back(write);
+    /// Repeats an operation of the disk in the model. After an error, its outcome is unknown.
+    fn mirror<T>(&mut self, result: Result<T, impl fmt::Display>, repeat: impl Fn(&mut Host)) -> Option<T> {
+        let reported = result.is_err().then(|| self.host.storage.clone());
+        repeat(&mut self.host);
+        self.unreported = reported.map(|reported| std::mem::replace(&mut self.host.storage, reported));
+        result.map_err(|error| self.fail(&error)).ok()
     }
 
-    /// Queues the storing of a snapshot, independently of the writes.
-    pub(crate) fn store(&mut self, store: Store) {
-        let tasks = &mut self.running().tasks;
-        assert!(!tasks.iter().any(|task| matches!(task, SnapshotTask::Store(_))), "one snapshot at a time");
-        tasks.push_back(SnapshotTask::Store(store));
-    }
-
-    fn running(&mut self) -> &mut Process {
-        self.process.as_mut().expect("it has just stepped")
-    }
-
-    pub(crate) fn queued(&self) -> usize {
-        self.process.as_ref().map_or(0, |process| process.queue.len())
-    }
-
-    /// Makes the oldest writes durable as one batch. A disk error ends the process.
-    pub(crate) fn sync(&mut self, writes: usize) -> Result<Option<IoId>, Violation> {
-        let Some(process) = &mut self.process else {
-            return Ok(None);
-        };
-        let batch: Vec<Persist> = process.queue.drain(..writes).collect();
-        let io = batch.last().map(|write| write.io);
-        if let Err(error) = process.wal.append(&batch) {
-            self.unreported_writes = batch;
-            return self.fail(&error).map(|()| None);
-        }
-        self.may_be_damaged &= !batch.iter().any(|write| write.restored);
-        self.durable.write(batch);
-        Ok(io)
-    }
-
-    /// Executes the next task of the snapshot thread, and returns the input for the core. A disk error ends
+    /// Makes the oldest writes durable as one batch, and returns the input for the core. A disk error ends
     /// the process.
-    pub(crate) fn run_snapshot_task(&mut self) -> Result<Option<Input>, Violation> {
-        let Some(task) = self.process.as_mut().and_then(|process| process.tasks.pop_front()) else {
-            return Ok(None);
-        };
-        let storing = match &task {
-            SnapshotTask::Store(store) => Some(store.snapshot.clone()),
-            SnapshotTask::Encode(..) => None,
-        };
-        match task.perform(&self.folder(), self.wal_config()) {
-            Ok(SnapshotResult { input, received }) => {
-                storing.into_iter().for_each(|snapshot| self.durable.storage.store(snapshot));
-                self.running().received = received;
-                Ok(Some(input))
-            }
-            Err(error) => {
-                self.unreported_snapshot = storing;
-                self.fail(&error).map(|()| None)
-            }
+    pub(crate) fn sync(&mut self, writes: usize) -> Option<Input> {
+        let batch = &self.host.writes.make_contiguous()[..writes];
+        let (io, is_restored) = (batch.last()?.io, batch.iter().any(|write| write.restored));
+        let result = self.process.as_mut()?.wal.append(batch);
+        self.mirror(result, |host| (0..writes).for_each(|_| drop(host.sync())))?;
+        if is_restored {
+            self.may_be_damaged = false;
+            self.lost.clear();
         }
+        Some(Input::Persisted(io))
+    }
+
+    /// Executes a task of the snapshot thread, and returns the input for the core. A disk error ends the
+    /// process.
+    pub(crate) fn run_snapshot_task(&mut self, task: SnapshotTask) -> Option<Input> {
+        let stores = matches!(task, SnapshotTask::Store(_));
+        let result = task.perform(&self.folder(), wal_config(self.host.core().config()));
+        let SnapshotResult { input, received } = self.mirror(result, |host| {
+            if stores {
+                host.sync_snapshot();
+            }
+        })?;
+        self.running().received = received;
+        Some(input)
+    }
+
+    /// Whether an entry is durable, in the log or in the snapshot, or was so before the disk was damaged.
+    pub(crate) fn has(&self, entry: &Entry) -> bool {
+        self.lost.iter().chain([&self.host.storage]).any(|storage| {
+            let found = storage.entries.binary_search_by_key(&entry.index, |stored| stored.index);
+            entry.index <= storage.base().index
+                || found.is_ok_and(|at| storage.entries[at].term == entry.term)
+        })
+    }
+
+    /// Whether a vote for `candidate` is durable, or was so before the disk was damaged. True for earlier
+    /// terms, whose votes are not kept.
+    pub(crate) fn may_have_voted_for(&self, candidate: NodeId, term: Term) -> bool {
+        let mut states = self.lost.iter().chain([&self.host.storage]).map(|storage| storage.hard_state);
+        states.any(|state| state.term > term || state == HardState { term, vote: Some(candidate) })
     }
 }

@@ -13,7 +13,7 @@
 //! (`clients`). At the end all faults are healed, and the cluster must work again (`recovery`).
 //!
 //! After every step these properties are checked (`oracle`): those of Raft, figure 3; a start recovers exactly
-//! the durable state, or reports damage (`mirror`); nodes that have applied the same entries have the same
+//! the durable state, or reports damage (`member`); nodes that have applied the same entries have the same
 //! state; no write is applied twice and no acknowledged write is lost; reads are not stale.
 //!
 //! The same seed gives the same run on every machine. `SIMULATION_SEED=7` runs only that seed,
@@ -22,12 +22,14 @@
 
 mod clients;
 mod cluster;
-mod coverage;
+#[path = "../../tests/core/describe.rs"]
+mod describe;
 mod disk;
 mod faults;
 mod file;
+#[path = "../../tests/core/host.rs"]
+mod host;
 mod member;
-mod mirror;
 #[cfg(feature = "mutants")]
 mod mutants;
 mod network;
@@ -36,33 +38,45 @@ mod recovery;
 mod rng;
 #[path = "../../tests/core/safety.rs"]
 mod safety;
-#[path = "../../tests/core/storage.rs"]
-mod storage;
-
-use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use self::cluster::Cluster;
-use self::coverage::Coverage;
 pub(crate) use self::disk::SimulatedDisk;
-use self::oracle::Violation;
 pub(crate) use self::rng::Rng;
-use crate::raft::Config;
+use crate::Mutant;
 
 const SEEDS: u64 = 1000;
 /// The minimum count of every event over all seeds.
-const MIN_EVENTS: usize = 1000;
+const MIN_EVENTS: u64 = 1000;
 
-/// Runs one seed. A failed assertion of a node is a violation, too.
-fn run(seed: u64, adapt: impl Fn(&mut Config)) -> Result<Coverage, Violation> {
-    let run = || {
-        let mut cluster = Cluster::new(seed, &adapt)?;
-        cluster.run().map(|()| cluster.coverage)
-    };
-    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
-        let message = panic.downcast_ref::<String>().cloned();
-        let message = message.or_else(|| panic.downcast_ref::<&str>().map(ToString::to_string));
-        Err(format!("a node panicked: {}", message.unwrap_or_default()))
-    })
+/// The event counts of one or more runs, to check that the simulation covers all events.
+#[derive(Debug, Default, PartialEq, serde::Serialize)]
+pub(crate) struct Coverage {
+    elections: usize,
+    crashes: usize,
+    power_losses: usize,
+    lost_bytes: usize,
+    disk_errors: usize,
+    /// Starts that detected corrupt data.
+    damaged: usize,
+    /// Nodes that recovered from data loss.
+    restored: usize,
+    snapshots: usize,
+    installs: usize,
+    changes: usize,
+    transfers: usize,
+    /// Entries that were written to a log and never committed.
+    replaced: usize,
+    reads: usize,
+    /// Reads that were answered in the step in which they arrived, which requires a lease.
+    leased_reads: usize,
+    acknowledged: usize,
+    repeats: usize,
+    delayed_duplicates: usize,
+}
+
+/// Runs one seed and adds its events to `coverage`. A violation is a failed assertion, here or in a node.
+fn run(seed: u64, mutant: Option<Mutant>, coverage: Coverage) -> Result<Coverage, String> {
+    host::catch_panic(|| Cluster::new(seed, mutant, coverage).run())
 }
 
 /// The command that repeats a run.
@@ -81,42 +95,25 @@ fn number(variable: &str) -> Option<u64> {
     Some(value.parse().unwrap_or_else(|_| panic!("{variable}={value} is not a number")))
 }
 
-fn seeds() -> std::ops::Range<u64> {
-    match number("SIMULATION_SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..number("SIMULATION_SEEDS").unwrap_or(SEEDS),
-    }
-}
-
 #[test]
 fn random_faults_violate_no_property() {
-    let mut coverage = Coverage::default();
-    let seeds = seeds();
-    let runs = seeds.end - seeds.start;
-    for seed in seeds {
-        match run(seed, chosen_mutant()) {
-            Ok(one) => coverage += one,
-            Err(violation) => panic!("seed {seed}: {violation}\nreplay: {}", replay(seed)),
-        }
-    }
-    println!("{runs} runs: {}", coverage.line());
-    let enough = if runs < SEEDS { 0 } else { MIN_EVENTS };
-    assert_eq!(coverage.rare(enough), [""; 0], "these events are too rare");
-}
-
-#[cfg(not(feature = "mutants"))]
-fn chosen_mutant() -> impl Fn(&mut Config) {
-    |_| {}
-}
-
-#[cfg(feature = "mutants")]
-fn chosen_mutant() -> impl Fn(&mut Config) {
     let id = std::env::var("SIMULATION_MUTANT").ok();
-    let mutant = id.map(|id| crate::Mutant::parse(&id).unwrap_or_else(|| panic!("unknown mutant {id}")));
-    move |config| config.mutant = mutant
+    let mutant = id.map(|id| Mutant::parse(&id).unwrap_or_else(|| panic!("unknown mutant {id}")));
+    let (first, runs) = match number("SIMULATION_SEED") {
+        Some(seed) => (seed, 1),
+        None => (0, number("SIMULATION_SEEDS").unwrap_or(SEEDS)),
+    };
+    let coverage = (first..first + runs).fold(Coverage::default(), |coverage, seed| {
+        let result = run(seed, mutant, coverage);
+        result.unwrap_or_else(|violation| panic!("seed {seed}: {violation}\nreplay: {}", replay(seed)))
+    });
+    println!("{runs} runs: {coverage:?}");
+    for (event, count) in serde_json::json!(coverage).as_object().expect("named counts") {
+        assert!(runs < SEEDS || count.as_u64() >= Some(MIN_EVENTS), "too rare: {count} {event}");
+    }
 }
 
 #[test]
 fn same_seed_gives_the_same_run() {
-    assert_eq!(run(7, |_| {}), run(7, |_| {}));
+    assert_eq!(run(7, None, Coverage::default()), run(7, None, Coverage::default()));
 }

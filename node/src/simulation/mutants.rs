@@ -3,7 +3,7 @@
 //! Every mutant runs on the same seeds in order until a violation is found. The simulation has no code for
 //! particular mutants. The correct server runs on the same seeds in `random_faults_violate_no_property`.
 
-use super::run;
+use super::{Coverage, run};
 use crate::mutant::{Detector, Mutant};
 
 /// The maximum number of seeds to detect a mutant. Most need one, few more than a hundred.
@@ -14,7 +14,7 @@ const CONTROL_SEEDS: u64 = 300;
 /// The first of `seeds` seeds with a violation, and the violation.
 fn first_violation(mutant: Mutant, seeds: u64) -> Option<(u64, String)> {
     (0..seeds).find_map(|seed| {
-        let violation = run(seed, |config| config.mutant = Some(mutant)).err()?;
+        let violation = run(seed, Some(mutant), Coverage::default()).err()?;
         Some((seed, violation.lines().next().unwrap_or_default().chars().take(120).collect()))
     })
 }

@@ -2,8 +2,7 @@
 //! data.
 
 use super::cluster::Cluster;
-use super::oracle::Violation;
-use crate::raft::{Index, NodeId};
+use crate::raft::{Core, Index, NodeId};
 
 /// The time limit in rounds. A round is 10 ms, and the maximum election timeout is 600 ms.
 const MAX_ROUNDS: usize = 400;
@@ -14,115 +13,103 @@ const MAX_LEADER_CHANGES: usize = 1;
 impl Cluster {
     /// Checks that the cluster works without one node (if there is still a majority), works with all nodes,
     /// keeps its leader, and answers reads without writes after that leader is killed.
-    pub(super) fn recover(&mut self) -> Result<(), Violation> {
-        self.heal()?;
+    pub(super) fn recover(&mut self) {
+        self.heal();
         if let Some(node) = self.any_dispensable() {
             self.kill(node);
-            self.check_progress(&format!("without {node}"))?;
+            self.check_progress(&format!("without {node}"));
         }
-        self.heal()?;
-        self.check_progress("when all is healed")?;
-        self.check_stable_leader()?;
-        self.check_all_recovered()?;
+        self.heal();
+        self.check_progress("when all is healed");
+        self.check_stable_leader();
+        self.check_all_recovered();
         if let Some(leader) = self.leaders().first().copied().filter(|&leader| self.is_dispensable(leader)) {
             self.kill(leader);
         }
-        self.check_reads_without_writes()?;
-        self.check_no_data_lost()
+        self.check_reads_without_writes();
+        self.check_no_data_lost();
     }
 
-    fn heal(&mut self) -> Result<(), Violation> {
+    fn heal(&mut self) {
         self.network.heal();
-        for position in 0..self.ids.len() {
-            let node = self.ids[position];
+        for node in self.ids.clone() {
             self.members[&node].disk.repair();
-            self.resume(node)?;
-            self.start(node)?;
+            self.resume(node);
+            self.start(node);
         }
-        Ok(())
     }
 
     /// One round without faults: time passes, all writes become durable, all messages are delivered.
-    fn fair_round(&mut self) -> Result<(), Violation> {
-        self.tick()?;
-        for position in 0..self.ids.len() {
-            self.sync(self.ids[position])?;
-            self.run_snapshot_task(self.ids[position])?;
+    fn fair_round(&mut self) {
+        self.tick();
+        for node in self.ids.clone() {
+            self.sync(node);
+            self.run_snapshot_task(node);
         }
-        (0..self.network.load()).try_for_each(|_| self.deliver())
+        (0..self.network.load()).for_each(|_| self.deliver());
     }
 
     /// One round with a client request.
-    fn round_with_request(&mut self) -> Result<(), Violation> {
-        self.fair_round()?;
+    fn round_with_request(&mut self) {
+        self.fair_round();
         let node = self.any_node();
-        self.ask(node)
+        self.ask(node);
     }
 
-    fn check_progress(&mut self, when: &str) -> Result<(), Violation> {
-        let (acknowledged, reads) = (self.coverage.acknowledged, self.oracle.answered_reads);
+    fn check_progress(&mut self, when: &str) {
+        let (acknowledged, reads) = (self.clients.acknowledged.len(), self.coverage.reads);
         for _ in 0..MAX_ROUNDS {
-            self.round_with_request()?;
-            if self.coverage.acknowledged > acknowledged && self.oracle.answered_reads > reads {
-                return Ok(());
+            self.round_with_request();
+            if self.clients.acknowledged.len() > acknowledged && self.coverage.reads > reads {
+                return;
             }
         }
-        Err(format!("the cluster does not make progress {when}:\n{}", self.describe()))
+        panic!("the cluster does not make progress {when}:\n{}", self.describe());
     }
 
-    fn check_stable_leader(&mut self) -> Result<(), Violation> {
-        for _ in 0..STABLE_ROUNDS {
-            self.round_with_request()?;
-        }
-        let before = self.oracle.safety.leaders.len();
-        for _ in 0..STABLE_ROUNDS {
-            self.round_with_request()?;
-        }
-        match self.oracle.safety.leaders.len() - before {
-            0..=MAX_LEADER_CHANGES => Ok(()),
-            changes => Err(format!("{changes} changes of leader without a fault")),
-        }
+    fn check_stable_leader(&mut self) {
+        (0..STABLE_ROUNDS).for_each(|_| self.round_with_request());
+        let before = self.safety.leaders.len();
+        (0..STABLE_ROUNDS).for_each(|_| self.round_with_request());
+        let changes = self.safety.leaders.len() - before;
+        assert!(changes <= MAX_LEADER_CHANGES, "{changes} changes of leader without a fault");
     }
 
     /// Checks that all damaged members have recovered.
-    fn check_all_recovered(&self) -> Result<(), Violation> {
-        let Some(leader) = self.leaders().first().copied() else {
-            return Err(format!("there is no leader:\n{}", self.describe()));
+    fn check_all_recovered(&self) {
+        let Some(&leader) = self.leaders().first() else {
+            panic!("there is no leader:\n{}", self.describe())
         };
-        let log = self.members[&leader].process.as_ref().expect("it leads").core.log();
-        let is_damaged = |id: &NodeId| {
-            let process = self.members[id].process.as_ref();
-            process.is_some_and(|process| process.core.is_damaged())
-        };
-        match log.members().members().iter().find(|id| is_damaged(id)) {
-            Some(id) => Err(format!("{id} does not recover from its data loss:\n{}", self.describe())),
-            None => Ok(()),
-        }
+        let members = self.members[&leader].host.core().log().members();
+        let is_damaged = self.cores().any(|core| core.is_damaged() && members.contains(core.config().id));
+        assert!(!is_damaged, "a member does not recover from its data loss:\n{}", self.describe());
     }
 
-    fn check_reads_without_writes(&mut self) -> Result<(), Violation> {
-        let reads = self.oracle.answered_reads;
+    fn check_reads_without_writes(&mut self) {
+        let reads = self.coverage.reads;
         for _ in 0..MAX_ROUNDS {
-            self.fair_round()?;
+            self.fair_round();
             let node = self.any_node();
             let leader = self.some_leader(node);
-            self.send_read(leader)?;
-            if self.oracle.answered_reads > reads {
-                return Ok(());
+            self.send_read(leader);
+            if self.coverage.reads > reads {
+                return;
             }
         }
-        Err(format!("no read is answered without writes:\n{}", self.describe()))
+        panic!("no read is answered without writes:\n{}", self.describe());
     }
 
     /// Checks that up-to-date nodes have the expected data, and that no acknowledged write is lost.
-    fn check_no_data_lost(&mut self) -> Result<(), Violation> {
-        let all = Index(self.oracle.safety.committed.len() as u64);
+    fn check_no_data_lost(&mut self) {
+        let all = Index(self.safety.committed.len() as u64);
         let processes = self.members.values().filter_map(|member| member.process.as_ref());
         for process in processes.filter(|process| process.applied == all) {
-            self.oracle.check_state(all, &process.machine.view().encode())?;
-            self.oracle.check_data(&process.machine)?;
+            self.oracle.check_state(all, &process.machine.view().encode());
+            self.oracle.check_data(&process.machine);
         }
-        self.clients.finish(&self.oracle)
+        for id in &self.clients.acknowledged {
+            assert!(self.oracle.effects.contains_key(id), "{id:?} was acknowledged and is lost");
+        }
     }
 
     fn any_dispensable(&mut self) -> Option<NodeId> {
@@ -132,22 +119,19 @@ impl Cluster {
 
     /// Whether there is a majority of undamaged nodes without `node`, for every membership in any log.
     fn is_dispensable(&self, node: NodeId) -> bool {
-        let processes = self.members.values().filter_map(|member| member.process.as_ref());
-        let mut memberships = processes.map(|process| process.core.log()).flat_map(|log| {
+        let mut memberships = self.cores().map(|core| core.log()).flat_map(|log| {
             (log.base().index.0..=log.last_index().0).map(|index| log.members_at(Index(index)))
         });
         let is_sound = |id: NodeId| id != node && !self.members[&id].may_be_damaged;
         memberships.all(|members| members.voters().is_empty() || members.has_quorum(is_sound))
     }
 
+    /// The nodes that run.
     fn describe(&self) -> String {
-        let line = |(id, member): (&NodeId, &super::member::Member)| match &member.process {
-            Some(process) => {
-                let (status, log) = (process.core.status(), process.core.log());
-                format!("{id} {status:?}, {:?} since {:?}\n", log.members(), log.members_since())
-            }
-            None => format!("{id} is down\n"),
+        let line = |core: &Core| {
+            let (id, status, log) = (core.config().id, core.status(), core.log());
+            format!("{id} {status:?}, {:?} since {:?}\n", log.members(), log.members_since())
         };
-        self.members.iter().map(line).collect()
+        self.cores().map(line).collect()
     }
 }

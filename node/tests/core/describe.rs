@@ -1,21 +1,25 @@
-//! Formats protocol values for the scenario files.
+//! The notation of protocol values in scenario files and counterexamples.
+
+#![allow(dead_code, reason = "the simulation uses a part of it")]
 
 use std::collections::BTreeSet;
 
-use node::raft::{
-    Append, AppendReply, Body, Core, Entry, Index, LogPosition, Membership, Message, NodeId, Payload,
-};
+use node::raft::{AppendReply, Body, Change, Core, Entry, LogPosition, Membership, Message, NodeId, Payload};
+
+/// Parses a change: `+4` adds a learner, `^4` makes it a voter, `-4` removes a member.
+pub(crate) fn parse_change(text: &str) -> Change {
+    let marked = |sign| text.split(' ').filter_map(move |word| NodeId::new(word.strip_prefix(sign)?));
+    let add = marked('+').map(|id| (id, None)).collect();
+    Change { add, promote: marked('^').collect(), remove: marked('-').collect() }
+}
 
 /// A node: role, term, vote, commit index, log.
 pub(crate) fn node(core: &Core) -> String {
     let status = core.status();
-    let entries =
-        (status.base.index.0 + 1..=status.last.index.0).filter_map(|index| core.log().get(Index(index)));
-    let log: Vec<String> = entries.map(entry).collect();
     let damaged = if status.damaged { "damaged " } else { "" };
     let (role, term, commit) = (status.role, status.term.0, status.commit.0);
     let vote = core.hard_state().vote.map_or(String::new(), |vote| format!(" vote {vote}"));
-    format!("{damaged}{role:?} term {term}{vote} commit {commit} [{}]", log.join(", "))
+    format!("{damaged}{role:?} term {term}{vote} commit {commit} [{}]", entries(core.log().entries()))
 }
 
 /// An entry: index, term, content.
@@ -53,20 +57,20 @@ pub(crate) fn message(message: &Message) -> String {
         Body::Vote { last, transferred: false } => format!("vote? log {}", position(*last)),
         Body::Vote { last, transferred: true } => format!("transferred vote? log {}", position(*last)),
         Body::VoteReply { granted } => format!("vote {}", yes(*granted)),
-        Body::Append(body) => append(body),
+        Body::Append(append) => {
+            let (previous, commit) = (position(append.previous), append.commit.0);
+            format!("append after {previous} [{}] commit {commit}", entries(&append.entries))
+        }
         Body::AppendReply(AppendReply::Accepted { matched }) => format!("accepted to {}", matched.0),
         Body::AppendReply(AppendReply::Rejected { previous, hint }) => {
             format!("rejected {}, hint {}", previous.0, position(*hint))
         }
         Body::Heartbeat { commit, round } => format!("heartbeat commit {} round {}", commit.0, round.0),
         Body::HeartbeatReply { round } => format!("alive round {}", round.0),
-        Body::Chunk(chunk) => format!(
-            "snapshot of {}, {} of {} bytes from {}",
-            position(chunk.last),
-            chunk.data.len(),
-            chunk.size_bytes,
-            chunk.offset
-        ),
+        Body::Chunk(chunk) => {
+            let (last, length) = (position(chunk.last), chunk.data.len());
+            format!("snapshot of {last}, {length} of {} bytes from {}", chunk.size_bytes, chunk.offset)
+        }
         Body::ChunkReply { received, .. } => format!("has {received} bytes"),
         Body::TimeoutNow => "take over".to_owned(),
         Body::Damaged { matched: Some(matched), .. } => format!("damaged, matches to {}", matched.0),
@@ -77,10 +81,8 @@ pub(crate) fn message(message: &Message) -> String {
     format!("term {} {what}", message.term.0)
 }
 
-fn append(append: &Append) -> String {
-    let entries: Vec<String> = append.entries.iter().map(entry).collect();
-    let (previous, commit) = (position(append.previous), append.commit.0);
-    format!("append after {previous} [{}] commit {commit}", entries.join(", "))
+fn entries(entries: &[Entry]) -> String {
+    entries.iter().map(entry).collect::<Vec<_>>().join(", ")
 }
 
 fn yes(granted: bool) -> &'static str {

@@ -4,7 +4,7 @@
 //! `src/simulation`.
 
 mod describe;
+mod host;
 mod safety;
 mod scenarios;
-mod storage;
 mod world;

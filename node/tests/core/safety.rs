@@ -3,7 +3,19 @@
 
 use std::collections::BTreeMap;
 
-use node::raft::{Entry, Log, NodeId, Term};
+use node::raft::{Committed, Core, Effects, Entry, NodeId, RequestId, Response, RoleName, Status, Term};
+
+use super::describe;
+
+/// At most one leader can be elected in a given term.
+pub(crate) const ELECTION_SAFETY: &str = "election safety";
+/// An entry that is committed in a term is in the logs of the leaders of all later terms.
+pub(crate) const LEADER_COMPLETENESS: &str = "leader completeness";
+/// No two servers apply different entries for the same index.
+pub(crate) const STATE_MACHINE_SAFETY: &str = "state machine safety";
+/// The operations of clients are linearizable.
+pub(crate) const LINEARIZABILITY: &str = "linearizability";
+pub(crate) const ASSERTIONS: &str = "assertions of the core";
 
 /// All leaders, and all entries that were applied on any node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -11,31 +23,47 @@ pub(crate) struct Safety {
     pub(crate) leaders: BTreeMap<Term, NodeId>,
     /// The entries, and the term in which each was committed, which may be later than the term of the entry.
     pub(crate) committed: Vec<(Entry, Term)>,
+    /// The number of entries that were applied on any node when a read arrived.
+    pub(crate) reads: BTreeMap<RequestId, usize>,
+    /// The violated properties, with what the node did wrong.
+    pub(crate) violations: Vec<(&'static str, String)>,
 }
 
 impl Safety {
-    /// Election safety: a term has at most one leader. Fails with the other one.
-    pub(crate) fn elected(&mut self, node: NodeId, term: Term) -> Result<(), NodeId> {
-        let leader = *self.leaders.entry(term).or_insert(node);
-        if leader == node { Ok(()) } else { Err(leader) }
-    }
-
-    /// State machine safety: no other entry was applied at the same index. Fails with the other one; else
-    /// returns whether this node, which is in `term`, is the first.
-    pub(crate) fn applied(&mut self, entry: &Entry, term: Term) -> Result<bool, Entry> {
-        match self.committed.get(entry.index.previous().0 as usize) {
-            Some((known, _)) if known != entry => Err(known.clone()),
-            Some(_) => Ok(false),
-            None => {
-                self.committed.push((entry.clone(), term));
-                Ok(true)
+    /// Checks a node after a step with these effects.
+    pub(crate) fn check(&mut self, core: &Core, effects: &Effects) {
+        let (node, Status { role, term, applied, .. }) = (core.config().id, core.status());
+        if role == RoleName::Leader && self.leaders.get(&term) != Some(&node) {
+            if let Some(other) = self.leaders.insert(term, node) {
+                self.violations.push((ELECTION_SAFETY, format!("{other} leads this term")));
+            }
+            if let Some(entry) = self.missing(core, 0).map(describe::entry) {
+                self.violations.push((LEADER_COMPLETENESS, format!("its log lacks the committed {entry}")));
+            }
+        }
+        for Committed { entry, .. } in &effects.committed {
+            match self.committed.get(entry.index.previous().0 as usize) {
+                None => self.committed.push((entry.clone(), term)),
+                Some((known, _)) if known == entry => {}
+                Some((known, _)) => {
+                    let wrong = format!("another node has applied {}", describe::entry(known));
+                    self.violations.push((STATE_MACHINE_SAFETY, wrong));
+                }
+            }
+        }
+        for (request, _) in effects.responses.iter().filter(|(_, response)| *response == Response::ReadReady)
+        {
+            if let Some(due) = self.reads.get(request).filter(|due| **due > applied.0 as usize) {
+                let wrong = format!("another node had applied {due} entries when it was asked");
+                self.violations.push((LINEARIZABILITY, wrong));
             }
         }
     }
 
-    /// Leader completeness: returns an entry that was committed before `term` and is missing from the log of
-    /// its leader. The first `compared` entries are not compared.
-    pub(crate) fn missing(&self, log: &Log, term: Term, compared: usize) -> Option<&Entry> {
+    /// Leader completeness: returns an entry that was committed in an earlier term and is missing from the
+    /// log of this leader. The first `compared` entries are not compared.
+    pub(crate) fn missing(&self, leader: &Core, compared: usize) -> Option<&Entry> {
+        let (log, term) = (leader.log(), leader.hard_state().term);
         let later = self.committed.iter().skip(compared).filter(|(_, since)| *since < term);
         let mut entries = later.map(|(entry, _)| entry).filter(|entry| entry.index > log.base().index);
         entries.find(|entry| log.get(entry.index) != Some(entry))

@@ -35,70 +35,11 @@
 
 use std::path::Path;
 
-use node::raft::Limits;
-
-use crate::world::{MAX_DELIVERIES, World};
-
-impl World {
-    fn run(&mut self, command: &str) -> String {
-        let words: Vec<&str> = command.split_whitespace().collect();
-        let node = |at: usize| -> u16 { words[at].parse().expect("a node number") };
-        match (words[0], words.len()) {
-            ("cluster", 2) => self.create(node(1)),
-            ("pass", 2) => self.each(|world, member| world.pass(member, u64::from(node(1)))),
-            ("pass", 3) => self.pass(node(2), u64::from(node(1))),
-            ("campaign", 2) => self.campaign(node(1)),
-            ("cluster", 3) => {
-                self.lease_reads = words[2] == "leases";
-                if words[2] == "one-by-one" {
-                    self.limits = Limits { append_bytes: 1, inflight_messages: 1, ..self.limits };
-                }
-                self.create(node(1));
-                if self.lease_reads {
-                    // Wait until the nodes may vote: a restart counts as a lease.
-                    self.each(|world, member| world.pass(member, 150));
-                }
-            }
-            ("turn-back", 3) => self.member(node(1)).now.0 -= u64::from(node(2)),
-            ("mutant", 2) => self.mutant = Some(node::Mutant::parse(words[1]).expect("a catalogued id")),
-            ("deliver", 1) => self.deliver(MAX_DELIVERIES),
-            ("deliver", 2) => self.deliver(usize::from(node(1))),
-            ("elect", 2) => self.elect(node(1)),
-            ("leader", 2) => self.elect_silently(node(1)),
-            ("cut", 3) => self.cut_link(node(1), node(2)),
-            ("isolate", 2) => self.each(|world, member| world.cut_link(node(1), member)),
-            ("heal", 1) => self.cut.clear(),
-            ("hold", 3) => drop(self.held.insert((node(1), node(2)))),
-            ("release", 3) => drop(self.held.remove(&(node(1), node(2)))),
-            ("limit", 3) => self.limit(words[1], usize::from(node(2))),
-            ("disk", 3) => {
-                let member = self.member(node(1));
-                (member.slow_disk, member.slow_snapshots) = (words[2] == "slow", words[2] != "ok");
-            }
-            ("pause", 2) => self.member(node(1)).is_paused = true,
-            ("resume", 2) => self.resume(node(1)),
-            ("crash", 2) => self.crash(node(1)),
-            ("restart", 2) => self.restart(node(1)),
-            ("lose", 2) => self.lose(node(1)),
-            ("propose", 3) => self.propose(node(1), words[2]),
-            ("read", 2) => self.read(node(1)),
-            ("log", 3..) => {
-                self.start_with(node(1), words[2..].iter().map(|term| term.parse().expect("a term")))
-            }
-            ("show", 1) => self.show(),
-            ("join", 2) => self.join(node(1)),
-            ("change", 3..) => self.change(node(1), &words[2..]),
-            ("transfer", 3) => self.transfer(node(1), node(2)),
-            ("snapshot", 2) => self.snapshot(node(1)),
-            _ => panic!("unknown command: {command}"),
-        }
-        std::mem::take(&mut self.output)
-    }
-}
+use crate::world::World;
 
 /// The scenario with its expected effects replaced by the actual ones.
 fn replay(text: &str) -> String {
-    let mut world = World::new();
+    let mut world = World::default();
     let mut replayed = String::new();
     for line in text.lines().filter(|line| !line.starts_with("  ")) {
         replayed.push_str(line);

@@ -1,19 +1,23 @@
 //! The bounds and the initial state of a model.
 
-use std::collections::BTreeSet;
+use node::raft::{Config, Jitter, Membership, Millis};
 
-use node::raft::{Change, Config, Entry, HardState, Index, Limits, Membership, NodeId, Payload, Term};
+use crate::clients::Operation;
+use crate::cluster::Condition;
+use crate::host::{Host, Storage, id};
+use crate::step::Event;
 
-use crate::actor::Timer;
-use crate::node::config;
-use crate::storage::Storage;
+/// The heartbeat interval.
+pub(crate) const HEARTBEAT: Millis = Millis(1);
+/// The election timeout; the check-quorum timeout of a leader is twice as long.
+pub(crate) const ELECTION: Millis = Millis(10);
 
 /// The bounds and the initial state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Scope {
     pub(crate) servers: usize,
-    /// The number of founders, which are the first servers.
-    pub(crate) founders: usize,
+    /// The founders, which are the first servers.
+    pub(crate) founders: Membership,
     /// The highest term.
     pub(crate) terms: u64,
     /// The maximum number of crashes, of all servers together.
@@ -37,109 +41,46 @@ pub(crate) struct Scope {
     /// requests of that term.
     pub(crate) old_requests: bool,
     /// The operations of each client, in order.
-    pub(crate) clients: Vec<Vec<Operation>>,
-    /// The membership changes that operators may request, until the voters have changed.
-    pub(crate) changes: Vec<Change>,
+    pub(crate) clients: &'static [&'static [Operation]],
+    /// The membership change that operators may request, until the voters have changed.
+    pub(crate) change: Option<&'static str>,
     /// The initial content of the disks.
     pub(crate) disks: Vec<Storage>,
-    /// The steps before the initial state.
-    pub(crate) prologue: Vec<Step>,
+    /// The events at the first server before the initial state. The cluster settles after each of them.
+    pub(crate) prologue: Vec<Event>,
+    /// Conditions that some state must satisfy, to show that the scope covers them.
+    pub(crate) goals: &'static [Condition],
     pub(crate) mutant: Option<node::Mutant>,
-}
-
-/// An operation of a client.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum Operation {
-    Put(u8),
-    Get,
-}
-
-/// One step of a prologue.
-#[derive(Clone, Debug)]
-pub(crate) enum Step {
-    /// A timer of a server fires.
-    Fire(usize, Timer),
-    /// Messages between servers are delivered and writes become durable until no action changes a server.
-    Settle,
-    /// Messages in flight are dropped.
-    DropMessages,
 }
 
 impl Scope {
     /// A new cluster with elections only, up to a number of terms.
     pub(crate) fn elections(servers: usize, terms: u64) -> Self {
-        Self { servers, founders: servers, terms, old_requests: true, ..Self::default() }
-    }
-
-    /// The first server leads a cluster of `founders` voters, and the first change has added the other
-    /// servers as learners.
-    pub(crate) fn with_learners(servers: usize, founders: usize, terms: u64) -> Self {
-        let learners: Vec<usize> = (founders..servers).collect();
-        let fire = |timer| [Step::Fire(0, timer), Step::Settle];
-        let mut prologue = [fire(Timer::Election), fire(Timer::Change(0))].concat();
-        prologue.push(Step::DropMessages);
-        Self {
-            founders,
-            changes: vec![change(&learners, &[], &[])],
-            prologue,
-            ..Self::elections(servers, terms)
-        }
-    }
-
-    /// Adds a membership change.
-    pub(crate) fn changing(mut self, change: Change) -> Self {
-        self.changes.push(change);
-        self
+        let founders = Membership::of_voters((1..=servers).map(id));
+        Self { servers, founders, terms, old_requests: true, ..Self::default() }
     }
 
     /// Starts with the first server as leader, after its first entry is replicated.
-    pub(crate) fn led(self) -> Self {
-        let prologue = vec![Step::Fire(0, Timer::Election), Step::Settle, Step::DropMessages];
-        Self { prologue, ..self }
+    pub(crate) fn led(servers: usize, terms: u64) -> Self {
+        Self { prologue: vec![Event::Election], ..Self::elections(servers, terms) }
     }
 
-    pub(crate) fn config(&self, server: usize) -> Config {
-        let config = config(node_id(server));
-        let one_by_one = Limits { append_bytes: 1, inflight_messages: 1, ..config.limits };
-        Config {
-            limits: if self.one_by_one { one_by_one } else { config.limits },
-            mutant: self.mutant,
-            ..config
+    /// The leader has added further servers as learners, such as `+4 +5`, and another change may follow.
+    pub(crate) fn changing(mut self, learners: &'static str, change: &'static str) -> Self {
+        self.prologue.push(Event::Change(learners));
+        Self { servers: self.servers + learners.split(' ').count(), change: Some(change), ..self }
+    }
+
+    /// Starts a server from this disk.
+    pub(crate) fn start(&self, server: usize, storage: Storage) -> Host {
+        let mut config = Config { mutant: self.mutant, ..Config::new(id(server), HEARTBEAT, ELECTION) };
+        if self.one_by_one {
+            (config.limits.append_bytes, config.limits.inflight_messages) = (1, 1);
         }
+        let mut host = Host::default();
+        host.storage = storage;
+        host.start(config, &self.founders, Millis(0), Jitter(0));
+        host.core.iter_mut().for_each(|core| core.rebase());
+        host
     }
-
-    /// The founders.
-    pub(crate) fn founders(&self) -> Membership {
-        Membership::of_voters((0..self.founders).map(node_id))
-    }
-
-    /// The initial members of a server with an empty log.
-    pub(crate) fn members(&self, server: usize) -> Membership {
-        if server < self.founders { self.founders() } else { Membership::default() }
-    }
-}
-
-/// The name of a server.
-pub(crate) fn node_id(server: usize) -> NodeId {
-    NodeId::new(&(server + 1).to_string()).expect("a number is a legal name")
-}
-
-/// The server of this name.
-pub(crate) fn server_of(id: NodeId) -> usize {
-    id.as_str().parse::<usize>().expect("names are numbers") - 1
-}
-
-/// A disk in `term`, with a vote, and with entries of these terms.
-#[cfg_attr(not(feature = "mutants"), expect(dead_code, reason = "only scopes of mutants use it"))]
-pub(crate) fn disk(term: u64, vote: Option<usize>, entries: &[u64]) -> Storage {
-    let entry = |(index, &term)| Entry { index: Index(index), term: Term(term), payload: Payload::Noop };
-    let hard_state = HardState { term: Term(term), vote: vote.map(node_id) };
-    Storage { hard_state, entries: (1..).zip(entries).map(entry).collect(), ..Storage::default() }
-}
-
-/// A change that adds, promotes and removes these servers.
-pub(crate) fn change(add: &[usize], promote: &[usize], remove: &[usize]) -> Change {
-    let ids = |servers: &[usize]| servers.iter().copied().map(node_id).collect::<BTreeSet<_>>();
-    let add = ids(add).into_iter().map(|id| (id, None)).collect();
-    Change { add, promote: ids(promote), remove: ids(remove) }
 }
