@@ -83,6 +83,11 @@ pub(crate) trait Codec: Debug + Sized + 'static {
     }
 }
 
+/// Whether the last four bytes are the CRC-32 of those before them.
+pub(crate) fn ends_with_checksum(bytes: &[u8]) -> bool {
+    bytes.split_last_chunk().is_some_and(|(content, sum)| crc32fast::hash(content).to_le_bytes() == *sum)
+}
+
 /// Checks that all bytes were read.
 pub(crate) fn finish(input: &Bytes) -> Result<(), DecodeError> {
     if input.is_empty() { Ok(()) } else { Err(DecodeError::Trailing(input.len())) }

@@ -91,7 +91,7 @@ fn actions() -> Vec<Action> {
 }
 
 /// Stores something in every file of a data directory.
-fn files(state: bytes::Bytes) -> Folder<SimulatedDisk> {
+fn files(state: bytes::Bytes) -> Folder {
     let folder = Folder::new(SimulatedDisk::new(Rng::new(0)), Path::new("/data"));
     let sizes = SegmentSizes { first_bytes: 1 << 10, max_bytes: 4 << 10, part_bytes: 512 };
     let id = NodeId::new("n1").expect("a legal name");

@@ -17,12 +17,12 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use crate::raft::Membership;
-use crate::wal::{ClusterId, Folder, RealDisk, WalError, cluster_id};
+use crate::wal::{ClusterId, Folder, WalError, cluster_id};
 
 /// The cluster id of this node, shared by all connections to peers.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct Identity {
-    folder: Folder<RealDisk>,
+    folder: Folder,
     known: Arc<watch::Sender<Option<ClusterId>>>,
 }
 
@@ -34,7 +34,7 @@ impl Identity {
     /// # Errors
     /// If the directory cannot be read or written.
     pub(crate) fn recover(
-        folder: Folder<RealDisk>,
+        folder: Folder,
         founders: Membership,
         token: &str,
     ) -> Result<(Self, Membership), WalError> {

@@ -63,7 +63,6 @@ pub(crate) struct Inbox {
 }
 
 /// The threads and connections that the driver uses.
-#[derive(Debug)]
 pub(crate) struct Handles {
     pub(crate) wal: Worker<Persist>,
     pub(crate) snapshots: Worker<SnapshotTask>,
@@ -72,7 +71,6 @@ pub(crate) struct Handles {
 }
 
 /// Owns the state of the node.
-#[derive(Debug)]
 pub(crate) struct Driver {
     pub(super) core: Core,
     pub(super) machine: Machine,

@@ -13,7 +13,6 @@ use crate::transport::Peer;
 use crate::wal::ClusterId;
 
 /// One outgoing queue per peer. Dropping it closes the connections.
-#[derive(Debug)]
 pub(crate) struct Peers {
     me: NodeId,
     identity: Identity,

@@ -5,7 +5,7 @@ use crate::error::NodeError;
 use crate::events::EventLog;
 use crate::machine::{Machine, View};
 use crate::raft::{Index, Input, Store};
-use crate::wal::{Disk, EXIT_STORAGE_FAILED, Folder, RealDisk, WalConfig, snapshot_file};
+use crate::wal::{EXIT_STORAGE_FAILED, Folder, WalConfig, snapshot_file};
 use crate::worker::Worker;
 
 /// A task for the thread.
@@ -31,11 +31,7 @@ impl SnapshotTask {
     ///
     /// # Errors
     /// If the disk fails, or a received snapshot has another format version.
-    pub(crate) fn perform<D: Disk>(
-        self,
-        folder: &Folder<D>,
-        config: WalConfig,
-    ) -> Result<SnapshotResult, NodeError> {
+    pub(crate) fn perform(self, folder: &Folder, config: WalConfig) -> Result<SnapshotResult, NodeError> {
         match self {
             Self::Encode(applied, view) => {
                 let input = Input::Snapshot { applied, state: view.encode() };
@@ -53,7 +49,7 @@ impl SnapshotTask {
 /// Starts the thread, which calls `report` with each result. Its queue is short: the driver encodes one state
 /// at a time, and the core stores one snapshot at a time. A disk error ends the process, as for the log.
 pub(crate) fn spawn(
-    folder: Folder<RealDisk>,
+    folder: Folder,
     config: WalConfig,
     log: EventLog,
     report: impl Fn(SnapshotResult) + Send + 'static,

@@ -126,9 +126,10 @@ impl Cluster {
 
     /// Handles a process that ended because its disk failed.
     fn handle_disk_failure(&mut self, node: NodeId) {
-        match self.members[&node].disk.has_lost_power() {
-            true => self.lose_power(node),
-            false => self.coverage.disk_errors += 1,
+        if self.members[&node].disk.state().has_lost_power {
+            self.lose_power(node);
+        } else {
+            self.coverage.disk_errors += 1;
         }
         self.coverage.crashes += 1;
     }

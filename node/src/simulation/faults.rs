@@ -53,7 +53,7 @@ impl Cluster {
     fn cut_power(&mut self, node: NodeId) {
         if self.rng.percent(70) {
             let operations = self.rng.below(MAX_OPERATIONS_LEFT);
-            self.members[&node].disk.lose_power_after(operations);
+            self.members[&node].disk.state().power_left = Some(operations);
         } else {
             self.lose_power(node);
         }
@@ -70,8 +70,8 @@ impl Cluster {
     fn fail_disk(&mut self, node: NodeId) {
         let disk = &self.members[&node].disk;
         match self.rng.percent(50) {
-            true => disk.fail_next_sync(),
-            false => disk.fill(),
+            true => disk.state().sync_fails = true,
+            false => disk.state().is_full = true,
         }
     }
 

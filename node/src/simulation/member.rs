@@ -23,7 +23,7 @@ pub(crate) struct Process {
     pub(crate) applied: Index,
     /// The last index of the latest requested snapshot.
     pub(crate) snapshot_at: Index,
-    wal: Wal<SimulatedDisk>,
+    wal: Wal,
     /// The queue of the snapshot thread.
     pub(crate) tasks: VecDeque<SnapshotTask>,
     /// The decoded state of a received snapshot, until the core installs it.
@@ -75,7 +75,7 @@ impl Member {
         Millis(now.0 * self.rate_percent / 100)
     }
 
-    fn folder(&self) -> Folder<SimulatedDisk> {
+    fn folder(&self) -> Folder {
         Folder::new(self.disk.clone(), Path::new("/data"))
     }
 
@@ -132,7 +132,8 @@ impl Member {
 
     /// Ends the process after a disk error, which must have been injected.
     fn fail(&mut self, error: &dyn fmt::Display) {
-        assert!(self.disk.take_failure(), "the log fails on a working disk: {error}");
+        let is_injected = std::mem::take(&mut self.disk.state().has_failed);
+        assert!(is_injected, "the log fails on a working disk: {error}");
         self.host.crash();
         self.process = None;
     }

@@ -26,7 +26,6 @@ mod cluster;
 mod describe;
 mod disk;
 mod faults;
-mod file;
 #[path = "../../tests/core/host.rs"]
 mod host;
 mod member;

@@ -34,7 +34,6 @@ const READ_BUFFER_BYTES: usize = 64 << 10;
 pub(crate) type Received = (NodeId, Message);
 
 /// Accepts peers. Dropping it closes their connections.
-#[derive(Debug)]
 pub(crate) struct Incoming {
     me: NodeId,
     identity: Identity,

@@ -21,7 +21,6 @@ use crate::wal::ClusterId;
 const MAX_WRITE_BYTES: usize = 1 << 20;
 
 /// The task that sends to one peer.
-#[derive(Debug)]
 pub(crate) struct Peer {
     me: NodeId,
     identity: Identity,

@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use super::disk::Disk;
 use super::error::{WalError, corrupt};
 use super::folder::Folder;
 use crate::hash::{FNV_OFFSET_BASIS, fnv1a};
@@ -34,7 +33,7 @@ impl fmt::Display for ClusterId {
 ///
 /// # Errors
 /// If the directory cannot be read.
-pub(super) fn is_member<D: Disk>(folder: &Folder<D>) -> Result<bool, WalError> {
+pub(super) fn is_member(folder: &Folder) -> Result<bool, WalError> {
     Ok(!folder.ending_with(FILE)?.is_empty())
 }
 
@@ -42,7 +41,7 @@ pub(super) fn is_member<D: Disk>(folder: &Folder<D>) -> Result<bool, WalError> {
 ///
 /// # Errors
 /// If the file is damaged or cannot be read.
-pub(crate) fn load<D: Disk>(folder: &Folder<D>) -> Result<Option<(ClusterId, BTreeSet<NodeId>)>, WalError> {
+pub(crate) fn load(folder: &Folder) -> Result<Option<(ClusterId, BTreeSet<NodeId>)>, WalError> {
     let Some(path) = folder.ending_with(FILE)?.pop() else {
         return Ok(None);
     };
@@ -64,8 +63,8 @@ fn parse(stored: &str) -> Option<(ClusterId, BTreeSet<NodeId>)> {
 ///
 /// # Errors
 /// If the disk fails.
-pub(crate) fn store<D: Disk>(
-    folder: &Folder<D>,
+pub(crate) fn store(
+    folder: &Folder,
     cluster: ClusterId,
     founders: &BTreeSet<NodeId>,
 ) -> Result<(), WalError> {

@@ -5,11 +5,8 @@
 //! whichever of the old files a crash leaves in place. The damaged files are kept as long as the mark, in
 //! case a majority is damaged and an operator has to restore data from them.
 
-use std::path::{Path, PathBuf};
-
-use super::disk::{Disk, DiskFile};
-use super::error::{WalError, cannot};
-use super::folder::{Folder, name_of};
+use super::error::WalError;
+use super::folder::{Folder, name_of, with_suffix};
 use super::{segment, snapshot_file};
 
 /// The file that marks a damaged directory. It contains the reason, for the operator.
@@ -21,7 +18,7 @@ const DAMAGED_SUFFIX: &str = ".damaged";
 ///
 /// # Errors
 /// If `error` is not about corruption, or the disk fails.
-pub(super) fn set_aside<D: Disk>(folder: &Folder<D>, error: WalError) -> Result<(), WalError> {
+pub(super) fn set_aside(folder: &Folder, error: WalError) -> Result<(), WalError> {
     let WalError::Corrupt { path, .. } = &error else {
         return Err(error);
     };
@@ -30,26 +27,15 @@ pub(super) fn set_aside<D: Disk>(folder: &Folder<D>, error: WalError) -> Result<
         false => folder.ending_with(segment::SUFFIX)?,
     };
     if reason(folder)?.is_none() {
-        mark(folder, &error.to_string())?;
+        folder.create(folder.path(MARK))?.write_durably(error.to_string().as_bytes(), 0)?;
+        folder.sync()?;
     }
-    damaged.iter().try_for_each(|path| folder.rename(path, &damaged_path(path)))?;
-    folder.sync()
-}
-
-fn damaged_path(path: &Path) -> PathBuf {
-    path.with_file_name(format!("{}{DAMAGED_SUFFIX}", name_of(path)))
-}
-
-fn mark<D: Disk>(folder: &Folder<D>, reason: &str) -> Result<(), WalError> {
-    let path = folder.path(MARK);
-    let file = folder.create(&path)?;
-    file.write_at(reason.as_bytes(), 0).map_err(cannot("write", &path))?;
-    file.sync().map_err(cannot("sync", &path))?;
+    damaged.iter().try_for_each(|path| folder.rename(path, &with_suffix(path, DAMAGED_SUFFIX)))?;
     folder.sync()
 }
 
 /// The reason in the mark, if the directory is marked.
-pub(super) fn reason<D: Disk>(folder: &Folder<D>) -> Result<Option<String>, WalError> {
+pub(super) fn reason(folder: &Folder) -> Result<Option<String>, WalError> {
     match folder.ending_with(MARK)?.first() {
         Some(path) => folder.read(path).map(|reason| Some(String::from_utf8_lossy(&reason).into_owned())),
         None => Ok(None),
@@ -57,9 +43,7 @@ pub(super) fn reason<D: Disk>(folder: &Folder<D>) -> Result<Option<String>, WalE
 }
 
 /// Removes the mark and the damaged files after the node has recovered.
-pub(super) fn clear<D: Disk>(folder: &Folder<D>) -> Result<(), WalError> {
-    let damaged_path = folder.ending_with(DAMAGED_SUFFIX)?;
-    let marks = folder.ending_with(MARK)?;
-    damaged_path.iter().chain(&marks).try_for_each(|path| folder.remove(path))?;
+pub(super) fn clear(folder: &Folder) -> Result<(), WalError> {
+    folder.remove([folder.ending_with(DAMAGED_SUFFIX)?, folder.ending_with(MARK)?].concat())?;
     folder.sync()
 }

@@ -4,21 +4,20 @@
 //! A disk guarantees no more than POSIX: written data is durable after a sync of the file, and created,
 //! renamed or removed names are durable after a sync of the directory.
 
-use std::fmt::Debug;
 use std::fs::{self, File, TryLockError};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::thread::JoinHandle;
+
+/// An open file, or the error of the system.
+pub(crate) type Opened = io::Result<Box<dyn DiskFile>>;
+/// Holds the lock on a directory until it is dropped.
+pub(crate) type Lock = Box<dyn Send>;
+/// Tells whether a background task has finished.
+pub(crate) type IsFinished = Box<dyn Fn() -> bool + Send>;
 
 /// A file system.
-pub(crate) trait Disk: Clone + Debug + Send + 'static {
-    type File: DiskFile;
-    /// Holds the lock on a directory until it is dropped.
-    type Lock: Debug + Send;
-    /// A background task.
-    type Job<T: Debug + Send + 'static>: Debug + Send;
-
+pub(crate) trait Disk: Send + Sync {
     fn is_directory(&self, path: &Path) -> bool;
     /// Creates a directory in an existing one.
     fn create_directory(&self, path: &Path) -> io::Result<()>;
@@ -26,21 +25,17 @@ pub(crate) trait Disk: Clone + Debug + Send + 'static {
     fn sync_directory(&self, path: &Path) -> io::Result<()>;
     fn list(&self, path: &Path) -> io::Result<Vec<PathBuf>>;
     /// Creates an empty file, or truncates an existing one.
-    fn create(&self, path: &Path) -> io::Result<Self::File>;
-    fn open(&self, path: &Path) -> io::Result<Self::File>;
+    fn create(&self, path: &Path) -> Opened;
+    fn open(&self, path: &Path) -> Opened;
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
     fn remove(&self, path: &Path) -> io::Result<()>;
-    fn lock(&self, path: &Path) -> Result<Self::Lock, TryLockError>;
+    fn lock(&self, path: &Path) -> Result<Lock, TryLockError>;
     /// Starts a background task.
-    fn start<T: Debug + Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Self::Job<T>;
-    /// Whether the task has finished.
-    fn is_finished<T: Debug + Send + 'static>(&self, job: &Self::Job<T>) -> bool;
-    /// Waits for the task and returns its result.
-    fn finish<T: Debug + Send + 'static>(job: Self::Job<T>) -> T;
+    fn start(&self, work: Box<dyn FnOnce() + Send>) -> IsFinished;
 }
 
 /// An open file.
-pub(crate) trait DiskFile: Debug + Send + 'static {
+pub(crate) trait DiskFile: Send {
     fn size(&self) -> io::Result<u64>;
     fn read_at(&self, bytes: &mut [u8], offset: u64) -> io::Result<()>;
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
@@ -49,14 +44,9 @@ pub(crate) trait DiskFile: Debug + Send + 'static {
 }
 
 /// The files of the operating system.
-#[derive(Clone, Copy, Debug)]
 pub(crate) struct RealDisk;
 
 impl Disk for RealDisk {
-    type File = File;
-    type Lock = File;
-    type Job<T: Debug + Send + 'static> = JoinHandle<T>;
-
     fn is_directory(&self, path: &Path) -> bool {
         path.is_dir()
     }
@@ -73,12 +63,12 @@ impl Disk for RealDisk {
         fs::read_dir(path)?.map(|entry| Ok(entry?.path())).collect()
     }
 
-    fn create(&self, path: &Path) -> io::Result<File> {
-        File::options().read(true).write(true).create(true).truncate(true).open(path)
+    fn create(&self, path: &Path) -> Opened {
+        Ok(Box::new(File::options().read(true).write(true).create(true).truncate(true).open(path)?))
     }
 
-    fn open(&self, path: &Path) -> io::Result<File> {
-        File::options().read(true).write(true).open(path)
+    fn open(&self, path: &Path) -> Opened {
+        Ok(Box::new(File::options().read(true).write(true).open(path)?))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -89,22 +79,15 @@ impl Disk for RealDisk {
         fs::remove_file(path)
     }
 
-    fn lock(&self, path: &Path) -> Result<File, TryLockError> {
+    fn lock(&self, path: &Path) -> Result<Lock, TryLockError> {
         let options = File::options().write(true).create(true).truncate(false).open(path);
         let file = options.map_err(TryLockError::Error)?;
-        file.try_lock().map(|()| file)
+        file.try_lock().map(|()| Box::new(file) as Lock)
     }
 
-    fn start<T: Debug + Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
-        std::thread::spawn(work)
-    }
-
-    fn is_finished<T: Debug + Send + 'static>(&self, job: &JoinHandle<T>) -> bool {
-        job.is_finished()
-    }
-
-    fn finish<T: Debug + Send + 'static>(job: JoinHandle<T>) -> T {
-        job.join().expect("invariant: background tasks do not panic")
+    fn start(&self, work: Box<dyn FnOnce() + Send>) -> IsFinished {
+        let thread = std::thread::spawn(work);
+        Box::new(move || thread.is_finished())
     }
 }
 

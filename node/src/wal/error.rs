@@ -4,6 +4,8 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::raft::NodeId;
+
 /// Why the write-ahead log cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum WalError {
@@ -23,25 +25,13 @@ pub enum WalError {
         /// The lock file.
         path: PathBuf,
     },
-    /// The directory was written by another node.
-    #[error("{} belongs to node {found}, not to {expected}; give each node its own data directory", path.display())]
+    /// A file was written by another node, or by another version of this server.
+    #[error("{} {reason}", path.display())]
     Foreign {
-        /// The segment.
+        /// The file.
         path: PathBuf,
-        /// The node in its header.
-        found: String,
-        /// This node.
-        expected: String,
-    },
-    /// The file was written by another version of this server.
-    #[error("{} has format version {found}, this server reads version {expected}; use a matching server", path.display())]
-    Version {
-        /// The segment.
-        path: PathBuf,
-        /// The version in its header.
-        found: u32,
-        /// The version of this server.
-        expected: u32,
+        /// Which of the two, and what to do.
+        reason: String,
     },
     /// Durable data is damaged or missing.
     #[error(
@@ -65,4 +55,21 @@ pub(crate) fn cannot(operation: &'static str, path: &Path) -> impl FnOnce(io::Er
 /// An error for corrupt data at `offset`.
 pub(crate) fn corrupt(path: &Path, offset: u64, reason: impl fmt::Display) -> WalError {
     WalError::Corrupt { path: path.to_owned(), offset, reason: reason.to_string() }
+}
+
+/// Compares the format version and the node in the header of a file with those of this server.
+pub(super) fn check_origin(
+    path: &Path,
+    (found, owner): (u32, Option<NodeId>),
+    (version, id): (u32, NodeId),
+) -> Result<(), WalError> {
+    let reason = if found != version {
+        format!("has format version {found}, this server reads version {version}; use a matching server")
+    } else if owner != Some(id) {
+        let owner = owner.as_ref().map_or("unknown", NodeId::as_str);
+        format!("belongs to node {owner}, not to {id}; give each node its own data directory")
+    } else {
+        return Ok(());
+    };
+    Err(WalError::Foreign { path: path.to_owned(), reason })
 }

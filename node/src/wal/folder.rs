@@ -3,10 +3,11 @@
 use std::fs::TryLockError;
 use std::io::ErrorKind::{self, InvalidInput, PermissionDenied, ReadOnlyFilesystem};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::disk::{Disk, DiskFile};
+use super::disk::{Disk, DiskFile, Lock};
 use super::error::{WalError, cannot};
 
 const LOCK_FILE: &str = "LOCK";
@@ -16,19 +17,15 @@ pub(super) const TEMPORARY_SUFFIX: &str = ".tmp";
 const CURRENT_DIRECTORY: &str = ".";
 
 /// A directory on a disk.
-#[derive(Clone, Debug)]
-pub(crate) struct Folder<D> {
-    disk: D,
+#[derive(Clone)]
+pub(crate) struct Folder {
+    pub(super) disk: Arc<dyn Disk>,
     directory: PathBuf,
 }
 
-impl<D: Disk> Folder<D> {
-    pub(crate) fn new(disk: D, directory: &Path) -> Self {
-        Self { disk, directory: directory.to_owned() }
-    }
-
-    pub(crate) fn disk(&self) -> &D {
-        &self.disk
+impl Folder {
+    pub(crate) fn new(disk: impl Disk + 'static, directory: &Path) -> Self {
+        Self { disk: Arc::new(disk), directory: directory.to_owned() }
     }
 
     /// The path of a file in the directory.
@@ -77,7 +74,7 @@ impl<D: Disk> Folder<D> {
     }
 
     /// Locks the directory against other processes.
-    pub(crate) fn lock(&self) -> Result<D::Lock, WalError> {
+    pub(crate) fn lock(&self) -> Result<Lock, WalError> {
         let path = self.path(LOCK_FILE);
         match self.disk.lock(&path) {
             Ok(lock) => Ok(lock),
@@ -91,36 +88,33 @@ impl<D: Disk> Folder<D> {
         self.disk.sync_directory(&self.directory).map_err(cannot("sync directory", &self.directory))
     }
 
-    /// The files with this suffix, in any order.
+    /// The files with this suffix, sorted by name.
     pub(crate) fn ending_with(&self, suffix: &str) -> Result<Vec<PathBuf>, WalError> {
         let mut found = self.disk.list(&self.directory).map_err(cannot("list directory", &self.directory))?;
         found.retain(|path| name_of(path).ends_with(suffix));
+        found.sort();
         Ok(found)
     }
 
-    pub(crate) fn create(&self, path: &Path) -> Result<D::File, WalError> {
-        self.disk.create(path).map_err(cannot("open", path))
+    pub(super) fn create(&self, path: PathBuf) -> Result<File, WalError> {
+        Ok(File { handle: self.disk.create(&path).map_err(cannot("open", &path))?, path, size: 0 })
     }
 
-    pub(crate) fn open(&self, path: &Path) -> Result<D::File, WalError> {
-        self.disk.open(path).map_err(cannot("open", path))
+    pub(super) fn open(&self, path: &Path) -> Result<File, WalError> {
+        let handle = self.disk.open(path).map_err(cannot("open", path))?;
+        Ok(File { size: handle.size().map_err(cannot("read", path))?, handle, path: path.to_owned() })
     }
 
     /// The whole content of a file.
     pub(crate) fn read(&self, path: &Path) -> Result<Bytes, WalError> {
-        let file = self.open(path)?;
-        let mut bytes = vec![0; file.size().map_err(cannot("read", path))? as usize];
-        file.read_at(&mut bytes, 0).map_err(cannot("read", path))?;
-        Ok(bytes.into())
+        self.open(path).and_then(|file| file.read(file.size))
     }
 
     /// Writes a file durably. It has its name only when it is complete.
     pub(crate) fn save(&self, path: &Path, bytes: &[u8]) -> Result<(), WalError> {
-        let temporary = path.with_file_name(format!("{}{TEMPORARY_SUFFIX}", name_of(path)));
-        let file = self.create(&temporary)?;
-        file.write_at(bytes, 0).map_err(cannot("write", &temporary))?;
-        file.sync().map_err(cannot("sync", &temporary))?;
-        self.rename(&temporary, path)?;
+        let temporary = self.create(with_suffix(path, TEMPORARY_SUFFIX))?;
+        temporary.write_durably(bytes, 0)?;
+        self.rename(&temporary.path, path)?;
         self.sync()
     }
 
@@ -128,9 +122,44 @@ impl<D: Disk> Folder<D> {
         self.disk.rename(from, to).map_err(cannot("rename", from))
     }
 
-    pub(crate) fn remove(&self, path: &Path) -> Result<(), WalError> {
-        self.disk.remove(path).map_err(cannot("remove", path))
+    pub(super) fn remove(&self, paths: impl IntoIterator<Item = PathBuf>) -> Result<(), WalError> {
+        paths.into_iter().try_for_each(|path| self.disk.remove(&path).map_err(cannot("remove", &path)))
     }
+}
+
+/// An open file of a data directory.
+pub(super) struct File {
+    handle: Box<dyn DiskFile>,
+    pub(super) path: PathBuf,
+    /// The size when it was opened or filled with zeros.
+    pub(super) size: u64,
+}
+
+impl File {
+    /// Reads the first `length` bytes.
+    pub(super) fn read(&self, length: u64) -> Result<Bytes, WalError> {
+        let mut bytes = vec![0; length as usize];
+        self.handle.read_at(&mut bytes, 0).map_err(cannot("read", &self.path))?;
+        Ok(bytes.into())
+    }
+
+    /// Writes without a sync.
+    pub(super) fn write(&self, bytes: &[u8], offset: u64) -> Result<(), WalError> {
+        self.handle.write_at(bytes, offset).map_err(cannot("write", &self.path))
+    }
+
+    pub(super) fn sync(&self) -> Result<(), WalError> {
+        self.handle.sync().map_err(cannot("sync", &self.path))
+    }
+
+    /// Writes and syncs.
+    pub(super) fn write_durably(&self, bytes: &[u8], offset: u64) -> Result<(), WalError> {
+        self.write(bytes, offset).and_then(|()| self.sync())
+    }
+}
+
+pub(super) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+    path.with_file_name(format!("{}{suffix}", name_of(path)))
 }
 
 /// The file name of a path.
@@ -140,8 +169,6 @@ pub(crate) fn name_of(path: &Path) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use std::io;
-
     use super::*;
     use crate::simulation::{Rng, SimulatedDisk};
 
@@ -149,8 +176,7 @@ mod tests {
     fn save(disk: &SimulatedDisk, directory: &Path) -> Result<(), WalError> {
         let folder = Folder::new(disk.clone(), directory);
         folder.ensure()?;
-        let path = folder.path("file");
-        folder.create(&path)?.sync().map_err(cannot("sync", &path))?;
+        folder.create(folder.path("file"))?.sync()?;
         folder.sync()
     }
 
@@ -161,7 +187,7 @@ mod tests {
                 (0..20).flat_map(|seed| (0..24).map(move |operations| (seed, operations)))
             {
                 let disk = SimulatedDisk::new(Rng::new(seed));
-                disk.lose_power_after(operations);
+                disk.state().power_left = Some(operations);
                 let was_saved = save(&disk, directory).is_ok();
                 // The first process was killed: its writes are in the page cache, and the second process
                 // continues.
@@ -186,7 +212,7 @@ mod tests {
             let refused = Folder::new(super::super::RealDisk, &path).ensure();
             let Err(WalError::Io { path, source, .. }) = refused else { panic!("{refused:?}") };
             assert!(path.starts_with(&file), "{}", path.display());
-            assert_ne!(source.kind(), io::ErrorKind::NotFound);
+            assert_ne!(source.kind(), ErrorKind::NotFound);
         }
     }
 }

@@ -5,8 +5,13 @@
 //! batches can be found behind a damaged one. Every segment has a different mark, so that old batches in a
 //! recycled file are not taken for new ones. The mark is random: a client cannot write a value that looks
 //! like a batch.
+//!
+//! The payload has records: terms and votes, truncations, entries, in the order in which they were written.
 
-use bytes::Bytes;
+use bytes::Buf;
+
+use crate::codec::{Codec, codec, ends_with_checksum};
+use crate::raft::{Entry, HardState, Index, LogPosition, Persist};
 
 /// Frames start at multiples of this.
 pub(crate) const ALIGNMENT_BYTES: usize = 8;
@@ -14,23 +19,16 @@ pub(crate) const ALIGNMENT_BYTES: usize = 8;
 pub(crate) const FRAME_HEADER_BYTES: usize = 24;
 
 /// The header of a batch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FrameHeader {
     /// Size of the padded payload.
-    pub(crate) length: u32,
+    pub(crate) length: usize,
     /// Number of the batch.
     pub(crate) batch: u64,
-    payload_crc: u32,
+    pub(crate) payload_crc: u32,
 }
 
-/// Starts a frame in an empty buffer; the caller appends the payload.
-pub(crate) fn begin(buffer: &mut Vec<u8>) {
-    buffer.resize(FRAME_HEADER_BYTES, 0);
-}
-
-/// Pads the payload and fills in the header.
-pub(crate) fn seal(buffer: &mut Vec<u8>, mark: u32, batch: u64) {
-    buffer.resize(buffer.len().next_multiple_of(ALIGNMENT_BYTES), 0);
+/// Fills in the header at the beginning of the buffer. The rest is the padded payload.
+pub(crate) fn seal(buffer: &mut [u8], mark: u32, batch: u64) {
     let length = (buffer.len() - FRAME_HEADER_BYTES) as u32;
     let payload_crc = crc32fast::hash(&buffer[FRAME_HEADER_BYTES..]);
     buffer[0..4].copy_from_slice(&mark.to_le_bytes());
@@ -44,28 +42,9 @@ pub(crate) fn seal(buffer: &mut Vec<u8>, mark: u32, batch: u64) {
 /// The header at `offset`, if there is a valid one with this mark.
 pub(crate) fn header_at(bytes: &[u8], mark: u32, offset: usize) -> Option<FrameHeader> {
     let header = bytes.get(offset..offset + FRAME_HEADER_BYTES)?;
-    let word = |at: usize| u32::from_le_bytes(header[at..at + 4].try_into().expect("invariant: four bytes"));
-    if word(0) != mark || word(20) != crc32fast::hash(&header[..20]) {
-        return None;
-    }
-    let batch = u64::from(word(8)) | u64::from(word(12)) << 32;
-    Some(FrameHeader { length: word(4), batch, payload_crc: word(16) })
-}
-
-/// The payload at `offset`, if there is a complete batch with this number. `is_checked` is only false for
-/// mutant G4, which ignores the payload checksum.
-pub(crate) fn payload_at(
-    bytes: &Bytes,
-    mark: u32,
-    offset: usize,
-    batch: u64,
-    is_checked: bool,
-) -> Option<Bytes> {
-    let header = header_at(bytes, mark, offset).filter(|header| header.batch == batch)?;
-    let start = offset + FRAME_HEADER_BYTES;
-    let end = start.checked_add(header.length as usize).filter(|&end| end <= bytes.len())?;
-    let payload = bytes.slice(start..end);
-    (!is_checked || crc32fast::hash(&payload) == header.payload_crc).then_some(payload)
+    let mut fields = header.strip_prefix(&mark.to_le_bytes()).filter(|_| ends_with_checksum(header))?;
+    let (length, batch) = (fields.get_u32_le() as usize, fields.get_u64_le());
+    Some(FrameHeader { length, batch, payload_crc: fields.get_u32_le() })
 }
 
 /// The first batch header at or after `from` with a number of at least `batch`.
@@ -74,4 +53,35 @@ pub(crate) fn find_batch(bytes: &[u8], mark: u32, from: usize, batch: u64) -> Op
     (start..bytes.len())
         .step_by(ALIGNMENT_BYTES)
         .find(|&offset| header_at(bytes, mark, offset).is_some_and(|header| header.batch >= batch))
+}
+
+/// One record.
+#[derive(Debug)]
+pub(crate) enum Record {
+    /// The term and the vote from here on.
+    HardState(HardState),
+    /// The entries from this index on are truncated.
+    Truncate(Index),
+    /// The log is reset to begin after this entry.
+    Begin(LogPosition),
+    /// The next entry.
+    Entry(Entry),
+}
+
+// Code 0 is the padding at the end of a batch.
+codec! { Record, "record";
+    1 [state] { Record::HardState(state) }
+    2 [from] { Record::Truncate(from) }
+    3 [entry] { Record::Entry(entry) }
+    4 [position] { Record::Begin(position) }
+}
+
+/// Appends the records of one write.
+pub(crate) fn put_persist(out: &mut Vec<u8>, write: &Persist) {
+    let state = write.hard_state.map(Record::HardState);
+    let begin = write.reset_after.map(Record::Begin);
+    let changes = [state, begin, write.truncate_from.map(Record::Truncate)];
+    // A copy of an entry shares its payload.
+    let entries = write.entries.iter().cloned().map(Record::Entry);
+    changes.into_iter().flatten().chain(entries).for_each(|record| record.put(out));
 }

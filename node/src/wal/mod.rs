@@ -27,29 +27,32 @@
 
 pub(crate) mod cluster_id;
 mod damage_mark;
-mod disk;
+pub(crate) mod disk;
 mod error;
 mod folder;
 mod frame;
-mod record;
 mod recovery;
 mod segment;
 pub(crate) mod snapshot_file;
 pub(crate) mod thread;
 
 use std::collections::VecDeque;
+use std::sync::mpsc::{Receiver, channel};
 
 pub(crate) use self::cluster_id::ClusterId;
-#[cfg(test)]
-pub(crate) use self::disk::DiskFile;
-pub(crate) use self::disk::{Disk, RealDisk};
+pub(crate) use self::disk::RealDisk;
 pub use self::error::WalError;
 pub(crate) use self::folder::Folder;
 pub(crate) use self::recovery::Recovered;
 pub(crate) use self::segment::SegmentSizes;
 pub(crate) use self::thread::EXIT_STORAGE_FAILED;
 
-use self::segment::{Blank, Place, Segment};
+use self::disk::{IsFinished, Lock};
+use self::error::corrupt;
+use self::folder::File;
+use self::frame::FRAME_HEADER_BYTES;
+use self::recovery::Replay;
+use self::segment::{Segment, create_blank};
 use crate::hash::random;
 use crate::mutant::mutant;
 use crate::raft::{HardState, Index, NodeId, Persist};
@@ -74,20 +77,17 @@ pub(crate) struct WalConfig {
 impl WalConfig {
     /// A configuration with default sizes and without a mutant.
     pub(crate) fn new(id: NodeId) -> Self {
-        Self { id, sizes: SegmentSizes::default(), salt: random() as u32, mutant: None }
+        Self { id, sizes: SegmentSizes::DEFAULT, salt: random() as u32, mutant: None }
     }
 }
 
 /// An open log, ready to append.
-#[derive(Debug)]
-pub(crate) struct Wal<D: Disk = RealDisk> {
-    folder: Folder<D>,
+pub(crate) struct Wal {
+    folder: Folder,
     config: WalConfig,
-    segment: Segment<D>,
-    /// Full segments, the oldest first, with the highest index in each.
-    full: VecDeque<(Segment<D>, Index)>,
-    /// The highest index in the current segment.
-    highest: Index,
+    segment: Segment,
+    /// Full segments, the oldest first.
+    full: VecDeque<Segment>,
     /// The last written term and vote.
     hard_state: HardState,
     /// The offset of the next batch.
@@ -95,83 +95,77 @@ pub(crate) struct Wal<D: Disk = RealDisk> {
     /// The number of the next batch.
     batch: u64,
     /// An obsolete segment that will be the next one.
-    recycled: Option<Blank<D>>,
+    recycled: Option<File>,
     /// A later segment that is being filled with zeros.
-    upcoming: Option<D::Job<Result<Blank<D>, WalError>>>,
+    upcoming: Option<(IsFinished, Receiver<Result<File, WalError>>)>,
     /// Reused for every batch.
     buffer: Vec<u8>,
     /// Locks the directory while the log is open.
-    _lock: D::Lock,
+    _lock: Lock,
 }
 
-impl<D: Disk> Wal<D> {
+impl Wal {
     /// Opens or creates the log in `folder` and reads the durable state.
     ///
     /// # Errors
     /// If the directory is in use, belongs to another node or version, or cannot be read or written.
-    pub(crate) fn open(folder: Folder<D>, config: WalConfig) -> Result<(Self, Recovered), WalError> {
+    pub(crate) fn open(folder: Folder, config: WalConfig) -> Result<(Self, Recovered), WalError> {
         folder.ensure()?;
         let lock = folder.lock()?;
         // A killed process may have renamed a file without syncing its name.
         folder.sync()?;
-        segment::remove_blanks(&folder)?;
-        let (segments, mut recovered, mut end) = loop {
+        folder.remove(folder.ending_with(segment::BLANK_SUFFIX)?)?;
+        let (mut full, mut replay) = loop {
             match Self::read(&folder, config) {
                 Ok(found) => break found,
                 // Terminates: every iteration removes a damaged file.
                 Err(error) => damage_mark::set_aside(&folder, error)?,
             }
         };
-        recovered.damage = damage_mark::reason(&folder)?;
-        let mut full: VecDeque<_> = segments.into_iter().zip(end.highest).collect();
-        let (segment, highest) = full.pop_back().expect("invariant: there is at least one segment");
-        if mutant!(config, G2) {
-            end.offset += recovery::unfinished_length(&segment, end.offset)?;
+        replay.recovered.damage = damage_mark::reason(&folder)?;
+        let segment = full.pop().expect("invariant: there is at least one segment");
+        let (adapted, mut offset) = (replay.adapt_to_snapshot(), replay.offset as u64);
+        if mutant!(config, G2)
+            && let Some(torn) =
+                frame::header_at(&segment.file.read(segment.file.size)?, segment.mark, replay.offset)
+        {
+            offset = segment.file.size.min(offset + (FRAME_HEADER_BYTES + torn.length) as u64);
         }
         // The last batch of a killed process may only be in the page cache. After a failed sync the kernel
         // may even have marked those pages as clean, so only writing them again makes them durable.
-        segment.rewrite(&end.last.0, end.last.1)?;
+        segment.rewrite(&replay.last_batch, (replay.offset - replay.last_batch.len()) as u64)?;
         let mut wal = Self {
             folder,
             config,
             segment,
-            full,
-            highest,
-            hard_state: recovered.hard_state,
-            offset: end.offset,
-            batch: end.next_batch,
+            full: full.into(),
+            hard_state: replay.recovered.hard_state,
+            offset,
+            batch: replay.next_batch,
             recycled: None,
             upcoming: None,
             buffer: Vec::new(),
             _lock: lock,
         };
-        // The snapshot may replace the log or have a later term. Both must be in the log before further
-        // entries.
-        let reset_after = end.conflicts_with_snapshot.then_some(recovered.base());
-        let hard_state = (end.logged != recovered.hard_state).then_some(recovered.hard_state);
-        if reset_after.is_some() || hard_state.is_some() {
-            wal.append(&[Persist { hard_state, reset_after, ..Persist::default() }])?;
+        if let Some(write) = adapted {
+            wal.append(&[write])?;
         }
-        Ok((wal, recovered))
+        Ok((wal, replay.recovered))
     }
 
-    fn read(
-        folder: &Folder<D>,
-        config: WalConfig,
-    ) -> Result<(Vec<Segment<D>>, Recovered, recovery::End), WalError> {
-        let WalConfig { id, sizes, .. } = config;
-        let mut segments = segment::open_all(folder, id)?;
+    fn read(folder: &Folder, config: WalConfig) -> Result<(Vec<Segment>, Replay), WalError> {
+        let mut segments = segment::open_all(folder, config.id)?;
         if segments.is_empty() {
             // The log is created before the cluster id is stored, so a member without a log has lost it.
             if cluster_id::is_member(folder)? && damage_mark::reason(folder)?.is_none() {
-                return Err(segment::missing(folder));
+                let reason = "the log is missing from a directory that belongs to a cluster";
+                return Err(corrupt(&segment::path(folder, 1), 0, reason));
             }
-            let first = Blank::create(folder, NEXT, sizes.first_bytes, sizes.part_bytes)?;
-            segments.push(first.begin(folder, config, Place::FIRST)?);
+            let blank = create_blank(folder, NEXT, config.sizes.first_bytes, config.sizes)?;
+            segments.push(Segment::begin(folder, config, blank, 1, 1)?);
         }
-        let snapshot = snapshot_file::load(folder, id)?;
-        let (recovered, end) = recovery::recover(&segments, snapshot, config)?;
-        Ok((segments, recovered, end))
+        let replay = Replay::of(&mut segments, snapshot_file::load(folder, config.id)?, config.mutant)?;
+        Ok((segments, replay))
     }
 
     /// Makes `writes` durable as one batch, in their order.
@@ -182,22 +176,24 @@ impl<D: Disk> Wal<D> {
         // The segment is empty if an earlier process was killed after creating it.
         let begins = self.offset == segment::HEADER_BYTES;
         self.encode(writes, begins.then_some(self.hard_state));
-        if self.offset + self.buffer.len() as u64 > self.segment.size() {
-            // The batch grows by the term and vote at the beginning of a segment, and needs the mark of the
-            // new segment.
+        if self.offset + self.buffer.len() as u64 > self.segment.file.size {
+            // The batch grows by the term and vote at the beginning of a segment.
             self.encode(writes, Some(self.hard_state));
-            self.roll(self.buffer.len() as u64)?;
-            self.seal();
+            self.roll()?;
         }
-        let size = self.buffer.len() as u64;
-        if mutant!(self.config, B9) {
-            self.segment.write(&self.buffer, self.offset)?;
-        } else {
-            self.segment.write_durably(&self.buffer, self.offset)?;
+        frame::seal(&mut self.buffer, self.segment.mark, self.batch);
+        self.segment.file.write(&self.buffer, self.offset)?;
+        if !mutant!(self.config, B9) {
+            self.segment.file.sync()?;
         }
-        self.offset += size;
+        self.offset += self.buffer.len() as u64;
         self.batch += 1;
-        self.track_written(writes);
+        for write in writes {
+            self.hard_state = write.hard_state.unwrap_or(self.hard_state);
+            if let Some(last) = write.entries.last() {
+                self.segment.highest = self.segment.highest.max(last.index);
+            }
+        }
         self.prepare_upcoming();
         if writes.iter().any(|write| write.restored) {
             damage_mark::clear(&self.folder)?;
@@ -208,38 +204,21 @@ impl<D: Disk> Wal<D> {
     /// Encodes a batch of `writes`, preceded by term and vote if it begins a segment.
     fn encode(&mut self, writes: &[Persist], begins_with: Option<HardState>) {
         self.buffer.clear();
-        frame::begin(&mut self.buffer);
+        self.buffer.resize(FRAME_HEADER_BYTES, 0);
         let state = Persist { hard_state: begins_with, ..Persist::default() };
         for write in std::iter::once(&state).chain(writes) {
-            record::put_persist(&mut self.buffer, write);
+            frame::put_persist(&mut self.buffer, write);
         }
-        self.seal();
-    }
-
-    /// Completes the frame with the mark of the current segment.
-    fn seal(&mut self) {
-        frame::seal(&mut self.buffer, self.segment.mark(), self.batch);
-    }
-
-    fn track_written(&mut self, writes: &[Persist]) {
-        for write in writes {
-            self.hard_state = write.hard_state.unwrap_or(self.hard_state);
-            if let Some(last) = write.entries.last() {
-                self.highest = self.highest.max(last.index);
-            }
-        }
+        self.buffer.resize(self.buffer.len().next_multiple_of(frame::ALIGNMENT_BYTES), 0);
     }
 
     /// Recycles or removes full segments without entries after `to`.
     fn compact(&mut self, to: Option<Index>) -> Result<(), WalError> {
-        while let (Some(to), Some((_, highest))) = (to, self.full.front())
-            && *highest <= to
-        {
-            let (segment, _) = self.full.pop_front().expect("invariant: the front was just seen");
-            if self.recycled.is_none() && segment.size() >= self.next_size() {
+        while let Some(segment) = self.full.pop_front_if(|segment| Some(segment.highest) <= to) {
+            if self.recycled.is_none() && segment.file.size >= self.next_size() {
                 self.recycled = Some(segment.recycle(&self.folder, RECYCLED)?);
             } else {
-                segment.remove(&self.folder)?;
+                self.folder.remove([segment.file.path])?;
             }
             // Unsynced changes of names can be lost in any order. A missing segment in the middle would look
             // like damage, and a recycled segment could reappear under its old name.
@@ -248,57 +227,53 @@ impl<D: Disk> Wal<D> {
         Ok(())
     }
 
-    /// Switches to the next segment.
-    fn roll(&mut self, needed: u64) -> Result<(), WalError> {
-        let blank = self.next_blank(needed)?;
-        let place = Place { sequence: self.segment.place().sequence + 1, first_batch: self.batch };
-        let next = blank.begin(&self.folder, self.config, place)?;
-        let filled = std::mem::replace(&mut self.segment, next);
-        self.full.push_back((filled, std::mem::take(&mut self.highest)));
+    /// Switches to a next segment that has room for the encoded batch.
+    fn roll(&mut self) -> Result<(), WalError> {
+        let blank = self.next_blank(segment::HEADER_BYTES + self.buffer.len() as u64)?;
+        let next = Segment::begin(&self.folder, self.config, blank, self.segment.sequence + 1, self.batch)?;
+        self.full.push_back(std::mem::replace(&mut self.segment, next));
         self.offset = segment::HEADER_BYTES;
         Ok(())
     }
 
     /// A prepared blank, or a new small one, because an append must not wait for long.
-    fn next_blank(&mut self, needed: u64) -> Result<Blank<D>, WalError> {
-        if let Some(recycled) = self.recycled.take_if(|blank| blank.has_room(needed)) {
+    fn next_blank(&mut self, needed: u64) -> Result<File, WalError> {
+        if let Some(recycled) = self.recycled.take_if(|blank| blank.size >= needed) {
             return Ok(recycled);
         }
-        let disk = self.folder.disk();
-        if let Some(upcoming) = self.upcoming.take_if(|job| disk.is_finished(job))
+        if let Some((_, upcoming)) = self.upcoming.take_if(|(is_finished, _)| is_finished())
             // If the preparation failed, for example for lack of space, a small blank is created below.
-            && let Ok(blank) = D::finish(upcoming)
-            && blank.has_room(needed)
+            && let Ok(Ok(blank)) = upcoming.recv()
+            && blank.size >= needed
         {
             return Ok(blank);
         }
-        let SegmentSizes { first_bytes, part_bytes, .. } = self.config.sizes;
-        let size = first_bytes.max(segment::HEADER_BYTES + needed);
-        Blank::create(&self.folder, NEXT, size, part_bytes)
+        create_blank(&self.folder, NEXT, needed.max(self.config.sizes.first_bytes), self.config.sizes)
     }
 
     /// Starts preparing a later segment once half of this one is used, unless there is a recycled one.
     fn prepare_upcoming(&mut self) {
-        let is_early = self.offset < self.segment.size() / 2;
+        let is_early = self.offset < self.segment.file.size / 2;
         if self.upcoming.is_some() || self.recycled.is_some() || is_early {
             return;
         }
-        let (folder, part_bytes, size) =
-            (self.folder.clone(), self.config.sizes.part_bytes, self.next_size());
-        let create = move || Blank::create(&folder, UPCOMING, size, part_bytes);
-        self.upcoming = Some(self.folder.disk().start(create));
+        let (folder, size, sizes) = (self.folder.clone(), self.next_size(), self.config.sizes);
+        let (created, upcoming) = channel();
+        let create = move || drop(created.send(create_blank(&folder, UPCOMING, size, sizes)));
+        self.upcoming = Some((self.folder.disk.start(Box::new(create)), upcoming));
     }
 
+    /// The size of the segment after this one.
     fn next_size(&self) -> u64 {
-        self.config.sizes.after(self.segment.size())
+        (self.segment.file.size * SegmentSizes::GROWTH).min(self.config.sizes.max_bytes)
     }
 }
 
 /// Unlocks the directory only after the background task has finished.
-impl<D: Disk> Drop for Wal<D> {
+impl Drop for Wal {
     fn drop(&mut self) {
-        if let Some(upcoming) = self.upcoming.take() {
-            drop(D::finish(upcoming));
+        if let Some((_, upcoming)) = self.upcoming.take() {
+            drop(upcoming.recv());
         }
     }
 }

@@ -8,28 +8,29 @@
 
 use std::path::{Path, PathBuf};
 
-use bytes::{BufMut, Bytes};
+use bytes::{Buf, BufMut};
 
 use super::WalConfig;
-use super::disk::{Disk, DiskFile};
-use super::error::{WalError, cannot, corrupt};
-use super::folder::{Folder, name_of};
+use super::error::{WalError, check_origin, corrupt};
+use super::folder::{File, Folder, name_of};
 use super::frame::FRAME_HEADER_BYTES;
+use crate::codec::{Codec, ends_with_checksum};
 use crate::mutant::mutant;
-use crate::raft::{NODE_ID_BYTES, NodeId};
+use crate::raft::{Index, NODE_ID_BYTES, NodeId};
 
 /// Batches start here; the header fills the first sector so that no batch shares one with it.
 pub(crate) const HEADER_BYTES: u64 = 512;
 
-const MAGIC: &[u8; 8] = b"SHKDNWAL";
+const MAGIC: u64 = u64::from_le_bytes(*b"SHKDNWAL");
 const VERSION: u32 = 5;
 pub(super) const SUFFIX: &str = ".wal";
-const BLANK_SUFFIX: &str = ".wal.tmp";
+/// Ends the names of blanks. They contain no data, and are deleted at a restart.
+pub(super) const BLANK_SUFFIX: &str = ".wal.tmp";
 /// Magic, version, sequence number, node id, followed by their checksum. This part is the same in all
 /// versions.
-const OWNER_BYTES: usize = 8 + 4 + 8 + NODE_ID_BYTES;
+const OWNER_BYTES: usize = 8 + 4 + 8 + NODE_ID_BYTES + 4;
 /// The part above, number of the first batch, file size, mark, followed by the checksum of all of them.
-const CHECKED_BYTES: usize = OWNER_BYTES + 4 + 8 + 8 + 4;
+const CHECKED_BYTES: usize = OWNER_BYTES + 8 + 8 + 4 + 4;
 
 /// The sizes of segments.
 #[derive(Clone, Copy, Debug)]
@@ -44,247 +45,116 @@ pub(crate) struct SegmentSizes {
 }
 
 impl SegmentSizes {
-    const GROWTH: u64 = 4;
-
-    /// The size of the segment after one of this size.
-    pub(crate) fn after(&self, size: u64) -> u64 {
-        (size * Self::GROWTH).min(self.max_bytes)
-    }
+    pub(super) const GROWTH: u64 = 4;
+    pub(super) const DEFAULT: Self =
+        Self { first_bytes: 256 << 10, max_bytes: 16 << 20, part_bytes: 256 << 10 };
 }
 
-impl Default for SegmentSizes {
-    fn default() -> Self {
-        Self { first_bytes: 256 << 10, max_bytes: 16 << 20, part_bytes: 256 << 10 }
-    }
-}
-
-/// The position of a segment in the log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
-    /// Segments count from 1 without gaps.
-    pub(crate) sequence: u64,
-    /// The number of its first batch.
-    pub(crate) first_batch: u64,
-}
-
-impl Place {
-    /// The first segment of a log.
-    pub(crate) const FIRST: Self = Self { sequence: 1, first_batch: 1 };
-}
-
-/// A file that can become a segment. Blanks are deleted at a restart.
-#[derive(Debug)]
-pub(crate) struct Blank<D: Disk> {
-    file: D::File,
-    path: PathBuf,
+/// Creates a file filled with zeros. No other blank may have the same name.
+pub(super) fn create_blank(
+    folder: &Folder,
+    name: &str,
     size: u64,
+    sizes: SegmentSizes,
+) -> Result<File, WalError> {
+    let mut file = folder.create(folder.path(&format!("{name}{BLANK_SUFFIX}")))?;
+    let part = vec![0; sizes.part_bytes as usize];
+    while file.size < size {
+        file.write(&part, file.size)?;
+        file.size += sizes.part_bytes;
+    }
+    file.sync().map(|()| file)
 }
 
-impl<D: Disk> Blank<D> {
-    /// Creates a file filled with zeros. No other blank may have the same name.
-    pub(crate) fn create(
-        folder: &Folder<D>,
-        name: &str,
-        size: u64,
-        part_bytes: u64,
-    ) -> Result<Self, WalError> {
-        let size = size.next_multiple_of(part_bytes);
-        let path = folder.path(&format!("{name}{BLANK_SUFFIX}"));
-        let file = folder.create(&path)?;
-        let part = vec![0; part_bytes as usize];
-        for offset in (0..size).step_by(part_bytes as usize) {
-            file.write_at(&part, offset).map_err(cannot("write", &path))?;
-        }
-        file.sync().map_err(cannot("sync", &path))?;
-        Ok(Self { file, path, size })
-    }
-
-    /// Whether `needed` bytes fit after the header.
-    pub(crate) fn has_room(&self, needed: u64) -> bool {
-        HEADER_BYTES + needed <= self.size
-    }
-
-    /// Turns the blank into the segment at `place`, durably.
-    pub(crate) fn begin(
-        self,
-        folder: &Folder<D>,
-        config: WalConfig,
-        place: Place,
-    ) -> Result<Segment<D>, WalError> {
-        let Self { file, path: blank, size } = self;
-        let mark = config.salt.wrapping_add(place.sequence as u32);
-        file.write_at(&header(config.id, place, size, mark), 0).map_err(cannot("write", &blank))?;
-        file.sync().map_err(cannot("sync", &blank))?;
-        let path = folder.path(&file_name(place.sequence));
-        folder.rename(&blank, &path)?;
-        if !mutant!(config, G6) {
-            folder.sync()?;
-        }
-        Ok(Segment { file, path, place, size, mark })
-    }
-}
-
-fn file_name(sequence: u64) -> String {
-    format!("{sequence:010}{SUFFIX}")
+/// The path of the segment with this sequence number.
+pub(super) fn path(folder: &Folder, sequence: u64) -> PathBuf {
+    folder.path(&format!("{sequence:010}{SUFFIX}"))
 }
 
 /// An open segment.
-#[derive(Debug)]
-pub(crate) struct Segment<D: Disk> {
-    file: D::File,
-    path: PathBuf,
-    place: Place,
-    size: u64,
+pub(super) struct Segment {
+    pub(super) file: File,
+    /// Segments count from 1 without gaps.
+    pub(super) sequence: u64,
+    /// The number of its first batch.
+    pub(super) first_batch: u64,
     /// The mark of its batches.
-    mark: u32,
+    pub(super) mark: u32,
+    /// The highest index in the batches that were replayed or written.
+    pub(super) highest: Index,
 }
 
-impl<D: Disk> Segment<D> {
-    fn open(folder: &Folder<D>, path: PathBuf, id: NodeId, sequence: u64) -> Result<Self, WalError> {
-        let file = folder.open(&path)?;
-        let size = file.size().map_err(cannot("read", &path))?;
-        let mut header = [0; HEADER_BYTES as usize];
-        if size < HEADER_BYTES {
-            return Err(corrupt(&path, size, "the file ends inside its header"));
+impl Segment {
+    /// Turns a blank into a segment, durably.
+    pub(super) fn begin(
+        folder: &Folder,
+        config: WalConfig,
+        mut file: File,
+        sequence: u64,
+        first_batch: u64,
+    ) -> Result<Self, WalError> {
+        let mark = config.salt.wrapping_add(sequence as u32);
+        let mut header = MAGIC.to_le_bytes().to_vec();
+        header.put_u32_le(VERSION);
+        header.put_u64_le(sequence);
+        config.id.put(&mut header);
+        header.put_u32_le(crc32fast::hash(&header));
+        header.put_u64_le(first_batch);
+        header.put_u64_le(file.size);
+        header.put_u32_le(mark);
+        header.put_u32_le(crc32fast::hash(&header));
+        header.resize(HEADER_BYTES as usize, 0);
+        file.write_durably(&header, 0)?;
+        let blank = std::mem::replace(&mut file.path, path(folder, sequence));
+        folder.rename(&blank, &file.path)?;
+        if !mutant!(config, G6) {
+            folder.sync()?;
         }
-        file.read_at(&mut header, 0).map_err(cannot("read", &path))?;
-        let (place, mark) = read_header(&header, &path, id, size)?;
-        if place.sequence != sequence {
-            return Err(corrupt(&path, 0, "the file header names another segment"));
-        }
-        Ok(Self { file, path, place, size, mark })
+        Ok(Self { file, sequence, first_batch, mark, highest: Index(0) })
     }
 
-    /// Reads the whole file.
-    pub(crate) fn read(&self) -> Result<Bytes, WalError> {
-        let mut bytes = vec![0; self.size as usize];
-        self.file.read_at(&mut bytes, 0).map_err(cannot("read", &self.path))?;
-        Ok(bytes.into())
-    }
-
-    /// Writes and syncs.
-    pub(crate) fn write_durably(&self, bytes: &[u8], offset: u64) -> Result<(), WalError> {
-        self.write(bytes, offset)?;
-        self.file.sync().map_err(cannot("sync", &self.path))
+    fn open(folder: &Folder, path: &Path, id: NodeId, sequence: u64) -> Result<Self, WalError> {
+        let file = folder.open(path)?;
+        let ensure = |holds, offset, reason| if holds { Ok(()) } else { Err(corrupt(path, offset, reason)) };
+        ensure(file.size >= HEADER_BYTES, file.size, "the file ends inside its header")?;
+        let header = file.read(HEADER_BYTES)?;
+        let (mut owner, mut rest) = (header.slice(..OWNER_BYTES), &header[OWNER_BYTES..]);
+        ensure(ends_with_checksum(&owner) && owner.get_u64_le() == MAGIC, 0, "the file header is damaged")?;
+        let (version, named) = (owner.get_u32_le(), owner.get_u64_le());
+        check_origin(path, (version, NodeId::read(&mut owner).ok()), (VERSION, id))?;
+        ensure(ends_with_checksum(&header[..CHECKED_BYTES]), 0, "the file header is damaged")?;
+        let (first_batch, size, mark) = (rest.get_u64_le(), rest.get_u64_le(), rest.get_u32_le());
+        ensure(size == file.size, file.size, "the file is truncated")?;
+        ensure(named == sequence, 0, "the file header names another segment")?;
+        Ok(Self { file, sequence, first_batch, mark, highest: Index(0) })
     }
 
     /// Writes the last batch again and syncs. Erases the header of an unfinished batch after it, which a
     /// later unfinished batch could otherwise complete by accident.
     pub(crate) fn rewrite(&self, last: &[u8], offset: u64) -> Result<(), WalError> {
-        let behind = self.size - (offset + last.len() as u64);
+        let behind = self.file.size - (offset + last.len() as u64);
         let wiped = behind.min(FRAME_HEADER_BYTES as u64) as usize;
-        self.write_durably(&[last, &[0; FRAME_HEADER_BYTES][..wiped]].concat(), offset)
-    }
-
-    /// Writes without a sync.
-    pub(crate) fn write(&self, bytes: &[u8], offset: u64) -> Result<(), WalError> {
-        self.file.write_at(bytes, offset).map_err(cannot("write", &self.path))
-    }
-
-    /// Deletes the segment.
-    pub(crate) fn remove(self, folder: &Folder<D>) -> Result<(), WalError> {
-        folder.remove(&self.path)
+        self.file.write_durably(&[last, &[0; FRAME_HEADER_BYTES][..wiped]].concat(), offset)
     }
 
     /// Turns the segment into a blank. Sync the directory before writing to it: until then a crash may
     /// restore the old name.
-    pub(crate) fn recycle(self, folder: &Folder<D>, name: &str) -> Result<Blank<D>, WalError> {
-        let path = folder.path(&format!("{name}{BLANK_SUFFIX}"));
-        folder.rename(&self.path, &path)?;
-        Ok(Blank { file: self.file, path, size: self.size })
-    }
-
-    pub(crate) fn size(&self) -> u64 {
-        self.size
-    }
-
-    pub(crate) fn place(&self) -> Place {
-        self.place
-    }
-
-    pub(crate) fn mark(&self) -> u32 {
-        self.mark
-    }
-
-    pub(crate) fn path(&self) -> &Path {
-        &self.path
+    pub(super) fn recycle(mut self, folder: &Folder, name: &str) -> Result<File, WalError> {
+        let old = std::mem::replace(&mut self.file.path, folder.path(&format!("{name}{BLANK_SUFFIX}")));
+        folder.rename(&old, &self.file.path).map(|()| self.file)
     }
 }
 
-fn header(id: NodeId, place: Place, size: u64, mark: u32) -> Vec<u8> {
-    let mut out = Vec::with_capacity(HEADER_BYTES as usize);
-    out.put_slice(MAGIC);
-    out.put_u32_le(VERSION);
-    out.put_u64_le(place.sequence);
-    out.put_slice(&id.to_bytes());
-    out.put_u32_le(crc32fast::hash(&out));
-    out.put_u64_le(place.first_batch);
-    out.put_u64_le(size);
-    out.put_u32_le(mark);
-    out.put_u32_le(crc32fast::hash(&out));
-    out.resize(HEADER_BYTES as usize, 0);
-    out
-}
-
-fn read_header(header: &[u8], path: &Path, id: NodeId, size: u64) -> Result<(Place, u32), WalError> {
-    let number = |at| u64::from_le_bytes(field(header, at));
-    let is_whole = |end: usize| u32::from_le_bytes(field(header, end)) == crc32fast::hash(&header[..end]);
-    if &header[..8] != MAGIC || !is_whole(OWNER_BYTES) {
-        return Err(corrupt(path, 0, "the file header is damaged"));
-    }
-    let found = u32::from_le_bytes(field(header, 8));
-    if found != VERSION {
-        return Err(WalError::Version { path: path.to_owned(), found, expected: VERSION });
-    }
-    check_owner(field(header, 20), path, id)?;
-    if !is_whole(CHECKED_BYTES) {
-        return Err(corrupt(path, 0, "the file header is damaged"));
-    }
-    if number(OWNER_BYTES + 12) != size {
-        return Err(corrupt(path, size, "the file is truncated"));
-    }
-    let mark = u32::from_le_bytes(field(header, OWNER_BYTES + 20));
-    Ok((Place { sequence: number(12), first_batch: number(OWNER_BYTES + 4) }, mark))
-}
-
-fn check_owner(owner: [u8; NODE_ID_BYTES], path: &Path, id: NodeId) -> Result<(), WalError> {
-    if owner == id.to_bytes() {
-        return Ok(());
-    }
-    let found = NodeId::from_bytes(owner).map_or("unknown".to_owned(), |owner| owner.to_string());
-    Err(WalError::Foreign { path: path.to_owned(), found, expected: id.to_string() })
-}
-
-fn field<const N: usize>(header: &[u8], at: usize) -> [u8; N] {
-    header[at..at + N].try_into().expect("invariant: the field lies inside the header")
-}
-
-/// Deletes all blanks, which contain no data.
-pub(crate) fn remove_blanks<D: Disk>(folder: &Folder<D>) -> Result<(), WalError> {
-    folder.ending_with(BLANK_SUFFIX)?.iter().try_for_each(|path| folder.remove(path))
-}
-
-/// The error for a member whose log is missing.
-pub(super) fn missing<D: Disk>(folder: &Folder<D>) -> WalError {
-    let first = folder.path(&file_name(Place::FIRST.sequence));
-    corrupt(&first, 0, "the log is missing from a directory that belongs to a cluster")
-}
-
-/// Opens all segments in order. The first ones may be compacted.
-pub(crate) fn open_all<D: Disk>(folder: &Folder<D>, id: NodeId) -> Result<Vec<Segment<D>>, WalError> {
-    let mut found: Vec<(u64, PathBuf)> = folder
-        .ending_with(SUFFIX)?
-        .into_iter()
-        .filter_map(|path| Some((name_of(&path).strip_suffix(SUFFIX)?.parse().ok()?, path)))
-        .collect();
-    found.sort();
-    let mut segments = Vec::new();
-    let first = found.first().map_or(1, |(sequence, _)| *sequence);
-    for (expected, (sequence, path)) in (first..).zip(found) {
+/// Opens all segments in order, which is that of their zero-padded names. The first ones may be compacted.
+pub(super) fn open_all(folder: &Folder, id: NodeId) -> Result<Vec<Segment>, WalError> {
+    let mut segments: Vec<Segment> = Vec::new();
+    for path in folder.ending_with(SUFFIX)? {
+        let Some(Ok(sequence)) = name_of(&path).strip_suffix(SUFFIX).map(str::parse) else { continue };
+        let expected = segments.last().map_or(sequence, |last| last.sequence + 1);
         if sequence != expected {
             return Err(corrupt(&path, 0, format_args!("segment {expected} is missing before this one")));
         }
-        segments.push(Segment::open(folder, path, id, sequence)?);
+        segments.push(Segment::open(folder, &path, id, sequence)?);
     }
     Ok(segments)
 }

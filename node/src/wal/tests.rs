@@ -54,7 +54,7 @@ impl Directory {
         Self(TempDir::new().expect("a directory"))
     }
 
-    fn folder(&self) -> Folder<RealDisk> {
+    fn folder(&self) -> Folder {
         Folder::new(RealDisk, self.0.path())
     }
 
@@ -72,6 +72,13 @@ impl Directory {
 
     fn recover(&self) -> Recovered {
         self.open().1
+    }
+
+    /// Opens the log, appends batches and closes it. Returns what was recovered before.
+    fn append(&self, writes: impl IntoIterator<Item = Persist>) -> Recovered {
+        let (mut wal, recovered) = self.open();
+        append(&mut wal, writes);
+        recovered
     }
 
     fn read(&self, name: &str) -> Vec<u8> {
@@ -166,9 +173,8 @@ fn value_that_imitates_a_later_batch_is_not_taken_for_one() {
     append(&mut wal, [write(voted(1), None, vec![entry(1, 1, 10)])]);
     let torn = wal.offset as usize;
     // The client may know the marks of another log, and does not know the alignment of its value.
-    let mark = Directory::new().open().0.segment.mark();
-    let mut later = Vec::new();
-    frame::begin(&mut later);
+    let mark = Directory::new().open().0.segment.mark;
+    let mut later = vec![0; FRAME_HEADER_BYTES];
     frame::seal(&mut later, mark, 1000);
     later.push(0);
     let payload = Payload::Command(later.repeat(frame::ALIGNMENT_BYTES).into());
@@ -204,11 +210,9 @@ fn damage_before_the_last_batch_is_detected() {
 fn damage_mark_and_damaged_files_are_kept_until_the_node_has_recovered() {
     let (directory, _) = three_batches();
     directory.flip_bit(FIRST_SEGMENT, segment::HEADER_BYTES as usize + 30);
-    let (mut wal, recovered) = directory.open();
+    let recovered = directory.append([write(voted(7), None, vec![entry(1, 7, 1)])]);
     let reason = recovered.damage.expect("a reason");
     assert!(reason.contains("batch 1 is damaged"), "{reason}");
-    append(&mut wal, [write(voted(7), None, vec![entry(1, 7, 1)])]);
-    drop(wal);
     let (mut wal, recovered) = directory.open();
     assert_eq!((recovered.damage, recovered.entries), (Some(reason), vec![entry(1, 7, 1)]));
     assert!(directory.path("0000000001.wal.damaged").exists());
@@ -240,36 +244,31 @@ fn several_segments(last: u64) -> (Directory, Wal) {
     let (mut wal, _) = directory.open();
     append(&mut wal, [write(voted(3), None, vec![])]);
     append(&mut wal, large_entries(1..=last).into_iter().map(|entry| write(None, None, vec![entry])));
-    assert!(wal.segment.place().sequence > 1, "the test must fill a segment");
+    assert!(wal.segment.sequence > 1, "the test must fill a segment");
     (directory, wal)
 }
 
 #[test]
 fn log_continues_in_further_segments() {
-    let (directory, wal) = several_segments(30);
-    drop(wal);
+    let directory = several_segments(30).0;
     assert_eq!(directory.recover().entries, large_entries(1..=30));
 }
 
 #[test]
 fn large_batch_gets_a_large_segment() {
     let directory = Directory::new();
-    let (mut wal, _) = directory.open();
-    let huge = entry(1, 1, 2 * SegmentSizes::default().max_bytes as usize);
-    append(&mut wal, [write(voted(1), None, vec![huge.clone()]), write(None, None, vec![entry(2, 1, 1)])]);
-    drop(wal);
+    let huge = entry(1, 1, 2 * SegmentSizes::DEFAULT.max_bytes as usize);
+    directory.append([write(voted(1), None, vec![huge.clone()]), write(None, None, vec![entry(2, 1, 1)])]);
     assert_eq!(directory.recover().entries, [huge, entry(2, 1, 1)]);
 }
 
 #[test]
 fn damaged_or_missing_segment_before_others_is_detected() {
-    let (directory, wal) = several_segments(11);
-    drop(wal);
+    let directory = several_segments(11).0;
     // This offset is in the last batch of the first segment.
     directory.flip_bit(FIRST_SEGMENT, 150_000);
     assert!(directory.recover().damage.is_some());
-    let (directory, wal) = several_segments(11);
-    drop(wal);
+    let directory = several_segments(11).0;
     fs::remove_file(directory.path(FIRST_SEGMENT)).expect("a removable file");
     assert!(directory.recover().damage.is_some());
 }
@@ -333,11 +332,9 @@ fn snapshot_replaces_a_shorter_or_conflicting_log() {
     {
         let (directory, _) = three_batches();
         directory.save(&snapshot);
-        let (mut wal, recovered) = directory.open();
+        let recovered = directory.append([write(None, None, vec![next.clone()])]);
         assert_eq!((recovered.entries.len(), Some(recovered.hard_state)), (0, hard_state));
         assert_eq!(recovered.snapshot, Some(snapshot));
-        append(&mut wal, [write(None, None, vec![next.clone()])]);
-        drop(wal);
         assert_eq!(directory.recover().entries, [next]);
     }
 }
@@ -368,12 +365,10 @@ fn damaged_snapshot_is_set_aside_and_a_complete_log_is_kept() {
 #[test]
 fn vote_survives_compaction_after_an_empty_segment() {
     let directory = Directory::new();
-    let (mut wal, _) = directory.open();
-    append(&mut wal, [write(voted(3), None, vec![entry(1, 1, 10)])]);
-    drop(wal);
-    let blank = Blank::create(&directory.folder(), NEXT, 1 << 20, 1 << 18).expect("a working disk");
-    let place = Place { sequence: 2, first_batch: 2 };
-    blank.begin(&directory.folder(), WalConfig::new(node("n1")), place).expect("a working disk");
+    directory.append([write(voted(3), None, vec![entry(1, 1, 10)])]);
+    let (folder, config) = (directory.folder(), WalConfig::new(node("n1")));
+    let blank = create_blank(&folder, NEXT, 1 << 20, config.sizes).expect("a working disk");
+    Segment::begin(&folder, config, blank, 2, 2).expect("a working disk");
 
     let (mut wal, _) = directory.open();
     append(&mut wal, [write(None, None, vec![entry(2, 1, 10)])]);
