@@ -55,9 +55,7 @@ fn start(id: &str, directory: &Path, founder: Option<SocketAddr>) -> Fallible<(S
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         runtime.block_on(async {
             let listeners = Listeners::bind(options.client, options.peer).await.expect("free ports");
-            let address =
-                listeners.client_address().and_then(|client| Ok((client, listeners.peer_address()?)));
-            started.send(address.expect("bound sockets")).expect("a receiver");
+            started.send((listeners.client_address, listeners.peer_address)).expect("a receiver");
             serve(options, listeners, std::future::pending()).await.expect("a node that runs");
         });
     });

@@ -8,17 +8,14 @@ use serde_json::{Map, Value, json};
 
 use crate::raft::NodeId;
 
+/// `EX_IOERR` of sysexits.h.
+const EXIT_STORAGE_FAILED: i32 = 74;
+
 /// Writes event lines that name this node.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct EventLog {
-    node: NodeId,
-}
+pub(crate) struct EventLog(pub(crate) NodeId);
 
 impl EventLog {
-    pub(crate) fn new(node: NodeId) -> Self {
-        Self { node }
-    }
-
     /// Logs a normal event; `fields` is a JSON object.
     pub(crate) fn info(&self, event: &str, fields: Value) {
         self.line("info", event, fields);
@@ -29,16 +26,17 @@ impl EventLog {
         self.line("warn", event, fields);
     }
 
-    /// Logs the error that ends the process.
-    pub(crate) fn fatal(&self, event: &str, error: &dyn Display) {
-        self.line("fatal", event, json!({ "error": error.to_string() }));
+    /// Logs an error of the disk and ends the process.
+    pub(crate) fn storage_failed(&self, error: &dyn Display) -> ! {
+        self.line("fatal", "storage-failed", json!({ "error": error.to_string() }));
+        std::process::exit(EXIT_STORAGE_FAILED)
     }
 
     fn line(&self, level: &str, event: &str, fields: Value) {
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let mut line = Map::new();
         line.insert("ts_ms".to_owned(), json!(since_epoch.as_millis() as u64));
-        line.insert("node".to_owned(), json!(self.node.as_str()));
+        line.insert("node".to_owned(), json!(self.0.as_str()));
         line.insert("level".to_owned(), json!(level));
         line.insert("event".to_owned(), json!(event));
         if let Value::Object(fields) = fields {

@@ -12,18 +12,19 @@
 //! new member.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use crate::raft::Membership;
+use crate::events::EventLog;
+use crate::raft::{Membership, NodeId};
 use crate::wal::{ClusterId, Folder, WalError, cluster_id};
 
-/// The cluster id of this node, shared by all connections to peers.
+/// The name and the cluster id of this node, shared by all connections to peers.
 #[derive(Clone)]
 pub(crate) struct Identity {
+    pub(crate) node: NodeId,
     folder: Folder,
-    known: Arc<watch::Sender<Option<ClusterId>>>,
+    known: watch::Sender<Option<ClusterId>>,
 }
 
 impl Identity {
@@ -34,25 +35,26 @@ impl Identity {
     /// # Errors
     /// If the directory cannot be read or written.
     pub(crate) fn recover(
+        node: NodeId,
         folder: Folder,
         founders: Membership,
         token: &str,
     ) -> Result<(Self, Membership), WalError> {
-        let stored = cluster_id::load(&folder)?;
-        let known = match &stored {
-            Some((cluster, _)) => Some(*cluster),
-            None if founders.voters().is_empty() => None,
+        let (known, founders) = match cluster_id::load(&folder)? {
+            Some((cluster, names)) if names.is_empty() => (Some(cluster), founders),
+            Some((cluster, names)) => (Some(cluster), Membership::of_voters(names)),
+            None if founders.voters().is_empty() => (None, founders),
             None => {
                 let founded = ClusterId::founded_by(founders.voters(), token);
                 cluster_id::store(&folder, founded, founders.voters())?;
-                Some(founded)
+                (Some(founded), founders)
             }
         };
-        let founders = match stored {
-            Some((_, names)) if !names.is_empty() => Membership::of_voters(names),
-            _ => founders,
-        };
-        Ok((Self { known: Arc::new(watch::Sender::new(known)), folder }, founders))
+        Ok((Self { node, folder, known: watch::Sender::new(known) }, founders))
+    }
+
+    pub(crate) fn log(&self) -> EventLog {
+        EventLog(self.node)
     }
 
     /// The cluster id, if this node has one.

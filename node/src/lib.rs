@@ -44,7 +44,6 @@ pub mod server;
 mod simulation;
 mod transport;
 mod wal;
-mod worker;
 
 pub use self::error::NodeError;
 pub use self::mutant::{Detector, Mutant, control_ids, mutant_ids};

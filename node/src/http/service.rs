@@ -206,7 +206,7 @@ impl Service {
             requests: in_use(self.limits.requests, &self.requests),
             watchers: in_use(self.limits.watchers, &self.watchers),
         };
-        match self.perform(Operation::Metrics(self.metrics.clone(), load)).await {
+        match self.perform(Operation::Metrics(load)).await {
             Reply::Metrics(text) => {
                 response::with_body(StatusCode::OK, "text/plain; version=0.0.4", text.into())
             }

@@ -43,7 +43,7 @@ async fn start(limits: Limits) -> Fixture {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("a bound socket");
     let (driver, requests) = mpsc::channel(16);
-    let log = EventLog::new(NodeId::new("n1").expect("a legal name"));
+    let log = EventLog(NodeId::new("n1").expect("a legal name"));
     let (stopping, is_stopping) = watch::channel(false);
     let service = Service::new(driver, Arc::new(Metrics::default()), log, limits);
     let server = tokio::spawn(serve(listener, service, is_stopping));

@@ -8,34 +8,35 @@
 //! After a wake-up the task yields once to all ready tasks and then takes everything that has arrived: one
 //! step, one write, one append per follower. So batches grow under load, and without load there is no delay.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::json;
-use tokio::sync::mpsc::{Receiver, UnboundedReceiver};
+use tokio::sync::mpsc::Receiver;
 use tokio::sync::oneshot;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 
+use super::Listeners;
 use super::clock::{Clock, LogTime};
-use super::peers::Peers;
 use super::request::{Reply, Request};
-use super::snapshot_thread::{SnapshotResult, SnapshotTask};
+use super::threads::{self, SnapshotResult, SnapshotTask, Worker};
 use super::trace::Trace;
 use super::waiters::Waiters;
 use super::watchers::Watchers;
 use crate::error::NodeError;
 use crate::events::EventLog;
 use crate::hash::random;
+use crate::identity::Identity;
 use crate::machine::Machine;
-use crate::metrics::Counters;
+use crate::metrics::{Counters, Metrics};
 use crate::options::Options;
 use crate::raft::{
-    Committed, Config, Core, Effects, HardState, Index, Input, IoId, Jitter, Log, Membership, Millis, Nonce,
-    Persist, RoleName, Status,
+    Committed, Core, Effects, HardState, Index, Input, IoId, Jitter, Log, Membership, Millis, Nonce, Persist,
+    RoleName, Status,
 };
-use crate::transport::Received;
-use crate::wal::Recovered;
-use crate::worker::Worker;
+use crate::transport::Peers;
+use crate::wal::{Folder, RealDisk, Recovered, Wal, WalConfig};
 
 /// The interval between ticks of the core.
 const TICK: Duration = Duration::from_millis(10);
@@ -55,19 +56,7 @@ const DAMAGED_NEXT_STEP: &str = "none if a majority of the other voters works: t
 #[derive(Debug)]
 pub(crate) struct Inbox {
     pub(crate) requests: Receiver<Request>,
-    pub(crate) messages: Receiver<Received>,
-    /// Reports of the log thread, at most one per write.
-    pub(crate) durable: UnboundedReceiver<IoId>,
-    /// Reports of the snapshot thread, which encodes and stores one snapshot at a time.
-    pub(crate) snapshots: UnboundedReceiver<SnapshotResult>,
-}
-
-/// The threads and connections that the driver uses.
-pub(crate) struct Handles {
-    pub(crate) wal: Worker<Persist>,
-    pub(crate) snapshots: Worker<SnapshotTask>,
-    pub(crate) peers: Peers,
-    pub(crate) log: EventLog,
+    pub(crate) messages: Receiver<Input>,
 }
 
 /// Owns the state of the node.
@@ -77,12 +66,12 @@ pub(crate) struct Driver {
     pub(super) waiters: Waiters,
     pub(super) watchers: Watchers,
     /// Dropped before `wal`, which holds the lock on the directory.
-    snapshots: Worker<SnapshotTask>,
-    wal: Worker<Persist>,
+    snapshots: Worker<SnapshotTask, SnapshotResult>,
+    wal: Worker<Persist, IoId>,
     pub(super) peers: Peers,
     pub(super) log: EventLog,
     trace: Trace,
-    pub(super) id: String,
+    pub(super) metrics: Arc<Metrics>,
     snapshot_entries: u64,
     /// The last index of the latest snapshot.
     snapshot_at: Index,
@@ -94,16 +83,15 @@ pub(crate) struct Driver {
     applied_bytes: usize,
     /// The members that `peers` reflects.
     members: Membership,
-    pub(super) mutant: Option<String>,
     clock: Clock,
     next_tick: Instant,
     pub(super) log_time: LogTime,
     pub(super) inputs: Vec<Input>,
     pub(super) counters: Counters,
     /// The last logged status, to log changes only.
-    pub(super) reported: Status,
+    reported: Status,
     /// The last logged vote.
-    pub(super) reported_vote: HardState,
+    reported_vote: HardState,
     /// Whether the node is stopping and accepts no watchers.
     pub(super) is_stopping: bool,
     /// The index up to which watchers were notified.
@@ -111,27 +99,25 @@ pub(crate) struct Driver {
 }
 
 impl Driver {
-    /// Creates a driver from the recovered state. The members of an empty log are the `founders`.
+    /// Recovers the node from its data directory, starts its threads, and connects to its peers.
     ///
     /// # Errors
-    /// If the stored state cannot be decoded.
-    pub(crate) fn new(
-        config: Config,
-        options: &Options,
-        founders: Membership,
-        recovered: Recovered,
-        handles: Handles,
-    ) -> Result<Self, NodeError> {
-        let id = config.id.to_string();
-        let Handles { wal, snapshots, mut peers, log } = handles;
+    /// If the options are invalid, or the stored state cannot be read.
+    pub(crate) fn open(options: &Options, listeners: &Listeners) -> Result<Self, NodeError> {
+        let (config, addresses) = (options.config()?, options.peers()?);
+        let (log, folder) = (EventLog(config.id), Folder::new(RealDisk, &options.data));
+        let wal_config = WalConfig { mutant: config.mutant, ..WalConfig::new(config.id) };
+        let (wal, recovered) = Wal::open(folder.clone(), wal_config)?;
+        let (identity, founders) =
+            Identity::recover(config.id, folder.clone(), options.founders()?, &options.cluster_token)?;
+        log.info("listening", json!({ "client": listeners.client_address, "peer": listeners.peer_address }));
+
         let Recovered { hard_state, snapshot, entries, damage } = recovered;
         let machine = snapshot.as_ref().map(|snapshot| Machine::decode(snapshot.state.clone()));
-        let machine = machine.transpose()?.unwrap_or_default();
-        let machine = machine.with_mutant(config.mutant);
+        let machine = machine.transpose()?.unwrap_or_default().with_mutant(config.mutant);
         let entries = Log::recovered(snapshot.as_ref(), founders.clone(), entries);
-        peers.connect_recovered(entries.members());
-        let base = entries.base();
-        let clock = Clock::start(&config);
+        let peers = Peers::new(identity, addresses, entries.members());
+        let (base, clock, metrics) = (entries.base(), Clock::start(&config), Arc::<Metrics>::default());
         let mut core = Core::new(config, hard_state, entries, snapshot, Millis(0), jitter());
         if let Some(reason) = damage {
             core.mark_damaged(Nonce(random()));
@@ -147,19 +133,18 @@ impl Driver {
             machine,
             waiters: Waiters::default(),
             watchers: Watchers::default(),
-            wal,
-            snapshots,
+            wal: threads::write_log(wal, log, metrics.clone()),
+            snapshots: threads::make_snapshots(folder, wal_config),
             peers,
             log,
             trace,
-            id,
+            metrics,
             snapshot_entries: options.snapshot_entries.max(1),
             snapshot_at: base.index,
             is_encoding: false,
             received: None,
             applied_bytes: 0,
             members: founders,
-            mutant: options.mutant.clone(),
             clock,
             next_tick: started + TICK,
             log_time: LogTime::counted_until(started),
@@ -176,9 +161,9 @@ impl Driver {
     pub(crate) async fn run(&mut self, inbox: &mut Inbox) {
         loop {
             tokio::select! {
-                Some(io) = inbox.durable.recv() => self.durable(io),
-                Some(result) = inbox.snapshots.recv() => self.snapshot_done(result),
-                Some((from, message)) = inbox.messages.recv() => self.inputs.push(Input::Receive { from, message }),
+                Some(io) = self.wal.results.recv() => self.durable(io),
+                Some(result) = self.snapshots.results.recv() => self.snapshot_done(result),
+                Some(input) = inbox.messages.recv() => self.inputs.push(input),
                 Some(request) = inbox.requests.recv() => self.admit(request),
                 () = sleep_until(self.next_tick) => {}
             }
@@ -211,13 +196,13 @@ impl Driver {
     }
 
     fn collect(&mut self, inbox: &mut Inbox) {
-        while let Ok(io) = inbox.durable.try_recv() {
+        while let Ok(io) = self.wal.results.try_recv() {
             self.durable(io);
         }
         while self.inputs.len() < MAX_STEP_INPUTS
-            && let Ok((from, message)) = inbox.messages.try_recv()
+            && let Ok(input) = inbox.messages.try_recv()
         {
-            self.inputs.push(Input::Receive { from, message });
+            self.inputs.push(input);
         }
         while self.inputs.len() < 2 * MAX_STEP_INPUTS
             && let Ok(request) = inbox.requests.try_recv()
@@ -275,7 +260,11 @@ impl Driver {
         let mut obsolete = self.received.take();
         if let Some(snapshot) = effects.install {
             let received = obsolete.expect("invariant: the snapshot to install has just been stored");
-            obsolete = Some(self.install(snapshot.last.index, received));
+            let received = received.with_mutant(self.core.config().mutant);
+            obsolete = Some(std::mem::replace(&mut self.machine, received));
+            (self.snapshot_at, self.applied_bytes) = (snapshot.last.index, 0);
+            self.counters.snapshots_installed += 1;
+            self.log.info("snapshot-installed", json!({ "last_index": snapshot.last.index.0 }));
         }
         if obsolete.is_some() {
             // Dropping a large state is slow, so it happens on another thread.
@@ -292,17 +281,6 @@ impl Driver {
         for (request, response) in effects.responses {
             self.respond(request, response);
         }
-    }
-
-    /// Replaces the state machine by a received one that includes the entries up to `last`, and returns the
-    /// old one.
-    fn install(&mut self, last: Index, machine: Machine) -> Machine {
-        let machine = machine.with_mutant(self.core.config().mutant);
-        self.snapshot_at = last;
-        self.counters.snapshots_installed += 1;
-        self.applied_bytes = 0;
-        self.log.info("snapshot-installed", json!({ "last_index": last.0 }));
-        std::mem::replace(&mut self.machine, machine)
     }
 
     /// Starts a snapshot if enough was applied since the last one. The state machine continues meanwhile.
@@ -337,6 +315,42 @@ impl Driver {
         if let Some(waiter) = committed.request.and_then(|request| self.waiters.take(request)) {
             waiter.reply(reply);
         }
+    }
+
+    /// Logs votes, and changes of leader, role and term.
+    fn log_changes(&mut self) {
+        let (status, vote) = (self.core.status(), self.core.hard_state());
+        if vote != self.reported_vote {
+            self.reported_vote = vote;
+            if let Some(candidate) = vote.vote {
+                self.log.info("voted", json!({ "term": vote.term.0, "for": candidate.as_str() }));
+            }
+        }
+        if self.reported.damaged && !status.damaged {
+            self.reported.damaged = false;
+            self.log.info("storage-restored", json!({ "last_index": status.last.index.0 }));
+        }
+        let key = |status: &Status| (status.term, status.leader, status.role);
+        if key(&status) == key(&self.reported) {
+            return;
+        }
+        if status.leader != self.reported.leader {
+            self.counters.leader_changes += 1;
+        }
+        let event = match (self.reported.role, status.role, status.leader) {
+            (_, RoleName::Leader, _) => {
+                self.counters.leaderships += 1;
+                "became-leader"
+            }
+            (RoleName::Leader, _, _) => "stepped-down",
+            (_, RoleName::PreCandidate, _) => "asking-for-pre-votes",
+            (_, RoleName::Candidate, _) => "asking-for-votes",
+            (_, _, Some(_)) => "following",
+            (_, _, None) => "leaderless",
+        };
+        let leader = status.leader.map(|leader| leader.to_string());
+        self.log.info(event, json!({ "term": status.term.0, "leader": leader, "commit": status.commit.0 }));
+        self.reported = status;
     }
 }
 

@@ -7,19 +7,15 @@
 mod client_requests;
 mod clock;
 mod driver;
-mod peers;
 mod prometheus;
 mod reports;
 mod request;
-mod snapshot_thread;
-mod status_events;
+mod threads;
 mod trace;
 mod waiters;
 mod watchers;
 
-use std::future::Future;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::json;
@@ -29,19 +25,14 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use self::driver::{Driver, Handles, Inbox};
-use self::peers::Peers;
+use self::driver::{Driver, Inbox};
 pub(crate) use self::request::{HttpLoad, Operation, Query, Reply, Request, Watch};
 #[cfg(test)]
-pub(crate) use self::snapshot_thread::{SnapshotResult, SnapshotTask};
+pub(crate) use self::threads::{SnapshotResult, SnapshotTask};
 use crate::error::NodeError;
-use crate::events::EventLog;
 use crate::http;
-use crate::identity::Identity;
-use crate::metrics::Metrics;
 use crate::options::Options;
 use crate::transport::Incoming;
-use crate::wal::{self, Folder, RealDisk, Wal, WalConfig};
 
 /// The capacity of the queue of client requests; further ones are rejected as overload.
 const REQUEST_QUEUE: usize = 16_384;
@@ -55,6 +46,10 @@ const STOP_LIMIT: Duration = Duration::from_secs(2);
 pub struct Listeners {
     client: TcpListener,
     peer: TcpListener,
+    /// The address for clients.
+    pub client_address: SocketAddr,
+    /// The address for peers.
+    pub peer_address: SocketAddr,
 }
 
 impl Listeners {
@@ -63,32 +58,15 @@ impl Listeners {
     /// # Errors
     /// If an address is not available.
     pub async fn bind(client: SocketAddr, peer: SocketAddr) -> Result<Self, NodeError> {
-        Ok(Self { client: bind("clients", client).await?, peer: bind("peers", peer).await? })
-    }
-
-    /// The address for clients.
-    ///
-    /// # Errors
-    /// If the address cannot be read.
-    pub fn client_address(&self) -> Result<SocketAddr, NodeError> {
-        address_of(&self.client)
-    }
-
-    /// The address for peers.
-    ///
-    /// # Errors
-    /// If the address cannot be read.
-    pub fn peer_address(&self) -> Result<SocketAddr, NodeError> {
-        address_of(&self.peer)
+        let (client_address, client) = bind("clients", client).await?;
+        let (peer_address, peer) = bind("peers", peer).await?;
+        Ok(Self { client, peer, client_address, peer_address })
     }
 }
 
-async fn bind(purpose: &'static str, address: SocketAddr) -> Result<TcpListener, NodeError> {
-    TcpListener::bind(address).await.map_err(|source| NodeError::Bind { purpose, address, source })
-}
-
-fn address_of(listener: &TcpListener) -> Result<SocketAddr, NodeError> {
-    listener.local_addr().map_err(|source| NodeError::System { operation: "read a socket's address", source })
+async fn bind(purpose: &'static str, address: SocketAddr) -> Result<(SocketAddr, TcpListener), NodeError> {
+    let bound = TcpListener::bind(address).await.and_then(|listener| Ok((listener.local_addr()?, listener)));
+    bound.map_err(|source| NodeError::Bind { purpose, address, source })
 }
 
 /// Completes when the process receives SIGTERM or SIGINT.
@@ -118,42 +96,15 @@ pub async fn serve(
     listeners: Listeners,
     stop: impl Future<Output = ()>,
 ) -> Result<(), NodeError> {
-    let config = options.config()?;
-    let peers = options.peers()?;
-    let log = EventLog::new(config.id);
-    let folder = Folder::new(RealDisk, &options.data);
-    let wal_config = WalConfig { mutant: config.mutant, ..WalConfig::new(config.id) };
-    let (wal, recovered) = Wal::open(folder.clone(), wal_config)?;
-
-    let (identity, founders) =
-        Identity::recover(folder.clone(), options.founders()?, &options.cluster_token)?;
-
     let (requests, requests_in) = mpsc::channel(REQUEST_QUEUE);
     let (messages, messages_in) = mpsc::channel(MESSAGE_QUEUE);
-    let (durable, durable_in) = mpsc::unbounded_channel();
-    // The receivers are gone while the node stops.
-    let report = move |io| durable.send(io).unwrap_or_default();
-    let metrics = Arc::new(Metrics::default());
-    let wal = wal::thread::spawn(wal, log, metrics.clone(), report);
-    let (made, made_in) = mpsc::unbounded_channel();
-    let report = move |result| made.send(result).unwrap_or_default();
-    let snapshots = snapshot_thread::spawn(folder, wal_config, log, report);
-    let mut inbox =
-        Inbox { requests: requests_in, messages: messages_in, durable: durable_in, snapshots: made_in };
-
-    log.info(
-        "listening",
-        json!({ "client": listeners.client_address()?, "peer": listeners.peer_address()? }),
-    );
-    let mut tasks = JoinSet::new();
-    tasks.spawn(Incoming::new(config.id, identity.clone(), messages, log).run(listeners.peer));
+    let mut inbox = Inbox { requests: requests_in, messages: messages_in };
+    let mut driver = Driver::open(&options, &listeners)?;
+    let (log, mut peers, mut clients) = (driver.log, JoinSet::new(), JoinSet::new());
+    peers.spawn(Incoming::new(driver.peers.identity.clone(), messages).run(listeners.peer));
     let (stopping, is_stopping) = watch::channel(false);
-    let service = http::Service::new(requests, metrics, log, http::Limits::of_this_process());
-    let mut clients = JoinSet::new();
+    let service = http::Service::new(requests, driver.metrics.clone(), log, http::Limits::of_this_process());
     clients.spawn(http::serve(listeners.client, service, is_stopping));
-
-    let handles = Handles { wal, snapshots, peers: Peers::new(config.id, identity, peers, log), log };
-    let mut driver = Driver::new(config, &options, founders, recovered, handles)?;
     tokio::select! {
         () = driver.run(&mut inbox) => {}
         () = stop => {

@@ -16,11 +16,11 @@ const MAX_LOG_BYTES: usize = 8 << 20;
 impl Driver {
     /// The body of `GET /status`. Nodes with equal `applied` must have equal `applied_digest`.
     pub(super) fn status_report(&self) -> Json {
-        let status = self.core.status();
+        let (status, config) = (self.core.status(), self.core.config());
         let members = names(&self.core.log().members().members());
         json!({
-            "id": self.id,
-            "cluster": self.peers.cluster().map(|cluster| cluster.to_string()),
+            "id": config.id.as_str(),
+            "cluster": self.peers.identity.get().map(|cluster| cluster.to_string()),
             "role": name_of(status.role),
             "term": status.term.0,
             "leader": status.leader.map(|leader| leader.to_string()),
@@ -32,9 +32,9 @@ impl Driver {
             // The last compacted index.
             "snapshot_index": status.base.index.0,
             "damaged": status.damaged,
-            "peers": members.into_iter().filter(|id| *id != self.id).collect::<Vec<_>>(),
+            "peers": members.into_iter().filter(|id| *id != config.id.as_str()).collect::<Vec<_>>(),
             "version": env!("CARGO_PKG_VERSION"),
-            "mutant": self.mutant,
+            "mutant": config.mutant.map(|mutant| format!("{mutant:?}")),
         })
     }
 

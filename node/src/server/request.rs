@@ -1,13 +1,10 @@
 //! Client requests and replies, independent of HTTP.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use serde_json::Value as Json;
 use tokio::sync::oneshot;
 
 use crate::machine::{Action, Applied, Batch, Compacted, Listing, Revision, Selection, Stored};
-use crate::metrics::Metrics;
 use crate::raft::{Change, Index, NodeId, Response};
 
 /// One client request for the driver.
@@ -38,7 +35,7 @@ pub(crate) enum Operation {
     /// The next changes that a watcher has not seen.
     Watch(Watch),
     /// The metrics of this node, with those that other tasks count.
-    Metrics(Arc<Metrics>, HttpLoad),
+    Metrics(HttpLoad),
     /// Entries in the log of this node; by default from the first one in the log to the last.
     Log { from: Option<Index>, to: Option<Index> },
     /// The digests of the applied state.

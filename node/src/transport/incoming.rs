@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
@@ -17,10 +17,10 @@ use tokio::time::{sleep, timeout};
 
 use super::wire::{self, FRAME_HEADER_BYTES, HANDSHAKE_BYTES, Hello, WireError};
 use super::{MAX_BACKOFF, STALL_LIMIT};
-use crate::events::{EventLog, Throttle};
+use crate::events::Throttle;
 use crate::identity::Identity;
-use crate::raft::{Message, NodeId};
-use crate::wal::{ClusterId, EXIT_STORAGE_FAILED};
+use crate::raft::{Input, NodeId};
+use crate::wal::ClusterId;
 
 /// The maximum number of unfinished handshakes; further connections are closed at once.
 const MAX_HANDSHAKES: usize = 64;
@@ -30,15 +30,10 @@ const MAX_FOREIGN_PEERS: usize = 64;
 /// The size of the read buffer per connection.
 const READ_BUFFER_BYTES: usize = 64 << 10;
 
-/// A message and the peer that sent it.
-pub(crate) type Received = (NodeId, Message);
-
 /// Accepts peers. Dropping it closes their connections.
 pub(crate) struct Incoming {
-    me: NodeId,
     identity: Identity,
-    messages: mpsc::Sender<Received>,
-    log: EventLog,
+    messages: mpsc::Sender<Input>,
     log_throttle: Throttle,
     foreign_peers: BTreeSet<(NodeId, ClusterId)>,
     handshakes: JoinSet<Result<(NodeId, TcpStream), WireError>>,
@@ -49,17 +44,10 @@ pub(crate) struct Incoming {
 impl Incoming {
     /// Forwards the messages of all other nodes of the same cluster to `messages`. Whether the sender is a
     /// member is up to the protocol core.
-    pub(crate) fn new(
-        me: NodeId,
-        identity: Identity,
-        messages: mpsc::Sender<Received>,
-        log: EventLog,
-    ) -> Self {
+    pub(crate) fn new(identity: Identity, messages: mpsc::Sender<Input>) -> Self {
         Self {
-            me,
             identity,
             messages,
-            log,
             log_throttle: Throttle::default(),
             foreign_peers: BTreeSet::new(),
             handshakes: JoinSet::new(),
@@ -82,7 +70,7 @@ impl Incoming {
     async fn accepted(&mut self, accepted: io::Result<TcpStream>) {
         match accepted {
             Ok(stream) if self.handshakes.len() < MAX_HANDSHAKES => {
-                self.handshakes.spawn(accept_handshake(stream, self.me, self.identity.clone(), self.log));
+                self.handshakes.spawn(accept_handshake(stream, self.identity.clone()));
             }
             Ok(_) => {}
             // Usually there are no file descriptors left; an immediate retry would loop.
@@ -111,39 +99,33 @@ impl Incoming {
         if self.foreign_peers.len() < MAX_FOREIGN_PEERS && self.foreign_peers.insert((from, cluster)) {
             let reason = WireError::OtherCluster(from, cluster).to_string();
             let own = self.identity.get().map(|own| own.to_string());
-            self.log.warn("peer-of-another-cluster", json!({ "reason": reason, "cluster": own }));
+            self.identity.log().warn("peer-of-another-cluster", json!({ "reason": reason, "cluster": own }));
         }
     }
 
     /// Logs a protocol error on a connection, but not a closed connection.
     fn log_error(&mut self, reason: &WireError) {
-        let gone = matches!(reason, WireError::Timeout)
-            || matches!(reason, WireError::Io(error) if error.kind() != io::ErrorKind::Other);
+        let gone = matches!(reason, WireError::Io(error) if error.kind() != io::ErrorKind::Other);
         if !gone && self.log_throttle.allows() {
-            self.log.warn("peer-connection-refused", json!({ "reason": reason.to_string() }));
+            self.identity.log().warn("peer-connection-refused", json!({ "reason": reason.to_string() }));
         }
     }
 }
 
 async fn accept_handshake(
     mut stream: TcpStream,
-    me: NodeId,
     identity: Identity,
-    log: EventLog,
 ) -> Result<(NodeId, TcpStream), WireError> {
     let mut hello = [0; HANDSHAKE_BYTES];
-    timeout(STALL_LIMIT, stream.read_exact(&mut hello)).await.map_err(|_| WireError::Timeout)??;
+    timeout(STALL_LIMIT, stream.read_exact(&mut hello)).await.map_err(io::Error::from)??;
     let Hello { cluster, from, to } = wire::read_handshake(hello)?;
-    if to != me {
+    if to != identity.node {
         return Err(WireError::WrongReceiver(to));
     }
-    if from == me {
+    if from == identity.node {
         return Err(WireError::FromSelf(from));
     }
-    let own = identity.get_or_adopt(cluster).unwrap_or_else(|error| {
-        log.fatal("storage-failed", &error);
-        std::process::exit(EXIT_STORAGE_FAILED)
-    });
+    let own = identity.get_or_adopt(cluster).unwrap_or_else(|error| identity.log().storage_failed(&error));
     if own != cluster {
         // The peer may have disconnected; it will reconnect.
         let _ = stream.write_all(&own.0.to_le_bytes()).await;
@@ -155,22 +137,18 @@ async fn accept_handshake(
 async fn forward_messages(
     stream: TcpStream,
     from: NodeId,
-    messages: mpsc::Sender<Received>,
+    messages: mpsc::Sender<Input>,
 ) -> Result<(), WireError> {
     let mut stream = BufReader::with_capacity(READ_BUFFER_BYTES, stream);
     loop {
         let mut header = [0; FRAME_HEADER_BYTES];
         stream.read_exact(&mut header).await?;
         let (length, checksum) = wire::read_frame_header(header)?;
-        let message = wire::read_frame(read_body(&mut stream, length).await?, checksum)?;
-        if messages.send((from, message)).await.is_err() {
+        let mut body = BytesMut::zeroed(length);
+        stream.read_exact(&mut body).await?;
+        let message = wire::read_frame(body.freeze(), checksum)?;
+        if messages.send(Input::Receive { from, message }).await.is_err() {
             return Ok(());
         }
     }
-}
-
-async fn read_body(stream: &mut BufReader<TcpStream>, length: usize) -> io::Result<Bytes> {
-    let mut body = BytesMut::zeroed(length);
-    stream.read_exact(&mut body).await?;
-    Ok(body.freeze())
 }

@@ -19,8 +19,8 @@ mod incoming;
 mod outgoing;
 mod wire;
 
-pub(crate) use self::incoming::{Incoming, Received};
-pub(crate) use self::outgoing::Peer;
+pub(crate) use self::incoming::Incoming;
+pub(crate) use self::outgoing::Peers;
 #[cfg(test)]
 pub(crate) use self::wire::put_frame;
 

@@ -1,84 +1,104 @@
 //! The sending side: one task per peer that connects, sends, and reconnects.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::wire::{Hello, REJECTION_BYTES, handshake, put_frame};
 use super::{MAX_BACKOFF, MIN_BACKOFF, PEER_QUEUE_MESSAGES, STALL_LIMIT};
-use crate::events::{EventLog, Throttle};
+use crate::events::Throttle;
 use crate::identity::Identity;
-use crate::raft::{Message, NodeId};
+use crate::raft::{Membership, Message, NodeId};
 use crate::wal::ClusterId;
 
 /// The number of encoded bytes after which a write starts.
 const MAX_WRITE_BYTES: usize = 1 << 20;
 
+/// One outgoing queue per peer. Dropping it closes the connections.
+pub(crate) struct Peers {
+    pub(crate) identity: Identity,
+    senders: BTreeMap<NodeId, mpsc::Sender<Message>>,
+    /// The latest peer addresses from the log.
+    logged_addresses: BTreeMap<NodeId, SocketAddr>,
+    tasks: JoinSet<()>,
+}
+
+impl Peers {
+    /// Connects to the `known` peers of the options, and to the other members of the recovered log: an
+    /// address in the options is newer. Those may differ from node to node, for example if they are proxies.
+    pub(crate) fn new(identity: Identity, known: BTreeMap<NodeId, SocketAddr>, members: &Membership) -> Self {
+        let logged_addresses = members.addresses().clone();
+        let mut peers = Self { identity, senders: BTreeMap::new(), logged_addresses, tasks: JoinSet::new() };
+        for (&id, &address) in known.iter().chain(members.addresses()) {
+            if !peers.knows(id) {
+                peers.add(id, address);
+            }
+        }
+        peers
+    }
+
+    /// Connects to members whose address in the log is new or has changed, and drops the connection to an old
+    /// address.
+    pub(crate) fn connect_changed(&mut self, members: &Membership) {
+        for (&id, &address) in members.addresses() {
+            if self.logged_addresses.insert(id, address) != Some(address) && id != self.identity.node {
+                self.add(id, address);
+            }
+        }
+    }
+
+    fn add(&mut self, peer: NodeId, address: SocketAddr) {
+        let (sender, queue) = mpsc::channel(PEER_QUEUE_MESSAGES);
+        let (identity, log_throttle) = (self.identity.clone(), Throttle::default());
+        self.senders.insert(peer, sender);
+        self.tasks.spawn(Peer { identity, peer, address, queue, log_throttle, other_cluster: None }.run());
+    }
+
+    /// Queues a message; it is dropped if the queue is full or the address of the peer is unknown.
+    pub(crate) fn send(&self, to: NodeId, message: Message) {
+        if let Some(peer) = self.senders.get(&to) {
+            let _ = peer.try_send(message);
+        }
+    }
+
+    /// Whether the address of a node is known.
+    pub(crate) fn knows(&self, id: NodeId) -> bool {
+        id == self.identity.node || self.senders.contains_key(&id)
+    }
+}
+
 /// The task that sends to one peer.
-pub(crate) struct Peer {
-    me: NodeId,
+struct Peer {
     identity: Identity,
     peer: NodeId,
     address: SocketAddr,
     queue: mpsc::Receiver<Message>,
-    log: EventLog,
     log_throttle: Throttle,
     /// The other cluster that the peer has named in a rejection.
     other_cluster: Option<ClusterId>,
 }
 
-/// Why a connection was closed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum End {
-    Closed,
-    NoProgress,
-    ShuttingDown,
-    /// The peer belongs to this other cluster.
-    OtherCluster(ClusterId),
-}
-
-impl End {
-    fn reason(self) -> &'static str {
-        match self {
-            Self::Closed => "closed by the peer",
-            Self::NoProgress => "no progress",
-            Self::ShuttingDown => "shutting down",
-            Self::OtherCluster(_) => "of another cluster",
-        }
-    }
-}
-
 impl Peer {
-    /// Creates a queue and the task that sends its messages.
-    pub(crate) fn new(
-        me: NodeId,
-        identity: Identity,
-        peer: NodeId,
-        address: SocketAddr,
-        log: EventLog,
-    ) -> (mpsc::Sender<Message>, Self) {
-        let (sender, queue) = mpsc::channel(PEER_QUEUE_MESSAGES);
-        let log_throttle = Throttle::default();
-        (sender, Self { me, identity, peer, address, queue, log, log_throttle, other_cluster: None })
-    }
-
     /// Runs until the sender of its queue is dropped.
-    pub(crate) async fn run(mut self) {
+    async fn run(mut self) {
         let cluster = self.identity.known().await;
         self.drop_queued();
         let mut backoff = MIN_BACKOFF;
         while !self.queue.is_closed() {
             match self.dial(cluster).await {
                 Ok(stream) => {
-                    let since = Instant::now();
-                    let end = self.serve(stream).await;
-                    self.report(since, end);
+                    let (since, other_cluster) = (Instant::now(), self.other_cluster);
+                    let reason = self.serve(stream).await;
+                    if self.other_cluster == other_cluster {
+                        self.log_end(since, reason);
+                    }
                     if since.elapsed() >= STALL_LIMIT {
                         backoff = MIN_BACKOFF;
                     }
@@ -87,23 +107,23 @@ impl Peer {
                 Err(_) => self.drop_queued(),
             }
             sleep(backoff).await;
-            backoff = next_backoff(backoff);
+            backoff = (backoff * 2).min(MAX_BACKOFF);
         }
     }
 
     async fn dial(&self, cluster: ClusterId) -> io::Result<TcpStream> {
-        let hello = handshake(Hello { cluster, from: self.me, to: self.peer });
+        let hello = handshake(Hello { cluster, from: self.identity.node, to: self.peer });
         let dialled = timeout(STALL_LIMIT, async {
             let mut stream = TcpStream::connect(self.address).await?;
             stream.set_nodelay(true)?;
             stream.write_all(&hello).await?;
             io::Result::Ok(stream)
         });
-        dialled.await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+        dialled.await?
     }
 
-    /// Sends messages until the connection ends.
-    async fn serve(&mut self, mut stream: TcpStream) -> End {
+    /// Sends messages until the connection ends, and returns the reason.
+    async fn serve(&mut self, mut stream: TcpStream) -> &'static str {
         let mut batch = Vec::new();
         let mut buffer = Vec::new();
         let (mut reader, mut writer) = stream.split();
@@ -112,48 +132,45 @@ impl Peer {
             tokio::select! {
                 // The peer sends nothing on this connection except for a rejection, so any read ends it.
                 read = reader.read(&mut rejection) => return match read {
-                    Ok(REJECTION_BYTES) => End::OtherCluster(ClusterId(u64::from_le_bytes(rejection))),
-                    _ => End::Closed,
+                    Ok(REJECTION_BYTES) => {
+                        self.log_rejection(ClusterId(u64::from_le_bytes(rejection)));
+                        "of another cluster"
+                    }
+                    _ => "closed by the peer",
                 },
                 received = self.queue.recv_many(&mut batch, PEER_QUEUE_MESSAGES) => if received == 0 {
-                    return End::ShuttingDown;
+                    return "shutting down";
                 },
             }
             for message in batch.drain(..) {
                 put_frame(&mut buffer, &message);
                 if buffer.len() >= MAX_WRITE_BYTES && !flush(&mut writer, &mut buffer).await {
-                    return End::NoProgress;
+                    return "no progress";
                 }
             }
             if !flush(&mut writer, &mut buffer).await {
-                return End::NoProgress;
+                return "no progress";
             }
         }
     }
 
-    /// Logs the end of a connection. A peer of another cluster, which closes every connection at once, is
-    /// logged once.
-    fn report(&mut self, since: Instant, end: End) {
-        let peer = self.peer.as_str();
-        match end {
-            End::OtherCluster(cluster) if self.other_cluster != Some(cluster) => {
-                self.other_cluster = Some(cluster);
-                let own = self.identity.get().map(|own| own.to_string());
-                let detail = "one of the two has the data directory, or the addresses, of another cluster";
-                let fields =
-                    json!({ "peer": peer, "of": cluster.to_string(), "cluster": own, "detail": detail });
-                self.log.warn("refused-by-another-cluster", fields);
-            }
-            _ if self.other_cluster.is_some() && since.elapsed() < STALL_LIMIT => {}
-            _ if self.log_throttle.allows() => {
-                self.other_cluster = None;
-                let (after_ms, reason) = (since.elapsed().as_millis() as u64, end.reason());
-                self.log.info(
-                    "peer-disconnected",
-                    json!({ "peer": peer, "after_ms": after_ms, "reason": reason }),
-                );
-            }
-            _ => {}
+    /// Logs a peer of another cluster once, although it rejects every connection.
+    fn log_rejection(&mut self, cluster: ClusterId) {
+        if self.other_cluster.replace(cluster) != Some(cluster) {
+            let (peer, own) = (self.peer.as_str(), self.identity.get().map(|own| own.to_string()));
+            let detail = "one of the two has the data directory, or the addresses, of another cluster";
+            let fields = json!({ "peer": peer, "of": cluster.to_string(), "cluster": own, "detail": detail });
+            self.identity.log().warn("refused-by-another-cluster", fields);
+        }
+    }
+
+    /// Logs the end of a connection, unless a peer of another cluster has closed it at once.
+    fn log_end(&mut self, since: Instant, reason: &str) {
+        if (self.other_cluster.is_none() || since.elapsed() >= STALL_LIMIT) && self.log_throttle.allows() {
+            self.other_cluster = None;
+            let after_ms = since.elapsed().as_millis() as u64;
+            let fields = json!({ "peer": self.peer.as_str(), "after_ms": after_ms, "reason": reason });
+            self.identity.log().info("peer-disconnected", fields);
         }
     }
 
@@ -173,8 +190,4 @@ async fn flush(writer: &mut (impl AsyncWriteExt + Unpin), buffer: &mut Vec<u8>) 
     }
     buffer.clear();
     true
-}
-
-fn next_backoff(backoff: Duration) -> Duration {
-    (backoff * 2).min(MAX_BACKOFF)
 }

@@ -3,7 +3,7 @@
 use bytes::{BufMut, Bytes};
 
 use super::MAX_FRAME_BYTES;
-use crate::codec::{Codec, DecodeError, codec};
+use crate::codec::{Codec, DecodeError, codec, ends_with_checksum};
 #[cfg(test)]
 use crate::raft::Term;
 use crate::raft::{
@@ -42,8 +42,6 @@ pub(super) enum WireError {
     Decode(#[from] DecodeError),
     #[error("connection: {0}")]
     Io(#[from] std::io::Error),
-    #[error("timeout in the handshake")]
-    Timeout,
 }
 
 /// The content of a handshake.
@@ -65,8 +63,7 @@ pub(super) fn handshake(hello: Hello) -> Vec<u8> {
 
 /// Decodes and checks a handshake.
 pub(super) fn read_handshake(bytes: [u8; HANDSHAKE_BYTES]) -> Result<Hello, WireError> {
-    let (content, checksum) = bytes.split_at(HANDSHAKE_BYTES - 4);
-    let mut input = Bytes::copy_from_slice(content);
+    let mut input = Bytes::copy_from_slice(&bytes);
     if u32::read(&mut input)? != MAGIC {
         return Err(WireError::Magic);
     }
@@ -74,10 +71,10 @@ pub(super) fn read_handshake(bytes: [u8; HANDSHAKE_BYTES]) -> Result<Hello, Wire
     if version != VERSION {
         return Err(WireError::Version(version));
     }
-    if checksum != crc32fast::hash(content).to_le_bytes() {
+    if !ends_with_checksum(&bytes) {
         return Err(WireError::Checksum);
     }
-    Ok(Hello::decode(input)?)
+    Ok(Hello::read(&mut input)?)
 }
 
 /// Appends the frame of a message.

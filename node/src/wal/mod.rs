@@ -34,7 +34,6 @@ mod frame;
 mod recovery;
 mod segment;
 pub(crate) mod snapshot_file;
-pub(crate) mod thread;
 
 use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, channel};
@@ -45,7 +44,6 @@ pub use self::error::WalError;
 pub(crate) use self::folder::Folder;
 pub(crate) use self::recovery::Recovered;
 pub(crate) use self::segment::SegmentSizes;
-pub(crate) use self::thread::EXIT_STORAGE_FAILED;
 
 use self::disk::{IsFinished, Lock};
 use self::error::corrupt;

@@ -117,7 +117,7 @@ impl Cluster {
             listeners.push(Listeners::bind(any_port(), any_port()).await.expect("free ports"));
         }
         let name = |position: usize| format!("n{}", position + 1);
-        let address = |listener: &Listeners| listener.peer_address().expect("a bound socket");
+        let address = |listener: &Listeners| listener.peer_address;
         let cluster: BTreeMap<String, SocketAddr> = listeners
             .iter()
             .enumerate()
@@ -127,7 +127,7 @@ impl Cluster {
         for (position, listeners) in listeners.into_iter().enumerate() {
             let data = directory.path().join(name(position));
             let mut options = options(&name(position), data, cluster.clone());
-            options.client = listeners.client_address().expect("a bound socket");
+            options.client = listeners.client_address;
             options.peer = address(&listeners);
             adapt(&mut options);
             nodes.push(Node::start(options, listeners, directory.clone()));
@@ -141,12 +141,12 @@ impl Cluster {
         let first = &self.nodes[0].options;
         let position = self.nodes.len();
         let id = format!("n{}", position + 1);
-        let peer = listeners.peer_address().expect("a bound socket");
+        let peer = listeners.peer_address;
         let mut cluster = first.cluster.clone();
         cluster.insert(id.clone(), peer);
         let options = Options {
             data: first.data.with_file_name(&id),
-            client: listeners.client_address().expect("a bound socket"),
+            client: listeners.client_address,
             id,
             peer,
             cluster,

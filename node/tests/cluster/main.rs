@@ -156,7 +156,7 @@ async fn invalid_options_are_rejected_with_the_reason() {
     assert!(start_error(mutant).await.contains("Z99"));
 
     let listeners = Listeners::bind(any_port(), any_port()).await.expect("free ports");
-    let taken = listeners.client_address().expect("a bound socket");
+    let taken = listeners.client_address;
     let error = Listeners::bind(taken, any_port()).await.expect_err("a port in use").to_string();
     assert!(error.contains(&taken.to_string()) && error.contains("in use"), "{error}");
 
