@@ -70,7 +70,7 @@ pub(crate) struct Driver {
     wal: Worker<Persist, IoId>,
     pub(super) peers: Peers,
     pub(super) log: EventLog,
-    trace: Trace,
+    trace: Option<Trace>,
     pub(super) metrics: Arc<Metrics>,
     snapshot_entries: u64,
     /// The last index of the latest snapshot.
@@ -124,8 +124,8 @@ impl Driver {
             log.warn("storage-damaged", json!({ "reason": reason, "next_step": DAMAGED_NEXT_STEP }));
         }
         let (reported, started) = (core.status(), Instant::now());
-        let trace = Trace::begin(options.trace.as_deref(), &core, options.join, log)
-            .map_err(|source| NodeError::System { operation: "write the trace", source })?;
+        let trace = options.trace.as_ref().map(|path| Trace::begin(path, &core, options.join)).transpose();
+        let trace = trace.map_err(|source| NodeError::System { operation: "write the trace", source })?;
         let reported_vote = core.hard_state();
         log.info("started", json!({ "term": reported.term.0, "last_index": reported.last.index.0 }));
         Ok(Self {
@@ -161,7 +161,7 @@ impl Driver {
     pub(crate) async fn run(&mut self, inbox: &mut Inbox) {
         loop {
             tokio::select! {
-                Some(io) = self.wal.results.recv() => self.durable(io),
+                Some(io) = self.wal.results.recv() => self.inputs.push(Input::Persisted(io)),
                 Some(result) = self.snapshots.results.recv() => self.snapshot_done(result),
                 Some(input) = inbox.messages.recv() => self.inputs.push(input),
                 Some(request) = inbox.requests.recv() => self.admit(request),
@@ -170,12 +170,7 @@ impl Driver {
             yield_now().await;
             self.collect(inbox);
             self.tick();
-            let inputs = std::mem::take(&mut self.inputs);
-            self.trace.receive(&inputs);
-            // The time is read after the inputs were collected: a lease must be valid after the arrival of
-            // the reads that it answers.
-            let effects = self.core.step(self.clock.now(), inputs);
-            self.trace.record_step(&self.core, &effects);
+            let effects = self.step();
             self.perform(effects);
             self.notify_watchers();
             self.update_members();
@@ -197,7 +192,7 @@ impl Driver {
 
     fn collect(&mut self, inbox: &mut Inbox) {
         while let Ok(io) = self.wal.results.try_recv() {
-            self.durable(io);
+            self.inputs.push(Input::Persisted(io));
         }
         while self.inputs.len() < MAX_STEP_INPUTS
             && let Ok(input) = inbox.messages.try_recv()
@@ -209,11 +204,6 @@ impl Driver {
         {
             self.admit(request);
         }
-    }
-
-    fn durable(&mut self, io: IoId) {
-        self.trace.durable(io);
-        self.inputs.push(Input::Persisted(io));
     }
 
     fn snapshot_done(&mut self, SnapshotResult { input, received }: SnapshotResult) {
@@ -244,6 +234,20 @@ impl Driver {
         self.notified = applied;
     }
 
+    fn step(&mut self) -> Effects {
+        if let Some(trace) = &mut self.trace {
+            self.inputs.iter().for_each(|input| trace.receive(input));
+        }
+        // The time is read after the inputs were collected: a lease must be valid after the arrival of the
+        // reads that it answers.
+        let effects = self.core.step(self.clock.now(), std::mem::take(&mut self.inputs));
+        if let Some(Err(error)) = self.trace.as_mut().map(|trace| trace.record_step(&self.core, &effects)) {
+            self.log.warn("trace-ended", json!({ "error": error.to_string() }));
+            self.trace = None;
+        }
+        effects
+    }
+
     fn perform(&mut self, effects: Effects) {
         if let Some(write) = effects.persist {
             self.wal.send(write);
@@ -270,13 +274,9 @@ impl Driver {
             // Dropping a large state is slow, so it happens on another thread.
             std::thread::spawn(move || drop(obsolete));
         }
-        let applied = self.core.status().applied;
-        let has_applied = !effects.committed.is_empty();
-        for committed in effects.committed {
-            self.apply(&committed);
-        }
-        if has_applied {
-            self.trace.applied(applied, || self.machine.digest());
+        effects.committed.iter().for_each(|committed| self.apply(committed));
+        if let Some(trace) = self.trace.as_mut().filter(|_| !effects.committed.is_empty()) {
+            trace.applied(self.core.status().applied, &self.machine.digest());
         }
         for (request, response) in effects.responses {
             self.respond(request, response);

@@ -1,6 +1,6 @@
 //! The bodies of status and debug responses.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde_json::{Value as Json, json};
 
@@ -17,7 +17,6 @@ impl Driver {
     /// The body of `GET /status`. Nodes with equal `applied` must have equal `applied_digest`.
     pub(super) fn status_report(&self) -> Json {
         let (status, config) = (self.core.status(), self.core.config());
-        let members = names(&self.core.log().members().members());
         json!({
             "id": config.id.as_str(),
             "cluster": self.peers.identity.get().map(|cluster| cluster.to_string()),
@@ -32,7 +31,7 @@ impl Driver {
             // The last compacted index.
             "snapshot_index": status.base.index.0,
             "damaged": status.damaged,
-            "peers": members.into_iter().filter(|id| *id != config.id.as_str()).collect::<Vec<_>>(),
+            "peers": names(self.core.log().members().members().iter().filter(|id| **id != config.id)),
             "version": env!("CARGO_PKG_VERSION"),
             "mutant": config.mutant.map(|mutant| format!("{mutant:?}")),
         })
@@ -118,6 +117,6 @@ pub(super) fn name_of(role: RoleName) -> &'static str {
     }
 }
 
-fn names(ids: &BTreeSet<NodeId>) -> Vec<String> {
-    ids.iter().map(ToString::to_string).collect()
+pub(super) fn names<'a>(ids: impl IntoIterator<Item = &'a NodeId>) -> Json {
+    ids.into_iter().map(NodeId::as_str).collect()
 }

@@ -22,8 +22,7 @@
 //! | `{"event":"read","term":3,"index":7,"round":4,"answered":[["n2",4],["n3",3]]}` | this node answered reads at this commit index, because others had answered its heartbeats up to these rounds. `round` is that of the first heartbeats after the reads, or `null` if there were none. Reads under a lease are left out |
 //! | `{"event":"applied","index":7,"digest":"…"}` | the digest of all entries applied in order up to this index |
 
-mod replies;
-
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
@@ -31,27 +30,25 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use self::replies::Replies;
+use super::reports::names;
 use crate::codec::Codec;
-use crate::events::EventLog;
 use crate::raft::{
-    AppendReply, Body, Core, Counted, Effects, Entry, HardState, Index, Input, IoId, LogPosition, Membership,
-    Message, NodeId, Payload, Persist, ReadBasis, Response, RoleName, Status,
+    AppendReply, Body, Core, Counted, Effects, Entry, HardState, Index, Input, LogPosition, Message, NodeId,
+    Payload, Persist, ReadBasis, Response, RoleName, Round, Status, Term,
 };
 
-/// The trace file, if tracing is on.
-#[derive(Debug, Default)]
-pub(crate) struct Trace(Option<Writer>);
-
-#[derive(Debug)]
-struct Writer {
+/// The trace file.
+pub(crate) struct Trace {
     file: File,
-    log: EventLog,
     /// Lines that are not written yet.
     lines: String,
     hard_state: HardState,
     status: Status,
-    replies: Replies,
+    /// The last term in which each node voted for this one. Taken from the messages, like `rounds`: the core
+    /// may count them wrongly.
+    votes: BTreeMap<NodeId, Term>,
+    /// The latest heartbeats that each node answered, and their term.
+    rounds: BTreeMap<NodeId, (Term, Round)>,
 }
 
 impl Trace {
@@ -59,91 +56,62 @@ impl Trace {
     ///
     /// # Errors
     /// If the file cannot be opened or written.
-    pub(crate) fn begin(path: Option<&Path>, core: &Core, join: bool, log: EventLog) -> io::Result<Self> {
-        let Some(path) = path else { return Ok(Self::default()) };
+    pub(crate) fn begin(path: &Path, core: &Core, join: bool) -> io::Result<Self> {
         let file = OpenOptions::new().append(true).create(true).open(path)?;
         let (hard_state, status) = (core.hard_state(), core.status());
+        let (votes, rounds) = Default::default();
         // An earlier process may have been killed in the middle of a line.
-        let mut writer =
-            Writer { file, log, lines: "\n".to_owned(), hard_state, status, replies: Replies::default() };
-        let entries = core.log().entries();
+        let mut trace = Self { file, lines: "\n".to_owned(), hard_state, status, votes, rounds };
         let is_new = hard_state == HardState::default() && status.last == LogPosition::default();
         let joins = if join && is_new { r#","joins":true"# } else { "" };
-        writer.line(&format!(
-            r#""begin"{joins},"term":{},"vote":{},"base":{},"entries":{}"#,
-            hard_state.term.0,
-            vote(hard_state.vote),
-            position(status.base),
-            listing(entries)
-        ));
-        writer.members_at(core, status.base.index);
-        writer.members_in(entries);
-        writer.flush()?;
-        Ok(Self(Some(writer)))
+        let (vote, base, entries) = (term_and_vote(hard_state), position(status.base), core.log().entries());
+        trace.line(&format!(r#""begin"{joins},{vote},"base":{base},"entries":{}"#, listing(entries)));
+        trace.members(core, Some(status.base), entries);
+        trace.flush().map(|()| trace)
     }
 
-    /// Records a durable write.
-    pub(crate) fn durable(&mut self, io: IoId) {
-        if let Some(writer) = &mut self.0 {
-            writer.line(&format!(r#""durable","io":{}"#, io.sequence));
+    /// Takes note of an input of the next step.
+    pub(crate) fn receive(&mut self, input: &Input) {
+        match *input {
+            Input::Persisted(io) => self.line(&format!(r#""durable","io":{}"#, io.sequence)),
+            Input::Receive { from, message: Message { term, body: Body::VoteReply { granted: true } } } => {
+                let latest = self.votes.entry(from).or_default();
+                *latest = term.max(*latest);
+            }
+            Input::Receive { from, message: Message { term, body: Body::HeartbeatReply { round } } } => {
+                let latest = self.rounds.entry(from).or_default();
+                *latest = (term, round).max(*latest);
+            }
+            _ => {}
         }
-    }
-
-    /// Takes note of the inputs of the next step.
-    pub(crate) fn receive(&mut self, inputs: &[Input]) {
-        if let Some(writer) = &mut self.0 {
-            writer.replies.receive(inputs);
-        }
-    }
-
-    /// Records a step, before its effects leave the node.
-    pub(crate) fn record_step(&mut self, core: &Core, effects: &Effects) {
-        if let Some(writer) = &mut self.0 {
-            writer.record_step(core, effects);
-        }
-        self.flush();
     }
 
     /// Records the digest of the state as of `index`.
-    pub(crate) fn applied(&mut self, index: Index, digest: impl FnOnce() -> String) {
-        if let Some(writer) = &mut self.0 {
-            let digest = digest();
-            writer.line(&format!(r#""applied","index":{},"digest":"{digest}""#, index.0));
-        }
+    pub(crate) fn applied(&mut self, index: Index, digest: &str) {
+        self.line(&format!(r#""applied","index":{},"digest":"{digest}""#, index.0));
     }
 
-    /// Stops the trace after a write error: a trace with a gap would show violations that did not happen.
-    fn flush(&mut self) {
-        if let Some(writer) = &mut self.0
-            && let Err(error) = writer.flush()
-        {
-            writer.log.warn("trace-ended", json!({ "error": error.to_string() }));
-            self.0 = None;
-        }
-    }
-}
-
-impl Writer {
-    fn record_step(&mut self, core: &Core, effects: &Effects) {
+    /// Records a step, before its effects leave the node.
+    ///
+    /// # Errors
+    /// If the file cannot be written. The trace must end then: a gap would show false violations.
+    pub(crate) fn record_step(&mut self, core: &Core, effects: &Effects) -> io::Result<()> {
         // It committed them before anything else changed in this step.
         if let Some(counted) = &effects.counted {
             self.counted(counted);
         }
         let (hard_state, status) = (core.hard_state(), core.status());
         if hard_state != self.hard_state {
-            self.line(&format!(r#""vote","term":{},"vote":{}"#, hard_state.term.0, vote(hard_state.vote)));
+            self.line(&format!(r#""vote",{}"#, term_and_vote(hard_state)));
         }
         if let Some(persist) = &effects.persist {
             self.write(persist);
-            if let Some(base) = persist.reset_after {
-                self.members_at(core, base.index);
-            }
-            self.members_in(&persist.entries);
+            self.members(core, persist.reset_after, &persist.entries);
         }
         if status.role == RoleName::Leader
-            && (self.status.role != RoleName::Leader || self.status.term != status.term)
+            && (self.status.role, self.status.term) != (status.role, status.term)
         {
-            let votes = names(self.replies.votes(status.term));
+            let votes = names(self.votes.keys().filter(|id| self.votes[id] == status.term));
             self.line(&format!(r#""elected","term":{},"votes":{votes}"#, status.term.0));
             self.line(&format!(r#""lead","term":{}"#, status.term.0));
         }
@@ -155,6 +123,7 @@ impl Writer {
         }
         (self.hard_state, self.status) = (hard_state, status);
         self.reads(effects);
+        self.flush()
     }
 
     /// Reads whose basis the core does not give have none.
@@ -166,7 +135,8 @@ impl Writer {
         }
         for ReadBasis { round, index, .. } in &effects.reads {
             let Some(round) = round else { continue };
-            let answered = pairs(self.replies.rounds(term));
+            let current = self.rounds.iter().filter(|(_, (of, _))| *of == term);
+            let answered = pairs(current.map(|(id, (_, round))| (*id, round.0)));
             self.line(&format!(
                 r#""read","term":{},"index":{},"round":{},"answered":{answered}"#,
                 term.0, index.0, round.0
@@ -182,24 +152,17 @@ impl Writer {
         self.status.commit = *index;
     }
 
-    fn members_at(&mut self, core: &Core, index: Index) {
-        let (since, members) = core.log().membership_at(index);
-        self.members(*since, members);
-    }
-
-    fn members_in(&mut self, entries: &[Entry]) {
-        for entry in entries {
-            if let Payload::Members(members) = &entry.payload {
-                self.members(entry.index, members);
-            }
-        }
-    }
-
-    fn members(&mut self, since: Index, members: &Membership) {
-        let [voters, outgoing] = [members.voters(), members.outgoing()].map(|ids| names(ids.iter().copied()));
+    /// Records the members at a new base of the log, and those that new entries set.
+    fn members(&mut self, core: &Core, base: Option<LogPosition>, entries: &[Entry]) {
+        let at_base = base.iter().map(|base| core.log().membership_at(base.index));
+        let later = entries.iter().filter_map(|entry| match &entry.payload {
+            Payload::Members(members) => Some((entry.index.0, members)),
+            Payload::Noop | Payload::Command(_) => None,
+        });
+        let all = at_base.map(|(since, members)| (since.0, members)).chain(later);
         // A new member does not know them yet.
-        if !members.voters().is_empty() {
-            let since = since.0;
+        for (since, members) in all.filter(|(_, members)| !members.voters().is_empty()) {
+            let (voters, outgoing) = (names(members.voters().iter()), names(members.outgoing().iter()));
             self.line(&format!(r#""members","since":{since},"voters":{voters},"outgoing":{outgoing}"#));
         }
     }
@@ -232,30 +195,20 @@ impl Writer {
     }
 
     fn line(&mut self, event: &str) {
-        self.lines.push_str(r#"{"event":"#);
-        self.lines.push_str(event);
-        self.lines.push_str("}\n");
+        self.lines.extend([r#"{"event":"#, event, "}\n"]);
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        if !self.lines.is_empty() {
-            self.file.write_all(self.lines.as_bytes())?;
-            self.lines.clear();
-        }
-        Ok(())
+        self.file.write_all(self.lines.as_bytes()).map(|()| self.lines.clear())
     }
-}
-
-fn names(nodes: impl Iterator<Item = NodeId>) -> Value {
-    nodes.map(|id| id.to_string()).collect()
 }
 
 fn pairs(nodes: impl Iterator<Item = (NodeId, u64)>) -> Value {
     nodes.map(|(id, number)| json!([id.to_string(), number])).collect()
 }
 
-fn vote(vote: Option<NodeId>) -> String {
-    vote.map_or_else(|| "null".to_owned(), |id| format!("\"{id}\""))
+fn term_and_vote(HardState { term, vote }: HardState) -> String {
+    format!(r#""term":{},"vote":{}"#, term.0, json!(vote.as_ref().map(NodeId::as_str)))
 }
 
 fn position(position: LogPosition) -> String {
