@@ -7,7 +7,7 @@ use super::response::RequestError;
 use super::{MAX_KEY_BYTES, percent};
 use crate::machine::{Action, Command, Expected, Revision, Selection, SessionWrite};
 use crate::raft::Index;
-use crate::server::{Operation, Query};
+use crate::server::Operation;
 
 /// What the URL of a request asks for.
 #[derive(Debug)]
@@ -66,7 +66,7 @@ fn keyed(method: &Method, encoded: &str, query: &str) -> Result<Route, RequestEr
     match *method {
         Method::GET | Method::HEAD => {
             let local = is_local(parameters(query))?;
-            Ok(read(Query::Key(key(encoded)?), local))
+            Ok(read(Selection::Key(key(encoded)?), local))
         }
         Method::PUT | Method::DELETE => {
             let (in_session, others) = session_write(query)?;
@@ -138,11 +138,11 @@ fn list(query: &str) -> Result<Route, RequestError> {
     let [(_, prefix)] = prefixes[..] else {
         return Err(RequestError::query("give one prefix; an empty prefix lists all keys"));
     };
-    let prefix = Query::Prefix(query_value(prefix)?);
+    let prefix = Selection::Prefix(query_value(prefix)?);
     Ok(read(prefix, is_local(others.into_iter())?))
 }
 
-fn read(query: Query, local: bool) -> Route {
+fn read(query: Selection, local: bool) -> Route {
     Route::Operation(if local { Operation::ReadLocal(query) } else { Operation::Read(query) })
 }
 

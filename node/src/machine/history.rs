@@ -39,7 +39,7 @@ pub(crate) enum ChangeKind {
     Appended(Bytes),
 }
 
-/// The keys that a watcher selects.
+/// The keys that a read or a watcher selects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Selection {
     Key(Bytes),

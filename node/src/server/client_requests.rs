@@ -1,13 +1,39 @@
 //! Client requests in the driver: from the queue to the core, and from the core's response to the reply.
+//!
+//! A watcher requests the changes from a revision on, gets a batch, and requests the next one. Nothing is
+//! buffered for it: the changes stay in the bounded history, and a watcher that is too slow finds that its
+//! next revision is compacted.
+
+use std::time::Duration;
 
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::driver::Driver;
-use super::request::{Operation, Query, Reply, Request};
+use super::request::{Operation, Reply, Request, Watch};
 use crate::codec::Codec;
-use crate::machine::{Action, Proposal};
+use crate::machine::{Action, Proposal, Revision, Selection};
 use crate::raft::{Change, Input, NodeId, RequestId, Response};
+
+/// The timeout of a request. A leader without a quorum fails its requests much earlier; this limit is for a
+/// quorum that answers but cannot write.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time after which a watcher gets an empty batch.
+const WATCH_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A client that waits for a reply.
+pub(super) struct Waiting<T> {
+    wanted: T,
+    deadline: Instant,
+    reply: oneshot::Sender<Reply>,
+}
+
+impl<T> Waiting<T> {
+    /// Replies to the client if it is still connected.
+    pub(crate) fn reply(self, reply: Reply) {
+        let _ = self.reply.send(reply);
+    }
+}
 
 impl Driver {
     /// Starts a request, or answers it at once if it needs no quorum.
@@ -16,19 +42,14 @@ impl Driver {
             Operation::Write(action) => return self.propose(action, reply),
             Operation::Read(query) => {
                 self.counters.reads += 1;
-                let request = self.waiters.add(Some(query), reply);
-                return self.inputs.push(Input::Read { request });
+                return self.submit(Some(query), reply, |request| Input::Read { request });
             }
             Operation::Change(change) => match self.without_address(&change) {
                 Some(id) => Reply::NoAddress(id),
-                None => {
-                    let request = self.waiters.add(None, reply);
-                    return self.inputs.push(Input::Change { request, change });
-                }
+                None => return self.submit(None, reply, |request| Input::Change { request, change }),
             },
             Operation::Transfer(to) => {
-                let request = self.waiters.add(None, reply);
-                return self.inputs.push(Input::Transfer { request, to });
+                return self.submit(None, reply, |request| Input::Transfer { request, to });
             }
             Operation::ReadLocal(query) => {
                 self.counters.local_reads += 1;
@@ -37,7 +58,9 @@ impl Driver {
             // The watch ends when its reply is dropped.
             Operation::Watch(_) if self.is_stopping => return,
             Operation::Watch(watch) => {
-                return self.watchers.add(watch, reply, &self.machine, self.core.status().applied);
+                let now = Instant::now();
+                let deadline = if watch.waits { now + WATCH_TIMEOUT } else { now };
+                return self.poll_watcher(Waiting { wanted: watch, deadline, reply }, now);
             }
             Operation::Members => Reply::Report(self.members_report()),
             Operation::Status => Reply::Report(self.status_report()),
@@ -55,8 +78,52 @@ impl Driver {
         if let Some(applied) = self.machine.earlier_result(&command) {
             return drop(reply.send(Reply::Applied(applied)));
         }
-        let request = self.waiters.add(None, reply);
-        self.inputs.push(Input::Propose { request, command });
+        self.submit(None, reply, |request| Input::Propose { request, command });
+    }
+
+    /// Passes a request to the core. A read has a query; a write is answered with the result of its entry.
+    fn submit(
+        &mut self,
+        query: Option<Selection>,
+        reply: oneshot::Sender<Reply>,
+        input: impl FnOnce(RequestId) -> Input,
+    ) {
+        self.last_request.0 += 1;
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
+        self.waiters.insert(self.last_request, Waiting { wanted: query, deadline, reply });
+        self.inputs.push(input(self.last_request));
+    }
+
+    /// Replies to requests that have timed out. The outcome of a write is then unknown.
+    pub(super) fn expire_requests(&mut self, now: Instant) {
+        while let Some(first) = self.waiters.first_entry().filter(|first| first.get().deadline <= now) {
+            let waiter = first.remove();
+            let response =
+                if waiter.wanted.is_some() { Response::NoQuorum } else { Response::UnknownOutcome };
+            waiter.reply(Reply::Core(response));
+        }
+    }
+
+    /// Replies to watchers that have new changes or have timed out.
+    pub(super) fn notify_watchers(&mut self, now: Instant) {
+        std::mem::take(&mut self.watchers).into_iter().for_each(|watcher| self.poll_watcher(watcher, now));
+    }
+
+    /// Replies with the available changes, or lets the watcher wait until its deadline.
+    fn poll_watcher(&mut self, mut watcher: Waiting<Watch>, now: Instant) {
+        if watcher.reply.is_closed() {
+            return;
+        }
+        let applied = self.core.status().applied;
+        let next = watcher.wanted.next.unwrap_or(Revision::from(applied).next());
+        match self.machine.changes(next, &watcher.wanted.selection, applied) {
+            Ok(batch) if batch.changes.is_empty() && now < watcher.deadline => {
+                watcher.wanted.next = Some(batch.next);
+                self.watchers.push(watcher);
+            }
+            Ok(batch) => watcher.reply(Reply::Changes { batch, applied }),
+            Err(compacted) => watcher.reply(Reply::Compacted(compacted)),
+        }
     }
 
     /// A node to add whose address is unknown.
@@ -68,10 +135,10 @@ impl Driver {
 
     /// Answers a request that the core has completed.
     pub(super) fn respond(&mut self, request: RequestId, response: Response) {
-        let Some(waiter) = self.waiters.take(request) else {
+        let Some(waiter) = self.waiters.remove(&request) else {
             return;
         };
-        let reply = match (response, &waiter.query) {
+        let reply = match (response, &waiter.wanted) {
             (Response::ReadReady, Some(query)) => self.execute_query(query),
             #[cfg(feature = "mutants")]
             (Response::Appended(index), _) => self.acknowledge_early(index),
@@ -80,15 +147,11 @@ impl Driver {
         waiter.reply(reply);
     }
 
-    fn execute_query(&self, query: &Query) -> Reply {
+    fn execute_query(&self, query: &Selection) -> Reply {
+        let revision = self.machine.revision();
         match query {
-            Query::Key(key) => {
-                Reply::Value { found: self.machine.get(key), revision: self.machine.revision() }
-            }
-            Query::Prefix(prefix) => {
-                let listing = self.machine.listing(prefix);
-                Reply::Listing { listing, revision: self.machine.revision() }
-            }
+            Selection::Key(key) => Reply::Value { found: self.machine.get(key), revision },
+            Selection::Prefix(prefix) => Reply::Listing { listing: self.machine.listing(prefix), revision },
         }
     }
 

@@ -8,6 +8,7 @@
 //! After a wake-up the task yields once to all ready tasks and then takes everything that has arrived: one
 //! step, one write, one append per follower. So batches grow under load, and without load there is no delay.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,22 +19,21 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 
 use super::Listeners;
+use super::client_requests::Waiting;
 use super::clock::{Clock, LogTime};
-use super::request::{Reply, Request};
+use super::request::{Operation, Reply, Request, Watch};
 use super::threads::{self, SnapshotResult, SnapshotTask, Worker};
 use super::trace::Trace;
-use super::waiters::Waiters;
-use super::watchers::Watchers;
 use crate::error::NodeError;
 use crate::events::EventLog;
 use crate::hash::random;
 use crate::identity::Identity;
-use crate::machine::Machine;
+use crate::machine::{Machine, Selection};
 use crate::metrics::{Counters, Metrics};
 use crate::options::Options;
 use crate::raft::{
     Committed, Core, Effects, HardState, Index, Input, IoId, Jitter, Log, Membership, Millis, Nonce, Persist,
-    RoleName, Status,
+    RequestId, RoleName, Status,
 };
 use crate::transport::Peers;
 use crate::wal::{Folder, RealDisk, Recovered, Wal, WalConfig};
@@ -63,8 +63,10 @@ pub(crate) struct Inbox {
 pub(crate) struct Driver {
     pub(super) core: Core,
     pub(super) machine: Machine,
-    pub(super) waiters: Waiters,
-    pub(super) watchers: Watchers,
+    /// Pending requests, in the order of their arrival and therefore of their deadlines.
+    pub(super) waiters: BTreeMap<RequestId, Waiting<Option<Selection>>>,
+    pub(super) last_request: RequestId,
+    pub(super) watchers: Vec<Waiting<Watch>>,
     /// Dropped before `wal`, which holds the lock on the directory.
     snapshots: Worker<SnapshotTask, SnapshotResult>,
     wal: Worker<Persist, IoId>,
@@ -94,8 +96,6 @@ pub(crate) struct Driver {
     reported_vote: HardState,
     /// Whether the node is stopping and accepts no watchers.
     pub(super) is_stopping: bool,
-    /// The index up to which watchers were notified.
-    notified: Index,
 }
 
 impl Driver {
@@ -131,8 +131,9 @@ impl Driver {
         Ok(Self {
             core,
             machine,
-            waiters: Waiters::default(),
-            watchers: Watchers::default(),
+            waiters: BTreeMap::new(),
+            last_request: RequestId(0),
+            watchers: Vec::new(),
             wal: threads::write_log(wal, log, metrics.clone()),
             snapshots: threads::make_snapshots(folder, wal_config),
             peers,
@@ -153,7 +154,6 @@ impl Driver {
             reported,
             reported_vote,
             is_stopping: false,
-            notified: base.index,
         })
     }
 
@@ -172,7 +172,6 @@ impl Driver {
             self.tick();
             let effects = self.step();
             self.perform(effects);
-            self.notify_watchers();
             self.update_members();
             self.take_snapshot();
             self.log_changes();
@@ -185,8 +184,7 @@ impl Driver {
         self.watchers.clear();
         self.is_stopping = true;
         let (reply, replied) = oneshot::channel();
-        let request = self.waiters.add(None, reply);
-        self.inputs.push(Input::Transfer { request, to: None });
+        self.admit(Request { operation: Operation::Transfer(None), reply });
         replied
     }
 
@@ -221,17 +219,9 @@ impl Driver {
                 self.log_time = LogTime::counted_until(now);
             }
             self.inputs.push(Input::Tick { jitter: jitter() });
-            self.waiters.expire(now);
-            self.watchers.notify(&self.machine, self.core.status().applied, now);
+            self.expire_requests(now);
+            self.notify_watchers(now);
         }
-    }
-
-    fn notify_watchers(&mut self) {
-        let applied = self.core.status().applied;
-        if applied != self.notified && !self.watchers.is_empty() {
-            self.watchers.notify(&self.machine, applied, Instant::now());
-        }
-        self.notified = applied;
     }
 
     fn step(&mut self) -> Effects {
@@ -249,6 +239,7 @@ impl Driver {
     }
 
     fn perform(&mut self, effects: Effects) {
+        let has_changes = effects.install.is_some() || !effects.committed.is_empty();
         if let Some(write) = effects.persist {
             self.wal.send(write);
         }
@@ -281,6 +272,9 @@ impl Driver {
         for (request, response) in effects.responses {
             self.respond(request, response);
         }
+        if has_changes && !self.watchers.is_empty() {
+            self.notify_watchers(Instant::now());
+        }
     }
 
     /// Starts a snapshot if enough was applied since the last one. The state machine continues meanwhile.
@@ -312,7 +306,7 @@ impl Driver {
         self.counters.applied_entries += 1;
         self.applied_bytes += committed.entry.payload.size_bytes();
         let reply = self.machine.apply(committed).map_or(Reply::Changed, Reply::Applied);
-        if let Some(waiter) = committed.request.and_then(|request| self.waiters.take(request)) {
+        if let Some(waiter) = committed.request.and_then(|request| self.waiters.remove(&request)) {
             waiter.reply(reply);
         }
     }

@@ -12,8 +12,6 @@ mod reports;
 mod request;
 mod threads;
 mod trace;
-mod waiters;
-mod watchers;
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -26,7 +24,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use self::driver::{Driver, Inbox};
-pub(crate) use self::request::{HttpLoad, Operation, Query, Reply, Request, Watch};
+pub(crate) use self::request::{HttpLoad, Operation, Reply, Request, Watch};
 #[cfg(test)]
 pub(crate) use self::threads::{SnapshotResult, SnapshotTask};
 use crate::error::NodeError;

@@ -80,7 +80,7 @@ fn work(page: &mut Page, driver: &Driver, metrics: &Metrics, load: &HttpLoad) {
     page.family("raft_http_requests", "gauge", "Reads and writes in progress.").value(load.requests);
     page.family("raft_watchers", "gauge", "Open watches.").value(load.watchers);
     let help = "Requests that wait for a commit or a quorum.";
-    page.family("raft_waiting_requests", "gauge", help).value(driver.waiters.count());
+    page.family("raft_waiting_requests", "gauge", help).value(driver.waiters.len());
 }
 
 fn syncs(page: &mut Page, metrics: &Metrics) {

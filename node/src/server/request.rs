@@ -1,6 +1,5 @@
 //! Client requests and replies, independent of HTTP.
 
-use bytes::Bytes;
 use serde_json::Value as Json;
 use tokio::sync::oneshot;
 
@@ -21,9 +20,9 @@ pub(crate) enum Operation {
     /// A write to the state machine.
     Write(Action),
     /// A linearizable read.
-    Read(Query),
+    Read(Selection),
     /// A read of the state that this node has applied, which may be stale.
-    ReadLocal(Query),
+    ReadLocal(Selection),
     /// The status of this node.
     Status,
     /// The members in the log of this node.
@@ -58,15 +57,6 @@ pub(crate) struct Watch {
     pub(crate) next: Option<Revision>,
     /// Whether to wait for a limited time if there is no change yet.
     pub(crate) waits: bool,
-}
-
-/// The keys to read.
-#[derive(Debug)]
-pub(crate) enum Query {
-    /// The value of a key.
-    Key(Bytes),
-    /// All keys with this prefix, with their values.
-    Prefix(Bytes),
 }
 
 /// The reply to a request.
