@@ -35,7 +35,6 @@ mod hash;
 mod http;
 mod identity;
 mod machine;
-mod metrics;
 mod mutant;
 mod options;
 pub mod raft;

@@ -20,8 +20,8 @@ use super::route::{self, Route};
 use super::{MAX_CONTROL_BYTES, MAX_LISTING_BYTES, MAX_TRANSACTION_BYTES, bodies, render, watch};
 use crate::events::{EventLog, Throttle};
 use crate::machine::{Action, Command, Listing, MAX_VALUE_BYTES, Revision};
-use crate::metrics::Metrics;
 use crate::raft::Response;
+use crate::server::metrics::Metrics;
 use crate::server::{HttpLoad, Operation, Reply, Request};
 
 /// Bodies up to this size are not counted, because the number of requests is limited.

@@ -16,8 +16,8 @@ use crate::events::EventLog;
 use crate::machine::{
     Action, Batch, Command, Expected, MAX_VALUE_BYTES, Machine, Proposal, Revision, Stored, Value,
 };
-use crate::metrics::Metrics;
 use crate::raft::{Index, LogPosition, NodeId, Response, Term};
+use crate::server::metrics::Metrics;
 use crate::server::{Operation, Reply, Request};
 
 const TIMEOUT: Duration = Duration::from_secs(30);

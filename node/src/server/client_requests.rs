@@ -64,7 +64,7 @@ impl Driver {
             }
             Operation::Members => Reply::Report(self.members_report()),
             Operation::Status => Reply::Report(self.status_report()),
-            Operation::Metrics(load) => Reply::Metrics(self.metrics_page(&self.metrics, &load)),
+            Operation::Metrics(load) => Reply::Metrics(self.metrics_page(&load)),
             Operation::Log { from, to } => Reply::Report(self.log_report(from, to)),
             Operation::Hash => Reply::Report(self.hash_report()),
         };

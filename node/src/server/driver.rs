@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep_until};
 use super::Listeners;
 use super::client_requests::Waiting;
 use super::clock::{Clock, LogTime};
+use super::metrics::{Counters, Metrics};
 use super::request::{Operation, Reply, Request, Watch};
 use super::threads::{self, SnapshotResult, SnapshotTask, Worker};
 use super::trace::Trace;
@@ -29,7 +30,6 @@ use crate::events::EventLog;
 use crate::hash::random;
 use crate::identity::Identity;
 use crate::machine::{Machine, Selection};
-use crate::metrics::{Counters, Metrics};
 use crate::options::Options;
 use crate::raft::{
     Committed, Core, Effects, HardState, Index, Input, IoId, Jitter, Log, Membership, Millis, Nonce, Persist,

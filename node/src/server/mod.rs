@@ -7,7 +7,7 @@
 mod client_requests;
 mod clock;
 mod driver;
-mod prometheus;
+pub(crate) mod metrics;
 mod reports;
 mod request;
 mod threads;

@@ -11,10 +11,10 @@ use std::time::Instant;
 
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
+use super::metrics::Metrics;
 use crate::error::NodeError;
 use crate::events::EventLog;
 use crate::machine::{Machine, View};
-use crate::metrics::Metrics;
 use crate::raft::{Index, Input, IoId, Persist, Store};
 use crate::wal::{Folder, Wal, WalConfig, snapshot_file};
 
