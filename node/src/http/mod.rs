@@ -8,7 +8,6 @@
 
 mod bodies;
 mod percent;
-mod render;
 mod response;
 mod route;
 mod service;
@@ -36,14 +35,6 @@ use tokio::time::{sleep, timeout};
 pub(crate) use self::service::{Limits, Service};
 use crate::events::Throttle;
 
-/// The maximum size of a key.
-pub(crate) const MAX_KEY_BYTES: usize = 1 << 10;
-/// The maximum body size of a transaction.
-const MAX_TRANSACTION_BYTES: usize = 2 << 20;
-/// The maximum size of the keys and values in a listing.
-const MAX_LISTING_BYTES: usize = 64 << 20;
-/// The maximum body size of an operator's request.
-const MAX_CONTROL_BYTES: usize = 64 << 10;
 /// The pause after a failed accept.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// The maximum number of connections that are being rejected with a response; further ones are closed at
@@ -78,18 +69,16 @@ pub(crate) async fn serve(listener: TcpListener, service: Service, mut stopping:
                 rejected.spawn(timeout(DRAIN_TIMEOUT, reject_connection(stream)));
             }
             (Ok(_), None) => {}
-            (Err(error), _) => log_accept_error(&error, &service, &mut log_throttle).await,
+            (Err(error), _) => {
+                if log_throttle.allows() {
+                    service.log.warn("accept-failed", json!({ "error": error.to_string() }));
+                }
+                sleep(ACCEPT_PAUSE).await;
+            }
         }
     }
     drop(listener);
     while connections.join_next().await.is_some() {}
-}
-
-async fn log_accept_error(error: &io::Error, service: &Service, log_throttle: &mut Throttle) {
-    if log_throttle.allows() {
-        service.log.warn("accept-failed", json!({ "error": error.to_string() }));
-    }
-    sleep(ACCEPT_PAUSE).await;
 }
 
 /// Sends an error before closing the connection.

@@ -1,5 +1,9 @@
 //! Percent-encoding of bytes, for URLs and JSON strings.
 
+use bytes::Bytes;
+
+use super::response::{Rejection, bad_request};
+
 /// Encodes every byte except for the unreserved characters of RFC 3986 as `%` and two hexadecimal digits.
 pub(super) fn encode(bytes: &[u8]) -> String {
     const DIGITS: &[u8; 16] = b"0123456789ABCDEF";
@@ -16,22 +20,18 @@ pub(super) fn encode(bytes: &[u8]) -> String {
     encoded
 }
 
-/// Decodes `%` and two hexadecimal digits to a byte and keeps all other characters. Returns `None` if a `%`
-/// is not followed by two digits.
-pub(super) fn decode(encoded: &str) -> Option<Vec<u8>> {
-    let mut decoded = Vec::with_capacity(encoded.len());
-    let mut bytes = encoded.bytes();
+/// Decodes `%` and two hexadecimal digits to a byte and keeps all other characters. Rejects the request if a
+/// `%` is not followed by two digits; `what` names the text.
+pub(super) fn decode(what: &str, encoded: &str) -> Result<Bytes, Rejection> {
+    let digit = |byte: Option<u8>| match byte.and_then(|byte| char::from(byte).to_digit(16)) {
+        Some(digit) => Ok(digit as u8),
+        None => Err(bad_request(&format!("{what} is not percent-encoded"))),
+    };
+    let (mut decoded, mut bytes) = (Vec::with_capacity(encoded.len()), encoded.bytes());
     while let Some(byte) = bytes.next() {
-        decoded.push(match byte {
-            b'%' => hex_digit(bytes.next()?)? << 4 | hex_digit(bytes.next()?)?,
-            _ => byte,
-        });
+        decoded.push(if byte == b'%' { digit(bytes.next())? << 4 | digit(bytes.next())? } else { byte });
     }
-    Some(decoded)
-}
-
-fn hex_digit(byte: u8) -> Option<u8> {
-    char::from(byte).to_digit(16).map(|digit| digit as u8)
+    Ok(decoded.into())
 }
 
 #[cfg(test)]
@@ -40,7 +40,8 @@ mod tests {
 
     #[test]
     fn every_byte_round_trips() {
-        let all: Vec<u8> = (0..=255).collect();
+        let decode = |text: &str| decode("it", text).ok();
+        let all: Bytes = (0..=255).collect();
         assert_eq!(decode(&encode(&all)), Some(all));
         assert_eq!(encode(b"a b/\xff~"), "a%20b%2F%FF~");
         assert_eq!([decode("%"), decode("%4"), decode("%4g")], [None, None, None]);

@@ -1,53 +1,63 @@
 //! HTTP responses. Every error has one status code and one identifier.
 
+use std::fmt::Write;
+
 use bytes::Bytes;
 use http_body_util::{Either, Full};
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderName, HeaderValue};
 use hyper::{Response, StatusCode};
 use serde_json::{Value as Json, json};
 
-use super::bodies::MAX_TRANSACTION_PARTS;
+use super::percent;
 use super::watch::Lines;
-use super::{MAX_CONTROL_BYTES, MAX_KEY_BYTES, MAX_TRANSACTION_BYTES, render};
 use crate::machine::{
     Applied, Compacted, Effect, MAX_AHEAD, MAX_TRANSACTION_READ_BYTES, MAX_VALUE_BYTES, Outcome, Revision,
-    SessionError, Stored, TransactionError, Value,
+    SessionError, StepResult, Stored, TransactionError, Value,
 };
-use crate::raft::{self, NodeId};
+use crate::raft::{self, ChangeError, NodeId};
 use crate::server::Reply;
 
 /// A response with a complete body, or with the lines of a watch.
 pub(super) type HttpResponse = Response<Either<Full<Bytes>, Lines>>;
 
-/// Why a request was rejected before it reached the driver.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum RequestError {
-    NoSuchPath,
-    Method {
-        allow: &'static str,
-    },
-    EmptyKey,
-    KeyTooLong,
-    Query(String),
-    ValueTooLarge,
-    ListingTooLarge,
-    TransactionTooLarge,
-    TooManyParts,
-    ControlBodyTooLarge,
-    IncompleteBody,
-    SlowBody,
-    /// Too many requests, or too many bytes of them.
-    Overloaded,
-    TooManyWatchers,
+/// Why a request was rejected before it reached the driver: the response to it.
+pub(super) type Rejection = Box<HttpResponse>;
+
+pub(super) fn bad_request(detail: &str) -> Rejection {
+    error(400, "bad-request", detail).into()
 }
 
-impl RequestError {
-    pub(super) fn query(detail: &str) -> Self {
-        Self::Query(detail.to_owned())
+/// The rejection of a method that is not one of these.
+pub(super) fn not_allowed(allow: &'static str) -> Rejection {
+    let mut response = error(405, "method-not-allowed", "");
+    response.headers_mut().insert(ALLOW, HeaderValue::from_static(allow));
+    response.into()
+}
+
+/// The maximum size of a part of a request, and the error for a larger one.
+pub(super) struct SizeLimit {
+    pub(super) bytes: usize,
+    part: &'static str,
+    status: u16,
+    code: &'static str,
+}
+
+impl SizeLimit {
+    pub(super) const KEY: Self = Self { bytes: 1 << 10, part: "a key", status: 414, code: "key-too-long" };
+    pub(super) const VALUE: Self =
+        Self { bytes: MAX_VALUE_BYTES, part: "a value", status: 413, code: "value-too-large" };
+    pub(super) const TRANSACTION: Self =
+        Self { bytes: 2 << 20, part: "the body", status: 413, code: "transaction-too-large" };
+    /// The body of an operator's request.
+    pub(super) const CONTROL: Self =
+        Self { bytes: 64 << 10, part: "the body", status: 413, code: "order-too-large" };
+
+    pub(super) fn check(&self, size_bytes: usize) -> Result<(), Rejection> {
+        if size_bytes > self.bytes { Err(self.exceeded()) } else { Ok(()) }
     }
 
-    pub(super) fn unknown(parameter: &str) -> Self {
-        Self::Query(format!("unknown parameter {parameter:?}"))
+    pub(super) fn exceeded(&self) -> Rejection {
+        error(self.status, self.code, &format!("{} has at most {} bytes", self.part, self.bytes)).into()
     }
 }
 
@@ -67,7 +77,8 @@ pub(super) fn reply(reply: Reply) -> HttpResponse {
             let body = json!({ "error": "compacted", "oldest": oldest.0, "detail": detail });
             json_response(StatusCode::GONE, &body)
         }
-        Reply::Changes { .. } | Reply::Metrics(_) | Reply::Listing { .. } => {
+        Reply::Metrics(text) => with_body(StatusCode::OK, "text/plain; version=0.0.4", text.into()),
+        Reply::Changes { .. } | Reply::Listing { .. } => {
             unreachable!("invariant: the callers render these replies")
         }
     }
@@ -111,7 +122,7 @@ fn value(found: Option<Stored>, revision: Revision) -> HttpResponse {
     };
     let mut found = match value {
         Value::Raw(bytes) => with_body(StatusCode::OK, "application/octet-stream", bytes),
-        Value::List(list) => json_response(StatusCode::OK, &render::list(&list)),
+        Value::List(_) => json_response(StatusCode::OK, &content(&value)),
     };
     let headers = found.headers_mut();
     headers.insert(REVISION, modified.0.into());
@@ -122,19 +133,51 @@ fn value(found: Option<Stored>, revision: Revision) -> HttpResponse {
 }
 
 fn applied_response(applied: Applied) -> HttpResponse {
-    match applied {
-        Applied::Registered(session) => json_response(StatusCode::OK, &json!({ "session": session })),
-        Applied::Written(Outcome { position, revision, effect }) => match effect {
-            Effect::Single { matched } => {
-                let body = render::written(position, revision, matched);
-                with_body(StatusCode::OK, "application/json", body.into())
-            }
-            Effect::Transaction(transacted) => {
-                json_response(StatusCode::OK, &render::transacted(position, revision, &transacted))
-            }
-            Effect::Failed(error) => transaction_failed(error),
-        },
-        Applied::Rejected(error) => session_error(error),
+    let Outcome { position, revision: Revision(revision), effect } = match applied {
+        Applied::Registered(session) => return json_response(StatusCode::OK, &json!({ "session": session })),
+        Applied::Rejected(error) => return session_error(error),
+        Applied::Written(outcome) => outcome,
+    };
+    let (index, term) = (position.index.0, position.term.0);
+    match effect {
+        // Formatted without serde for speed: it is the most frequent response.
+        Effect::Single { matched } => {
+            let mut body = String::with_capacity(96);
+            let _ = write!(
+                body,
+                r#"{{"index":{index},"term":{term},"revision":{revision},"matched":{matched}}}"#
+            );
+            with_body(StatusCode::OK, "application/json", body.into())
+        }
+        Effect::Transaction(done) => {
+            let mut body =
+                json!({ "index": index, "term": term, "revision": revision, "matched": done.matched });
+            body["results"] = done.results.iter().map(step_result).collect();
+            json_response(StatusCode::OK, &body)
+        }
+        Effect::Failed(error) => transaction_failed(error),
+    }
+}
+
+fn step_result(result: &StepResult) -> Json {
+    match result {
+        StepResult::Read(None) => json!({ "absent": true }),
+        StepResult::Read(Some(Stored { value, created, modified, version, .. })) => {
+            let name = if matches!(value, Value::List(_)) { "list" } else { "value" };
+            json!({ name: content(value), "revision": modified.0, "created": created.0, "version": version })
+        }
+        StepResult::Put { version } => json!({ "version": version }),
+        StepResult::Deleted { existed } => json!({ "deleted": existed }),
+        StepResult::Appended { length } => json!({ "length": length }),
+    }
+}
+
+/// A value, or the elements of a list. They are percent-encoded, like keys, because JSON strings cannot hold
+/// arbitrary bytes.
+pub(super) fn content(value: &Value) -> Json {
+    match value {
+        Value::Raw(bytes) => percent::encode(bytes).into(),
+        Value::List(list) => list.elements().map(percent::encode).collect(),
     }
 }
 
@@ -171,66 +214,27 @@ fn session_error(rejected: SessionError) -> HttpResponse {
 }
 
 /// The response to a rejected membership change: a reason for programs, and a sentence.
-fn change_rejected(error: raft::ChangeError) -> HttpResponse {
+fn change_rejected(error: ChangeError) -> HttpResponse {
     let (reason, detail) = match error {
-        raft::ChangeError::Empty => ("empty", "the change is empty".to_owned()),
-        raft::ChangeError::Pending => {
-            ("pending", "another change is in progress; try again when it is complete".to_owned())
+        ChangeError::Empty => ("empty", "the change is empty".into()),
+        ChangeError::Pending => {
+            ("pending", "another change is in progress; try again when it is complete".into())
         }
-        raft::ChangeError::TooEarly => (
+        ChangeError::TooEarly => (
             "too-early",
-            "this leader has not committed an entry of its term yet; try again in a moment".to_owned(),
+            "this leader has not committed an entry of its term yet; try again in a moment".into(),
         ),
-        raft::ChangeError::Member(id) => ("member", format!("{id} is already a member")),
-        raft::ChangeError::NotMember(id) => {
+        ChangeError::Member(id) => ("member", format!("{id} is already a member")),
+        ChangeError::NotMember(id) => {
             ("not-member", format!("{id} is not a member, or not a learner that can be promoted"))
         }
-        raft::ChangeError::Behind(id) => {
+        ChangeError::Behind(id) => {
             ("behind", format!("{id} lacks too much of the log; try again when it has caught up"))
         }
-        raft::ChangeError::NoVoter => ("no-voter", "the cluster would have no voters".to_owned()),
+        ChangeError::NoVoter => ("no-voter", "the cluster would have no voters".into()),
     };
     let body = json!({ "error": "change-refused", "reason": reason, "detail": detail });
     json_response(StatusCode::CONFLICT, &body)
-}
-
-/// The response to a request that was rejected before it reached the driver.
-pub(super) fn request_rejected(rejected: &RequestError) -> HttpResponse {
-    let at_most = |what: &str, limit: usize, unit: &str| format!("{what} has at most {limit} {unit}");
-    let (status, code, detail) = match rejected {
-        RequestError::NoSuchPath => (404, "no-such-path", String::new()),
-        RequestError::Method { allow } => {
-            let mut response = error(405, "method-not-allowed", "");
-            response.headers_mut().insert(ALLOW, HeaderValue::from_static(allow));
-            return response;
-        }
-        RequestError::EmptyKey => (400, "bad-key", "the key is empty".to_owned()),
-        RequestError::KeyTooLong => (414, "key-too-long", at_most("a key", MAX_KEY_BYTES, "bytes")),
-        RequestError::Query(detail) => (400, "bad-request", detail.clone()),
-        RequestError::ValueTooLarge => (413, "value-too-large", at_most("a value", MAX_VALUE_BYTES, "bytes")),
-        RequestError::ListingTooLarge => {
-            let detail = "the keys with this prefix are too large for one response; use longer prefixes";
-            (413, "listing-too-large", detail.to_owned())
-        }
-        RequestError::TransactionTooLarge => {
-            (413, "transaction-too-large", at_most("the body", MAX_TRANSACTION_BYTES, "bytes"))
-        }
-        RequestError::TooManyParts => (
-            413,
-            "transaction-too-large",
-            at_most("a transaction", MAX_TRANSACTION_PARTS, "guards and steps"),
-        ),
-        RequestError::ControlBodyTooLarge => {
-            (413, "order-too-large", at_most("the body", MAX_CONTROL_BYTES, "bytes"))
-        }
-        RequestError::SlowBody => (408, "slow-body", "the body did not arrive in time".to_owned()),
-        RequestError::IncompleteBody => (400, "bad-request", "the body is incomplete".to_owned()),
-        RequestError::Overloaded => (429, "overloaded", "too many concurrent requests; try again".to_owned()),
-        RequestError::TooManyWatchers => {
-            (429, "too-many-watchers", "end another watch, or use another node".to_owned())
-        }
-    };
-    error(status, code, &detail)
 }
 
 fn not_leader(leader: Option<NodeId>) -> HttpResponse {
@@ -245,7 +249,7 @@ fn not_leader(leader: Option<NodeId>) -> HttpResponse {
 }
 
 /// An error has a status, an identifier for programs, and usually a sentence.
-fn error(status: u16, code: &str, detail: &str) -> HttpResponse {
+pub(super) fn error(status: u16, code: &str, detail: &str) -> HttpResponse {
     let status = StatusCode::from_u16(status).expect("invariant: a valid status");
     let mut body = json!({ "error": code });
     if !detail.is_empty() {
@@ -259,7 +263,7 @@ fn json_response(status: StatusCode, body: &Json) -> HttpResponse {
 }
 
 /// A response with a complete body.
-pub(super) fn with_body(status: StatusCode, content_type: &'static str, body: Bytes) -> HttpResponse {
+fn with_body(status: StatusCode, content_type: &'static str, body: Bytes) -> HttpResponse {
     let mut response = Response::new(Either::Left(Full::new(body)));
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));

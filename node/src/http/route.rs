@@ -3,97 +3,78 @@
 use bytes::Bytes;
 use hyper::{Method, Uri};
 
-use super::response::RequestError;
-use super::{MAX_KEY_BYTES, percent};
+use super::percent;
+use super::response::{Rejection, SizeLimit, bad_request, error, not_allowed};
 use crate::machine::{Action, Command, Expected, Revision, Selection, SessionWrite};
 use crate::raft::Index;
-use crate::server::Operation;
+use crate::server::{Operation, Watch};
 
 /// What the URL of a request asks for.
-#[derive(Debug)]
 pub(super) enum Route {
-    /// An operation that needs no body.
+    /// A report for operators, which the limit of requests does not apply to.
+    Report(Operation),
+    /// A read or write that needs no body.
     Operation(Operation),
     Metrics,
     Change,
     Transfer,
-    Put {
-        key: Bytes,
-        expected: Expected,
-        in_session: Option<SessionWrite>,
-    },
-    Transact {
-        in_session: Option<SessionWrite>,
-    },
-    /// Without `from`, the watch starts with the next change.
-    Watch {
-        selection: Selection,
-        from: Option<Revision>,
-    },
+    /// Writes the body to this key.
+    Put(Bytes, Expected, Option<SessionWrite>),
+    Transact(Option<SessionWrite>),
+    Watch(Watch),
 }
 
+/// Name and value.
+type Parameter<'a> = (&'a str, &'a str);
+
 /// Parses method and URL.
-pub(super) fn route(method: &Method, uri: &Uri) -> Result<Route, RequestError> {
-    let query = uri.query().unwrap_or_default();
+pub(super) fn route(method: &Method, uri: &Uri) -> Result<Route, Rejection> {
+    let pairs = uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty());
+    let mut query: Vec<Parameter<'_>> =
+        pairs.map(|pair| pair.split_once('=').unwrap_or((pair, ""))).collect();
+    let method = if method == Method::HEAD { "GET" } else { method.as_str() };
     if let Some(encoded) = uri.path().strip_prefix("/kv/") {
         return keyed(method, encoded, query);
     }
-    let allow = match uri.path() {
-        "/status" | "/metrics" | "/kv" | "/watch" | "/debug/log" | "/debug/hash" => "GET, HEAD",
-        "/leader" | "/sessions" | "/txn" => "POST",
-        "/members" => "GET, HEAD, POST",
-        _ => return Err(RequestError::NoSuchPath),
+    match (method, uri.path()) {
+        ("GET", "/status") => Ok(Route::Report(Operation::Status)),
+        ("GET", "/members") => Ok(Route::Report(Operation::Members)),
+        ("GET", "/metrics") => Ok(Route::Metrics),
+        ("GET", "/kv") => list(query),
+        ("GET", "/watch") => watch(&query),
+        ("GET", "/debug/log") => log(&query),
+        ("GET", "/debug/hash") => without_parameters(Route::Report(Operation::Hash), &query),
+        ("POST", "/leader") => Ok(Route::Transfer),
+        ("POST", "/members") => Ok(Route::Change),
+        ("POST", "/sessions") => {
+            without_parameters(Route::Operation(Operation::Write(Action::Register)), &query)
+        }
+        ("POST", "/txn") => without_parameters(Route::Transact(take_session(&mut query)?), &query),
+        (_, "/status" | "/metrics" | "/kv" | "/watch" | "/debug/log" | "/debug/hash") => {
+            Err(not_allowed("GET, HEAD"))
+        }
+        (_, "/leader" | "/sessions" | "/txn") => Err(not_allowed("POST")),
+        (_, "/members") => Err(not_allowed("GET, HEAD, POST")),
+        _ => Err(error(404, "no-such-path", "").into()),
+    }
+}
+
+fn keyed(method: &str, encoded: &str, mut query: Vec<Parameter<'_>>) -> Result<Route, Rejection> {
+    let (in_session, expected, key) = match method {
+        "GET" => return Ok(read(is_local(&query)?, Selection::Key(key(encoded)?))),
+        "PUT" | "DELETE" => (take_session(&mut query)?, expected(&query)?, key(encoded)?),
+        _ => return Err(not_allowed("GET, HEAD, PUT, DELETE")),
     };
-    if !allow.split(", ").any(|allowed| allowed == method.as_str()) {
-        return Err(RequestError::Method { allow });
+    if method == "PUT" {
+        return Ok(Route::Put(key, expected, in_session));
     }
-    match uri.path() {
-        "/status" => Ok(Route::Operation(Operation::Status)),
-        "/metrics" => Ok(Route::Metrics),
-        "/leader" => Ok(Route::Transfer),
-        "/members" if method == Method::POST => Ok(Route::Change),
-        "/members" => Ok(Route::Operation(Operation::Members)),
-        "/sessions" => without_parameters(query, Operation::Write(Action::Register)),
-        "/txn" => transact(query),
-        "/watch" => watch(query),
-        "/debug/log" => log(query),
-        "/debug/hash" => without_parameters(query, Operation::Hash),
-        _ => list(query),
-    }
+    let command = Command::Delete { key, expected };
+    Ok(Route::Operation(Operation::Write(Action::Write { in_session, command })))
 }
 
-fn keyed(method: &Method, encoded: &str, query: &str) -> Result<Route, RequestError> {
-    match *method {
-        Method::GET | Method::HEAD => {
-            let local = is_local(parameters(query))?;
-            Ok(read(Selection::Key(key(encoded)?), local))
-        }
-        Method::PUT | Method::DELETE => {
-            let (in_session, others) = session_write(query)?;
-            let (expected, key) = (expected(others.into_iter())?, key(encoded)?);
-            match *method {
-                Method::PUT => Ok(Route::Put { key, expected, in_session }),
-                _ => {
-                    let command = Command::Delete { key, expected };
-                    Ok(Route::Operation(Operation::Write(Action::Write { in_session, command })))
-                }
-            }
-        }
-        _ => Err(RequestError::Method { allow: "GET, HEAD, PUT, DELETE" }),
-    }
-}
-
-fn transact(query: &str) -> Result<Route, RequestError> {
-    let (in_session, others) = session_write(query)?;
-    match others.first() {
-        Some((name, _)) => Err(RequestError::unknown(name)),
-        None => Ok(Route::Transact { in_session }),
-    }
-}
-
-fn watch(query: &str) -> Result<Route, RequestError> {
+fn watch(query: &[Parameter<'_>]) -> Result<Route, Rejection> {
     let (mut selection, mut from) = (None, None);
-    for (name, value) in parameters(query) {
+    for &(name, value) in query {
         let selected = match name {
             "key" => Selection::Key(legal_key(query_value(value)?)?),
             "prefix" => Selection::Prefix(query_value(value)?),
@@ -101,139 +82,118 @@ fn watch(query: &str) -> Result<Route, RequestError> {
                 from = Some(Revision(number(name, value)?));
                 continue;
             }
-            _ => return Err(RequestError::unknown(name)),
+            _ => return Err(unknown(name)),
         };
         if selection.replace(selected).is_some() {
-            return Err(RequestError::query("give either one key or one prefix"));
+            return Err(bad_request("give either one key or one prefix"));
         }
     }
-    let selection = selection
-        .ok_or_else(|| RequestError::query("give a key or a prefix; an empty prefix selects all keys"))?;
+    let selection =
+        selection.ok_or_else(|| bad_request("give a key or a prefix; an empty prefix selects all keys"))?;
     if from == Some(Revision(0)) {
-        return Err(RequestError::query("the first revision is 1"));
+        return Err(bad_request("the first revision is 1"));
     }
-    Ok(Route::Watch { selection, from })
+    Ok(Route::Watch(Watch { selection, next: from, waits: false }))
 }
 
-fn log(query: &str) -> Result<Route, RequestError> {
+fn log(query: &[Parameter<'_>]) -> Result<Route, Rejection> {
     let (mut from, mut to) = (None, None);
-    for (name, value) in parameters(query) {
+    for &(name, value) in query {
         let place = match name {
             "from" => &mut from,
             "to" => &mut to,
-            _ => return Err(RequestError::unknown(name)),
+            _ => return Err(unknown(name)),
         };
         *place = Some(Index(number(name, value)?));
     }
-    Ok(Route::Operation(Operation::Log { from, to }))
+    Ok(Route::Report(Operation::Log { from, to }))
 }
 
-fn number(name: &str, value: &str) -> Result<u64, RequestError> {
-    value.parse().map_err(|_| RequestError::Query(format!("{name} must be a number")))
+fn number(name: &str, value: &str) -> Result<u64, Rejection> {
+    value.parse().map_err(|_| bad_request(&format!("{name} must be a number")))
 }
 
-fn list(query: &str) -> Result<Route, RequestError> {
-    let is_prefix = |(name, _): &(&str, &str)| *name == "prefix";
-    let (prefixes, others): (Vec<_>, Vec<_>) = parameters(query).partition(is_prefix);
-    let [(_, prefix)] = prefixes[..] else {
-        return Err(RequestError::query("give one prefix; an empty prefix lists all keys"));
+fn list(mut query: Vec<Parameter<'_>>) -> Result<Route, Rejection> {
+    let [(_, prefix)] = query.extract_if(.., |(name, _)| *name == "prefix").collect::<Vec<_>>()[..] else {
+        return Err(bad_request("give one prefix; an empty prefix lists all keys"));
     };
     let prefix = Selection::Prefix(query_value(prefix)?);
-    Ok(read(prefix, is_local(others.into_iter())?))
+    Ok(read(is_local(&query)?, prefix))
 }
 
-fn read(query: Selection, local: bool) -> Route {
+fn read(local: bool, query: Selection) -> Route {
     Route::Operation(if local { Operation::ReadLocal(query) } else { Operation::Read(query) })
 }
 
 /// Decodes and checks a key.
-pub(super) fn key(encoded: &str) -> Result<Bytes, RequestError> {
-    let key =
-        percent::decode(encoded).ok_or_else(|| RequestError::query("the key is not percent-encoded"))?;
-    legal_key(key.into())
+pub(super) fn key(encoded: &str) -> Result<Bytes, Rejection> {
+    legal_key(percent::decode("the key", encoded)?)
 }
 
-fn legal_key(key: Bytes) -> Result<Bytes, RequestError> {
+fn legal_key(key: Bytes) -> Result<Bytes, Rejection> {
     match key.len() {
-        0 => Err(RequestError::EmptyKey),
-        1..=MAX_KEY_BYTES => Ok(key),
-        _ => Err(RequestError::KeyTooLong),
+        0 => Err(error(400, "bad-key", "the key is empty").into()),
+        size_bytes => SizeLimit::KEY.check(size_bytes).map(|()| key),
     }
 }
 
-fn is_local<'a>(parameters: impl Iterator<Item = (&'a str, &'a str)>) -> Result<bool, RequestError> {
-    let mut local = false;
-    for (name, value) in parameters {
-        local = match (name, value) {
-            ("consistency", "local") => true,
-            ("consistency", "linearizable") => false,
-            ("consistency", _) => {
-                return Err(RequestError::query("consistency must be linearizable or local"));
-            }
-            (name, _) => return Err(RequestError::unknown(name)),
-        };
-    }
-    Ok(local)
+fn is_local(query: &[Parameter<'_>]) -> Result<bool, Rejection> {
+    query.iter().try_fold(false, |_, parameter| match parameter {
+        ("consistency", "local") => Ok(true),
+        ("consistency", "linearizable") => Ok(false),
+        ("consistency", _) => Err(bad_request("consistency must be linearizable or local")),
+        (name, _) => Err(unknown(name)),
+    })
 }
 
-/// Name and value.
-type Parameter<'a> = (&'a str, &'a str);
-
-/// Parses the session parameters of a write, and returns the other parameters.
-fn session_write(query: &str) -> Result<(Option<SessionWrite>, Vec<Parameter<'_>>), RequestError> {
-    let is_number = |(name, _): &(&str, &str)| ["session", "sequence", "answered"].contains(name);
-    let (numbers, others): (Vec<_>, Vec<_>) = parameters(query).partition(is_number);
+/// Removes and parses the session parameters of a write.
+fn take_session(query: &mut Vec<Parameter<'_>>) -> Result<Option<SessionWrite>, Rejection> {
+    let is_number = |(name, _): &mut Parameter<'_>| ["session", "sequence", "answered"].contains(name);
+    let numbers: Vec<_> = query.extract_if(.., is_number).collect();
     if numbers.is_empty() {
-        return Ok((None, others));
+        return Ok(None);
     }
     let number = |wanted: &str| {
         let mut values = numbers.iter().filter(|(name, _)| *name == wanted).map(|(_, value)| value.parse());
         match (values.next(), values.next()) {
             (Some(Ok(number)), None) => Ok(number),
             (None, _) if wanted == "answered" => Ok(0),
-            _ => Err(RequestError::query(
-                "session, sequence and the optional answered must be numbers, given once",
-            )),
+            _ => Err(bad_request("session, sequence and the optional answered must be numbers, given once")),
         }
     };
     let (session, sequence, answered) = (number("session")?, number("sequence")?, number("answered")?);
     if sequence == 0 {
-        return Err(RequestError::query("the first sequence number is 1"));
+        return Err(bad_request("the first sequence number is 1"));
     }
-    Ok((Some(SessionWrite { session, sequence, answered }), others))
+    Ok(Some(SessionWrite { session, sequence, answered }))
 }
 
-fn expected<'a>(parameters: impl Iterator<Item = (&'a str, &'a str)>) -> Result<Expected, RequestError> {
+fn expected(query: &[Parameter<'_>]) -> Result<Expected, Rejection> {
     let mut expected = Expected::Anything;
-    for (name, value) in parameters {
+    for &(name, value) in query {
         if expected != Expected::Anything {
-            return Err(RequestError::query("give only one of expect, expect_absent and expect_revision"));
+            return Err(bad_request("give only one of expect, expect_absent and expect_revision"));
         }
         expected = match (name, value) {
             ("expect", value) => Expected::Value(query_value(value)?),
             ("expect_absent", "true") => Expected::Absent,
             ("expect_revision", value) => Expected::Revision(Revision(number(name, value)?)),
-            ("expect_absent", _) => return Err(RequestError::query("expect_absent must be true if given")),
-            (name, _) => return Err(RequestError::unknown(name)),
+            ("expect_absent", _) => return Err(bad_request("expect_absent must be true if given")),
+            (name, _) => return Err(unknown(name)),
         };
     }
     Ok(expected)
 }
 
-fn without_parameters(query: &str, operation: Operation) -> Result<Route, RequestError> {
-    match parameters(query).next() {
-        Some((name, _)) => Err(RequestError::unknown(name)),
-        None => Ok(Route::Operation(operation)),
-    }
+fn without_parameters(route: Route, query: &[Parameter<'_>]) -> Result<Route, Rejection> {
+    query.first().map_or(Ok(route), |(name, _)| Err(unknown(name)))
 }
 
-fn parameters(query: &str) -> impl Iterator<Item = (&str, &str)> {
-    let pairs = query.split('&').filter(|pair| !pair.is_empty());
-    pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")))
+fn unknown(parameter: &str) -> Rejection {
+    bad_request(&format!("unknown parameter {parameter:?}"))
 }
 
 /// Decodes a query value. As in HTML forms, `+` is a space and `%2B` a plus sign.
-fn query_value(encoded: &str) -> Result<Bytes, RequestError> {
-    let decoded = percent::decode(&encoded.replace('+', " "));
-    decoded.map(Bytes::from).ok_or_else(|| RequestError::query("the value is not percent-encoded"))
+fn query_value(encoded: &str) -> Result<Bytes, Rejection> {
+    percent::decode("the value", &encoded.replace('+', " "))
 }

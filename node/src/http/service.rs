@@ -11,19 +11,21 @@ use rustix::process::{Resource, getrlimit};
 use serde_json::json;
 use tokio::sync::mpsc::Sender;
 use tokio::sync::mpsc::error::TrySendError;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit, TryAcquireError, oneshot};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use super::response::{self, HttpResponse, RequestError};
+use super::response::{self, HttpResponse, Rejection, SizeLimit, bad_request, error};
 use super::route::{self, Route};
-use super::{MAX_CONTROL_BYTES, MAX_LISTING_BYTES, MAX_TRANSACTION_BYTES, bodies, render, watch};
+use super::{bodies, percent, watch};
 use crate::events::{EventLog, Throttle};
-use crate::machine::{Action, Command, Listing, MAX_VALUE_BYTES, Revision};
+use crate::machine::{Action, Command, Listing, Revision};
 use crate::raft::Response;
 use crate::server::metrics::Metrics;
 use crate::server::{HttpLoad, Operation, Reply, Request};
 
+/// The maximum size of the keys and values in a listing.
+const MAX_LISTING_BYTES: usize = 64 << 20;
 /// Bodies up to this size are not counted, because the number of requests is limited.
 const SMALL_BODY_BYTES: usize = 4 << 10;
 /// The unit in which larger bodies are counted.
@@ -129,10 +131,7 @@ impl Service {
 
     /// Handles one request.
     pub(super) async fn respond(&self, request: HttpRequest<Incoming>) -> HttpResponse {
-        let response = match self.handle(request).await {
-            Ok(response) => response,
-            Err(error) => response::request_rejected(&error),
-        };
+        let response = self.handle(request).await.unwrap_or_else(|rejection| *rejection);
         self.metrics.count_response(response.status().as_u16());
         if response.status() == StatusCode::TOO_MANY_REQUESTS {
             self.log_rejection("too many requests, watches or sessions");
@@ -140,44 +139,30 @@ impl Service {
         response
     }
 
-    async fn handle(&self, request: HttpRequest<Incoming>) -> Result<HttpResponse, RequestError> {
+    async fn handle(&self, request: HttpRequest<Incoming>) -> Result<HttpResponse, Rejection> {
         let route = route::route(request.method(), request.uri())?;
         let body = request.into_body();
-        let operation = match route {
-            Route::Watch { selection, from } => {
-                let permit = self.watchers.clone().try_acquire_owned();
-                let permit = permit.map_err(|_| RequestError::TooManyWatchers)?;
-                return Ok(watch::begin(selection, from, self.driver.clone(), permit).await);
+        let is_limited = matches!(route, Route::Operation(_) | Route::Put(..) | Route::Transact(_));
+        let _slot = is_limited.then(|| self.requests.try_acquire()).transpose().map_err(overloaded)?;
+        let write = |in_session, command| Operation::Write(Action::Write { in_session, command });
+        let (operation, _permit) = match route {
+            Route::Watch(watch) => {
+                let too_many = |_| error(429, "too-many-watchers", "end another watch, or use another node");
+                let permit = self.watchers.clone().try_acquire_owned().map_err(too_many)?;
+                return Ok(watch::begin(watch, self.driver.clone(), permit).await);
             }
             Route::Metrics => return Ok(self.metrics().await),
-            Route::Operation(
-                operation
-                @ (Operation::Status | Operation::Members | Operation::Log { .. } | Operation::Hash),
-            ) => operation,
-            Route::Change => bodies::change(&self.control_body(body).await?)?,
-            Route::Transfer => bodies::transfer(&self.control_body(body).await?)?,
-            other => return self.handle_data_request(other, body).await,
-        };
-        Ok(response::reply(self.perform(operation).await))
-    }
-
-    /// Handles reads and writes, within the limits.
-    async fn handle_data_request(&self, route: Route, body: Incoming) -> Result<HttpResponse, RequestError> {
-        let _slot = self.requests.try_acquire().map_err(|_| RequestError::Overloaded)?;
-        let (operation, _permit) = match route {
-            Route::Operation(operation) => (operation, None),
-            Route::Transact { in_session } => {
-                let (body, permit) =
-                    self.body(body, MAX_TRANSACTION_BYTES, RequestError::TransactionTooLarge).await?;
-                let command = Command::Transaction(bodies::transaction(&body)?);
-                (Operation::Write(Action::Write { in_session, command }), permit)
+            Route::Report(operation) | Route::Operation(operation) => (operation, None),
+            Route::Change => (bodies::change(&self.body(body, &SizeLimit::CONTROL).await?.0)?, None),
+            Route::Transfer => (bodies::transfer(&self.body(body, &SizeLimit::CONTROL).await?.0)?, None),
+            Route::Transact(in_session) => {
+                let (body, permit) = self.body(body, &SizeLimit::TRANSACTION).await?;
+                (write(in_session, Command::Transaction(bodies::transaction(&body)?)), permit)
             }
-            Route::Put { key, expected, in_session } => {
-                let (value, permit) = self.body(body, MAX_VALUE_BYTES, RequestError::ValueTooLarge).await?;
-                let command = Command::Put { key, expected, value };
-                (Operation::Write(Action::Write { in_session, command }), permit)
+            Route::Put(key, expected, in_session) => {
+                let (value, permit) = self.body(body, &SizeLimit::VALUE).await?;
+                (write(in_session, Command::Put { key, expected, value }), permit)
             }
-            other => unreachable!("invariant: {other:?} needs no slot"),
         };
         match self.perform(operation).await {
             Reply::Listing { listing, revision } => self.list(listing, revision).await,
@@ -187,15 +172,15 @@ impl Service {
 
     /// Encodes a listing on another thread, because it may take longer than an election timeout, and one at a
     /// time to limit memory. The encoded listing counts towards `listing_bytes` until it is sent.
-    async fn list(&self, listing: Listing, revision: Revision) -> Result<HttpResponse, RequestError> {
+    async fn list(&self, listing: Listing, revision: Revision) -> Result<HttpResponse, Rejection> {
         let _permit = self.listings.acquire().await;
         let written = spawn_blocking(move || encode_listing(&listing)).await;
         let written = written.expect("invariant: every listing can be encoded");
-        let text = written.ok_or(RequestError::ListingTooLarge)?;
+        let detail = "the keys with this prefix are too large for one response; use longer prefixes";
+        let text = written.ok_or_else(|| error(413, "listing-too-large", detail))?;
         let most = self.limits.listing_bytes / BODY_UNIT_BYTES;
         let units = text.len().div_ceil(BODY_UNIT_BYTES).min(most) as u32;
-        let permit = self.listings_being_sent.clone().try_acquire_many_owned(units);
-        let permit = permit.map_err(|_| RequestError::Overloaded)?;
+        let permit = self.listings_being_sent.clone().try_acquire_many_owned(units).map_err(overloaded)?;
         Ok(response::list(Bytes::from_owner(ListingBody { text, _permit: permit }), revision))
     }
 
@@ -207,40 +192,26 @@ impl Service {
             watchers: in_use(self.limits.watchers, &self.watchers),
         };
         match self.perform(Operation::Metrics(load)).await {
-            Reply::Metrics(text) => {
-                response::with_body(StatusCode::OK, "text/plain; version=0.0.4", text.into())
-            }
+            page @ Reply::Metrics(_) => response::reply(page),
             _ => response::reply(Reply::Core(Response::NoQuorum)),
         }
-    }
-
-    async fn control_body(&self, body: Incoming) -> Result<Bytes, RequestError> {
-        self.body(body, MAX_CONTROL_BYTES, RequestError::ControlBodyTooLarge).await.map(|(body, _)| body)
     }
 
     /// Receives a body if the limits allow it. The permit counts the body until the request is answered.
     async fn body(
         &self,
         body: Incoming,
-        limit_bytes: usize,
-        too_large: RequestError,
-    ) -> Result<(Bytes, Option<SemaphorePermit<'_>>), RequestError> {
-        let announced = body.size_hint().upper().map_or(limit_bytes, |bytes| bytes as usize);
-        if announced > limit_bytes {
-            return Err(too_large);
-        }
-        let permit = match announced {
-            0..=SMALL_BODY_BYTES => None,
-            _ => {
-                let units = announced.div_ceil(BODY_UNIT_BYTES) as u32;
-                Some(self.bodies.try_acquire_many(units).map_err(|_| RequestError::Overloaded)?)
-            }
-        };
-        match timeout(BODY_TIMEOUT, Limited::new(body, limit_bytes).collect()).await {
+        limit: &SizeLimit,
+    ) -> Result<(Bytes, Option<SemaphorePermit<'_>>), Rejection> {
+        let announced = body.size_hint().upper().map_or(limit.bytes, |bytes| bytes as usize);
+        limit.check(announced)?;
+        let reserve = || self.bodies.try_acquire_many(announced.div_ceil(BODY_UNIT_BYTES) as u32);
+        let permit = (announced > SMALL_BODY_BYTES).then(reserve).transpose().map_err(overloaded)?;
+        match timeout(BODY_TIMEOUT, Limited::new(body, limit.bytes).collect()).await {
             Ok(Ok(collected)) => Ok((collected.to_bytes(), permit)),
-            Ok(Err(error)) if error.is::<LengthLimitError>() => Err(too_large),
-            Ok(Err(_)) => Err(RequestError::IncompleteBody),
-            Err(_) => Err(RequestError::SlowBody),
+            Ok(Err(error)) if error.is::<LengthLimitError>() => Err(limit.exceeded()),
+            Ok(Err(_)) => Err(bad_request("the body is incomplete")),
+            Err(_) => Err(error(408, "slow-body", "the body did not arrive in time").into()),
         }
     }
 
@@ -262,7 +233,14 @@ impl Service {
 
 /// The JSON of a listing; `None` if it is too large.
 fn encode_listing(listing: &Listing) -> Option<String> {
-    Some(render::listing(&listing.entries(MAX_LISTING_BYTES)?).to_string())
+    let entries = listing.entries(MAX_LISTING_BYTES)?.into_iter();
+    let pairs = entries.map(|(key, value)| json!([percent::encode(key), response::content(value)]));
+    Some(json!({ "entries": pairs.collect::<Vec<_>>() }).to_string())
+}
+
+/// Too many requests, or too many bytes of them.
+fn overloaded(_: TryAcquireError) -> Rejection {
+    error(429, "overloaded", "too many concurrent requests; try again").into()
 }
 
 /// The body of a listing, which counts towards the limit until it is sent.

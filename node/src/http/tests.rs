@@ -1,15 +1,12 @@
 //! Tests of the limits, with a driver that does not reply by itself.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use bytes::Bytes;
 use serde_json::Value as Json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
 
 use super::*;
 use crate::events::EventLog;
@@ -208,7 +205,7 @@ async fn connection_of_a_client_that_does_not_read_is_closed() {
 }
 
 #[tokio::test]
-async fn watchers_are_limited() {
+async fn watchers_are_limited_until_a_client_disconnects() {
     let mut fixture = start(SMALL).await;
     let (mut watcher, request) = fixture.open("GET /watch?prefix=", b"").await;
     assert_eq!(fixture.error_of("GET /watch?key=k", b"").await, limit_error("too-many-watchers"));
@@ -218,19 +215,17 @@ async fn watchers_are_limited() {
     watcher.read_exact(&mut begin).await.expect("a response");
     assert!(begin.starts_with(b"HTTP/1.1 200 OK"), "{begin:?}");
     assert_eq!(fixture.error_of("GET /watch?key=k", b"").await, limit_error("too-many-watchers"));
+    let _waiting = timeout(TIMEOUT, fixture.requests.recv()).await.expect("the next request of the watch");
+    drop(watcher);
+    fixture.retry("GET /watch?prefix=", "too-many-watchers").await;
 }
 
 #[tokio::test]
 async fn client_that_sends_its_whole_body_first_gets_the_error() {
     let fixture = start(SMALL).await;
     for head in ["PUT /kv/k", "PUT /nowhere"] {
-        let mut stream = TcpStream::connect(fixture.address).await.expect("a connection");
         // More than the buffers of both sockets.
-        let body = vec![b'x'; 16 << 20];
-        let head = format!("{head} HTTP/1.1\r\nhost: test\r\ncontent-length: {}\r\n\r\n", body.len());
-        stream.write_all(head.as_bytes()).await.expect("a socket that takes the head");
-        stream.write_all(&body).await.expect("a server that reads the whole body");
-        let (status, _) = read_error(&mut stream).await;
+        let (status, _) = fixture.error_of(head, &vec![b'x'; 16 << 20]).await;
         assert!(matches!(status, 404 | 413), "{status}");
     }
 }
@@ -254,16 +249,4 @@ async fn stopping_server_answers_pending_requests_and_accepts_no_connections() {
     assert!(response.starts_with("HTTP/1.1 503") && response.contains("no-quorum"), "{response}");
     timeout(TIMEOUT, fixture.server).await.expect("an end").expect("no panic");
     drop(idle);
-}
-
-#[tokio::test]
-async fn watch_ends_when_its_client_disconnects() {
-    let mut fixture = start(SMALL).await;
-    let (watcher, request) = fixture.open("GET /watch?prefix=", b"").await;
-    let batch = Batch { changes: Vec::new(), next: Revision(8) };
-    request.reply.send(Reply::Changes { batch, applied: Index(7) }).expect("a watcher that waits");
-    let waiting = timeout(TIMEOUT, fixture.requests.recv()).await.expect("the next request of the watch");
-    drop(watcher);
-    fixture.retry("GET /watch?prefix=", "too-many-watchers").await;
-    drop(waiting);
 }

@@ -26,9 +26,9 @@ use tokio::sync::mpsc::{self, Sender};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::timeout;
 
-use super::render;
+use super::percent;
 use super::response::{self, HttpResponse};
-use crate::machine::{Batch, Compacted, Revision, Selection};
+use crate::machine::{Batch, Change, ChangeKind, Compacted, Selection};
 use crate::raft::{self, Index};
 use crate::server::{Operation, Reply, Request, Watch};
 
@@ -52,100 +52,80 @@ impl Body for Lines {
 
 /// Starts a watch and returns its response, or an error.
 pub(super) async fn begin(
-    selection: Selection,
-    from: Option<Revision>,
-    requests: Sender<Request>,
+    watch: Watch,
+    driver: Sender<Request>,
     permit: OwnedSemaphorePermit,
 ) -> HttpResponse {
-    let mut watcher = Watcher { selection, requests };
-    let first = Watch { selection: watcher.selection.clone(), next: from, waits: false };
-    match watcher.request(first).await {
-        Some(Reply::Changes { batch, applied }) => {
-            let (sender, lines) = mpsc::channel(1);
-            tokio::spawn(async move {
-                watcher.send_all(batch, applied, sender).await;
-                drop(permit);
-            });
-            let mut response = Response::new(Either::Right(Lines(lines)));
-            let content_type = HeaderValue::from_static("application/x-ndjson");
-            response.headers_mut().insert(CONTENT_TYPE, content_type);
-            response
-        }
-        Some(reply) => response::reply(reply),
-        None => response::reply(Reply::Core(raft::Response::NoQuorum)),
-    }
+    let selection = watch.selection.clone();
+    let first = request(&driver, watch).await;
+    let Reply::Changes { batch, .. } = &first else { return response::reply(first) };
+    // The first line reports the revision after which the watch starts.
+    let text = batch.changes.first().map(|(revision, _)| line(json!({ "progress": revision.0 - 1 })));
+    let (sender, lines) = mpsc::channel(1);
+    tokio::spawn(async move {
+        send_all(text.unwrap_or_default(), first, selection, driver, sender).await;
+        drop(permit);
+    });
+    let mut response = Response::new(Either::Right(Lines(lines)));
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/x-ndjson"));
+    response
 }
 
-struct Watcher {
+/// Requests the next batch. A node that is stopping drops the request.
+async fn request(driver: &Sender<Request>, watch: Watch) -> Reply {
+    let (reply, replied) = oneshot::channel();
+    let _ = driver.send(Request { operation: Operation::Watch(watch), reply }).await;
+    replied.await.unwrap_or(Reply::Core(raft::Response::NoQuorum))
+}
+
+/// Sends `text` and all batches from `reply` on, until the client disconnects or the watch ends.
+async fn send_all(
+    mut text: String,
+    mut reply: Reply,
     selection: Selection,
-    requests: Sender<Request>,
-}
-
-impl Watcher {
-    /// Requests the next batch; `None` if the node is stopping.
-    async fn request(&mut self, watch: Watch) -> Option<Reply> {
-        let (reply, replied) = oneshot::channel();
-        self.requests.send(Request { operation: Operation::Watch(watch), reply }).await.ok()?;
-        replied.await.ok()
-    }
-
-    /// Sends all batches from the first one on, until the client disconnects or the watch ends.
-    async fn send_all(&mut self, mut batch: Batch, mut applied: Index, lines: Sender<Bytes>) {
-        let mut text = progress(&batch, applied);
-        loop {
-            batch_lines(&mut text, &batch, applied);
-            if !matches!(timeout(STALL_LIMIT, lines.send(text.into())).await, Ok(Ok(()))) {
-                return;
+    driver: Sender<Request>,
+    lines: Sender<Bytes>,
+) {
+    loop {
+        match &reply {
+            Reply::Changes { batch, applied } => push_batch(&mut text, batch, *applied),
+            Reply::Compacted(Compacted { oldest }) => {
+                text = line(json!({ "end": "compacted", "oldest": oldest.0 }))
             }
-            let selection = self.selection.clone();
-            let more = Watch { selection, next: Some(batch.next), waits: true };
-            let reply = tokio::select! {
-                reply = self.request(more) => reply,
-                () = lines.closed() => return,
-            };
-            text = String::new();
-            let end = match reply {
-                Some(Reply::Changes { batch: more, applied: further }) => {
-                    (batch, applied) = (more, further);
-                    continue;
-                }
-                Some(Reply::Compacted(Compacted { oldest })) => {
-                    json!({ "end": "compacted", "oldest": oldest.0 })
-                }
-                _ => json!({ "end": "stopping" }),
-            };
-            push_line(&mut text, &end);
-            let _ = timeout(STALL_LIMIT, lines.send(text.into())).await;
-            return;
+            _ => text = line(json!({ "end": "stopping" })),
         }
+        let sent = timeout(STALL_LIMIT, lines.send(std::mem::take(&mut text).into())).await;
+        let (Ok(Ok(())), Reply::Changes { batch, .. }) = (sent, reply) else { return };
+        let more = Watch { selection: selection.clone(), next: Some(batch.next), waits: true };
+        reply = tokio::select! {
+            reply = request(&driver, more) => reply,
+            () = lines.closed() => return,
+        };
     }
-}
-
-/// The first line, which reports the revision after which the watch starts.
-fn progress(batch: &Batch, applied: Index) -> String {
-    let mut text = String::new();
-    if let Some((first, _)) = batch.changes.first() {
-        push_line(&mut text, &json!({ "progress": first.0 - 1 }));
-    } else {
-        batch_lines(&mut text, batch, applied);
-    }
-    text
 }
 
 /// One line per revision, or a progress line if there are no changes.
-fn batch_lines(text: &mut String, batch: &Batch, applied: Index) {
+fn push_batch(text: &mut String, batch: &Batch, applied: Index) {
     for revision in batch.changes.chunk_by(|(one, _), (other, _)| one == other) {
-        let changes: Vec<Json> = revision.iter().map(|(_, change)| render::change(change)).collect();
-        push_line(text, &json!({ "revision": revision[0].0.0, "changes": changes }));
+        let changes: Vec<Json> = revision.iter().map(|(_, change)| render(change)).collect();
+        *text += &line(json!({ "revision": revision[0].0.0, "changes": changes }));
     }
-    if batch.changes.is_empty() && text.is_empty() {
+    if batch.changes.is_empty() {
         // A client may start at a revision that this node has not applied yet.
-        let sent = applied.0.min(batch.next.0 - 1);
-        push_line(text, &json!({ "progress": sent }));
+        *text += &line(json!({ "progress": applied.0.min(batch.next.0 - 1) }));
     }
 }
 
-fn push_line(text: &mut String, line: &Json) {
-    text.push_str(&line.to_string());
-    text.push('\n');
+fn render(Change { key, kind, created, version }: &Change) -> Json {
+    let (key, created) = (percent::encode(key), created.0);
+    let (name, value) = match kind {
+        ChangeKind::Put(value) => ("put", value),
+        ChangeKind::Appended(element) => ("append", element),
+        ChangeKind::Deleted => return json!({ "delete": key, "created": created, "version": version }),
+    };
+    json!({ name: key, "value": percent::encode(value), "created": created, "version": version })
+}
+
+fn line(content: Json) -> String {
+    format!("{content}\n")
 }
