@@ -155,7 +155,10 @@ async fn unread_listings_count_towards_the_limit_until_the_client_disconnects() 
     let machine = large_state();
     let mut list = async || {
         let (stream, request) = fixture.open("GET /kv?prefix=", b"").await;
-        let reply = Reply::Listing { listing: machine.listing(&Bytes::new()), revision: machine.revision() };
+        let reply = Reply::Listing {
+            listing: machine.data.keys.listing(&Bytes::new()),
+            revision: machine.data.revision,
+        };
         request.reply.send(reply).expect("a client that waits");
         stream
     };

@@ -71,7 +71,7 @@ pub(crate) struct Compacted {
     pub(crate) oldest: Revision,
 }
 
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub(crate) struct History {
     changes: VecDeque<(Revision, Change)>,
     size_bytes: usize,

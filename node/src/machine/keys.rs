@@ -13,7 +13,7 @@ use std::sync::Arc;
 use bytes::{BufMut, Bytes};
 
 use super::value::{Stored, Value};
-use crate::codec::{Codec, DecodeError};
+use crate::codec::Codec;
 
 /// Larger leaves take longer to copy on a write; smaller ones make the map of leaves larger, which every copy
 /// of the state copies.
@@ -23,10 +23,10 @@ type Leaf = BTreeMap<Bytes, Stored>;
 
 /// All keys with their values.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Keys {
+pub(crate) struct Keys {
     /// Leaves by their lower bound; the first bound is the empty key. No leaf is empty.
     leaves: BTreeMap<Bytes, Arc<Leaf>>,
-    count: usize,
+    pub(crate) count: usize,
 }
 
 /// The keys with a prefix at one revision. It shares its memory with the state, so it is cheap to create and
@@ -55,25 +55,18 @@ impl Listing {
 }
 
 impl Keys {
-    pub(super) fn count(&self) -> usize {
-        self.count
-    }
-
-    pub(super) fn get(&self, key: &[u8]) -> Option<&Stored> {
+    pub(crate) fn get(&self, key: &[u8]) -> Option<&Stored> {
         let (_, leaf) = self.leaves.range::<[u8], _>((Unbounded, Included(key))).next_back()?;
         leaf.get(key)
     }
 
-    /// All keys from `key` on, ascending.
-    pub(super) fn starting_at<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = (&'a Bytes, &'a Stored)> {
-        let first = self.leaves.range::<[u8], _>((Unbounded, Included(key))).next_back();
-        let first = first.map_or(key, |(bound, _)| bound);
-        let leaves = self.leaves.range::<[u8], _>((Included(first), Unbounded));
-        leaves.flat_map(move |(_, leaf)| leaf.range::<[u8], _>((Included(key), Unbounded)))
+    /// All keys, ascending.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&Bytes, &Stored)> {
+        self.leaves.values().flat_map(|leaf| leaf.iter())
     }
 
     /// The current keys with a prefix.
-    pub(super) fn listing(&self, prefix: &Bytes) -> Listing {
+    pub(crate) fn listing(&self, prefix: &Bytes) -> Listing {
         let first = self.leaves.range::<[u8], _>((Unbounded, Included(&prefix[..]))).next_back();
         let later = self.leaves.range::<[u8], _>((Excluded(&prefix[..]), Unbounded));
         let later = later.take_while(|(bound, _)| bound.starts_with(prefix));
@@ -115,19 +108,10 @@ impl Keys {
 
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         out.put_u64_le(self.count as u64);
-        for (key, stored) in self.leaves.values().flat_map(|leaf| leaf.iter()) {
+        for (key, stored) in self.iter() {
             key.put(out);
             stored.put(out);
         }
-    }
-
-    pub(super) fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let mut keys = Self::default();
-        for _ in 0..u64::read(input)? {
-            let key = Bytes::copy_from_slice(&Bytes::read(input)?);
-            keys.insert(key, Stored::read(input)?);
-        }
-        Ok(keys)
     }
 }
 
@@ -147,10 +131,6 @@ mod tests {
         Stored::after(None, Value::Raw(Bytes::new()), Revision(revision))
     }
 
-    fn listed(keys: &Keys, from: &[u8]) -> Leaf {
-        keys.starting_at(from).map(|(key, stored)| (key.clone(), stored.clone())).collect()
-    }
-
     proptest! {
         /// Runs of adjacent keys fill and empty leaves.
         #[test]
@@ -162,17 +142,14 @@ mod tests {
             for (revision, (start, length, inserts)) in (1..).zip(runs) {
                 let (copy, before) = (keys.clone(), plain.clone());
                 for number in start..start + length {
-                    let (had, should_have_had) = match inserts {
-                        true => (
-                            keys.insert(key(number), stored(revision)),
-                            plain.insert(key(number), stored(revision)),
-                        ),
-                        false => (keys.remove(&key(number)), plain.remove(&key(number))),
-                    };
-                    prop_assert_eq!(had, should_have_had);
+                    let (key, value) = (key(number), stored(revision));
+                    match inserts {
+                        true => assert_eq!(keys.insert(key.clone(), value.clone()), plain.insert(key, value)),
+                        false => assert_eq!(keys.remove(&key), plain.remove(&key)),
+                    }
                 }
-                prop_assert_eq!(listed(&copy, b""), before);
-                prop_assert_eq!(keys.count(), plain.len());
+                prop_assert!(copy.iter().eq(&before));
+                prop_assert_eq!(keys.count, plain.len());
                 prop_assert_eq!(keys.get(&key(from)), plain.get(&key(from)));
             }
             let prefix = key(from);
@@ -180,8 +157,7 @@ mod tests {
             let listing = keys.listing(&prefix);
             let listed_keys = listing.entries(usize::MAX).expect("no limit").into_iter().map(|(key, _)| key);
             prop_assert_eq!(listed_keys.collect::<Vec<_>>(), with_prefix);
-            let rest = plain.split_off(&key(from));
-            prop_assert_eq!(listed(&keys, &key(from)), rest);
+            prop_assert!(keys.iter().eq(&plain));
             prop_assert!(keys.leaves.values().all(|leaf| (1..=MAX_LEAF_KEYS).contains(&leaf.len())));
         }
     }

@@ -4,7 +4,6 @@
 //! * `data` is the key-value data: `value` is one value, `keys` the ordered map, `history` the recent
 //!   changes.
 //! * `sessions` applies repeated writes only once.
-//! * `chain` is the digest of all applied entries.
 //!
 //! Applying is deterministic: the result of a command depends only on the commands before it. In particular,
 //! conditions are evaluated when the command is applied, not when it is proposed.
@@ -13,7 +12,6 @@
 //! Every entry that changes data creates a revision, whose number is the index of the entry. A write whose
 //! condition did not hold, or that deleted an absent key, creates none.
 
-mod chain;
 mod command;
 mod data;
 mod history;
@@ -22,67 +20,61 @@ mod outcome;
 mod sessions;
 mod value;
 
-use bytes::{BufMut, Bytes};
+use bytes::Bytes;
 
-use self::chain::Chain;
 pub(crate) use self::command::{Action, Command, Expected, Guard, Proposal, Step, Transaction};
 use self::data::Data;
 pub(crate) use self::data::{MAX_TRANSACTION_READ_BYTES, MAX_VALUE_BYTES};
 pub(crate) use self::history::{Batch, Change, ChangeKind, Compacted, Selection};
-use self::keys::Keys;
 pub(crate) use self::keys::Listing;
-pub(crate) use self::outcome::{Applied, Effect, Outcome, StepResult, Transacted, TransactionError};
+pub(crate) use self::outcome::{Applied, Effect, Outcome, StepResult, TransactionError};
 #[cfg(test)]
 pub(crate) use self::sessions::SESSION_TTL_MS;
 use self::sessions::{Admission, Sessions};
 pub(crate) use self::sessions::{MAX_AHEAD, SessionError, SessionWrite};
-pub(crate) use self::value::{List, Revision, Stored, Value};
+pub(crate) use self::value::{Revision, Stored, Value};
 use crate::codec::{Codec, DecodeError, finish};
-use crate::hash::hash_words;
+use crate::hash::{FNV_OFFSET_BASIS, fnv1a, hash_words};
 use crate::mutant::mutant;
-use crate::raft::{Committed, Index, LogPosition, Membership, Payload};
+use crate::raft::{Committed, Entry, Index, LogPosition, Membership, Payload};
 
 /// The version of the encoded state.
 const STATE_VERSION: u8 = 3;
 
 /// The applied state.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Machine {
-    data: Data,
-    sessions: Sessions,
-    /// The digest of all applied entries.
-    chain: Chain,
+    pub(crate) data: Data,
+    pub(crate) sessions: Sessions,
+    /// The digest of all applied entries in order. Nodes that differ in a single applied entry keep different
+    /// digests, even if later writes make their data equal again.
+    chain: u64,
     /// The mutant to run.
     mutant: Option<crate::mutant::Mutant>,
 }
 
-/// A copy of the state, which another thread encodes while the machine continues. It shares its memory with the
-/// machine, so creating it is cheap.
-#[derive(Debug)]
-pub(crate) struct View {
-    chain: Chain,
-    sessions: Sessions,
-    revision: Revision,
-    keys: Keys,
-}
-
-impl View {
-    /// Encodes the state for a snapshot. Equal states have equal encodings.
-    pub(crate) fn encode(&self) -> Bytes {
-        let mut out = vec![STATE_VERSION];
-        out.put_u64_le(self.chain.to_bits());
-        self.sessions.encode(&mut out);
-        self.revision.put(&mut out);
-        self.keys.encode(&mut out);
-        out.into()
+impl Default for Machine {
+    fn default() -> Self {
+        Self { data: Data::default(), sessions: Sessions::default(), chain: FNV_OFFSET_BASIS, mutant: None }
     }
 }
 
 impl Machine {
-    /// A copy of the current state.
-    pub(crate) fn view(&self) -> View {
+    /// A copy without the history, which another thread encodes while the machine continues. It shares its
+    /// memory with the machine, so creating it is cheap.
+    pub(crate) fn view(&self) -> Self {
         let sessions = if mutant!(self, D3) { Sessions::default() } else { self.sessions.clone() };
-        View { chain: self.chain, sessions, revision: self.data.revision(), keys: self.data.keys().clone() }
+        Self { data: self.data.without_history(), sessions, ..*self }
+    }
+
+    /// Encodes the state for a snapshot. Equal states have equal encodings.
+    pub(crate) fn encode(&self) -> Bytes {
+        let mut out = vec![STATE_VERSION];
+        self.chain.put(&mut out);
+        self.sessions.encode(&mut out);
+        self.data.revision.put(&mut out);
+        self.data.keys.encode(&mut out);
+        out.into()
     }
 
     pub(crate) fn decode(mut input: Bytes) -> Result<Self, DecodeError> {
@@ -90,7 +82,7 @@ impl Machine {
             STATE_VERSION => {}
             code => return Err(DecodeError::UnknownCode { what: "state", code }),
         }
-        let chain = Chain::from_bits(u64::read(&mut input)?);
+        let chain = u64::read(&mut input)?;
         let (sessions, data) = (Sessions::decode(&mut input)?, Data::decode(&mut input)?);
         finish(&input)?;
         Ok(Self { data, sessions, chain, mutant: None })
@@ -99,13 +91,8 @@ impl Machine {
     /// Applies a committed entry and returns the result, if it is a proposal.
     pub(crate) fn apply(&mut self, committed: &Committed) -> Option<Applied> {
         let entry = &committed.entry;
-        self.chain.extend(entry);
-        let Payload::Command(command) = &entry.payload else {
-            return None;
-        };
-        let proposal = Proposal::decode(command.clone());
-        let proposal = proposal.expect("invariant: committed commands were encoded by this version");
-        let position = LogPosition { term: entry.term, index: entry.index };
+        self.chain = extend_chain(self.chain, entry);
+        let (position, proposal) = (entry.position(), proposal_in(entry)?);
         #[cfg(feature = "mutants")]
         if let Some(applied) = self.apply_as_mutant(position, &proposal, committed.request.is_some()) {
             return Some(applied);
@@ -115,7 +102,7 @@ impl Machine {
 
     /// The digest of all applied entries.
     pub(crate) fn digest(&self) -> String {
-        self.chain.hex()
+        format!("{:016x}", self.chain)
     }
 
     /// The digest of the current state: data, sessions, members and applied index. It costs one pass over the
@@ -123,37 +110,13 @@ impl Machine {
     pub(crate) fn state_digest(&self, applied: Index, members: &Membership) -> String {
         let words = [
             applied.0,
-            self.data.revision().0,
-            self.keys() as u64,
-            self.data.digest(),
+            self.data.revision.0,
+            self.data.keys.count as u64,
+            self.data.digest,
             self.sessions.digest().into(),
             crc32fast::hash(&members.encode()).into(),
         ];
         format!("{:016x}", hash_words(words))
-    }
-
-    /// The value of a key.
-    pub(crate) fn get(&self, key: &[u8]) -> Option<Stored> {
-        self.data.get(key).cloned()
-    }
-
-    /// The current revision.
-    pub(crate) fn revision(&self) -> Revision {
-        self.data.revision()
-    }
-
-    /// The number of keys.
-    pub(crate) fn keys(&self) -> usize {
-        self.data.keys().count()
-    }
-
-    pub(crate) fn sessions(&self) -> &Sessions {
-        &self.sessions
-    }
-
-    /// The current keys with this prefix.
-    pub(crate) fn listing(&self, prefix: &Bytes) -> Listing {
-        self.data.keys().listing(prefix)
     }
 
     /// The selected changes from `next` on; `applied` is the last applied index.
@@ -168,8 +131,9 @@ impl Machine {
 
     /// The expected result of a proposal, for the early response of mutant B6.
     #[cfg(feature = "mutants")]
-    pub(crate) fn predict(&self, position: LogPosition, proposal: Proposal) -> Applied {
-        let command = match proposal.action {
+    pub(crate) fn predict(&self, entry: &Entry) -> Applied {
+        let position = entry.position();
+        let command = match proposal_in(entry).expect("invariant: clients propose commands").action {
             Action::Register => return Applied::Registered(position.index.0),
             Action::Write { command, .. } => command,
         };
@@ -178,7 +142,7 @@ impl Machine {
                 let effect = Effect::Single { matched: self.data.is_as_expected(key, expected) };
                 Outcome { position, revision: position.index.into(), effect }
             }
-            Command::Transaction(_) => execute(&mut self.data.clone(), position, &command),
+            Command::Transaction(_) => self.data.without_history().execute(position, &command),
         })
     }
 
@@ -216,7 +180,7 @@ impl Machine {
         }
         let ignores_results = mutant!(self, D1) || mutant!(self, D4) || (mutant!(self, D2) && !is_own);
         let is_repeated = matches!(self.sessions.clone().admit(*in_session), Admission::Repeated(_));
-        (ignores_results && is_repeated).then(|| Applied::Written(execute(&mut self.data, position, command)))
+        (ignores_results && is_repeated).then(|| Applied::Written(self.data.execute(position, command)))
     }
 
     /// Applies the proposal of the entry at `position`.
@@ -227,12 +191,12 @@ impl Machine {
                 self.sessions.register(position.index.0).map_or_else(Applied::Rejected, Applied::Registered)
             }
             Action::Write { in_session: None, command } => {
-                Applied::Written(execute(&mut self.data, position, &command))
+                Applied::Written(self.data.execute(position, &command))
             }
             Action::Write { in_session: Some(in_session), command } => {
                 match self.sessions.admit(in_session) {
                     Admission::New => {
-                        let outcome = execute(&mut self.data, position, &command);
+                        let outcome = self.data.execute(position, &command);
                         self.sessions.record_result(in_session, outcome.clone());
                         Applied::Written(outcome)
                     }
@@ -244,30 +208,22 @@ impl Machine {
     }
 }
 
-/// Executes `command` and returns its result.
-fn execute(data: &mut Data, position: LogPosition, command: &Command) -> Outcome {
-    let revision = Revision::from(position.index);
-    let effect = match command {
-        Command::Put { key, expected, value } => {
-            let matched = data.is_as_expected(key, expected);
-            if matched {
-                data.put(revision, key, value);
-            }
-            Effect::Single { matched }
-        }
-        Command::Delete { key, expected } => {
-            let matched = data.is_as_expected(key, expected);
-            if matched {
-                data.delete(revision, key);
-            }
-            Effect::Single { matched }
-        }
-        Command::Transaction(transaction) => match data.transact(revision, transaction) {
-            Ok(transacted) => Effect::Transaction(transacted.into()),
-            Err(error) => Effect::Failed(error),
-        },
+fn proposal_in(entry: &Entry) -> Option<Proposal> {
+    let Payload::Command(command) = &entry.payload else { return None };
+    Some(
+        Proposal::decode(command.clone())
+            .expect("invariant: committed commands were encoded by this version"),
+    )
+}
+
+/// Adds an entry to the digest of all entries, in one pass over its bytes.
+fn extend_chain(chain: u64, Entry { index, term, payload }: &Entry) -> u64 {
+    let (kind, content): (u8, &[u8]) = match payload {
+        Payload::Noop => (0, &[]),
+        Payload::Command(command) => (1, command),
+        Payload::Members(members) => (2, &members.encode()),
     };
-    Outcome { position, revision: data.revision(), effect }
+    [&index.0.to_le_bytes()[..], &term.0.to_le_bytes(), &[kind], content].into_iter().fold(chain, fnv1a)
 }
 
 #[cfg(test)]

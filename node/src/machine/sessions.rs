@@ -91,7 +91,7 @@ pub(crate) struct Sessions {
     /// Sessions are shared with copies until they change.
     sessions: BTreeMap<u64, Arc<Session>>,
     /// The memory used by the outcomes of all sessions.
-    kept_bytes: usize,
+    pub(crate) kept_bytes: usize,
 }
 
 impl Sessions {
@@ -178,11 +178,6 @@ impl Sessions {
     /// The number of sessions.
     pub(crate) fn count(&self) -> usize {
         self.sessions.len()
-    }
-
-    /// The memory used by kept results.
-    pub(crate) fn kept_bytes(&self) -> usize {
-        self.kept_bytes
     }
 
     /// A checksum of the log time and all sessions.

@@ -15,17 +15,14 @@ struct Fixture {
 }
 
 impl Fixture {
-    fn position(&mut self) -> LogPosition {
+    fn apply(&mut self, action: Action) -> Applied {
         self.index += 1;
-        LogPosition { term: Term(1), index: Index(self.index) }
+        let position = LogPosition { term: Term(1), index: Index(self.index) };
+        self.machine.apply_proposal(position, Proposal { elapsed_ms: 1, action })
     }
 
     fn perform(&mut self, in_session: Option<SessionWrite>, command: Command) -> Applied {
-        let position = self.position();
-        self.machine.apply_proposal(
-            position,
-            Proposal { elapsed_ms: 1, action: Action::Write { in_session, command } },
-        )
+        self.apply(Action::Write { in_session, command })
     }
 
     fn write(&mut self, command: Command) {
@@ -63,7 +60,7 @@ fn listing_is_limited_in_size() {
     for key in ["a", "b", "c"] {
         fixture.write(put(key, Expected::Anything, "12"));
     }
-    let listing = fixture.machine.listing(&Bytes::new());
+    let listing = fixture.machine.data.keys.listing(&Bytes::new());
     let count = |limit_bytes| listing.entries(limit_bytes).map(|entries| entries.len());
     assert_eq!((count(9), count(8)), (Some(3), None));
 }
@@ -71,33 +68,35 @@ fn listing_is_limited_in_size() {
 #[test]
 fn repeated_write_is_applied_once_and_returns_its_first_result() {
     let mut fixture = Fixture::default();
-    let position = fixture.position();
-    let register = Proposal { elapsed_ms: 1, action: Action::Register };
-    assert_eq!(fixture.machine.apply_proposal(position, register), Applied::Registered(1));
+    assert_eq!(fixture.apply(Action::Register), Applied::Registered(1));
     let in_session = |sequence| Some(SessionWrite { session: 1, sequence, answered: 0 });
-    let write = put("k", Expected::Absent, "1");
-    let reading = transaction(vec![append("l", "1"), read("l"), read("k")]);
-    let failing = transaction(vec![append("k", "1")]);
-
-    let first = fixture.perform(in_session(1), write.clone());
-    let second = fixture.perform(in_session(2), reading.clone());
-    let third = fixture.perform(in_session(3), failing.clone());
+    let write_all = |fixture: &mut Fixture| {
+        [
+            fixture.perform(in_session(1), put("k", Expected::Absent, "1")),
+            fixture.perform(in_session(2), transaction(vec![append("l", "1"), read("l"), read("k")])),
+            // This fails, and would succeed the second time.
+            fixture.perform(in_session(3), transaction(vec![append("k", "1")])),
+        ]
+    };
+    let first = write_all(&mut fixture);
     fixture.machine = Machine::decode(fixture.machine.view().encode()).expect("a whole state");
-    for command in [delete("k"), delete("l")] {
-        fixture.write(command);
-    }
-    assert_eq!(fixture.perform(in_session(1), write), first);
-    assert_eq!(fixture.perform(in_session(2), reading), second);
-    assert_eq!(
-        fixture.perform(in_session(3), failing),
-        third,
-        "the result is kept although it would succeed now"
-    );
-    assert_eq!(
-        (fixture.machine.get(b"k"), fixture.machine.get(b"l")),
-        (None, None),
-        "no write was applied again"
-    );
+    fixture.write(delete("k"));
+    fixture.write(delete("l"));
+    assert_eq!(write_all(&mut fixture), first);
+    assert_eq!(fixture.machine.data.keys.count, 0, "no write was applied again");
+}
+
+#[test]
+fn one_different_entry_changes_the_digest() {
+    let entry = |index, term, command: &'static str| Entry {
+        index: Index(index),
+        term: Term(term),
+        payload: Payload::Command(command.into()),
+    };
+    let digest = |term, command| [entry(1, term, command), entry(2, 1, "b")].iter().fold(0, extend_chain);
+    assert_eq!(digest(1, "a"), digest(1, "a"));
+    assert_ne!(digest(1, "a"), digest(2, "a"));
+    assert_ne!(digest(1, "a"), digest(1, "x"));
 }
 
 #[test]
@@ -152,8 +151,7 @@ proptest! {
     #[test]
     fn state_and_its_digest_round_trip(commands in vec(Command::any(), 0..24)) {
         let mut fixture = Fixture::default();
-        let position = fixture.position();
-        fixture.machine.apply_proposal(position, Proposal { elapsed_ms: 3, action: Action::Register });
+        fixture.apply(Action::Register);
         for (sequence, command) in (1_u64..).zip(commands) {
             let in_session = Some(SessionWrite { session: 1, sequence, answered: sequence / 2 });
             fixture.perform(in_session.filter(|_| sequence.is_multiple_of(3)), command);

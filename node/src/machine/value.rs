@@ -42,7 +42,8 @@ pub(crate) enum Value {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct List {
     encoded: Vec<u8>,
-    length: u64,
+    /// The number of elements.
+    pub(super) length: u64,
     digest: u32,
 }
 
@@ -52,11 +53,6 @@ impl List {
         let mut list = Self::default();
         elements.iter().for_each(|element| list.push(element.as_ref()));
         list
-    }
-
-    /// The number of elements.
-    pub(crate) fn length(&self) -> u64 {
-        self.length
     }
 
     pub(crate) fn elements(&self) -> impl Iterator<Item = &[u8]> {
@@ -215,9 +211,7 @@ mod tests {
             digest("k", list(&["a", "bc"]), 1),
             digest("k", list(&[]), 1),
         ];
-        for (position, one) in all.iter().enumerate() {
-            assert!(!all[position + 1..].contains(one), "number {position}");
-        }
+        assert_eq!(std::collections::HashSet::from(all).len(), all.len());
     }
 
     #[test]

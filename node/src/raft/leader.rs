@@ -133,7 +133,7 @@ impl Core {
         let Role::Leader(leadership) = &mut self.role else {
             return None;
         };
-        let position = LogPosition { term: entry.term, index: entry.index };
+        let position = entry.position();
         let proposal = leadership.proposals.remove(&position)?;
         leadership.proposal_bytes -= proposal.size_bytes;
         Some(proposal.request)

@@ -151,6 +151,13 @@ pub struct Entry {
     pub payload: Payload,
 }
 
+impl Entry {
+    /// Its index and term.
+    pub fn position(&self) -> LogPosition {
+        LogPosition { term: self.term, index: self.index }
+    }
+}
+
 /// The state machine after a log entry; replaces the log up to that entry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Snapshot {

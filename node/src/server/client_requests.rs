@@ -141,30 +141,20 @@ impl Driver {
         let reply = match (response, &waiter.wanted) {
             (Response::ReadReady, Some(query)) => self.execute_query(query),
             #[cfg(feature = "mutants")]
-            (Response::Appended(index), _) => self.acknowledge_early(index),
+            (Response::Appended(index), _) => {
+                let entry = self.core.log().get(index).expect("invariant: the entry has just been appended");
+                Reply::Applied(self.machine.predict(entry))
+            }
             (response, _) => Reply::Core(response),
         };
         waiter.reply(reply);
     }
 
     fn execute_query(&self, query: &Selection) -> Reply {
-        let revision = self.machine.revision();
+        let (keys, revision) = (&self.machine.data.keys, self.machine.data.revision);
         match query {
-            Selection::Key(key) => Reply::Value { found: self.machine.get(key), revision },
-            Selection::Prefix(prefix) => Reply::Listing { listing: self.machine.listing(prefix), revision },
+            Selection::Key(key) => Reply::Value { found: keys.get(key).cloned(), revision },
+            Selection::Prefix(prefix) => Reply::Listing { listing: keys.listing(prefix), revision },
         }
-    }
-
-    /// The response of mutant B6 before the entry is committed.
-    #[cfg(feature = "mutants")]
-    fn acknowledge_early(&self, index: crate::raft::Index) -> Reply {
-        let entry = self.core.log().get(index).expect("invariant: the entry has just been appended");
-        let crate::raft::Payload::Command(command) = &entry.payload else {
-            unreachable!("invariant: clients propose commands")
-        };
-        let position = crate::raft::LogPosition { term: entry.term, index };
-        let proposal = Proposal::decode(command.clone());
-        let proposal = proposal.expect("invariant: proposals were encoded by this version");
-        Reply::Applied(self.machine.predict(position, proposal))
     }
 }

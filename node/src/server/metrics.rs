@@ -101,12 +101,12 @@ fn protocol(page: &mut Page, driver: &Driver) {
 }
 
 fn state(page: &mut Page, driver: &Driver) {
-    let (machine, sessions) = (&driver.machine, driver.machine.sessions());
-    page.metric("raft_revision", "The current revision of the data.", machine.revision().0);
-    page.metric("raft_keys", "Keys in the store.", machine.keys());
+    let (machine, sessions) = (&driver.machine, &driver.machine.sessions);
+    page.metric("raft_revision", "The current revision of the data.", machine.data.revision.0);
+    page.metric("raft_keys", "Keys in the store.", machine.data.keys.count);
     page.metric("raft_sessions", "Client sessions.", sessions.count());
     let help = "Bytes of results that are kept for sessions.";
-    page.metric("raft_session_answer_bytes", help, sessions.kept_bytes());
+    page.metric("raft_session_answer_bytes", help, sessions.kept_bytes);
     let help = "Entries applied since the start.";
     page.metric("raft_applied_entries_total", help, driver.counters.applied_entries);
 }

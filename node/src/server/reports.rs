@@ -27,7 +27,7 @@ impl Driver {
             "applied": status.applied.0,
             "applied_digest": self.machine.digest(),
             "last_index": status.last.index.0,
-            "revision": self.machine.revision().0,
+            "revision": self.machine.data.revision.0,
             // The last compacted index.
             "snapshot_index": status.base.index.0,
             "damaged": status.damaged,
@@ -84,9 +84,9 @@ impl Driver {
             "applied": applied.0,
             "state_digest": self.machine.state_digest(applied, self.core.log().members_at(applied)),
             "applied_digest": self.machine.digest(),
-            "revision": self.machine.revision().0,
-            "keys": self.machine.keys(),
-            "sessions": self.machine.sessions().count(),
+            "revision": self.machine.data.revision.0,
+            "keys": self.machine.data.keys.count,
+            "sessions": self.machine.sessions.count(),
         })
     }
 }

@@ -14,7 +14,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use super::metrics::Metrics;
 use crate::error::NodeError;
 use crate::events::EventLog;
-use crate::machine::{Machine, View};
+use crate::machine::Machine;
 use crate::raft::{Index, Input, IoId, Persist, Store};
 use crate::wal::{Folder, Wal, WalConfig, snapshot_file};
 
@@ -91,7 +91,7 @@ pub(super) fn make_snapshots(folder: Folder, config: WalConfig) -> Worker<Snapsh
 /// A task for the snapshot thread.
 pub(crate) enum SnapshotTask {
     /// Encode the state as of this index.
-    Encode(Index, View),
+    Encode(Index, Machine),
     /// Store a snapshot durably.
     Store(Store),
 }

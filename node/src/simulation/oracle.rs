@@ -31,7 +31,7 @@ impl Oracle {
     pub(crate) fn check_entries(&mut self, entries: &[Entry], log: &Log) {
         for entry in entries {
             let before = log.position(entry.index.previous()).expect("a log without gaps");
-            let position = LogPosition { term: entry.term, index: entry.index };
+            let position = entry.position();
             let known = self.entries.entry(position).or_insert_with(|| (entry.clone(), before));
             assert_eq!((entry, before), (&known.0, known.1), "an entry differs between logs");
         }
@@ -51,7 +51,7 @@ impl Oracle {
             panic!("{action:?} was not written by a client");
         };
         let id = WriteId::read(&value);
-        if outcome.position != (LogPosition { term: entry.term, index: entry.index }) {
+        if outcome.position != entry.position() {
             return self.check_applied_at(id, outcome.position);
         }
         assert_eq!(self.effects.insert(id, outcome.position), None, "{id:?} is applied again at {entry:?}");
@@ -84,7 +84,11 @@ impl Oracle {
     pub(crate) fn check_data(&self, machine: &Machine) {
         let values: Vec<Value> = self.values.values().cloned().map(Value::Raw).collect();
         let expected = self.values.keys().zip(&values).collect();
-        assert_eq!(machine.listing(&Bytes::new()).entries(usize::MAX), Some(expected), "wrong data");
+        assert_eq!(
+            machine.data.keys.listing(&Bytes::new()).entries(usize::MAX),
+            Some(expected),
+            "wrong data"
+        );
     }
 }
 

@@ -101,7 +101,7 @@ fn kept_results_are_bounded_until_they_are_acknowledged() {
     assert_eq!(sessions.admit(write(2, 0)), Admission::Rejected(SessionError::TooManyResults));
     assert_eq!(sessions.admit(write(1, 0)), Admission::Repeated(large_outcome()));
     assert_eq!(sessions.admit(write(2, 1)), Admission::New);
-    assert_eq!(sessions.kept_bytes(), 0);
+    assert_eq!(sessions.kept_bytes, 0);
 
     let enough = MAX_KEPT_BYTES / MAX_SESSION_KEPT_BYTES;
     for session in 100..100 + enough as u64 {
@@ -115,7 +115,7 @@ fn kept_results_are_bounded_until_they_are_acknowledged() {
     assert_eq!(sessions.admit(write(2, 1)), Admission::Rejected(SessionError::TooManyResults));
     sessions.advance_time(EXPIRY_PERIOD_MS);
     assert_eq!(sessions.admit(write(2, 1)), Admission::New);
-    assert_eq!((sessions.count(), sessions.kept_bytes()), (1, 0));
+    assert_eq!((sessions.count(), sessions.kept_bytes), (1, 0));
 }
 
 #[test]
