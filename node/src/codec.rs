@@ -5,8 +5,6 @@
 //! from a table. Decoding checks every bound and never panics, whatever the input. Payloads are not copied:
 //! they share the input buffer. Callers check the length and the checksum of whole frames.
 
-#[cfg(test)]
-use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::net::{IpAddr, SocketAddr};
@@ -344,17 +342,18 @@ impl Codec for SocketAddr {
 /// Voters, old voters, learners, and the addresses of some of them.
 impl Codec for Membership {
     fn put(&self, out: &mut Vec<u8>) {
-        for ids in [self.voters(), self.outgoing(), self.learners()] {
+        for ids in [&self.voters, &self.outgoing, &self.learners] {
             ids.iter().copied().collect::<Vec<_>>().put(out);
         }
-        self.addresses().iter().map(|(id, address)| (*id, *address)).collect::<Vec<_>>().put(out);
+        self.addresses.iter().map(|(id, address)| (*id, *address)).collect::<Vec<_>>().put(out);
     }
 
     fn read(input: &mut Bytes) -> Result<Self, DecodeError> {
         let mut ids = || Ok::<BTreeSet<_>, DecodeError>(Vec::read(input)?.into_iter().collect());
         let (voters, outgoing, learners) = (ids()?, ids()?, ids()?);
         let addresses = Vec::read(input)?.into_iter().collect();
-        Self::restore(voters, outgoing, learners, addresses).ok_or(DecodeError::InvalidMembership)
+        let members = Self { voters, outgoing, learners, addresses };
+        Some(members).filter(Self::is_consistent).ok_or(DecodeError::InvalidMembership)
     }
 
     /// Two to five members of any kind, some with an address.
@@ -363,14 +362,12 @@ impl Codec for Membership {
         let member = (0..3_usize, proptest::option::of(SocketAddr::any()));
         let members = proptest::collection::vec(member, 1..5).prop_map(|others| {
             let id = |n: usize| NodeId::new(&format!("n{n}")).expect("a legal name");
-            let mut sets = [BTreeSet::from([id(0)]), BTreeSet::new(), BTreeSet::new()];
-            let mut addresses = BTreeMap::new();
+            let mut members = Self::of_voters([id(0)]);
             for (n, (kind, address)) in (1..).zip(others) {
-                sets[kind].insert(id(n));
-                addresses.extend(address.map(|address| (id(n), address)));
+                [&mut members.voters, &mut members.outgoing, &mut members.learners][kind].insert(id(n));
+                members.addresses.extend(address.map(|address| (id(n), address)));
             }
-            let [voters, outgoing, learners] = sets;
-            Self::restore(voters, outgoing, learners, addresses).expect("sound members")
+            members
         });
         members.boxed()
     }

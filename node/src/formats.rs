@@ -27,7 +27,7 @@ fn ids(names: &[&str]) -> BTreeSet<NodeId> {
 fn members() -> Membership {
     let addresses = ["127.0.0.1:7", "[::1]:8"].map(|address| address.parse().expect("an address"));
     let addresses = ids(&["n2", "n3"]).into_iter().zip(addresses).collect();
-    Membership::restore(ids(&["n1", "n2"]), ids(&["n1"]), ids(&["n3"]), addresses).expect("sound members")
+    Membership { voters: ids(&["n1", "n2"]), outgoing: ids(&["n1"]), learners: ids(&["n3"]), addresses }
 }
 
 fn entries() -> Vec<Entry> {

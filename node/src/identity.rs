@@ -43,10 +43,10 @@ impl Identity {
         let (known, founders) = match cluster_id::load(&folder)? {
             Some((cluster, names)) if names.is_empty() => (Some(cluster), founders),
             Some((cluster, names)) => (Some(cluster), Membership::of_voters(names)),
-            None if founders.voters().is_empty() => (None, founders),
+            None if founders.voters.is_empty() => (None, founders),
             None => {
-                let founded = ClusterId::founded_by(founders.voters(), token);
-                cluster_id::store(&folder, founded, founders.voters())?;
+                let founded = ClusterId::founded_by(&founders.voters, token);
+                cluster_id::store(&folder, founded, &founders.voters)?;
                 (Some(founded), founders)
             }
         };

@@ -50,7 +50,7 @@ impl Core {
             before.with_change(change)?
         };
         let at_once =
-            mutant!(self.config, F1) && members.voters().symmetric_difference(before.voters()).count() == 1;
+            mutant!(self.config, F1) && members.voters.symmetric_difference(&before.voters).count() == 1;
         let uncounted = self.uncounted_members();
         if let Some(&damaged) =
             uncounted.first().filter(|_| !members.has_quorum(|id| !uncounted.contains(&id)))

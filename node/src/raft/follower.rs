@@ -25,7 +25,7 @@ impl Core {
         // The leader limits `commit` to what this node has acknowledged as durable in this term. Only a new member without a log
         // may get a heartbeat that was sent to its removed predecessor of the same name.
         let last = self.log.last_index();
-        let is_new_member = last == Index(0) && self.log.members().voters().is_empty();
+        let is_new_member = last == Index(0) && self.log.members().voters.is_empty();
         assert!(
             commit <= last || is_new_member,
             "invariant: this node's log lacks entries that it acknowledged; its data was lost or replaced"

@@ -271,7 +271,7 @@ impl Core {
         let durable =
             |id: NodeId| leadership.progress.get(&id).map_or(leadership.own_durable, Progress::counted_index);
         let members = self.log.members();
-        let voters = members.voters().union(members.outgoing());
+        let voters = members.voters.union(&members.outgoing);
         #[cfg(feature = "mutants")]
         let members = match self.config.mutant {
             Some(crate::mutant::Mutant::F2) => &members.leave_joint(),

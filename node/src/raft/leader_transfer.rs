@@ -29,7 +29,7 @@ impl Core {
             return self.outbox.respond(request, Response::Overloaded);
         }
         let members = self.log.members();
-        let may_lead = |id: &NodeId| members.voters().contains(id) && *id != me;
+        let may_lead = |id: &NodeId| members.voters.contains(id) && *id != me;
         let alive = leadership
             .progress
             .iter()

@@ -12,13 +12,14 @@ use super::types::NodeId;
 /// The members of the cluster, as stored in a log entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Membership {
-    voters: BTreeSet<NodeId>,
+    /// The voters; in a joint configuration the new ones.
+    pub voters: BTreeSet<NodeId>,
     /// The old voters during a joint configuration, else empty.
-    outgoing: BTreeSet<NodeId>,
+    pub outgoing: BTreeSet<NodeId>,
     /// Learners receive the log and do not vote.
-    learners: BTreeSet<NodeId>,
+    pub learners: BTreeSet<NodeId>,
     /// The peer addresses of members that were added at run time; those of the founders are in the options.
-    addresses: BTreeMap<NodeId, SocketAddr>,
+    pub addresses: BTreeMap<NodeId, SocketAddr>,
 }
 
 /// A requested change of the members. All changes of voters take effect in one joint configuration.
@@ -58,39 +59,11 @@ impl Membership {
         Self { voters: ids.into_iter().collect(), ..Self::default() }
     }
 
-    /// Restores a decoded membership; `None` if it is inconsistent: a learner that votes, an address of a
-    /// non-member, or old voters without new ones.
-    pub(crate) fn restore(
-        voters: BTreeSet<NodeId>,
-        outgoing: BTreeSet<NodeId>,
-        learners: BTreeSet<NodeId>,
-        addresses: BTreeMap<NodeId, SocketAddr>,
-    ) -> Option<Self> {
-        let membership = Self { voters, outgoing, learners, addresses };
-        let sound = membership.learners.iter().all(|id| !membership.votes(*id))
-            && membership.addresses.keys().all(|id| membership.contains(*id))
-            && (membership.outgoing.is_empty() || !membership.voters.is_empty());
-        sound.then_some(membership)
-    }
-
-    /// The voters; in a joint configuration the new ones.
-    pub fn voters(&self) -> &BTreeSet<NodeId> {
-        &self.voters
-    }
-
-    /// The old voters in a joint configuration, else empty.
-    pub fn outgoing(&self) -> &BTreeSet<NodeId> {
-        &self.outgoing
-    }
-
-    /// The learners.
-    pub fn learners(&self) -> &BTreeSet<NodeId> {
-        &self.learners
-    }
-
-    /// The peer addresses that the log contains.
-    pub fn addresses(&self) -> &BTreeMap<NodeId, SocketAddr> {
-        &self.addresses
+    /// False for a learner that votes, an address of a non-member, or old voters without new ones.
+    pub(crate) fn is_consistent(&self) -> bool {
+        self.learners.iter().all(|id| !self.votes(*id))
+            && self.addresses.keys().all(|id| self.contains(*id))
+            && (self.outgoing.is_empty() || !self.voters.is_empty())
     }
 
     /// Whether this is a joint configuration.
@@ -121,9 +94,8 @@ impl Membership {
     /// Whether a quorum satisfies `holds`: a majority of the voters, and in a joint configuration also of
     /// the old voters. It counts voters, not replies, so duplicated replies do no harm.
     pub fn has_quorum(&self, holds: impl Fn(NodeId) -> bool) -> bool {
-        self.voter_sets().all(|voters| {
-            !voters.is_empty() && voters.iter().filter(|&&id| holds(id)).count() >= majority(voters.len())
-        })
+        self.voter_sets()
+            .all(|voters| voters.iter().filter(|&&id| holds(id)).count() >= majority(voters.len()))
     }
 
     /// Whether every quorum contains a voter that satisfies `has`.
@@ -226,17 +198,18 @@ pub(crate) fn majority(voters: usize) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::simulation::describe::{describe_members, parse_change};
 
-    fn ids(numbers: &[usize]) -> BTreeSet<NodeId> {
-        numbers.iter().map(|n| NodeId::new(&format!("n{n}")).expect("legal name")).collect()
+    fn id(number: usize) -> NodeId {
+        NodeId::new(&number.to_string()).expect("legal name")
     }
 
     fn voters(count: usize) -> Membership {
-        Membership::of_voters(ids(&(1..=count).collect::<Vec<_>>()))
+        Membership::of_voters((1..=count).map(id))
     }
 
     fn number(id: NodeId) -> usize {
-        id.as_str()[1..].parse().expect("a numbered node")
+        id.as_str().parse().expect("a numbered node")
     }
 
     fn among(numbers: &'static [usize]) -> impl Fn(NodeId) -> bool {
@@ -245,9 +218,8 @@ mod tests {
 
     /// The voters change from 1..=3 to 3..=5; node 6 is a learner.
     fn joint() -> Membership {
-        let before = Membership { learners: ids(&[4, 5, 6]), ..voters(3) };
-        let change = Change { promote: ids(&[4, 5]), remove: ids(&[1, 2]), ..Change::default() };
-        before.with_change(&change).expect("it fits")
+        let before = voters(3).with_change(&parse_change("+4 +5 +6")).expect("it fits");
+        before.with_change(&parse_change("^4 ^5 -1 -2")).expect("it fits")
     }
 
     #[test]
@@ -272,14 +244,10 @@ mod tests {
 
     #[test]
     fn every_quorum_contains_one_of_half_the_voters() {
-        assert!(
-            voters(4).every_quorum_has(|id| number(id) <= 2)
-                && !voters(4).every_quorum_has(|id| number(id) <= 1)
-        );
-        assert!(
-            voters(3).every_quorum_has(|id| number(id) <= 2)
-                && !voters(3).every_quorum_has(|id| number(id) <= 1)
-        );
+        for even_or_odd in [voters(4), voters(3)] {
+            assert!(even_or_odd.every_quorum_has(among(&[1, 2])));
+            assert!(!even_or_odd.every_quorum_has(among(&[1])));
+        }
         assert!(!joint().every_quorum_has(among(&[1, 2])), "the new voters have a majority without them");
         assert!(joint().every_quorum_has(among(&[1, 2, 4, 5])));
     }
@@ -295,52 +263,40 @@ mod tests {
     fn joint_configuration_needs_both_majorities() {
         let joint = joint();
         assert!(joint.is_joint());
-        for (agreeing, enough) in
-            [(&[1, 2, 3][..], false), (&[3, 4, 5], false), (&[1, 2, 4, 5], true), (&[1, 3, 4], true)]
-        {
-            assert_eq!(joint.has_quorum(among(agreeing)), enough, "{agreeing:?}");
-        }
+        assert!(!joint.has_quorum(among(&[1, 2, 3])) && !joint.has_quorum(among(&[3, 4, 5])));
+        assert!(joint.has_quorum(among(&[1, 2, 4, 5])) && joint.has_quorum(among(&[1, 3, 4])));
         assert_eq!(joint.quorum_value(number), Some(2), "the old voters are behind");
     }
 
     #[test]
     fn learners_never_count() {
         let joint = joint();
-        assert!(joint.contains(ids(&[6]).pop_first().expect("one")));
+        assert!(joint.contains(id(6)));
         assert!(!joint.has_quorum(among(&[4, 5, 6])));
     }
 
     #[test]
     fn removed_voters_are_gone_after_the_joint_configuration() {
-        let after = joint().leave_joint();
-        assert_eq!((after.voters(), after.is_joint()), (&ids(&[3, 4, 5]), false));
-        assert_eq!(after.members(), ids(&[3, 4, 5, 6]));
+        assert_eq!(describe_members(&joint().leave_joint()), "3+4+5 learners 6");
     }
 
     #[test]
     fn learners_are_added_and_removed_without_a_joint_configuration() {
         let address = "127.0.0.1:7".parse().expect("an address");
-        let four = ids(&[4]).pop_first().expect("one");
-        let add = Change { add: BTreeMap::from([(four, Some(address))]), ..Change::default() };
+        let add = Change { add: BTreeMap::from([(id(4), Some(address))]), ..Change::default() };
         let with = voters(3).with_change(&add).expect("it fits");
-        assert_eq!((with.is_joint(), with.addresses().get(&four)), (false, Some(&address)));
-        let remove = Change { remove: ids(&[4]), ..Change::default() };
-        assert_eq!(with.with_change(&remove), Ok(voters(3)));
+        assert_eq!((with.is_joint(), with.addresses.get(&id(4))), (false, Some(&address)));
+        assert_eq!(with.with_change(&parse_change("-4")), Ok(voters(3)));
     }
 
     #[test]
     fn invalid_change_is_rejected() {
-        let one = |n| ids(&[n]).pop_first().expect("one");
-        let refused = |change| voters(3).with_change(&change).expect_err("it does not fit");
-        assert_eq!(refused(Change::default()), ChangeError::Empty);
-        let promote = Change { promote: ids(&[1]), ..Change::default() };
-        assert_eq!(refused(promote), ChangeError::NotMember(one(1)));
-        let remove = Change { remove: ids(&[7]), ..Change::default() };
-        assert_eq!(refused(remove), ChangeError::NotMember(one(7)));
-        assert_eq!(refused(Change { remove: ids(&[1, 2, 3]), ..Change::default() }), ChangeError::NoVoter);
-        let add = Change { add: BTreeMap::from([(one(2), None)]), ..Change::default() };
-        assert_eq!(refused(add), ChangeError::Member(one(2)));
-        let more = Change { remove: ids(&[3]), ..Change::default() };
-        assert_eq!(joint().with_change(&more), Err(ChangeError::Pending));
+        let refused = |change| voters(3).with_change(&parse_change(change)).expect_err("it does not fit");
+        assert_eq!(refused(""), ChangeError::Empty);
+        assert_eq!(refused("^1"), ChangeError::NotMember(id(1)));
+        assert_eq!(refused("-7"), ChangeError::NotMember(id(7)));
+        assert_eq!(refused("-1 -2 -3"), ChangeError::NoVoter);
+        assert_eq!(refused("+2"), ChangeError::Member(id(2)));
+        assert_eq!(joint().with_change(&parse_change("-3")), Err(ChangeError::Pending));
     }
 }

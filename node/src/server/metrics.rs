@@ -92,8 +92,8 @@ fn protocol(page: &mut Page, driver: &Driver) {
     let help = "Snapshots that were received and installed.";
     page.metric("raft_snapshots_installed_total", help, counters.snapshots_installed);
     page.family("raft_members", "gauge", "Members of the cluster by kind.");
-    page.labelled("kind", "voter", members.voters().len());
-    page.labelled("kind", "learner", members.learners().len());
+    page.labelled("kind", "voter", members.voters.len());
+    page.labelled("kind", "learner", members.learners.len());
     page.family("raft_peer_lag_entries", "gauge", "Entries that a peer lacks; only on the leader.");
     for (peer, lag) in driver.core.lags() {
         page.labelled("peer", peer, lag);

@@ -41,12 +41,12 @@ impl Driver {
     pub(super) fn members_report(&self) -> Json {
         let (log, commit) = (self.core.log(), self.core.status().commit);
         let members = log.members();
-        let addresses = members.addresses().iter().map(|(id, address)| (id.to_string(), *address));
+        let addresses = members.addresses.iter().map(|(id, address)| (id.to_string(), *address));
         json!({
-            "voters": names(members.voters()),
+            "voters": names(&members.voters),
             // The old voters in a joint configuration, else empty.
-            "outgoing": names(members.outgoing()),
-            "learners": names(members.learners()),
+            "outgoing": names(&members.outgoing),
+            "learners": names(&members.learners),
             // Only of members that were added at run time.
             "addresses": addresses.collect::<BTreeMap<_, _>>(),
             // The entry that set these members; 0 for the founders.

@@ -161,8 +161,8 @@ impl Trace {
         });
         let all = at_base.map(|(since, members)| (since.0, members)).chain(later);
         // A new member does not know them yet.
-        for (since, members) in all.filter(|(_, members)| !members.voters().is_empty()) {
-            let (voters, outgoing) = (names(members.voters().iter()), names(members.outgoing().iter()));
+        for (since, members) in all.filter(|(_, members)| !members.voters.is_empty()) {
+            let (voters, outgoing) = (names(members.voters.iter()), names(members.outgoing.iter()));
             self.line(&format!(r#""members","since":{since},"voters":{voters},"outgoing":{outgoing}"#));
         }
     }

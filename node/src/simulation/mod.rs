@@ -23,7 +23,7 @@
 mod clients;
 mod cluster;
 #[path = "../../tests/core/describe.rs"]
-mod describe;
+pub(crate) mod describe;
 mod disk;
 mod faults;
 #[path = "../../tests/core/host.rs"]

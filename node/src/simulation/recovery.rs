@@ -123,7 +123,7 @@ impl Cluster {
             (log.base().index.0..=log.last_index().0).map(|index| log.members_at(Index(index)))
         });
         let is_sound = |id: NodeId| id != node && !self.members[&id].may_be_damaged;
-        memberships.all(|members| members.voters().is_empty() || members.has_quorum(is_sound))
+        memberships.all(|members| members.voters.is_empty() || members.has_quorum(is_sound))
     }
 
     /// The nodes that run.

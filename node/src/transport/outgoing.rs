@@ -34,9 +34,9 @@ impl Peers {
     /// Connects to the `known` peers of the options, and to the other members of the recovered log: an
     /// address in the options is newer. Those may differ from node to node, for example if they are proxies.
     pub(crate) fn new(identity: Identity, known: BTreeMap<NodeId, SocketAddr>, members: &Membership) -> Self {
-        let logged_addresses = members.addresses().clone();
+        let logged_addresses = members.addresses.clone();
         let mut peers = Self { identity, senders: BTreeMap::new(), logged_addresses, tasks: JoinSet::new() };
-        for (&id, &address) in known.iter().chain(members.addresses()) {
+        for (&id, &address) in known.iter().chain(&members.addresses) {
             if !peers.knows(id) {
                 peers.add(id, address);
             }
@@ -47,7 +47,7 @@ impl Peers {
     /// Connects to members whose address in the log is new or has changed, and drops the connection to an old
     /// address.
     pub(crate) fn connect_changed(&mut self, members: &Membership) {
-        for (&id, &address) in members.addresses() {
+        for (&id, &address) in &members.addresses {
             if self.logged_addresses.insert(id, address) != Some(address) && id != self.identity.node {
                 self.add(id, address);
             }

@@ -35,12 +35,12 @@ pub(crate) fn entry(entry: &Entry) -> String {
 /// Voters, joint configurations and learners: `1+2+3`, `1+2+3>1+2+4`, `1+2+3 learners 4`.
 pub(crate) fn describe_members(members: &Membership) -> String {
     let list = |ids: &BTreeSet<NodeId>| ids.iter().map(ToString::to_string).collect::<Vec<_>>().join("+");
-    let mut text = list(members.voters());
+    let mut text = list(&members.voters);
     if members.is_joint() {
-        text = format!("{}>{text}", list(members.outgoing()));
+        text = format!("{}>{text}", list(&members.outgoing));
     }
-    if !members.learners().is_empty() {
-        text = format!("{text} learners {}", list(members.learners()));
+    if !members.learners.is_empty() {
+        text = format!("{text} learners {}", list(&members.learners));
     }
     text
 }

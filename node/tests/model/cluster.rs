@@ -114,7 +114,7 @@ impl Scope {
         let (status, members) = (host.core().status(), host.core().log().members());
         events.extend(self.check_quorum.then_some(Event::Election));
         events.extend((self.heartbeats && status.commit == status.last.index).then_some(Event::Heartbeat));
-        if !members.is_joint() && members.voters() == self.founders.voters() {
+        if !members.is_joint() && members.voters == self.founders.voters {
             events.extend(self.change.map(Event::Change));
         }
         for (client, operations) in self.clients.iter().enumerate() {

@@ -40,7 +40,7 @@ const RESTORED: Condition = ("a restored node", |_, world| {
 const CHANGE: Condition = ("a complete change", |_, world| {
     world.servers.iter().map(|host| host.core()).any(|core| {
         let (members, since) = (core.log().members(), core.log().members_since());
-        !members.is_joint() && members.learners().is_empty() && since.0 > 2 && since <= core.status().commit
+        !members.is_joint() && members.learners.is_empty() && since.0 > 2 && since <= core.status().commit
     })
 });
 

@@ -87,7 +87,7 @@ fn count_back_is_limited_in_entries_and_bytes() {
 }
 
 fn members(log: &Log) -> Vec<String> {
-    log.members().voters().iter().map(ToString::to_string).collect()
+    log.members().voters.iter().map(ToString::to_string).collect()
 }
 
 fn naming(names: &[&str]) -> Payload {
@@ -101,7 +101,7 @@ fn truncation_restores_the_members_of_the_previous_membership_entry() {
     log.append(Term(1), naming(&["a"]));
     log.append(Term(1), naming(&["a", "b"]));
     assert_eq!((members(&log), log.members_since()), (vec!["a".to_owned(), "b".to_owned()], Index(3)));
-    assert_eq!(log.members_at(Index(2)).voters().len(), 1);
+    assert_eq!(log.members_at(Index(2)).voters.len(), 1);
     log.truncate_from(Index(3));
     assert_eq!((members(&log), log.members_since()), (vec!["a".to_owned()], Index(2)));
 }
