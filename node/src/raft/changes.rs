@@ -44,18 +44,14 @@ impl Core {
             return Err(ChangeError::Pending);
         }
         let before = self.log.members();
-        let members = if mutant!(self.config, F7) {
-            before.leave_joint().with_change(change)?
-        } else {
-            before.with_change(change)?
-        };
+        let members = if mutant!(self.config, F7) { &before.leave_joint() } else { before };
+        let members = members.with_change(change)?;
         let at_once =
             mutant!(self.config, F1) && members.voters.symmetric_difference(&before.voters).count() == 1;
-        let uncounted = self.uncounted_members();
-        if let Some(&damaged) =
-            uncounted.first().filter(|_| !members.has_quorum(|id| !uncounted.contains(&id)))
-        {
-            return Err(ChangeError::Behind(damaged));
+        let uncounted = self.role.followers().filter(|(_, progress)| !progress.is_counted());
+        let uncounted: Vec<_> = uncounted.map(|(id, _)| id).collect();
+        if !uncounted.is_empty() && !members.has_quorum(|id| !uncounted.contains(&id)) {
+            return Err(ChangeError::Behind(uncounted[0]));
         }
         match change.promote.iter().find(|&&id| !self.has_caught_up(id)) {
             Some(&behind) => Err(ChangeError::Behind(behind)),
@@ -67,17 +63,8 @@ impl Core {
     /// Whether a learner is so close to the end of the log that commits will not wait for it after its
     /// promotion.
     fn has_caught_up(&self, learner: super::NodeId) -> bool {
-        let Role::Leader(leadership) = &self.role else {
-            return false;
-        };
-        let progress = leadership.progress.get(&learner);
-        let lag = |matched: Index| self.log.last_index().0.saturating_sub(matched.0);
-        progress.is_some_and(|progress| {
-            let is_active = self.now.since(progress.last_contact) < self.config.election;
-            is_active
-                && progress.matched > Index(0)
-                && lag(progress.matched) <= self.config.limits.promotion_lag
-        })
+        let needed = Index(self.log.last_index().0.saturating_sub(self.config.limits.promotion_lag).max(1));
+        self.active_followers().any(|(id, progress)| id == learner && progress.matched >= needed)
     }
 
     fn append_members(&mut self, members: Membership) {

@@ -29,10 +29,7 @@
 //! it knows to be damaged. A change that began earlier is committed when that node has recovered. If the
 //! leader fails first, no leader can be elected without that node: the cluster is safe but unavailable.
 
-use std::collections::BTreeSet;
-
 use super::message::{AppendReply, Body};
-use super::progress::Progress;
 use super::types::{HardState, Index, NodeId, Nonce, Payload};
 use super::{Core, Role};
 
@@ -87,26 +84,14 @@ impl Core {
         if let Some(matched) = matched {
             progress.accepted(matched);
         }
-        if progress.matched >= barrier.index && self.is_in_every_quorum(barrier.index) {
-            self.pass_barrier(from);
-            self.send(from, Body::Restored { nonce });
-        }
-    }
-
-    /// Whether every future leader has this entry of the current term.
-    fn is_in_every_quorum(&self, index: Index) -> bool {
-        let Role::Leader(leadership) = &self.role else {
-            return false;
-        };
-        let stored =
-            |id| leadership.progress.get(&id).map_or(leadership.own_durable, Progress::counted_index);
-        self.commit >= index || self.log.members().every_quorum_has(|id| stored(id) >= index)
-    }
-
-    fn pass_barrier(&mut self, follower: NodeId) {
-        if let Some(progress) = self.role.progress(follower) {
-            progress.barrier = progress.barrier.map(|barrier| Barrier { is_passed: true, ..barrier });
+        let is_stored = progress.matched >= barrier.index;
+        // Every future leader must have the barrier, which is an entry of the current term.
+        let is_in_every_quorum = self.commit >= barrier.index
+            || self.log.members().every_quorum_has(|id| leadership.stored_by(id) >= barrier.index);
+        if let Some(progress) = self.role.progress(from).filter(|_| is_stored && is_in_every_quorum) {
+            progress.barrier = Some(Barrier { is_passed: true, ..barrier });
             self.advance_commit();
+            self.send(from, Body::Restored { nonce });
         }
     }
 
@@ -117,14 +102,5 @@ impl Core {
             self.set_hard_state(HardState { vote: Some(from), ..self.hard_state });
             self.outbox.restored = true;
         }
-    }
-
-    /// The damaged members that do not count yet.
-    pub(super) fn uncounted_members(&self) -> BTreeSet<NodeId> {
-        let Role::Leader(leadership) = &self.role else {
-            return BTreeSet::new();
-        };
-        let peers = leadership.progress.iter();
-        peers.filter(|(_, progress)| !progress.is_counted()).map(|(id, _)| *id).collect()
     }
 }

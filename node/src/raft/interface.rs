@@ -58,12 +58,6 @@ impl Limits {
     };
 }
 
-impl Default for Limits {
-    fn default() -> Self {
-        Self::DEFAULT
-    }
-}
-
 /// The configuration of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Config {
@@ -85,7 +79,7 @@ pub struct Config {
 impl Config {
     /// A configuration with default limits and without a mutant.
     pub fn new(id: NodeId, heartbeat: Millis, election: Millis) -> Self {
-        Self { id, heartbeat, election, limits: Limits::default(), lease_reads: false, mutant: None }
+        Self { id, heartbeat, election, limits: Limits::DEFAULT, lease_reads: false, mutant: None }
     }
 }
 
@@ -249,10 +243,9 @@ pub struct Effects {
 }
 
 /// The role of a node, as shown by its status.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RoleName {
     /// A follower, with or without a known leader.
-    #[default]
     Follower,
     /// Runs a pre-vote.
     PreCandidate,

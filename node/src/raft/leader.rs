@@ -43,6 +43,11 @@ struct Proposal {
 }
 
 impl Leadership {
+    /// How far a member, which may be the leader itself, has stored the log and counts for a commit.
+    pub(super) fn stored_by(&self, id: NodeId) -> Index {
+        self.progress.get(&id).map_or(self.own_durable, Progress::counted_index)
+    }
+
     /// Sets all remembered times to zero.
     pub(super) fn reset_times(&mut self) {
         self.last_heartbeat = Millis(0);
@@ -71,25 +76,27 @@ impl Core {
 
     /// Adds and removes [`Progress`] entries to match the current members.
     pub(super) fn track_members(&mut self) {
-        let peers: Vec<NodeId> = self.peers().collect();
-        let (last, now) = (self.log.last_index(), self.now);
-        if let Role::Leader(leadership) = &mut self.role {
-            leadership.progress.retain(|peer, _| peers.contains(peer));
-            for peer in peers {
-                leadership.progress.entry(peer).or_insert_with(|| Progress::new(last, now));
-            }
+        let Role::Leader(leadership) = &mut self.role else { return };
+        let (members, last) = (self.log.members(), self.log.last_index());
+        leadership.progress.retain(|peer, _| members.contains(*peer));
+        for peer in members.members().into_iter().filter(|id| *id != self.config.id) {
+            leadership.progress.entry(peer).or_insert_with(|| Progress::new(last, self.now));
         }
+    }
+
+    /// The followers from which this leader has heard within an election timeout.
+    pub(super) fn active_followers(&self) -> impl Iterator<Item = (NodeId, &Progress)> {
+        self.role.followers().filter(|(_, known)| self.now.since(known.last_contact) < self.config.election)
     }
 
     /// Answers all pending requests of a leader that stepped down.
     pub(super) fn fail_pending_requests(&mut self, leadership: Leadership) {
-        #[cfg(feature = "mutants")]
-        if mutant!(self.config, B7) {
-            let by_index =
-                |(position, proposal): (&LogPosition, &Proposal)| (position.index, proposal.request);
-            self.orphans.extend(leadership.proposals.iter().map(by_index));
-        }
-        for proposal in leadership.proposals.into_values().filter(|_| !mutant!(self.config, B7)) {
+        for (_position, proposal) in leadership.proposals {
+            #[cfg(feature = "mutants")]
+            if mutant!(self.config, B7) {
+                self.orphans.insert(_position.index, proposal.request);
+                continue;
+            }
             self.outbox.respond(proposal.request, Response::UnknownOutcome);
         }
         for request in leadership.reads.into_requests() {
@@ -133,8 +140,7 @@ impl Core {
         let Role::Leader(leadership) = &mut self.role else {
             return None;
         };
-        let position = entry.position();
-        let proposal = leadership.proposals.remove(&position)?;
+        let proposal = leadership.proposals.remove(&entry.position())?;
         leadership.proposal_bytes -= proposal.size_bytes;
         Some(proposal.request)
     }
@@ -151,32 +157,23 @@ impl Core {
         let (me, now, quorum_timeout) = (self.config.id, self.now, Millis(2 * self.config.election.0));
         let alive =
             |id: NodeId| id == me || now.since(leadership.progress[&id].last_contact) < quorum_timeout;
-        if !self.log.members().has_quorum(alive) || self.has_slow_disk() {
+        // Followers may commit while this disk hangs. Entries that are not stored here stay in memory, so
+        // their size is limited.
+        let last = self.log.last_index();
+        let unstored = last.0 - leadership.own_durable.max(self.log.base().index).0;
+        let has_slow_disk = self.log.count_back(last, unstored, self.config.limits.pending_bytes) < unstored;
+        if !self.log.members().has_quorum(alive) || has_slow_disk {
             return self.become_follower(None);
         }
-        let Role::Leader(leadership) = &mut self.role else {
-            return;
-        };
         if now.since(leadership.last_heartbeat) >= self.config.heartbeat {
             leadership.last_heartbeat = now;
             if self.config.lease_reads {
                 leadership.reads.begin_round(now);
             }
             self.send_heartbeats();
-            self.send_heartbeat_probes();
+            self.send_to_followers(1, |progress, source, _| progress.heartbeat_probe(source));
         }
         self.abort_expired_transfer();
-    }
-
-    /// Whether this leader's disk hangs while followers commit. Entries that are not stored here stay in
-    /// memory, so their size is limited.
-    fn has_slow_disk(&self) -> bool {
-        let Role::Leader(leadership) = &self.role else {
-            return false;
-        };
-        let (last, stored) = (self.log.last_index(), leadership.own_durable.max(self.log.base().index));
-        let unstored = last.0 - stored.0;
-        self.log.count_back(last, unstored, self.config.limits.pending_bytes) < unstored
     }
 
     /// Sends a heartbeat with the latest read round to every follower.
@@ -184,44 +181,30 @@ impl Core {
         let Role::Leader(leadership) = &self.role else {
             return;
         };
-        let round = leadership.reads.latest_round();
-        let heartbeats: Vec<(NodeId, Body)> = leadership
-            .progress
-            .iter()
-            .map(|(&peer, progress)| {
-                (peer, Body::Heartbeat { commit: self.commit.min(progress.matched), round })
-            })
-            .collect();
-        for (peer, heartbeat) in heartbeats {
-            self.send(peer, heartbeat);
+        let (term, round) = (self.hard_state.term, leadership.reads.latest);
+        for (&peer, progress) in &leadership.progress {
+            let body = Body::Heartbeat { commit: self.commit.min(progress.matched), round };
+            self.outbox.send(peer, Message { term, body });
         }
-    }
-
-    fn send_heartbeat_probes(&mut self) {
-        self.send_to_followers(|progress, source, _, out| out.extend(progress.heartbeat_probe(source)));
     }
 
     /// Sends every follower the entries or snapshot chunks that its flow control allows.
     pub(super) fn replicate(&mut self) {
-        self.send_to_followers(|progress, source, transfers, out| {
-            out.extend(std::iter::from_fn(|| progress.next_message(source, transfers)));
-        });
+        self.send_to_followers(usize::MAX, Progress::next_message);
     }
 
-    /// Sends every follower the messages that `messages` produces.
-    fn send_to_followers(&mut self, messages: impl Fn(&mut Progress, Source<'_>, &mut u64, &mut Vec<Body>)) {
-        let Role::Leader(leadership) = &mut self.role else {
-            return;
-        };
-        let Leadership { progress, transfers, .. } = &mut **leadership;
-        let snapshot = self.snapshots.latest();
+    /// Sends every follower the messages that `next` produces, at most `limit`.
+    fn send_to_followers(
+        &mut self,
+        limit: usize,
+        next: impl Fn(&mut Progress, Source<'_>, &mut u64) -> Option<Body>,
+    ) {
+        let Role::Leader(leadership) = &mut self.role else { return };
+        let snapshot = self.snapshots.latest.as_ref();
         let source = Source { log: &self.log, commit: self.commit, snapshot, limits: &self.config.limits };
-        let term = self.hard_state.term;
-        let mut bodies = Vec::new();
-        for (&peer, progress) in progress {
-            messages(progress, source, transfers, &mut bodies);
-            for body in bodies.drain(..) {
-                self.outbox.send(peer, Message { term, body });
+        for (&peer, progress) in &mut leadership.progress {
+            for body in std::iter::from_fn(|| next(progress, source, &mut leadership.transfers)).take(limit) {
+                self.outbox.send(peer, Message { term: self.hard_state.term, body });
             }
         }
     }
@@ -242,10 +225,11 @@ impl Core {
                 }
             }
             AppendReply::Rejected { previous, hint } => {
-                progress.rejected(previous, self.log.match_hint(hint).index);
-                #[cfg(feature = "mutants")]
+                let hint = self.log.match_hint(hint).index;
+                progress.rejected(previous, hint);
+                // This control goes back even after a stale rejection, and sends entries again.
                 if mutant!(self.config, B21) {
-                    progress.restart_probe(previous, self.log.match_hint(hint).index);
+                    progress.probe_from(previous.min(hint.next()));
                 }
             }
         }
@@ -255,7 +239,7 @@ impl Core {
         if let Role::Leader(leadership) = &mut self.role
             && let Some(progress) = leadership.progress.get_mut(&from)
         {
-            let round = if mutant!(self.config, C4) { leadership.reads.latest_round() } else { round };
+            let round = if mutant!(self.config, C4) { leadership.reads.latest } else { round };
             progress.confirmed = progress.confirmed.max(round);
         }
     }
@@ -268,8 +252,6 @@ impl Core {
         };
         let is_mutant = mutant!(self.config, B14);
         let needed = |voters: usize| if is_mutant { (voters / 2).max(1) } else { majority(voters) };
-        let durable =
-            |id: NodeId| leadership.progress.get(&id).map_or(leadership.own_durable, Progress::counted_index);
         let members = self.log.members();
         let voters = members.voters.union(&members.outgoing);
         #[cfg(feature = "mutants")]
@@ -278,25 +260,20 @@ impl Core {
             Some(crate::mutant::Mutant::F6) => &members.with_learners_voting(),
             _ => members,
         };
-        let Some(stored) = members.quorum_value_with(needed, durable) else {
+        let Some(stored) = members.quorum_value_with(needed, |id| leadership.stored_by(id)) else {
             return;
         };
         let current = self.log.term_at(stored) == Some(self.hard_state.term) || mutant!(self.config, B1);
         if stored > self.commit && current {
             self.commit = stored;
-            let stored = voters.map(|&id| (id, durable(id))).collect();
+            let stored = voters.map(|&id| (id, leadership.stored_by(id))).collect();
             let counted = Counted { term: self.hard_state.term, index: self.commit, stored };
             self.outbox.effects.counted = Some(counted);
         }
     }
 
     /// The number of entries that each follower lacks, as far as this leader knows; empty on other nodes.
-    pub fn lags(&self) -> Vec<(NodeId, u64)> {
-        let Role::Leader(leadership) = &self.role else {
-            return Vec::new();
-        };
-        let last = self.log.last_index().0;
-        let lag = |matched: u64| last.saturating_sub(matched);
-        leadership.progress.iter().map(|(id, progress)| (*id, lag(progress.matched.0))).collect()
+    pub fn lags(&self) -> impl Iterator<Item = (NodeId, u64)> {
+        self.role.followers().map(|(id, known)| (id, self.log.last_index().0.saturating_sub(known.matched.0)))
     }
 }

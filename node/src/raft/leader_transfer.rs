@@ -21,26 +21,20 @@ pub(super) struct LeaderTransfer {
 
 impl Core {
     pub(super) fn transfer(&mut self, request: RequestId, to: Option<NodeId>) {
-        let (me, now) = (self.config.id, self.now);
+        let may_lead = |id: &NodeId| self.log.members().voters.contains(id) && *id != self.config.id;
+        let eligible = self.active_followers().filter(|(id, progress)| may_lead(id) && progress.is_counted());
+        let most_recent = eligible.max_by_key(|(_, progress)| progress.matched).map(|(id, _)| id);
+        let to = to.or(most_recent).filter(may_lead);
         let Role::Leader(leadership) = &mut self.role else {
             return self.outbox.respond(request, Response::NotLeader(self.leader));
         };
         if leadership.leader_transfer.is_some() {
             return self.outbox.respond(request, Response::Overloaded);
         }
-        let members = self.log.members();
-        let may_lead = |id: &NodeId| members.voters.contains(id) && *id != me;
-        let alive = leadership
-            .progress
-            .iter()
-            .filter(|(_, progress)| now.since(progress.last_contact) < self.config.election);
-        let eligible = alive.filter(|(id, progress)| may_lead(id) && progress.is_counted());
-        let most_recent = eligible.max_by_key(|(_, progress)| progress.matched);
-        let to = to.or(most_recent.map(|(id, _)| *id));
-        let Some(to) = to.filter(may_lead) else {
+        let Some(to) = to else {
             return self.outbox.respond(request, Response::NotTransferred);
         };
-        let deadline = now.plus(self.config.election);
+        let deadline = self.now.plus(self.config.election);
         leadership.leader_transfer = Some(LeaderTransfer { request, to, deadline, sent: false });
         self.send_timeout_now_if_ready();
     }
@@ -58,7 +52,7 @@ impl Core {
             transfer.sent = true;
             let to = transfer.to;
             // The message may be delayed, and the election that it starts ignores leases.
-            leadership.reads.disable_lease();
+            leadership.reads.lease_disabled = true;
             self.send(to, Body::TimeoutNow);
         }
     }

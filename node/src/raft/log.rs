@@ -34,30 +34,15 @@ impl Log {
     /// # Panics
     /// If the entries are not contiguous; recovery checks that first.
     pub fn recovered(snapshot: Option<&Snapshot>, founders: Membership, entries: Vec<Entry>) -> Self {
-        let founded = || Self::empty(LogPosition::default(), (Index(0), founders));
-        let mut log = snapshot.map_or_else(founded, Self::after);
-        for entry in entries {
-            log.push(entry);
-        }
-        log.issued_last = log.last_index();
-        log.dirty_from = log.last_index().next();
-        log
-    }
-
-    /// An empty log after a snapshot.
-    fn after(snapshot: &Snapshot) -> Self {
-        Self::empty(snapshot.last, (snapshot.members_since, snapshot.members.clone()))
-    }
-
-    fn empty(base: LogPosition, members: (Index, Membership)) -> Self {
-        Self {
-            base,
-            entries: Vec::new(),
-            memberships: vec![members],
-            dirty_from: base.index.next(),
-            issued_last: base.index,
-            replaced: false,
-        }
+        let (base, members) = match snapshot {
+            Some(snapshot) => (snapshot.last, (snapshot.members_since, snapshot.members.clone())),
+            None => (LogPosition::default(), (Index(0), founders)),
+        };
+        let (memberships, dirty_from, issued_last) = (vec![members], base.index.next(), base.index);
+        let mut log =
+            Self { base, entries: Vec::new(), memberships, dirty_from, issued_last, replaced: false };
+        entries.into_iter().for_each(|entry| log.push(entry));
+        Self { issued_last: log.last_index(), dirty_from: log.last_index().next(), ..log }
     }
 
     /// The last compacted entry.
@@ -205,7 +190,7 @@ impl Log {
 
     /// Replaces the whole log by a received snapshot.
     pub(crate) fn replace(&mut self, snapshot: &Snapshot) {
-        *self = Self { replaced: true, ..Self::after(snapshot) };
+        *self = Self { replaced: true, ..Self::recovered(Some(snapshot), Membership::default(), Vec::new()) };
     }
 
     /// The largest index not above `position.index` whose term is not above `position.term`: no entry after

@@ -23,7 +23,6 @@
 //! Start reading at [`Core::step`], then `election`, `follower`, `leader`, `reads`, `changes`, `snapshots`,
 //! `leader_transfer`, `data_loss`.
 
-mod canonical;
 mod changes;
 mod data_loss;
 mod election;
@@ -67,6 +66,12 @@ enum Role {
 }
 
 impl Role {
+    /// What a leader knows of its followers; nothing in other roles.
+    fn followers(&self) -> impl Iterator<Item = (NodeId, &Progress)> {
+        let known = if let Self::Leader(leadership) = self { Some(&leadership.progress) } else { None };
+        known.into_iter().flatten().map(|(id, progress)| (*id, progress))
+    }
+
     /// What a leader knows of a follower.
     fn progress(&mut self, follower: NodeId) -> Option<&mut Progress> {
         match self {
@@ -207,6 +212,19 @@ impl Core {
         self.hard_state
     }
 
+    /// Sets all remembered times to zero, so that the time of the next step decides which timeouts have
+    /// passed. Renumbers pending writes from 1 and merges equal messages that wait for the disk.
+    ///
+    /// The core only compares times with times and write numbers with write numbers. A model checker
+    /// recognizes a visited state by equality, so states that differ only in absolute values must be equal.
+    pub fn rebase(&mut self) {
+        [self.now, self.last_tick, self.last_leader_contact, self.election_deadline] = [Millis(0); 4];
+        if let Role::Leader(leadership) = &mut self.role {
+            leadership.reset_times();
+        }
+        self.outbox.rebase();
+    }
+
     fn handle(&mut self, input: Input) {
         match input {
             Input::Tick { jitter } => self.tick(jitter),
@@ -288,12 +306,6 @@ impl Core {
     fn send_when_durable(&mut self, to: NodeId, body: Body) {
         let message = Message { term: self.hard_state.term, body };
         self.outbox.hold(to, message, self.log.has_unwritten());
-    }
-
-    /// The other members, including learners.
-    fn peers(&self) -> impl Iterator<Item = NodeId> + use<> {
-        let me = self.config.id;
-        self.log.members().members().into_iter().filter(move |&id| id != me)
     }
 
     fn write(&mut self) {

@@ -6,8 +6,8 @@
 use std::collections::VecDeque;
 
 use super::message::{Body, Message};
-use super::types::{HardState, Index, IoId, NodeId};
-use super::{AppendReply, Effects, Persist, RequestId, Response};
+use super::types::{HardState, Index, IoId, NodeId, Round};
+use super::{AppendReply, Effects, Persist, ReadBasis, RequestId, Response};
 
 /// A message that waits until the write with this sequence number is durable.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -84,8 +84,7 @@ impl Outbox {
     /// Sends the held messages whose writes are durable. Of several acknowledgements to one leader only the
     /// last is sent.
     pub(crate) fn release(&mut self) {
-        while self.held.front().is_some_and(|held| held.sequence <= self.durable) {
-            let held = self.held.pop_front().expect("invariant: the front was just seen");
+        while let Some(held) = self.held.pop_front_if(|held| held.sequence <= self.durable) {
             let superseded =
                 self.held.front().is_some_and(|next| next.sequence <= self.durable && next.supersedes(&held));
             if !superseded {
@@ -99,27 +98,26 @@ impl Outbox {
         self.effects.responses.push((request, response));
     }
 
+    /// Answers reads at the commit index `index`, after a confirmed round or under a lease.
+    pub(crate) fn answer_reads(&mut self, round: Option<Round>, index: Index, requests: &[RequestId]) {
+        self.effects.reads.push(ReadBasis { round, index, requests: requests.len() });
+        requests.iter().for_each(|&request| self.respond(request, Response::ReadReady));
+    }
+
     /// Renumbers pending writes from 1 and removes duplicates of held messages: the network may duplicate
     /// messages anyway.
     pub(crate) fn rebase(&mut self) {
-        let mut once = VecDeque::with_capacity(self.held.len());
-        for held in self.held.drain(..) {
-            if !once.iter().any(|earlier: &Held| earlier.is_duplicate_of(&held)) {
-                once.push_back(held);
+        for held in std::mem::take(&mut self.held) {
+            if !self.held.iter().any(|earlier| (earlier.to, &earlier.message) == (held.to, &held.message)) {
+                self.held.push_back(Held { sequence: held.sequence - self.durable, ..held });
             }
         }
-        self.held = once;
-        self.held.iter_mut().for_each(|held| held.sequence -= self.durable);
         self.issued -= self.durable;
         self.durable = 0;
     }
 }
 
 impl Held {
-    fn is_duplicate_of(&self, other: &Held) -> bool {
-        (self.to, &self.message) == (other.to, &other.message)
-    }
-
     fn supersedes(&self, earlier: &Held) -> bool {
         match (self.acknowledged(), earlier.acknowledged()) {
             (Some(later), Some(earlier_index)) => self.to == earlier.to && later >= earlier_index,

@@ -110,36 +110,42 @@ impl Progress {
     /// The next message to send, if flow control allows one. `transfers` counts the snapshot transfers of
     /// this leader.
     pub(crate) fn next_message(&mut self, source: Source<'_>, transfers: &mut u64) -> Option<Body> {
-        if !self.may_send(source) {
+        let Source { log, commit, limits, .. } = source;
+        let is_full =
+            self.inflight.len() >= limits.inflight_messages || self.inflight_bytes >= limits.inflight_bytes;
+        let must_wait = match &mut self.mode {
+            Mode::Probe { waiting } | Mode::Snapshot(Transfer { waiting, .. }) => {
+                std::mem::replace(waiting, true)
+            }
+            Mode::Replicate => self.next > log.last_index() || is_full,
+        };
+        if must_wait {
             return None;
         }
         self.active = true;
-        if let Mode::Snapshot(transfer) = &mut self.mode {
-            transfer.waiting = true;
-            return Some(Body::Chunk(transfer.chunk(source.limits.chunk_bytes)));
+        if let Mode::Snapshot(transfer) = &self.mode {
+            return Some(Body::Chunk(transfer.chunk(limits.chunk_bytes)));
         }
-        let Some(previous) = source.log.position(self.next.previous()) else {
-            return Some(self.begin_snapshot(source, transfers));
+        let Some(previous) = log.position(self.next.previous()) else {
+            *transfers += 1;
+            self.begin_snapshot(source, *transfers);
+            return self.next_message(source, transfers);
         };
-        let entries = source.log.slice(self.next, source.limits.append_bytes);
-        let append = Append { previous, entries, commit: source.commit };
-        match &mut self.mode {
-            Mode::Probe { waiting } => *waiting = true,
-            Mode::Replicate => self.record_sent(&append),
-            Mode::Snapshot(_) => unreachable!("invariant: a snapshot is sent in chunks"),
+        let entries = log.slice(self.next, limits.append_bytes);
+        if self.mode == Mode::Replicate {
+            let size_bytes = entries.iter().map(|entry| entry.payload.size_bytes()).sum();
+            self.next.0 += entries.len() as u64;
+            self.inflight.push_back(Inflight { last: self.next.previous(), size_bytes });
+            self.inflight_bytes += size_bytes;
         }
-        Some(Body::Append(append))
+        Some(Body::Append(Append { previous, entries, commit }))
     }
 
-    fn begin_snapshot(&mut self, source: Source<'_>, transfers: &mut u64) -> Body {
+    fn begin_snapshot(&mut self, source: Source<'_>, number: u64) {
         let snapshot = source.snapshot.expect("invariant: a snapshot covers the compacted entries").clone();
-        *transfers += 1;
         let checksum = crc32fast::hash(&snapshot.state);
-        let transfer = Transfer { number: *transfers, snapshot, checksum, received: 0, waiting: true };
-        let chunk = transfer.chunk(source.limits.chunk_bytes);
-        self.clear_inflight();
-        self.mode = Mode::Snapshot(transfer);
-        Body::Chunk(chunk)
+        (self.inflight, self.inflight_bytes) = (VecDeque::new(), 0);
+        self.mode = Mode::Snapshot(Transfer { number, snapshot, checksum, received: 0, waiting: false });
     }
 
     /// The message that follows a heartbeat: an empty append that reveals a lost append or repeats an
@@ -156,8 +162,7 @@ impl Progress {
         }
         // The previous entry is compacted; the next message starts a snapshot.
         let Some(previous) = source.log.position(self.next.previous()) else {
-            self.mode = Mode::Probe { waiting: false };
-            self.clear_inflight();
+            self.probe_from(self.next);
             return None;
         };
         Some(Body::Append(Append { previous, entries: Vec::new(), commit: source.commit }))
@@ -176,8 +181,7 @@ impl Progress {
 
     /// The follower's log matches up to `matched`. Returns whether `matched` has advanced.
     pub(crate) fn accepted(&mut self, matched: Index) -> bool {
-        while self.inflight.front().is_some_and(|append| append.last <= matched) {
-            let done = self.inflight.pop_front().expect("invariant: the front was just seen");
+        while let Some(done) = self.inflight.pop_front_if(|append| append.last <= matched) {
             self.inflight_bytes -= done.size_bytes;
         }
         let has_advanced = matched > self.matched;
@@ -208,26 +212,19 @@ impl Progress {
         if stale {
             return;
         }
-        self.next = previous.min(hint.next()).max(self.matched.next());
-        self.mode = Mode::Probe { waiting: false };
-        self.clear_inflight();
+        self.probe_from(previous.min(hint.next()).max(self.matched.next()));
     }
 
-    /// Control B21 goes back after every rejection, even a stale one, and sends entries again that the
-    /// follower has.
-    #[cfg(feature = "mutants")]
-    pub(crate) fn restart_probe(&mut self, previous: Index, hint: Index) {
-        self.next = previous.min(hint.next());
-        self.mode = Mode::Probe { waiting: false };
-        self.clear_inflight();
+    /// Forgets the appends in flight, and searches the last matching entry from `next` backwards.
+    pub(crate) fn probe_from(&mut self, next: Index) {
+        (self.next, self.mode, self.inflight_bytes) = (next, Mode::Probe { waiting: false }, 0);
+        self.inflight.clear();
     }
 
     /// The follower has lost data: it is not counted until it has stored the barrier.
     pub(crate) fn reset_after_data_loss(&mut self, barrier: Barrier, last: Index) {
-        self.barrier = Some(barrier);
-        (self.matched, self.next) = (Index(0), last.next());
-        self.mode = Mode::Probe { waiting: false };
-        self.clear_inflight();
+        (self.barrier, self.matched) = (Some(barrier), Index(0));
+        self.probe_from(last.next());
     }
 
     /// Whether the follower's acknowledgements count. They do not while it recovers from data loss: an
@@ -241,19 +238,6 @@ impl Progress {
         if self.is_counted() { self.matched } else { Index(0) }
     }
 
-    fn clear_inflight(&mut self) {
-        self.inflight.clear();
-        self.inflight_bytes = 0;
-    }
-
-    fn may_send(&self, source: Source<'_>) -> bool {
-        match &self.mode {
-            Mode::Probe { waiting } => !waiting,
-            Mode::Replicate => self.next <= source.log.last_index() && self.has_room(source.limits),
-            Mode::Snapshot(transfer) => !transfer.waiting,
-        }
-    }
-
     /// The entry after which replication resumes: the last matching one, or the last one of the snapshot that
     /// is being sent.
     pub(crate) fn resumes_after(&self) -> Index {
@@ -261,18 +245,6 @@ impl Progress {
             Mode::Snapshot(transfer) => transfer.snapshot.last.index,
             Mode::Probe { .. } | Mode::Replicate => self.matched,
         }
-    }
-
-    fn has_room(&self, limits: &Limits) -> bool {
-        self.inflight.len() < limits.inflight_messages && self.inflight_bytes < limits.inflight_bytes
-    }
-
-    fn record_sent(&mut self, append: &Append) {
-        let size_bytes = append.entries.iter().map(|entry| entry.payload.size_bytes()).sum();
-        let last = Index(append.previous.index.0 + append.entries.len() as u64);
-        self.inflight.push_back(Inflight { last, size_bytes });
-        self.inflight_bytes += size_bytes;
-        self.next = last.next();
     }
 }
 

@@ -24,7 +24,7 @@
 use std::collections::VecDeque;
 
 use super::types::{Index, Millis, NodeId, RequestId, Round};
-use super::{Core, ReadBasis, Response, Role};
+use super::{Core, Response, Role};
 use crate::mutant::mutant;
 
 /// The maximum difference between the rates of two clocks.
@@ -39,14 +39,16 @@ pub(super) struct Reads {
     waiting: Vec<RequestId>,
     /// Unconfirmed rounds, oldest first.
     rounds: VecDeque<ReadRound>,
-    latest: Round,
+    /// The latest round that was sent.
+    pub(super) latest: Round,
     /// The number of reads in `rounds`.
     in_rounds: usize,
     /// When unconfirmed rounds were sent, oldest first; each may start a lease.
     sent: VecDeque<(Round, Millis)>,
     /// When the latest confirmed round was sent.
     lease_began: Option<Millis>,
-    lease_disabled: bool,
+    /// Whether the leader uses no lease for the rest of its term.
+    pub(super) lease_disabled: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -58,18 +60,9 @@ struct ReadRound {
 }
 
 impl Reads {
-    /// The latest round that was sent.
-    pub(super) fn latest_round(&self) -> Round {
-        self.latest
-    }
-
     /// All unanswered reads.
     pub(super) fn into_requests(self) -> impl Iterator<Item = RequestId> {
         self.rounds.into_iter().flat_map(|round| round.requests).chain(self.waiting)
-    }
-
-    fn count(&self) -> usize {
-        self.waiting.len() + self.in_rounds
     }
 
     /// Starts a new round, which the caller sends.
@@ -78,44 +71,15 @@ impl Reads {
         self.sent.push_back((self.latest, now));
     }
 
-    /// Uses no lease for the rest of the term.
-    pub(super) fn disable_lease(&mut self) {
-        self.lease_disabled = true;
-    }
-
-    /// A majority has confirmed this round.
-    fn extend_lease(&mut self, confirmed: Round) {
-        while let Some((_, sent)) = self.sent.pop_front_if(|(round, _)| *round <= confirmed) {
-            self.lease_began = Some(sent);
-        }
-    }
-
     fn has_lease(&self, now: Millis, election: Millis) -> bool {
         let lasts = Millis((election.0 * (100 - DRIFT_PERCENT) / 100).saturating_sub(ROUNDING_MS));
         !self.lease_disabled && self.lease_began.is_some_and(|began| now.since(began) < lasts)
-    }
-
-    fn open_round(&mut self, index: Index, now: Millis) {
-        self.begin_round(now);
-        let requests = std::mem::take(&mut self.waiting);
-        self.in_rounds += requests.len();
-        self.rounds.push_back(ReadRound { round: self.latest, index, requests });
-    }
-
-    fn take_confirmed(&mut self, confirmed: Round) -> Option<ReadRound> {
-        self.rounds.front().filter(|round| round.round <= confirmed)?;
-        let round = self.rounds.pop_front()?;
-        self.in_rounds -= round.requests.len();
-        Some(round)
     }
 }
 
 impl Core {
     pub(super) fn read(&mut self, request: RequestId) {
-        #[cfg(feature = "mutants")]
-        if mutant!(self.config, C10)
-            && self.applied == self.snapshots.latest().map_or(Index(0), |latest| latest.last.index)
-        {
+        if mutant!(self.config, C10) && self.applied == self.snapshots.last_index() {
             return self.outbox.respond(request, Response::ReadReady);
         }
         let Role::Leader(leadership) = &mut self.role else {
@@ -124,7 +88,7 @@ impl Core {
         if mutant!(self.config, C1) {
             return self.outbox.respond(request, Response::ReadReady);
         }
-        if leadership.reads.count() >= self.config.limits.pending_reads {
+        if leadership.reads.waiting.len() + leadership.reads.in_rounds >= self.config.limits.pending_reads {
             return self.outbox.respond(request, Response::Overloaded);
         }
         leadership.reads.waiting.push(request);
@@ -142,17 +106,16 @@ impl Core {
             return;
         }
         if self.config.lease_reads && reads.has_lease(self.now, self.config.election) {
-            let basis = ReadBasis { round: None, index: self.commit, requests: reads.waiting.len() };
-            self.outbox.effects.reads.push(basis);
-            for request in reads.waiting.drain(..) {
-                self.outbox.respond(request, Response::ReadReady);
-            }
-            return;
+            self.outbox.answer_reads(None, self.commit, &reads.waiting);
+            return reads.waiting.clear();
         }
         if reads.rounds.len() >= self.config.limits.read_rounds {
             return;
         }
-        reads.open_round(self.commit, self.now);
+        reads.begin_round(self.now);
+        let requests = std::mem::take(&mut reads.waiting);
+        reads.in_rounds += requests.len();
+        reads.rounds.push_back(ReadRound { round: reads.latest, index: self.commit, requests });
         self.send_heartbeats();
         // A single voter is a majority on its own and receives no replies.
         self.respond_to_reads();
@@ -171,16 +134,15 @@ impl Core {
         let Some(confirmed) = self.log.members().quorum_value(round_of) else {
             return;
         };
-        leadership.reads.extend_lease(confirmed);
-        while let Some(round) = leadership.reads.take_confirmed(confirmed) {
+        let reads = &mut leadership.reads;
+        while let Some((_, sent)) = reads.sent.pop_front_if(|(round, _)| *round <= confirmed) {
+            reads.lease_began = Some(sent);
+        }
+        while let Some(round) = reads.rounds.pop_front_if(|round| round.round <= confirmed) {
             let is_applied = round.index <= self.applied || mutant!(self.config, C5);
             assert!(is_applied, "invariant: committed entries are applied before reads");
-            let ReadRound { round, index, requests } = round;
-            let basis = ReadBasis { round: Some(round), index, requests: requests.len() };
-            self.outbox.effects.reads.push(basis);
-            for request in requests {
-                self.outbox.respond(request, Response::ReadReady);
-            }
+            reads.in_rounds -= round.requests.len();
+            self.outbox.answer_reads(Some(round.round), round.index, &round.requests);
         }
     }
 }

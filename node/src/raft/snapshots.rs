@@ -8,7 +8,6 @@
 use bytes::{Bytes, BytesMut};
 
 use super::message::{Body, Chunk};
-use super::progress::Progress;
 use super::types::{Index, LogPosition, NodeId, Snapshot};
 use super::{Core, Role, Store};
 use crate::mutant::mutant;
@@ -16,7 +15,7 @@ use crate::mutant::mutant;
 /// The stored snapshot, and those that are being stored or received.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Snapshots {
-    latest: Option<Snapshot>,
+    pub(super) latest: Option<Snapshot>,
     storing: Option<Storing>,
     receiving: Option<Receiving>,
 }
@@ -42,9 +41,9 @@ impl Snapshots {
         Self { latest, ..Self::default() }
     }
 
-    /// The latest stored snapshot.
-    pub(super) fn latest(&self) -> Option<&Snapshot> {
-        self.latest.as_ref()
+    /// The last index of the stored snapshot, 0 if there is none.
+    pub(super) fn last_index(&self) -> Index {
+        self.latest.as_ref().map_or(Index(0), |latest| latest.last.index)
     }
 }
 
@@ -52,12 +51,6 @@ impl Receiving {
     /// Whether the chunk belongs to the same transfer.
     fn is_same_transfer(&self, from: NodeId, chunk: &Chunk) -> bool {
         self.from == from && self.chunk.transfer == chunk.transfer && self.chunk.last == chunk.last
-    }
-
-    fn take(&mut self, chunk: &Chunk) {
-        if chunk.offset == self.received.len() as u64 {
-            self.received.extend_from_slice(&chunk.data);
-        }
     }
 
     /// The snapshot, once all chunks have arrived. If the checksum is wrong, the received bytes are dropped.
@@ -75,14 +68,13 @@ impl Receiving {
 impl Core {
     /// The size of the stored snapshot, 0 if there is none.
     pub fn snapshot_bytes(&self) -> usize {
-        self.snapshots.latest().map_or(0, |snapshot| snapshot.state.len())
+        self.snapshots.latest.as_ref().map_or(0, |snapshot| snapshot.state.len())
     }
 
     /// Stores a new snapshot that the driver has encoded.
     pub(super) fn snapshot(&mut self, applied: Index, state: Bytes) {
         assert!(applied <= self.applied, "invariant: what is in a snapshot was handed out for applying");
-        let before = self.snapshots.latest().map_or(Index(0), |latest| latest.last.index);
-        let is_newer = applied > before && self.snapshots.storing.is_none();
+        let is_newer = applied > self.snapshots.last_index() && self.snapshots.storing.is_none();
         let named = if mutant!(self.config, E1) { applied.previous() } else { applied };
         if let Some(last) = self.log.position(named).filter(|_| is_newer) {
             let (members_since, members) = self.log.membership_at(applied).clone();
@@ -146,14 +138,9 @@ impl Core {
     /// How many of the entries up to `last` an active follower still needs. Without them, a follower that
     /// receives a large snapshot under load would need another snapshot after it, and so on.
     fn entries_needed_by_followers(&self, last: Index) -> u64 {
-        let Role::Leader(leadership) = &self.role else {
-            return 0;
-        };
         let (limits, base) = (&self.config.limits, self.log.base().index);
-        let peers = leadership.progress.values();
-        let alive = peers.filter(|progress| self.now.since(progress.last_contact) < self.config.election);
-        let after = alive.map(Progress::resumes_after).filter(|after| *after >= base);
-        let needed = after.map(|after| last.0.saturating_sub(after.0));
+        let after = self.active_followers().map(|(_, progress)| progress.resumes_after());
+        let needed = after.filter(|after| *after >= base).map(|after| last.0.saturating_sub(after.0));
         let fits = |needed: &u64| {
             *needed <= limits.needed_entries
                 && self.log.count_back(last, *needed, limits.needed_bytes) == *needed
@@ -170,16 +157,12 @@ impl Core {
             return;
         }
         let receiving = match &mut self.snapshots.receiving {
-            Some(receiving) if receiving.is_same_transfer(from, &chunk) => {
-                receiving.take(&chunk);
-                receiving
-            }
-            other => {
-                let mut begun = Receiving { from, chunk: chunk.clone(), received: BytesMut::new() };
-                begun.take(&chunk);
-                other.insert(begun)
-            }
+            Some(receiving) if receiving.is_same_transfer(from, &chunk) => receiving,
+            other => other.insert(Receiving { from, chunk: chunk.clone(), received: BytesMut::new() }),
         };
+        if chunk.offset == receiving.received.len() as u64 {
+            receiving.received.extend_from_slice(&chunk.data);
+        }
         if let Some(snapshot) = receiving.complete() {
             self.snapshots.receiving = None;
             return self.store(snapshot, Some(from));
