@@ -6,13 +6,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use node::Options;
 use node::server::{Listeners, serve};
-use node::{NodeError, Options};
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::oneshot;
+use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
@@ -22,29 +22,8 @@ pub(crate) const POLL: Duration = Duration::from_millis(10);
 
 pub(crate) struct Node {
     pub(crate) options: Options,
-    task: Option<JoinHandle<Result<(), NodeError>>>,
-    stop: Option<oneshot::Sender<()>>,
-}
-
-impl Node {
-    /// Keeps the directory of the cluster alive while the node runs, which may be longer than its test: a
-    /// node that loses its directory ends the process with all tests.
-    fn start(options: Options, listeners: Listeners, directory: Arc<TempDir>) -> Self {
-        let (stop, stopped) = oneshot::channel();
-        let stopped = async {
-            if stopped.await.is_err() {
-                // A dropped sender does not stop the node: `kill` aborts its task.
-                std::future::pending::<()>().await;
-            }
-        };
-        let served = serve(options.clone(), listeners, stopped);
-        let task = tokio::spawn(async move {
-            let _directory = directory;
-            served.await
-        });
-        let task = Some(task);
-        Self { options, task, stop: Some(stop) }
-    }
+    /// While it runs: its task, and the signal that stops it.
+    running: Option<(JoinHandle<()>, Arc<Notify>)>,
 }
 
 pub(crate) struct Cluster {
@@ -98,10 +77,13 @@ pub(crate) fn options(id: &str, data: PathBuf, cluster: BTreeMap<String, SocketA
     }
 }
 
+pub(crate) async fn listen() -> Listeners {
+    Listeners::bind(any_port(), any_port()).await.expect("free ports")
+}
+
 /// Starts a node that must fail, and returns the error.
 pub(crate) async fn start_error(options: Options) -> String {
-    let listeners = Listeners::bind(any_port(), any_port()).await.expect("free ports");
-    serve(options, listeners, async {}).await.expect_err("a refusal").to_string()
+    serve(options, listen().await, async {}).await.expect_err("a refusal").to_string()
 }
 
 impl Cluster {
@@ -111,71 +93,64 @@ impl Cluster {
 
     /// Starts a cluster with changed options.
     pub(crate) async fn start_with(count: usize, adapt: impl Fn(&mut Options)) -> Self {
-        let directory = Arc::new(TempDir::new().expect("a directory"));
-        let mut listeners = Vec::new();
-        for _ in 0..count {
-            listeners.push(Listeners::bind(any_port(), any_port()).await.expect("free ports"));
+        let mut cluster =
+            Self { nodes: Vec::new(), directory: Arc::new(TempDir::new().expect("a directory")) };
+        let mut sockets = Vec::new();
+        for number in 1..=count {
+            sockets.push((format!("n{number}"), listen().await));
         }
-        let name = |position: usize| format!("n{}", position + 1);
-        let address = |listener: &Listeners| listener.peer_address;
-        let cluster: BTreeMap<String, SocketAddr> = listeners
-            .iter()
-            .enumerate()
-            .map(|(position, listener)| (name(position), address(listener)))
-            .collect();
-        let mut nodes = Vec::new();
-        for (position, listeners) in listeners.into_iter().enumerate() {
-            let data = directory.path().join(name(position));
-            let mut options = options(&name(position), data, cluster.clone());
-            options.client = listeners.client_address;
-            options.peer = address(&listeners);
-            adapt(&mut options);
-            nodes.push(Node::start(options, listeners, directory.clone()));
-        }
-        Self { nodes, directory }
+        let addresses = sockets.iter().map(|(id, listeners)| (id.clone(), listeners.peer_address)).collect();
+        let mut options = options("", PathBuf::new(), addresses);
+        adapt(&mut options);
+        sockets.into_iter().for_each(|(_, listeners)| cluster.add(options.clone(), listeners));
+        cluster
     }
 
     /// Starts one more node, which waits to be added; returns its position.
     pub(crate) async fn join(&mut self) -> usize {
-        let listeners = Listeners::bind(any_port(), any_port()).await.expect("free ports");
-        let first = &self.nodes[0].options;
-        let position = self.nodes.len();
-        let id = format!("n{}", position + 1);
-        let peer = listeners.peer_address;
-        let mut cluster = first.cluster.clone();
-        cluster.insert(id.clone(), peer);
-        let options = Options {
-            data: first.data.with_file_name(&id),
-            client: listeners.client_address,
-            id,
-            peer,
-            cluster,
-            join: true,
-            ..first.clone()
-        };
-        self.nodes.push(Node::start(options, listeners, self.directory.clone()));
-        position
+        self.add(Options { join: true, ..self.nodes[0].options.clone() }, listen().await);
+        self.nodes.len() - 1
+    }
+
+    /// Starts a node with the next name, a directory of its own, and these sockets.
+    fn add(&mut self, mut options: Options, listeners: Listeners) {
+        options.id = format!("n{}", self.nodes.len() + 1);
+        options.data = self.directory.path().join(&options.id);
+        (options.client, options.peer) = (listeners.client_address, listeners.peer_address);
+        options.cluster.insert(options.id.clone(), options.peer);
+        self.nodes.push(self.spawn(options, listeners));
+    }
+
+    /// Keeps the directory of the cluster alive while the node runs, which may be longer than its test: a
+    /// node that loses its directory ends the process with all tests.
+    fn spawn(&self, options: Options, listeners: Listeners) -> Node {
+        let (stop, directory) = (Arc::new(Notify::new()), self.directory.clone());
+        let served = serve(options.clone(), listeners, stop.clone().notified_owned());
+        let task = tokio::spawn(async move {
+            let _directory = directory;
+            served.await.expect("a node that starts");
+        });
+        Node { options, running: Some((task, stop)) }
     }
 
     /// Kills a node without a graceful stop.
     pub(crate) async fn kill(&mut self, position: usize) {
-        let task = self.nodes[position].task.take().expect("a running node");
+        let (task, _) = self.nodes[position].running.take().expect("a running node");
         task.abort();
         let _ = task.await;
     }
 
     /// Stops a node gracefully, as SIGTERM does.
     pub(crate) async fn stop(&mut self, position: usize) {
-        let node = &mut self.nodes[position];
-        node.stop.take().expect("a running node").send(()).expect("a running node");
-        let task = node.task.take().expect("a running node");
-        timeout(TIMEOUT, task).await.expect("an end").expect("no panic").expect("an orderly end");
+        let (task, stop) = self.nodes[position].running.take().expect("a running node");
+        stop.notify_one();
+        timeout(TIMEOUT, task).await.expect("an end").expect("an orderly end");
     }
 
     pub(crate) async fn restart(&mut self, position: usize) {
         let options = self.nodes[position].options.clone();
         let listeners = Listeners::bind(options.client, options.peer).await.expect("its own ports");
-        self.nodes[position] = Node::start(options, listeners, self.directory.clone());
+        self.nodes[position] = self.spawn(options, listeners);
     }
 
     /// Kills and restarts all nodes.
@@ -198,11 +173,6 @@ impl Cluster {
         request(self.nodes[position].options.client, method, path, body).await
     }
 
-    /// Sends raw bytes and reads one response; `None` if there is none.
-    pub(crate) async fn raw(&self, position: usize, bytes: &[u8]) -> Option<Response> {
-        exchange(self.nodes[position].options.client, bytes).await
-    }
-
     /// The JSON at this path of a running node.
     pub(crate) async fn json(&self, position: usize, path: &str) -> Value {
         self.request(position, "GET", path, b"").await.expect("a response").json()
@@ -215,7 +185,7 @@ impl Cluster {
     /// Waits until a running node is the leader and has committed an entry of its term.
     pub(crate) async fn leader(&self) -> usize {
         eventually("a leader", async || {
-            for position in (0..self.nodes.len()).filter(|&position| self.nodes[position].task.is_some()) {
+            for position in (0..self.nodes.len()).filter(|&position| self.nodes[position].running.is_some()) {
                 // Only a leader answers linearizable reads.
                 let response = self.request(position, "GET", "/kv/no-such-key", b"").await;
                 if response.is_some_and(|response| response.status == 404) {
@@ -229,16 +199,10 @@ impl Cluster {
 
     /// Sends a request to the leader until the response is accepted. Only for requests that may be executed
     /// twice.
-    async fn ask_until(
-        &self,
-        method: &str,
-        path: &str,
-        body: &str,
-        is_accepted: impl Fn(u16) -> bool,
-    ) -> Response {
+    async fn ask_until(&self, method: &str, path: &str, body: &str, accepts: fn(u16) -> bool) -> Response {
         eventually("a response", async || {
             let response = self.request(self.leader().await, method, path, body.as_bytes()).await;
-            response.filter(|response| is_accepted(response.status))
+            response.filter(|response| accepts(response.status))
         })
         .await
     }
@@ -310,7 +274,8 @@ pub(crate) async fn request(address: SocketAddr, method: &str, path: &str, body:
     exchange(address, &[head.as_bytes(), body].concat()).await
 }
 
-async fn exchange(address: SocketAddr, bytes: &[u8]) -> Option<Response> {
+/// Sends raw bytes and reads one response; `None` if there is none.
+pub(crate) async fn exchange(address: SocketAddr, bytes: &[u8]) -> Option<Response> {
     let exchange = async {
         let mut stream = TcpStream::connect(address).await.ok()?;
         stream.write_all(bytes).await.ok()?;

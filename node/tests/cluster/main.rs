@@ -14,11 +14,12 @@ mod watch;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use expect_test::expect;
 use node::Options;
 use node::server::{Listeners, serve};
 use tempfile::TempDir;
 
-use self::harness::{Cluster, any_port, options, start_error};
+use self::harness::{Cluster, any_port, listen, options, start_error};
 
 #[tokio::test]
 async fn lease_reads_see_all_writes_before_and_after_a_leader_failure() {
@@ -138,7 +139,8 @@ async fn pipelined_requests_are_answered_in_order() {
     cluster.put("a", "1").await;
     let requests = "PUT /kv/a HTTP/1.1\r\nhost: test\r\ncontent-length: 1\r\n\r\n2\
                     GET /kv/a HTTP/1.1\r\nhost: test\r\nconnection: close\r\n\r\n";
-    let responses = cluster.raw(0, requests.as_bytes()).await.expect("responses");
+    let responses =
+        harness::exchange(cluster.nodes[0].options.client, requests.as_bytes()).await.expect("responses");
     let text = String::from_utf8(responses.body).expect("text");
     assert!(text.starts_with("{\"index\"") && text.ends_with("\r\n\r\n2"), "{text}");
 }
@@ -149,13 +151,14 @@ async fn invalid_options_are_rejected_with_the_reason() {
     let cluster = |id: &str| BTreeMap::from([(id.to_owned(), any_port())]);
     let good = options("n1", data.path().join("n1"), cluster("n1"));
     let unknown = Options { id: "n9".to_owned(), ..good.clone() };
-    assert!(start_error(unknown).await.contains("n9 is not in the cluster (n1)"));
+    expect!["node n9 is not in the cluster (n1); add it to the list of nodes or correct its id"]
+        .assert_eq(&start_error(unknown).await);
     let hasty = Options { election: Duration::from_millis(30), ..good.clone() };
     assert!(start_error(hasty).await.contains("at least three heartbeats"));
     let mutant = Options { mutant: Some("Z99".to_owned()), ..good.clone() };
     assert!(start_error(mutant).await.contains("Z99"));
 
-    let listeners = Listeners::bind(any_port(), any_port()).await.expect("free ports");
+    let listeners = listen().await;
     let taken = listeners.client_address;
     let error = Listeners::bind(taken, any_port()).await.expect_err("a port in use").to_string();
     assert!(error.contains(&taken.to_string()) && error.contains("in use"), "{error}");

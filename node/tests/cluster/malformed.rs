@@ -32,8 +32,7 @@ async fn send_bytes(address: std::net::SocketAddr, bytes: &[u8]) {
 async fn send_all(address: std::net::SocketAddr, cases: impl Strategy<Value = Vec<u8>>) {
     let mut runner = TestRunner::deterministic();
     for _ in 0..CASES {
-        let case = cases.new_tree(&mut runner).expect("a case").current();
-        send_bytes(address, &case).await;
+        send_bytes(address, &cases.new_tree(&mut runner).expect("a case").current()).await;
     }
 }
 
@@ -229,19 +228,19 @@ async fn directory_of_another_version_is_rejected_and_not_changed() {
     let directory = cluster.nodes[0].options.data.clone();
 
     let snapshot = file_with(&directory, ".snapshot");
-    let checked = fs::metadata(&snapshot).expect("a file").len() as usize - 4;
-    forge_version(&snapshot, 1, checked);
-    let reason = start_error(cluster.nodes[0].options.clone()).await;
-    assert!(reason.contains("format version 1") && reason.contains("use a matching server"), "{reason}");
-    forge_version(&snapshot, 3, checked);
-
+    let length = fs::metadata(&snapshot).expect("a file").len() as usize;
     // The checksum of a segment header covers magic, version, sequence number and node name.
-    let (segment, checked) = (file_with(&directory, ".wal"), 8 + 4 + 8 + 16);
-    forge_version(&segment, 2, checked);
-    let reason = start_error(cluster.nodes[0].options.clone()).await;
-    assert!(reason.contains("format version 2") && reason.contains("use a matching server"), "{reason}");
-    forge_version(&segment, 5, checked);
-
+    let segment = (file_with(&directory, ".wal"), 8 + 4 + 8 + 16, 5);
+    for (path, checked, version) in [(snapshot, length - 4, 3), segment] {
+        forge_version(&path, 2, checked);
+        let reason =
+            format!("has format version 2, this server reads version {version}; use a matching server");
+        assert_eq!(
+            start_error(cluster.nodes[0].options.clone()).await,
+            format!("{} {reason}", path.display())
+        );
+        forge_version(&path, version, checked);
+    }
     cluster.restart(0).await;
     check_data(&cluster).await;
 }
