@@ -15,16 +15,18 @@ use crate::safety::{ELECTION_SAFETY, LEADER_COMPLETENESS, LINEARIZABILITY, STATE
 use crate::scope::Scope;
 use crate::scopes::check_all_states;
 
-/// Checks that the mutant violates the property within the scope, and that the correct core violates none.
-fn detect(mutant: Mutant, property: &'static str, scope: Scope) {
+/// Checks that the mutant violates these properties within the scope, and that the correct core violates none.
+fn detect(mutant: Mutant, properties: &[&'static str], scope: Scope) {
     check_all_states(scope.clone(), &[]);
     let scope = Scope { mutant: Some(mutant), ..scope };
-    let mut path = break_property(&scope, property, usize::MAX).expect("the mutant is detected");
-    // The search stops shortly after the first counterexample and keeps the last one.
-    while let Some(shorter) = break_property(&scope, property, path.clone().into_vec().len()) {
-        path = shorter;
+    for property in properties {
+        let mut path = break_property(&scope, property, usize::MAX).expect("the mutant is detected");
+        // The search stops shortly after the first counterexample and keeps the last one.
+        while let Some(shorter) = break_property(&scope, property, path.clone().into_vec().len()) {
+            path = shorter;
+        }
+        println!("{mutant:?} violates {property}:{}", describe_path(&path));
     }
-    println!("{mutant:?} violates {property}:{}", describe_path(&path));
 }
 
 /// A path of fewer than `states` states to a violation of the property.
@@ -52,34 +54,34 @@ fn two_tails(terms: u64) -> Scope {
 
 #[test]
 fn a1_lost_vote_elects_two_leaders_in_a_term() {
-    detect(Mutant::A1, ELECTION_SAFETY, Scope { crashes: 1, ..Scope::elections(3, 1) });
+    detect(Mutant::A1, &[ELECTION_SAFETY], Scope { crashes: 1, ..Scope::elections(3, 1) });
 }
 
 #[test]
 fn a7_second_vote_elects_two_leaders_in_a_term() {
-    detect(Mutant::A7, ELECTION_SAFETY, Scope::elections(3, 1));
+    detect(Mutant::A7, &[ELECTION_SAFETY], Scope::elections(3, 1));
 }
 
 #[test]
 fn a9_vote_without_comparing_logs_elects_a_leader_without_committed_entries() {
-    detect(Mutant::A9, LEADER_COMPLETENESS, Scope::elections(3, 2));
+    detect(Mutant::A9, &[LEADER_COMPLETENESS], Scope::elections(3, 2));
 }
 
 #[test]
 fn a10_vote_by_log_length_elects_a_leader_without_committed_entries() {
     let disks =
         vec![Storage::with(1, Some(1), &[1, 1]), Storage::with(1, None, &[]), Storage::with(1, Some(1), &[])];
-    detect(Mutant::A10, LEADER_COMPLETENESS, Scope { disks, ..Scope::elections(3, 3) });
+    detect(Mutant::A10, &[LEADER_COMPLETENESS], Scope { disks, ..Scope::elections(3, 3) });
 }
 
 #[test]
 fn a11_vote_by_last_term_elects_a_leader_without_committed_entries() {
-    detect(Mutant::A11, LEADER_COMPLETENESS, Scope { clients: &[&[Write(1)]], ..Scope::led(3, 2) });
+    detect(Mutant::A11, &[LEADER_COMPLETENESS], Scope { clients: &[&[Write(1)]], ..Scope::led(3, 2) });
 }
 
 #[test]
 fn c1_read_without_a_quorum_is_stale() {
-    detect(Mutant::C1, LINEARIZABILITY, Scope { clients: &[&[Write(1)], &[Read]], ..Scope::led(3, 2) });
+    detect(Mutant::C1, &[LINEARIZABILITY], Scope { clients: &[&[Write(1)], &[Read]], ..Scope::led(3, 2) });
 }
 
 /// From figure 8 (b) on: the first server leads again, replicates its old entry to the second one, and
@@ -87,17 +89,16 @@ fn c1_read_without_a_quorum_is_stale() {
 #[test]
 fn b1_committed_entry_of_an_earlier_term_is_overwritten() {
     let scope = Scope { one_by_one: true, ..two_tails(4) };
-    detect(Mutant::B1, LEADER_COMPLETENESS, scope.clone());
-    detect(Mutant::B1, STATE_MACHINE_SAFETY, scope);
+    detect(Mutant::B1, &[LEADER_COMPLETENESS, STATE_MACHINE_SAFETY], scope);
 }
 
 #[test]
 fn b5_append_without_checking_the_previous_term_breaks_log_matching() {
-    detect(Mutant::B5, LOG_MATCHING, two_tails(3));
+    detect(Mutant::B5, &[LOG_MATCHING], two_tails(3));
 }
 
 /// The old voters elect another leader while the new ones commit.
 #[test]
 fn f2_commit_by_the_new_voters_alone_is_missing_from_the_next_leader() {
-    detect(Mutant::F2, LEADER_COMPLETENESS, Scope::led(3, 2).changing("+4", "^4 -3"));
+    detect(Mutant::F2, &[LEADER_COMPLETENESS], Scope::led(3, 2).changing("+4", "^4 -3"));
 }
