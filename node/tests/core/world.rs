@@ -54,6 +54,7 @@ impl World {
         let all: Vec<usize> = self.members.keys().copied().collect();
         let limits = self.limits.get_or_insert(LIMITS);
         match words[..] {
+            #[cfg(feature = "mutants")]
             ["mutant", id] => self.mutant = Some(Mutant::parse(id).expect("a catalogued id")),
             ["limit", "pending-proposals", _] => limits.pending_proposals = number(2),
             ["limit", "pending-bytes", _] => limits.pending_bytes = number(2),
