@@ -68,11 +68,12 @@ impl Host {
         safety: &mut Safety,
     ) -> Effects {
         let core = self.core.as_mut().expect("a node that runs");
+        let before = core.status();
         let stepped = catch_panic(|| core.step(now, inputs));
         let Ok(mut effects) = stepped.map_err(|reason| safety.violations.push((ASSERTIONS, reason))) else {
             return Effects::default();
         };
-        safety.check(core, &effects);
+        safety.check(before, core, &effects);
         self.writes.extend(effects.persist.take());
         if let Some(store) = &effects.store {
             assert!(self.storing.replace(store.snapshot.clone()).is_none(), "one snapshot at a time");

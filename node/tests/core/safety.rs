@@ -30,12 +30,13 @@ pub(crate) struct Safety {
 }
 
 impl Safety {
-    /// Checks a node after a step with these effects.
-    pub(crate) fn check(&mut self, core: &Core, effects: &Effects) {
+    /// Checks a node after a step that began in the status `before` and had these effects.
+    pub(crate) fn check(&mut self, before: Status, core: &Core, effects: &Effects) {
         let (node, Status { role, term, applied, .. }) = (core.config().id, core.status());
-        if role == RoleName::Leader && self.leaders.get(&term) != Some(&node) {
-            if let Some(other) = self.leaders.insert(term, node) {
-                self.violations.push((ELECTION_SAFETY, format!("{other} leads this term")));
+        if role == RoleName::Leader && (before.role, before.term) != (role, term) {
+            let first = *self.leaders.entry(term).or_insert(node);
+            if first != node {
+                self.violations.push((ELECTION_SAFETY, format!("{first} leads this term")));
             }
             if let Some(entry) = self.missing(core, 0).map(describe::entry) {
                 self.violations.push((LEADER_COMPLETENESS, format!("its log lacks the committed {entry}")));

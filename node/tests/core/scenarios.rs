@@ -88,3 +88,10 @@ fn scenarios_detect_their_mutants() {
         assert_eq!(is_written, mutant.detected_by().contains(&Detector::Scenario), "{mutant:?}");
     }
 }
+
+/// The only voter forgets its second term and its log, and wins that term again.
+#[test]
+fn log_of_a_leader_is_checked_at_each_of_its_elections() {
+    let output = replay("cluster 1\nleader 1\npropose 1 x\ndeliver\nrestart 1\nleader 1\nlog 1 1\nelect 1");
+    assert!(output.contains("WRONG: its log lacks the committed 2/1 x"), "{output}");
+}

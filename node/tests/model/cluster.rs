@@ -38,7 +38,7 @@ pub(crate) type Path = stateright::Path<World, Action>;
 const PROPERTIES: [Condition; 6] = [
     (ELECTION_SAFETY, |_, world| world.upholds(ELECTION_SAFETY)),
     (LOG_MATCHING, |_, world| world.logs_match()),
-    (LEADER_COMPLETENESS, |_, world| world.leaders_are_complete()),
+    (LEADER_COMPLETENESS, |_, world| world.upholds(LEADER_COMPLETENESS) && world.leaders_are_complete()),
     (STATE_MACHINE_SAFETY, |_, world| world.upholds(STATE_MACHINE_SAFETY)),
     (LINEARIZABILITY, |_, world| world.clients.is_linearizable),
     (ASSERTIONS, |_, world| world.upholds(ASSERTIONS)),
