@@ -8,9 +8,16 @@ use node::raft::{AppendReply, Body, Change, Core, Entry, LogPosition, Membership
 
 /// Parses a change: `+4` adds a learner, `^4` makes it a voter, `-4` removes a member.
 pub(crate) fn parse_change(text: &str) -> Change {
-    let marked = |sign| text.split(' ').filter_map(move |word| NodeId::new(word.strip_prefix(sign)?));
-    let add = marked('+').map(|id| (id, None)).collect();
-    Change { add, promote: marked('^').collect(), remove: marked('-').collect() }
+    let mut change = Change::default();
+    for word in text.split_whitespace() {
+        match (&word[..1], NodeId::new(&word[1..])) {
+            ("+", Some(id)) => drop(change.add.insert(id, None)),
+            ("^", Some(id)) => drop(change.promote.insert(id)),
+            ("-", Some(id)) => drop(change.remove.insert(id)),
+            _ => panic!("invalid change: {word}"),
+        }
+    }
+    change
 }
 
 /// A node: role, term, vote, commit index, log.

@@ -118,7 +118,7 @@ impl World {
             "read" => Input::Read { request },
             "propose" => Input::Propose { request, command: argument.into() },
             "change" => Input::Change { request, change: describe::parse_change(&argument) },
-            "transfer" => Input::Transfer { request, to: argument.parse().ok().map(id) },
+            "transfer" => Input::Transfer { request, to: Some(id(argument.parse().expect("a number"))) },
             _ => panic!("unknown command: {command}"),
         };
         self.step(node, input);
