@@ -114,6 +114,7 @@ impl Progress {
         let is_full =
             self.inflight.len() >= limits.inflight_messages || self.inflight_bytes >= limits.inflight_bytes;
         let must_wait = match &mut self.mode {
+            // These modes send one message, and then wait for its reply.
             Mode::Probe { waiting } | Mode::Snapshot(Transfer { waiting, .. }) => {
                 std::mem::replace(waiting, true)
             }

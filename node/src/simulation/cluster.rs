@@ -185,8 +185,10 @@ impl Cluster {
     pub(super) fn step(&mut self, node: NodeId, input: Input) {
         let member = self.members.get_mut(&node).expect("a member");
         if member.paused || member.process.is_none() {
-            let waits = member.paused && !matches!(input, Input::Tick { .. });
-            return member.inbox.extend((waits && member.inbox.len() < INBOX_INPUTS).then_some(input));
+            if member.paused && !matches!(input, Input::Tick { .. }) && member.inbox.len() < INBOX_INPUTS {
+                member.inbox.push(input);
+            }
+            return;
         }
         let (now, host) = (member.clock(self.now), &mut member.host);
         let (term, queued, known) = (host.term(), host.writes.len(), self.safety.committed.len() as u64);

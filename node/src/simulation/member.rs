@@ -140,10 +140,15 @@ impl Member {
 
     /// Repeats an operation of the disk in the model. After an error, its outcome is unknown.
     fn mirror<T>(&mut self, result: Result<T, impl fmt::Display>, repeat: impl Fn(&mut Host)) -> Option<T> {
-        let reported = result.is_err().then(|| self.host.storage.clone());
-        repeat(&mut self.host);
-        self.unreported = reported.map(|reported| std::mem::replace(&mut self.host.storage, reported));
-        result.map_err(|error| self.fail(&error)).ok()
+        if let Err(error) = &result {
+            let mut succeeded = self.host.clone();
+            repeat(&mut succeeded);
+            self.unreported = Some(succeeded.storage);
+            self.fail(error);
+        } else {
+            repeat(&mut self.host);
+        }
+        result.ok()
     }
 
     /// Makes the oldest writes durable as one batch, and returns the input for the core. A disk error ends

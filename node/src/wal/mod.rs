@@ -123,6 +123,7 @@ impl Wal {
         replay.recovered.damage = damage_mark::reason(&folder)?;
         let segment = full.pop().expect("invariant: there is at least one segment");
         let (adapted, mut offset) = (replay.adapt_to_snapshot(), replay.offset as u64);
+        // This mutant appends after an unfinished batch.
         if mutant!(config, G2)
             && let Some(torn) =
                 frame::header_at(&segment.file.read(segment.file.size)?, segment.mark, replay.offset)
