@@ -56,7 +56,7 @@ pub(crate) async fn serve(listener: TcpListener, service: Service, mut stopping:
         };
         while connections.try_join_next().is_some() {}
         while rejected.try_join_next().is_some() {}
-        match (accepted, service.connection_slot()) {
+        match (accepted, service.connections.clone().try_acquire_owned().ok()) {
             (Ok((stream, _)), Some(slot)) => {
                 let (service, stopping) = (service.clone(), stopping.clone());
                 connections.spawn(async move {

@@ -88,7 +88,7 @@ pub(crate) struct Service {
     metrics: Arc<Metrics>,
     pub(super) log: EventLog,
     pub(super) limits: Limits,
-    connections: Arc<Semaphore>,
+    pub(super) connections: Arc<Semaphore>,
     requests: Semaphore,
     bodies: Semaphore,
     /// Limits the encoding of listings to one at a time.
@@ -114,11 +114,6 @@ impl Service {
             watchers: shared(limits.watchers),
             log_throttle: Mutex::default(),
         }
-    }
-
-    /// Reserves a slot for a connection, if there is one.
-    pub(super) fn connection_slot(&self) -> Option<OwnedSemaphorePermit> {
-        self.connections.clone().try_acquire_owned().ok()
     }
 
     /// Logs, rate-limited, that clients were rejected because of a limit.

@@ -28,7 +28,7 @@ pub(crate) struct Data {
     pub(super) digest: u64,
     /// The last entry that changed data.
     pub(crate) revision: Revision,
-    pub(super) history: History,
+    pub(crate) history: History,
 }
 
 impl Data {

@@ -96,7 +96,7 @@ impl History {
     }
 
     /// The selected changes from `next` on; `applied` is the last applied index.
-    pub(super) fn batch(
+    pub(crate) fn batch(
         &self,
         next: Revision,
         selection: &Selection,

@@ -119,16 +119,6 @@ impl Machine {
         format!("{:016x}", hash_words(words))
     }
 
-    /// The selected changes from `next` on; `applied` is the last applied index.
-    pub(crate) fn changes(
-        &self,
-        next: Revision,
-        selection: &Selection,
-        applied: Index,
-    ) -> Result<Batch, Compacted> {
-        self.data.history.batch(next, selection, applied.into())
-    }
-
     /// The expected result of a proposal, for the early response of mutant B6.
     #[cfg(feature = "mutants")]
     pub(crate) fn predict(&self, entry: &Entry) -> Applied {

@@ -114,19 +114,14 @@ impl Sessions {
     pub(crate) fn register(&mut self, index: u64) -> Result<u64, SessionError> {
         self.expire();
         if self.sessions.len() >= MAX_SESSIONS {
-            self.close_most_idle()?;
+            // The session that was idle for the longest time makes room, if that is long enough.
+            let most_idle = self.sessions.iter().min_by_key(|(_, session)| session.last_used_ms);
+            let idle = most_idle.filter(|(_, session)| self.now_ms - session.last_used_ms >= MIN_IDLE_MS);
+            let (&session, _) = idle.ok_or(SessionError::TooManySessions)?;
+            self.close(session);
         }
         self.sessions.insert(index, Arc::new(Session { last_used_ms: self.now_ms, ..Session::default() }));
         Ok(index)
-    }
-
-    /// Closes the session that was idle for the longest time, if that is long enough.
-    fn close_most_idle(&mut self) -> Result<(), SessionError> {
-        let most_idle = self.sessions.iter().min_by_key(|(_, session)| session.last_used_ms);
-        let idle = most_idle.filter(|(_, session)| self.now_ms - session.last_used_ms >= MIN_IDLE_MS);
-        let (&session, _) = idle.ok_or(SessionError::TooManySessions)?;
-        self.close(session);
-        Ok(())
     }
 
     /// Checks whether a write is new, repeated or invalid, and drops acknowledged results.

@@ -107,7 +107,8 @@ fn history_has_all_changes_and_is_empty_after_a_snapshot() {
     fixture.write(put("a", Expected::Value("1".into()), "3"));
     fixture.write(transaction(vec![append("l", "2"), Step::Delete { key: "a".into() }, read("l")]));
     let everything = Selection::Prefix("".into());
-    let batch = fixture.machine.changes(Revision(1), &everything, Index(4)).expect("nothing is gone");
+    let batch =
+        fixture.machine.data.history.batch(Revision(1), &everything, Revision(4)).expect("nothing is gone");
     let seen: Vec<_> = batch.changes.iter().map(|(r, c)| (r.0, c.key.as_ref(), c.kind.clone())).collect();
     assert_eq!(
         seen,
@@ -121,7 +122,7 @@ fn history_has_all_changes_and_is_empty_after_a_snapshot() {
     );
     assert_eq!(batch.next, Revision(5));
     let again = Machine::decode(fixture.machine.view().encode()).expect("a whole state");
-    let gone = again.changes(Revision(4), &everything, Index(4));
+    let gone = again.data.history.batch(Revision(4), &everything, Revision(4));
     assert_eq!(gone, Err(Compacted { oldest: Revision(5) }), "a snapshot has no history");
 }
 

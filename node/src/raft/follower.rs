@@ -38,7 +38,8 @@ impl Core {
     pub(super) fn on_append(&mut self, from: NodeId, append: Append) {
         self.follow(from);
         if !self.has_previous(append.previous) {
-            return self.reject_append(from, append.previous);
+            let (previous, hint) = (append.previous.index, self.log.match_hint(append.previous));
+            return self.send(from, Body::AppendReply(AppendReply::Rejected { previous, hint }));
         }
         if mutant!(self.config, B3) && append.previous.index >= self.log.base().index {
             self.log.truncate_from(append.previous.index.next());
@@ -64,12 +65,6 @@ impl Core {
             return previous.index <= self.log.last_index();
         }
         previous.index < self.log.base().index || self.log.term_at(previous.index) == Some(previous.term)
-    }
-
-    fn reject_append(&mut self, from: NodeId, previous: LogPosition) {
-        let hint = self.log.match_hint(previous);
-        let reply = AppendReply::Rejected { previous: previous.index, hint };
-        self.send(from, Body::AppendReply(reply));
     }
 
     /// Appends an entry unless the log has it. Only a conflict truncates the log: a delayed append must not

@@ -116,7 +116,7 @@ impl Driver {
         }
         let applied = self.core.status().applied;
         let next = watcher.wanted.next.unwrap_or(Revision::from(applied).next());
-        match self.machine.changes(next, &watcher.wanted.selection, applied) {
+        match self.machine.data.history.batch(next, &watcher.wanted.selection, applied.into()) {
             Ok(batch) if batch.changes.is_empty() && now < watcher.deadline => {
                 watcher.wanted.next = Some(batch.next);
                 self.watchers.push(watcher);

@@ -40,14 +40,10 @@ fn read_ms(source: ClockId) -> u64 {
 #[derive(Debug)]
 pub(super) struct LogTime {
     /// The time up to here is in the log time already, counted by this or an earlier leader.
-    counted: Instant,
+    pub(super) counted: Instant,
 }
 
 impl LogTime {
-    pub(super) fn counted_until(now: Instant) -> Self {
-        Self { counted: now }
-    }
-
     /// The whole milliseconds since the last call. The remainder counts for the next call; otherwise log time
     /// would stop if proposals arrive more than once a millisecond.
     pub(super) fn pass(&mut self, now: Instant) -> u64 {
@@ -64,7 +60,7 @@ mod tests {
     #[test]
     fn log_time_advances_with_several_proposals_per_millisecond() {
         let start = Instant::now();
-        let mut time = LogTime::counted_until(start);
+        let mut time = LogTime { counted: start };
         let elapsed_ms: u64 = (1..=5_000).map(|n| time.pass(start + n * Duration::from_micros(300))).sum();
         assert_eq!(elapsed_ms, 1_500);
     }

@@ -148,7 +148,7 @@ impl Driver {
             members: founders,
             clock,
             next_tick: started + TICK,
-            log_time: LogTime::counted_until(started),
+            log_time: LogTime { counted: started },
             inputs: Vec::new(),
             counters: Counters::default(),
             reported,
@@ -216,7 +216,7 @@ impl Driver {
             self.next_tick = now + TICK;
             if self.reported.role != RoleName::Leader {
                 // The time before this node leads is counted by the previous leader.
-                self.log_time = LogTime::counted_until(now);
+                self.log_time.counted = now;
             }
             self.inputs.push(Input::Tick { jitter: jitter() });
             self.expire_requests(now);
