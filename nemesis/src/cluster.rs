@@ -139,26 +139,20 @@ pub trait Cluster: Send + Sync + 'static {
     fn address(&self, node: &NodeId) -> Option<SocketAddr>;
 
     /// The target of an upgrade; `None` when none was given.
-    fn upgrade(&self) -> Option<Upgrade> {
-        None
-    }
+    fn upgrade(&self) -> Option<Upgrade>;
 
     /// The commands of a fault that the user describes, for a node; `None` if there is no such fault.
-    fn custom_fault(&self, _name: &str, _node: &NodeId) -> Option<CustomFault> {
-        None
-    }
+    fn custom_fault(&self, name: &str, node: &NodeId) -> Option<CustomFault>;
 
     /// Performs an operation on a node; returns a description of what it did.
     ///
     /// # Errors
     /// The reason why nothing was done. A later attempt may succeed.
-    async fn operate(&self, _operation: &Operation, _node: &NodeId) -> Result<String, RequestError> {
-        Err(RequestError::Refused("this system offers no operations".to_owned()))
-    }
+    async fn operate(&self, operation: &Operation, node: &NodeId) -> Result<String, RequestError>;
 
     /// Sends a read to a node, for one that does nothing without requests. It changes no data, and its result does not
     /// matter.
-    async fn read(&self, _node: &NodeId) {}
+    async fn read(&self, node: &NodeId);
 
     /// Whether a node continues when its disk returns corrupt data. If not, its exits are tolerated.
     fn survives_wrong_bytes(&self) -> bool {
@@ -167,29 +161,21 @@ pub trait Cluster: Send + Sync + 'static {
 
     /// Whether a node has everything that it acknowledged, as far as it can be asked. After disk corruption other nodes
     /// may have to restore it.
-    async fn is_whole(&self, _node: &NodeId) -> bool {
-        true
-    }
+    async fn is_whole(&self, node: &NodeId) -> bool;
 
     /// Whether members can be added and removed.
-    fn offers_membership(&self) -> bool {
-        false
-    }
+    fn offers_membership(&self) -> bool;
 
     /// The members, by a linearizable read from `asked` without the links: every change that was committed before is
     /// included.
     ///
     /// # Errors
     /// The reason why the node does not answer such a read.
-    async fn members(&self, _asked: &NodeId) -> Result<BTreeSet<NodeId>, RequestError> {
-        Err(RequestError::Refused("this system does not list its members".to_owned()))
-    }
+    async fn members(&self, asked: &NodeId) -> Result<BTreeSet<NodeId>, RequestError>;
 
     /// The arguments with which a node starts as a new member of a cluster of `members`, itself included. The first is
     /// the name of the program.
-    fn arguments_to_join(&self, _node: &NodeId, _members: &BTreeSet<NodeId>) -> Vec<String> {
-        Vec::new()
-    }
+    fn arguments_to_join(&self, node: &NodeId, members: &BTreeSet<NodeId>) -> Vec<String>;
 
     /// The data directory of a node.
     fn data(&self, node: &NodeId) -> PathBuf;
@@ -219,9 +205,7 @@ pub trait Cluster: Send + Sync + 'static {
     async fn leader(&self) -> Option<NodeId>;
 
     /// The current status of a node, asked without the links; `None` when it does not answer.
-    async fn status(&self, _node: &NodeId) -> Option<NodeStatus> {
-        None
-    }
+    async fn status(&self, node: &NodeId) -> Option<NodeStatus>;
 
     /// Waits until a started node answers. The request must not use the links, which another fault may hold, and must
     /// not need a quorum, which another fault may have broken.
