@@ -16,7 +16,7 @@ use rustix::process::Signal;
 use tokio::sync::mpsc;
 
 use crate::clock::{Area, Movement, NodeClock, probe};
-use crate::disk::{Disk, Promises};
+use crate::disk::{Disk, Promises, cut_files};
 use crate::fault::{list, until};
 use crate::guardian::{Account, Guardian, GuardianError, GuardianEvent, Mounter, NodeSignal, SpawnCommand};
 use crate::links::netlink::SockDiag;
@@ -330,7 +330,7 @@ async fn try_disk(guardian: Command) -> ProbeResult {
     while !matches!(events.recv().await, Some(GuardianEvent::Exited { .. }) | None) {}
     let seen = fs::read_to_string(backing.join("file")).unwrap_or_default() == "seen\n";
     let by = disk.mounter().await;
-    let loss = disk.cut(&guardian, Some(0)).await?;
+    let loss = disk.offline(&guardian, |inodes| cut_files(inodes, Some(0))).await?;
     guardian.shutdown().await?;
     if seen && loss.pages + loss.kept == 1 {
         let how = if by == Some(Mounter::Helper) { "by fusermount3" } else { "in a namespace of its own" };

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use crate::links::FaultId;
 use crate::network::affected_links::nodes_of;
+use crate::rng::SeededRng;
 use crate::schedule::Quorum;
 use crate::selection::quorum;
 use crate::{Cluster, Kind, Link, ProcessError, RequestError};
@@ -33,15 +34,7 @@ pub enum FaultError {
     /// A probe could not be sent.
     #[error("cannot send a probe: {0}; is loopback usable?")]
     Probe(#[from] io::Error),
-    /// A command of the user failed.
-    #[error("{command}: {reason}")]
-    Command {
-        /// The file and its argument.
-        command: String,
-        /// How it ended.
-        reason: String,
-    },
-    /// The evidence was not observed.
+    /// The evidence was not observed, or a command of the user failed.
     #[error("{0}")]
     NotVerified(String),
     /// The precondition held when the fault was chosen, and does not hold any more.
@@ -50,14 +43,9 @@ pub enum FaultError {
     /// A removed member could not be added again.
     #[error(transparent)]
     NotAdded(#[from] RequestError),
-    /// A node did not answer after its restart.
-    #[error("{node} did not restart: {reason}")]
-    NotReady {
-        /// Which node.
-        node: NodeId,
-        /// What was observed instead.
-        reason: String,
-    },
+    /// A node did not answer after its restart, and what was observed instead.
+    #[error("{0} did not restart: {1}")]
+    NotReady(NodeId, String),
 }
 
 impl FaultError {
@@ -98,6 +86,12 @@ pub(crate) fn any_left<T>(reached: &[T], chosen: &[NodeId]) -> Result<(), FaultE
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Skip(pub(crate) String);
 
+impl<E: std::error::Error> From<E> for Skip {
+    fn from(error: E) -> Self {
+        Self(error.to_string())
+    }
+}
+
 /// A fault as it was scheduled.
 #[derive(Clone, Copy)]
 pub(crate) struct Request<'a> {
@@ -124,6 +118,11 @@ impl Request<'_> {
         quorum::is_left_after(cluster, &[gone, &starting].concat(), cut)
     }
 
+    /// The generator for the strength of the fault, which is independent of the choice of nodes or links.
+    pub(crate) fn rng(&self) -> SeededRng {
+        SeededRng::new(!self.seed)
+    }
+
     /// Splits a selector such as `remove leader` into the variant of the fault and the choice of nodes or links.
     pub(crate) fn split_variant(&self) -> Result<Self, Skip> {
         let (variant, selector) = self.selector.split_once(' ').ok_or_else(|| self.unknown_selector())?;
@@ -143,8 +142,7 @@ impl Request<'_> {
         if self.selector.starts_with(prefix) {
             return selector;
         }
-        let chosen = chosen.into_iter().map(|thing| thing.to_string()).collect::<Vec<_>>().join(" ");
-        format!("{selector}: {}", with_variant(&format!("{prefix}{chosen}")))
+        format!("{selector}: {}", with_variant(&format!("{prefix}{}", words(chosen))))
     }
 }
 
@@ -202,8 +200,11 @@ pub(crate) trait Fault: Send {
     where
         Self: Sized;
 
-    /// Applies the fault.
-    async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError>;
+    /// Applies the fault, while the event that it has waited for is held. A fault that verifies each of its steps as it
+    /// makes them leaves them to [`Self::evidence`], and cannot wait for an event.
+    async fn inject(&mut self, _cluster: &dyn Cluster) -> Result<(), FaultError> {
+        Ok(())
+    }
 
     /// Verifies from outside the mechanism that the fault is active.
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError>;
@@ -222,31 +223,22 @@ pub(crate) trait Fault: Send {
     /// Its effect on the system, as far as processes and links show it.
     fn effect(&self, cluster: &dyn Cluster) -> Option<String>;
 
-    /// Removes the fault and verifies that. Idempotent; also called after failed injections.
+    /// Removes the fault and verifies that. Idempotent; also called after failed injections. The fault is dropped
+    /// afterwards, with the locks that it still has.
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError>;
 }
 
-/// The capacity for steps that are not recorded yet.
-const STEPS_LIMIT: usize = 16;
-
 /// Tells a fault whether its time is over, and records what it does meanwhile.
-#[derive(Debug, Clone)]
+#[derive(Default)]
 pub(crate) struct Activity {
-    over: watch::Receiver<bool>,
+    over: watch::Sender<bool>,
     steps: Option<mpsc::Sender<String>>,
 }
 
 impl Activity {
-    /// Dropping or setting the first of the pair ends the activity.
-    pub(crate) fn new() -> (watch::Sender<bool>, Self) {
-        let (ends, over) = watch::channel(false);
-        (ends, Self { over, steps: None })
-    }
-
-    /// The same, with a channel of the steps that the fault performs.
-    pub(crate) fn with_steps(self) -> (Self, mpsc::Receiver<String>) {
-        let (sender, steps) = mpsc::channel(STEPS_LIMIT);
-        (Self { steps: Some(sender), ..self }, steps)
+    /// An activity that ends when `over` is set, with a channel for the steps that the fault performs.
+    pub(crate) fn new(over: &watch::Sender<bool>, steps: Option<mpsc::Sender<String>>) -> Self {
+        Self { over: over.clone(), steps }
     }
 
     /// Records a step.
@@ -259,20 +251,31 @@ impl Activity {
 
     /// Waits; returns `false` when the time of the fault is over before.
     pub(crate) async fn lasts(&self, pause: Duration) -> bool {
-        let mut over = self.over.clone();
-        // The sender lives as long as the fault.
-        tokio::time::timeout(pause, over.wait_for(|over| *over)).await.is_err()
+        tokio::time::timeout(pause, self.over.subscribe().wait_for(|over| *over)).await.is_err()
+    }
+}
+
+/// The end of the time in which something is tried again.
+pub(crate) struct Deadline(Instant);
+
+impl Deadline {
+    pub(crate) fn after(limit: Duration) -> Self {
+        Self(Instant::now() + limit)
+    }
+
+    /// Waits for the next attempt; returns the error of the last one when the time is over.
+    pub(crate) async fn wait_or<E>(&self, error: E) -> Result<(), E> {
+        if Instant::now() >= self.0 {
+            return Err(error);
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+        Ok(())
     }
 }
 
 /// Polls a condition until it holds; returns `false` when the limit is over before.
 pub(crate) async fn until(limit: Duration, shows: impl Fn() -> bool) -> bool {
-    let looks = async {
-        while !shows() {
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-    };
-    tokio::time::timeout(limit, looks).await.is_ok()
+    retry(limit, || std::future::ready(shows().then_some(()).ok_or(()))).await.is_ok()
 }
 
 /// Repeats an attempt until it succeeds; returns its last error when the limit is over.
@@ -291,5 +294,14 @@ where
 
 /// A list of names: `n1, n2`.
 pub(crate) fn list<T: fmt::Display>(things: impl IntoIterator<Item = T>) -> String {
-    things.into_iter().map(|thing| thing.to_string()).collect::<Vec<_>>().join(", ")
+    joined(&mut things.into_iter().map(|thing| thing.to_string()), ", ")
+}
+
+/// The same with blanks: `n1 n2`.
+pub(crate) fn words<T: fmt::Display>(things: impl IntoIterator<Item = T>) -> String {
+    joined(&mut things.into_iter().map(|thing| thing.to_string()), " ")
+}
+
+fn joined(texts: &mut dyn Iterator<Item = String>, separator: &str) -> String {
+    texts.collect::<Vec<_>>().join(separator)
 }

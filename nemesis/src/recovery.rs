@@ -4,7 +4,7 @@ use futures_util::future::join_all;
 use history::{FaultPhase, NodeId, RunEvent};
 
 use crate::fault::{FaultError, READY_LIMIT};
-use crate::members::reconfiguration::rejoin;
+use crate::members::reconfiguration::Member;
 use crate::network::link_probes;
 use crate::process::place::Removal;
 use crate::process::restart::{bring_up, resume, start};
@@ -58,7 +58,7 @@ async fn add_again(
 ) -> Result<(), FaultError> {
     let processes = cluster.processes();
     let _lock = processes.lock(node).await?;
-    let (phase, leaves_quorum, detail) = match rejoin(cluster, node, None).await {
+    let (phase, leaves_quorum, detail) = match (Member { cluster, node }).rejoin(None).await {
         Ok(back) => (FaultPhase::Healed, None, back),
         Err(FaultError::NotAdded(RequestError::Refused(reason))) => {
             (FaultPhase::Skipped, None, format!("{node} was not added again: {reason}"))
@@ -100,7 +100,7 @@ async fn record(sink: &EventSink, error: FaultError) -> String {
     let time = sink.now();
     let text = error.to_string();
     let event = match error {
-        FaultError::NotReady { node, reason } => RunEvent::RestartFailed { time, node, detail: reason },
+        FaultError::NotReady(node, detail) => RunEvent::RestartFailed { time, node, detail },
         _ => RunEvent::Infrastructure { time, detail: format!("cannot heal the cluster: {text}") },
     };
     sink.record(event).await;

@@ -3,6 +3,8 @@
 //! The generator is PCG-64, whose output is specified. The distributions are implemented here, because those of a
 //! library may change between versions, and a recorded seed must keep its meaning.
 
+use std::time::Duration;
+
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64;
 
@@ -49,6 +51,11 @@ impl SeededRng {
         low * (high / low).powf(self.fraction())
     }
 
+    /// A time in a range of multiples of `unit`, uniformly distributed on a logarithmic scale.
+    pub(crate) fn time(&mut self, unit: Duration, (low, high): (f64, f64)) -> Duration {
+        unit.mul_f64(self.log_even(low, high))
+    }
+
     /// True with probability 1/`n`.
     pub(crate) fn one_in(&mut self, n: usize) -> bool {
         self.below(n) == 0
@@ -82,12 +89,9 @@ mod tests {
     fn choices_of_a_seed_never_change() {
         let mut rng = SeededRng::new(42);
         let drawn: Vec<usize> = (0..8).map(|_| rng.below(100)).collect();
-        assert_eq!(drawn, DRAWN_WITH_SEED_42);
-        assert_eq!(SeededRng::new(7).shuffled(&[1, 2, 3, 4, 5]), SHUFFLED_WITH_SEED_7);
+        assert_eq!(drawn, [22, 23, 76, 52, 97, 37, 18, 52]);
+        assert_eq!(SeededRng::new(7).shuffled(&[1, 2, 3, 4, 5]), [4, 2, 3, 5, 1]);
     }
-
-    const DRAWN_WITH_SEED_42: [usize; 8] = [22, 23, 76, 52, 97, 37, 18, 52];
-    const SHUFFLED_WITH_SEED_7: [i32; 5] = [4, 2, 3, 5, 1];
 
     #[test]
     fn shuffle_keeps_everything() {

@@ -110,7 +110,7 @@ impl Scene {
         let processes = &self.host.processes;
         let identity = processes.kill_powerless(&n(1)).await.unwrap();
         within(processes.ended(&n(1), identity)).await.unwrap();
-        processes.cut_power(&n(1), seed).await.unwrap().unwrap()
+        processes.cut_power(&n(1), Some(seed)).await.unwrap()
     }
 
     fn read(&self, name: &str) -> String {

@@ -18,12 +18,12 @@ use std::time::Duration;
 use async_trait::async_trait;
 use history::NodeId;
 use tokio::sync::OwnedMutexGuard;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::Cluster;
 use crate::clock::{Area, Movement, NodeClock, Skew, probe};
 use crate::fault::{
-    EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, POLL_INTERVAL, Request, Scope, Skip, any_left, list,
+    EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, POLL_INTERVAL, Request, Scope, Skip, any_left, list, until,
 };
 use crate::faults::description::{Description, Need, resolve};
 use crate::rng::SeededRng;
@@ -57,25 +57,23 @@ const DRIFT: (f64, f64) = (0.001, 1.0);
 const STROBE_SECONDS: (f64, f64) = (0.005, 0.5);
 /// The range of jumps of a monotonic clock, in seconds.
 const MONOTONIC_JUMP_SECONDS: (f64, f64) = (0.01, 600.0);
+
 /// Wrong clocks of some nodes.
-#[derive(Debug)]
-pub(crate) struct WrongClock {
+struct WrongClock {
     area: Area,
     victims: Victims,
     clocks: Vec<ChangedClock>,
-    /// Distinguishes the probes of this fault from those of others.
-    name: String,
 }
 
 /// A clock and its change.
-#[derive(Debug)]
 struct ChangedClock {
     node: NodeId,
     clock: Arc<NodeClock>,
+    area: Area,
     movement: Movement,
-    /// Its current offset.
-    skew: Skew,
-    wrong_readings_before: u64,
+    /// Distinguishes its probes from others.
+    name: String,
+    readings_before: u64,
     /// Whether the node has read the new time.
     verified: bool,
     /// Reserves the clock until it is verified to be correct again.
@@ -94,45 +92,38 @@ impl Fault for WrongClock {
             processes.is_active(node)
                 && processes.clock(node).is_some_and(|clock| clock.claim(area).is_some())
         };
-        let victims = Victims::choose(request, cluster, eligible).await?;
-        let mut rng = SeededRng::new(!request.seed);
-        let clocks: Vec<ChangedClock> = victims
-            .nodes
-            .iter()
-            .filter_map(|node| {
-                let clock = processes.clock(node)?;
-                Some(ChangedClock {
-                    node: node.clone(),
-                    _claim: clock.claim(area)?,
-                    wrong_readings_before: clock.wrong_readings(area),
-                    clock,
-                    movement: draw(&mut rng, area),
-                    skew: Skew::default(),
-                    verified: false,
-                })
-            })
-            .collect();
+        let victims = Victims::choose(request, cluster, &eligible).await?;
+        let (mut rng, mut clocks) = (request.rng(), Vec::new());
+        for node in victims.nodes.clone() {
+            let Some(clock) = processes.clock(&node) else { continue };
+            let Some(_claim) = clock.claim(area) else { continue };
+            let (name, movement) = (format!("clock-{}-{node}", request.id.0), draw(&mut rng, area));
+            let (readings_before, verified) = (clock.wrong_readings(area), false);
+            clocks.push(ChangedClock {
+                node,
+                clock,
+                area,
+                movement,
+                name,
+                readings_before,
+                verified,
+                _claim,
+            });
+        }
         let moves = list(clocks.iter().map(|moved| format!("{} {}", moved.node, moved.movement)));
         let scope = Scope::of_nodes(request, cluster, &victims.nodes, &[]).with(moves);
-        Ok((scope, Self { area, victims, clocks, name: format!("clock-{}", request.id.0) }))
-    }
-
-    async fn inject(&mut self, _cluster: &dyn Cluster) -> Result<(), FaultError> {
-        for moved in &mut self.clocks {
-            moved.skew = moved.clock.change(self.area, moved.movement);
-        }
-        Ok(())
+        Ok((scope, Self { area, victims, clocks }))
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
         let mut evidence = Vec::new();
-        for i in 0..self.clocks.len() {
-            let moved = &self.clocks[i];
-            if !self.is_seen(cluster, moved, EVIDENCE_LIMIT).await? {
-                continue;
+        let change = |moved: &ChangedClock| moved.clock.change(self.area, moved.movement);
+        let skews: Vec<Skew> = self.clocks.iter().map(change).collect();
+        for (moved, skew) in self.clocks.iter_mut().zip(skews) {
+            if moved.is_seen(cluster, EVIDENCE_LIMIT).await? {
+                evidence.push(moved.probe(cluster, "start", skew).await?);
+                moved.verified = true;
             }
-            evidence.push(self.probe(cluster, moved, "start").await?);
-            self.clocks[i].verified = true;
         }
         any_left(&evidence, &self.victims.nodes)?;
         self.victims.locks.clear();
@@ -143,7 +134,7 @@ impl Fault for WrongClock {
         let wrong = self.clocks.iter().filter_map(|moved| {
             let counted = moved.clock.wrong_readings(self.area);
             // The count of a restarted process begins at zero.
-            let readings = counted.checked_sub(moved.wrong_readings_before).unwrap_or(counted);
+            let readings = counted.checked_sub(moved.readings_before).unwrap_or(counted);
             (readings > 0).then(|| format!("{} ({readings} times)", moved.node))
         });
         Some(list(wrong)).filter(|wrong| !wrong.is_empty()).map(|wrong| format!("read a wrong time: {wrong}"))
@@ -151,87 +142,51 @@ impl Fault for WrongClock {
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
         self.victims.locks.clear();
-        let mut went_back = Vec::new();
-        for moved in &mut self.clocks {
-            if !moved.clock.make_right(self.area) {
-                went_back.push(moved.node.clone());
-            }
-            moved.skew = match self.area {
-                Area::Wall => Skew::default(),
-                Area::Monotonic => moved.clock.skew(self.area),
-            };
-        }
-        let mut healed = Vec::new();
+        let area = self.area;
+        let went_back = self.clocks.iter().filter(|moved| !moved.clock.make_right(area));
+        let (went_back, mut healed) = (list(went_back.map(|moved| &moved.node)), Vec::new());
         for moved in &self.clocks {
-            let seen = moved.verified && self.is_seen(cluster, moved, HEAL_LIMIT).await?;
+            let seen = moved.verified && moved.is_seen(cluster, HEAL_LIMIT).await?;
             let rest = if seen { "" } else { "; it has not read the time" };
-            healed.push(self.probe(cluster, moved, "end").await? + rest);
+            let skew = if area == Area::Wall { Skew::default() } else { moved.clock.skew(area) };
+            healed.push(moved.probe(cluster, "end", skew).await? + rest);
         }
         if !went_back.is_empty() {
-            let reason = "went back, because the harness was suspended";
-            return Err(FaultError::NotVerified(format!(
-                "the {} of {} {reason}",
-                self.area,
-                list(went_back)
-            )));
+            let reason = format!("the {area} of {went_back} went back, because the harness was suspended");
+            return Err(FaultError::NotVerified(reason));
         }
-        let kept = if self.area == Area::Monotonic { "runs at the right speed" } else { "is right" };
-        Ok(format!("the {} {kept}: {}", self.area, list(healed)))
+        let kept = if area == Area::Monotonic { "runs at the right speed" } else { "is right" };
+        Ok(format!("the {area} {kept}: {}", list(healed)))
     }
 }
 
-impl WrongClock {
-    /// Waits until a node has read its changed clock; `false` when it has no process, or is paused all the time.
-    async fn is_seen(
-        &self,
-        cluster: &dyn Cluster,
-        moved: &ChangedClock,
-        limit: Duration,
-    ) -> Result<bool, FaultError> {
-        let (processes, node) = (cluster.processes(), &moved.node);
-        let deadline = Instant::now() + limit;
-        let wait = async {
-            loop {
-                if moved.clock.is_seen(self.area) {
-                    return Ok(true);
-                } else if processes.identity(node).is_none() {
-                    return Ok(false);
-                } else if Instant::now() > deadline {
-                    let unseen = FaultError::NotVerified(self.unseen(node));
-                    return if processes.is_paused(node) { Ok(false) } else { Err(unseen) };
-                }
-                sleep(POLL_INTERVAL).await;
-            }
-        };
+impl ChangedClock {
+    /// Waits until the node has read it; `false` when the node has no process, or is paused all the time.
+    async fn is_seen(&self, cluster: &dyn Cluster, limit: Duration) -> Result<bool, FaultError> {
+        let (processes, Self { node, clock, area, .. }) = (cluster.processes(), self);
         let requests = async {
             loop {
                 cluster.read(node).await;
                 sleep(POLL_INTERVAL).await;
             }
         };
-        tokio::select! {
-            seen = wait => seen,
+        let is_over = tokio::select! {
+            is_over = until(limit, || clock.is_seen(*area) || processes.identity(node).is_none()) => is_over,
             never = requests => never,
+        };
+        if is_over || processes.is_paused(node) {
+            return Ok(clock.is_seen(*area));
         }
+        Err(FaultError::NotVerified(format!(
+            "{node} has not read the time since its {area} was changed; a program that asks the kernel itself, or never, \
+             cannot be reached"
+        )))
     }
 
-    async fn probe(
-        &self,
-        cluster: &dyn Cluster,
-        moved: &ChangedClock,
-        step: &str,
-    ) -> Result<String, FaultError> {
-        let name = NodeId(format!("{}-{}-{step}", self.name, moved.node));
-        let off = probe::send(cluster.processes(), &name, &moved.clock, self.area, &moved.skew).await?;
-        Ok(format!("{} (a probe with its clock is off by {off})", moved.node))
-    }
-
-    fn unseen(&self, node: &NodeId) -> String {
-        format!(
-            "{node} has not read the time since its {} was changed; a program that asks the kernel itself, or never, \
-             cannot be reached",
-            self.area
-        )
+    async fn probe(&self, cluster: &dyn Cluster, step: &str, skew: Skew) -> Result<String, FaultError> {
+        let name = NodeId(format!("{}-{step}", self.name));
+        let off = probe::send(cluster.processes(), &name, &self.clock, self.area, &skew).await?;
+        Ok(format!("{} (a probe with its clock is off by {off})", self.node))
     }
 }
 

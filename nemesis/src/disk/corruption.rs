@@ -23,14 +23,13 @@ pub(crate) enum Form {
 }
 
 impl Form {
-    pub(crate) const ALL: [Self; 3] = [Self::Read, Self::Stored, Self::Stale];
-
-    /// The name in selectors.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Read => "read",
-            Self::Stored => "stored",
-            Self::Stale => "stale",
+    /// The form with this name in selectors.
+    pub(crate) fn named(name: &str) -> Option<Self> {
+        match name {
+            "read" => Some(Self::Read),
+            "stored" => Some(Self::Stored),
+            "stale" => Some(Self::Stale),
+            _ => None,
         }
     }
 }

@@ -10,6 +10,7 @@
 //! Evidence: checksums of all files, by a process on the disk, before and after. Healed: the node answers with its
 //! remaining data; a node that exited gets back the data that it had when it was killed.
 
+use std::collections::BinaryHeap;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -19,8 +20,8 @@ use async_trait::async_trait;
 use history::NodeId;
 
 use crate::Cluster;
-use crate::disk::wrong_page::{self, WrongPage};
-use crate::disk::{Inodes, probes};
+use crate::disk::wrong_page::WrongPage;
+use crate::disk::{Form, Inodes, probes};
 use crate::fault::{Fault, FaultError, Request, Scope, Skip, until};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::members::data_directory;
@@ -47,7 +48,7 @@ pub(crate) const DAMAGE: Description = Description {
         "damage",
         "loses a write that was saved, truncates a file, or restores an old copy of all data, while a node is down; \
          most systems do not promise to survive that, so a violation may be caused by the fault alone",
-        |request, cluster| match wrong_page::is_selected_by(request.selector) {
+        |request, cluster| match request.selector.split(' ').next().and_then(Form::named).is_some() {
             true => resolve::<WrongPage>(request, cluster),
             false => resolve::<Damage>(request, cluster),
         },
@@ -65,32 +66,13 @@ const FIND_OUT_UNITS: u32 = 3;
 /// Prints a checksum of all files of a directory.
 const CHECKSUM: &str = "cd \"$0\" && find . -type f -exec cksum {} + | sort | cksum";
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Form {
-    Truncate,
-    OldCopy,
-}
-
-impl Form {
-    const ALL: [Self; 2] = [Self::Truncate, Self::OldCopy];
-
-    fn name(self) -> &'static str {
-        match self {
-            Self::Truncate => "truncate",
-            Self::OldCopy => "old-copy",
-        }
-    }
-}
-
 /// Damage to the data of a node.
-#[derive(Debug)]
-pub(crate) struct Damage {
-    form: Form,
+struct Damage {
+    /// Whether an old copy is restored, or else a file truncated.
+    is_old_copy: bool,
     node: NodeId,
     victims: Victims,
     rng: SeededRng,
-    /// How the node ended.
-    ended: String,
     /// A copy of the data of the node when it was killed.
     kept: Option<PathBuf>,
     /// The process that was started with the damage.
@@ -101,55 +83,36 @@ pub(crate) struct Damage {
 impl Fault for Damage {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
         let chosen = request.split_variant()?;
-        let form = Form::ALL.into_iter().find(|form| form.name() == chosen.variant);
-        let form = form.ok_or_else(|| request.unknown_selector())?;
-        let processes = cluster.processes();
-        let eligible = |node: &NodeId| processes.is_active(node) && processes.disk(node).is_some();
-        let victims = Victims::choose(&chosen, cluster, eligible).await?;
+        let is_old_copy = chosen.variant == "old-copy";
+        if !is_old_copy && chosen.variant != "truncate" {
+            return Err(request.unknown_selector());
+        }
+        let victims = Victims::active(&chosen, cluster).await?;
         let scope = Scope::of_nodes(&chosen, cluster, &victims.nodes, &victims.nodes);
-        let fault = Self {
-            form,
-            node: victims.only_one()?,
-            victims,
-            rng: SeededRng::new(!request.seed),
-            ended: String::new(),
-            kept: None,
-            started: None,
-        };
-        Ok((scope, fault))
-    }
-
-    async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
-        self.ended = End::Killed.apply(cluster, &self.node).await?;
-        Ok(())
+        let node = victims.only_one()?;
+        Ok((scope, Self { is_old_copy, node, victims, rng: request.rng(), kept: None, started: None }))
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        let old = match self.form {
-            Form::Truncate => None,
-            Form::OldCopy => Some(self.grow_old(cluster).await?),
-        };
+        let ended = End::Killed.apply(cluster, &self.node).await?;
+        let old = if self.is_old_copy { Some(self.grow_old(cluster).await?) } else { None };
         let (processes, node) = (cluster.processes(), &self.node);
         self.kept = Some(copy(cluster, node, "kept").await?);
         let before = checksum(cluster, node).await?;
         let seed = self.rng.seed();
-        let done = match old {
-            Some(old) => {
-                let restore = move |disk: &Inodes| {
-                    replace(&disk.directory, &old).and_then(|()| fs::remove_dir_all(&old))
-                };
-                processes.offline(node, restore).await?;
-                "an old copy of its data was restored".to_owned()
-            }
-            None => processes.offline(node, move |disk| cut_tail(&disk.directory, seed)).await?,
+        let damage = move |disk: &Inodes| {
+            let Some(old) = old else { return cut_tail(&disk.directory, seed) };
+            replace(&disk.directory, &old)?;
+            fs::remove_dir_all(&old).map(|()| "an old copy of its data was restored".to_owned())
         };
+        let done = processes.offline(node, damage).await?;
         let after = checksum(cluster, node).await?;
         if after == before {
             return Err(FaultError::NotVerified(format!("{done}, but a probe on {node} sees no difference")));
         }
         processes.tolerate_failures(node);
         self.started = Some(processes.launch(node).await?);
-        Ok(format!("ended: {}; {done}: cksum {after} instead of {before}", self.ended))
+        Ok(format!("ended: {ended}; {done}: cksum {after} instead of {before}"))
     }
 
     fn effect(&self, cluster: &dyn Cluster) -> Option<String> {
@@ -165,7 +128,7 @@ impl Fault for Damage {
             Some(kept) => restore(cluster, &self.node, kept).await,
             None => Ok(""),
         };
-        let answering = bring_up_tolerated(cluster, &mut self.victims).await;
+        let answering = bring_up_tolerated(cluster, &self.victims.nodes).await;
         Ok(format!("{}{}", restored?, answering?))
     }
 }
@@ -192,7 +155,7 @@ impl Damage {
         let node = &self.node;
         let copy = copy(cluster, node, "old").await?;
         let before = checksum(cluster, node).await?;
-        let mut age = cluster.election_timeout().mul_f64(self.rng.log_even(AGE_UNITS.0, AGE_UNITS.1));
+        let mut age = self.rng.time(cluster.election_timeout(), AGE_UNITS);
         for _ in 0..GROWTHS {
             bring_up(cluster, node).await?;
             tokio::time::sleep(age).await;
@@ -225,7 +188,7 @@ async fn checksum(cluster: &dyn Cluster, node: &NodeId) -> Result<String, FaultE
 /// Makes a directory a copy of another.
 fn replace(directory: &Path, by: &Path) -> io::Result<()> {
     fs::create_dir_all(directory)?;
-    data_directory::clear(directory)?;
+    data_directory::empty(directory)?;
     let status = Command::new("cp").arg("-a").arg(by.join(".")).arg(directory).status()?;
     let failed = || io::Error::other(format!("cp -a {} {}: {status}", by.display(), directory.display()));
     if status.success() { Ok(()) } else { Err(failed()) }
@@ -235,8 +198,9 @@ fn replace(directory: &Path, by: &Path) -> io::Result<()> {
 fn cut_tail(data: &Path, seed: u64) -> io::Result<String> {
     let mut files = data_directory::files(data)?;
     files.retain(|(_, metadata)| metadata.is_file());
-    files.sort_by_cached_key(|(path, metadata)| (metadata.modified().ok(), path.clone()));
-    for (path, _) in files.iter().rev() {
+    let age = |(path, metadata): (PathBuf, fs::Metadata)| (metadata.modified().ok(), path);
+    let mut files: BinaryHeap<_> = files.into_iter().map(age).collect();
+    while let Some((_, path)) = &files.pop() {
         let bytes = fs::read(path)?;
         let Some(last) = bytes.iter().rposition(|&byte| byte != 0) else { continue };
         let cut = 1 + SeededRng::new(seed).below(TAIL_BYTES.min(last + 1));

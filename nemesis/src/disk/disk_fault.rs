@@ -11,19 +11,17 @@
 //! needs more calls than blocks. Healed: the probe succeeds, and the node answers.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use history::NodeId;
 use regex_lite::Regex;
 
 use crate::disk::{Disk, Failure, Files, Operation, PROBE_FILE, probes};
-use crate::fault::{
-    EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, POLL_INTERVAL, Request, Scope, Skip, list,
-};
+use crate::fault::{Deadline, EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, Request, Scope, Skip, list};
 use crate::faults::description::{Argument, Description, Need, resolve};
 use crate::links::FaultId;
-use crate::process::procfs::Identity;
+use crate::process::Running;
 use crate::process::restart::{bring_up_all, bring_up_tolerated};
 use crate::rng::SeededRng;
 use crate::selection::victims::Victims;
@@ -64,15 +62,14 @@ const SHORT_BLOCKS: usize = 32;
 const OTHER_CALLS: usize = 16;
 
 /// A fault of the disks of some nodes.
-#[derive(Debug)]
-pub(crate) struct DiskFault {
+struct DiskFault {
     id: FaultId,
     victims: Victims,
     disks: Vec<Arc<Disk>>,
     failure: Failure,
     seed: u64,
     /// The affected processes, and the number of failures when the fault was verified.
-    processes: Vec<(NodeId, Identity)>,
+    processes: Running,
     met_by_probe: u64,
 }
 
@@ -80,23 +77,15 @@ pub(crate) struct DiskFault {
 impl Fault for DiskFault {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
         let processes = cluster.processes();
-        let eligible = |node: &NodeId| processes.is_active(node) && processes.disk(node).is_some();
-        let victims = Victims::choose(request, cluster, eligible).await?;
-        let mut rng = SeededRng::new(!request.seed);
-        let files = request.argument.map(Regex::new).transpose().map_err(|error| Skip(error.to_string()))?;
+        let victims = Victims::active(request, cluster).await?;
+        let mut rng = request.rng();
+        let files = request.argument.map(Regex::new).transpose()?;
         let (failure, words) = draw(request.kind, files, cluster.election_timeout(), &mut rng);
         let gone: &[NodeId] = if failure.is_fatal() { &victims.nodes } else { &[] };
         let scope = Scope::of_nodes(request, cluster, &victims.nodes, gone).with(words);
-        let fault = Self {
-            id: request.id,
-            processes: processes.running(&victims.nodes),
-            disks: victims.nodes.iter().filter_map(|node| processes.disk(node)).collect(),
-            victims,
-            failure,
-            seed: rng.seed(),
-            met_by_probe: 0,
-        };
-        Ok((scope, fault))
+        let disks = victims.nodes.iter().filter_map(|node| processes.disk(node)).collect();
+        let (id, processes) = (request.id, processes.running(&victims.nodes));
+        Ok((scope, Self { id, victims, disks, failure, seed: rng.seed(), processes, met_by_probe: 0 }))
     }
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
@@ -112,30 +101,7 @@ impl Fault for DiskFault {
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
         let mut evidence = Vec::new();
         for node in &self.victims.nodes {
-            let deadline = Instant::now() + EVIDENCE_LIMIT;
-            let observed = loop {
-                let probe = self.probe(cluster, node, PROBE_WRITES).await?;
-                match (&self.failure, probe) {
-                    (Failure::SlowSync { low, .. }, Probe::Passed(slowest)) if slowest >= *low => {
-                        break format!("an fsync on the disk of {node} took {slowest:.0?}");
-                    }
-                    (Failure::ShortWrites { .. }, Probe::Calls { blocks, calls })
-                        if calls > blocks + OTHER_CALLS =>
-                    {
-                        break format!("{blocks} blocks on the disk of {node} took {calls} writes");
-                    }
-                    (Failure::Errors { .. } | Failure::Full { .. }, Probe::Failed(error)) => {
-                        break format!("a probe on the disk of {node}: {error}");
-                    }
-                    (_, probe) if Instant::now() > deadline => {
-                        return Err(FaultError::NotVerified(format!(
-                            "a probe on the disk of {node} {probe:?}"
-                        )));
-                    }
-                    _ => tokio::time::sleep(POLL_INTERVAL).await,
-                }
-            };
-            evidence.push(observed);
+            evidence.push(self.observe(cluster, node).await?);
         }
         self.met_by_probe = self.met();
         if !self.failure.is_fatal() {
@@ -164,25 +130,24 @@ impl Fault for DiskFault {
         let answering = if self.failure.is_fatal() {
             // A process that has just been affected may be about to exit.
             tokio::time::sleep(cluster.election_timeout()).await;
-            bring_up_tolerated(cluster, &mut self.victims).await?
+            bring_up_tolerated(cluster, &self.victims.nodes).await?
         } else {
             self.victims.locks.clear();
             bring_up_all(cluster, &self.victims.nodes).await?
         };
-        let deadline = Instant::now() + HEAL_LIMIT;
+        self.victims.locks.clear();
+        let deadline = Deadline::after(HEAL_LIMIT);
         for node in &self.victims.nodes {
             // A power failure must not happen while the probe uses the disk.
             let _lock = processes.lock(node).await?;
             // Another fault of the same disk may be active.
             loop {
-                let error = match self.probe(cluster, node, 1).await {
+                let error = match write(cluster, node, 1).await {
                     Ok(Probe::Failed(error)) | Err(FaultError::NotApplicable(error)) => error,
                     passed => break drop(passed?),
                 };
-                if Instant::now() > deadline {
-                    return Err(FaultError::NotVerified(format!("the disk of {node} still fails: {error}")));
-                }
-                tokio::time::sleep(POLL_INTERVAL).await;
+                let reason = format!("the disk of {node} still fails: {error}");
+                deadline.wait_or(FaultError::NotVerified(reason)).await?;
             }
         }
         Ok(format!("probes pass; {answering}"))
@@ -205,27 +170,49 @@ impl DiskFault {
         self.disks.iter().map(|disk| disk.failures().hits(self.id)).sum()
     }
 
-    /// Writes to the disk of a node and waits until each write is saved.
-    async fn probe(&self, cluster: &dyn Cluster, node: &NodeId, writes: u32) -> Result<Probe, FaultError> {
-        if let Failure::ShortWrites { one_in, .. } = self.failure
-            && writes > 1
-        {
-            return count_calls(cluster, node, SHORT_BLOCKS * one_in).await;
+    /// Sends probes to the disk of a node until one meets the fault.
+    async fn observe(&self, cluster: &dyn Cluster, node: &NodeId) -> Result<String, FaultError> {
+        let deadline = Deadline::after(EVIDENCE_LIMIT);
+        loop {
+            let probe = match self.failure {
+                Failure::SlowSync { low, .. } => match write(cluster, node, 1).await? {
+                    Probe::Passed(took) if took >= low => {
+                        return Ok(format!("an fsync on the disk of {node} took {took:.0?}"));
+                    }
+                    other => other,
+                },
+                Failure::ShortWrites { one_in, .. } => match count_calls(cluster, node, one_in).await? {
+                    Probe::Calls { blocks, calls } if calls > blocks + OTHER_CALLS => {
+                        return Ok(format!("{blocks} blocks on the disk of {node} took {calls} writes"));
+                    }
+                    other => other,
+                },
+                _ => match write(cluster, node, PROBE_WRITES).await? {
+                    Probe::Failed(error) => return Ok(format!("a probe on the disk of {node}: {error}")),
+                    other => other,
+                },
+            };
+            let reason = format!("a probe on the disk of {node} {probe:?}");
+            deadline.wait_or(FaultError::NotVerified(reason)).await?;
         }
-        let writes = if matches!(self.failure, Failure::SlowSync { .. }) { 1 } else { writes };
-        let script = format!(
-            "dd if=/dev/zero of=\"$0\" bs=512 count={writes} oflag=dsync conv=notrunc 2>&1 || end=1; rm -f \"$0\"; exit $end"
-        );
-        let output = probes::send(cluster, node, &script, PROBE_FILE).await?;
-        Ok(match output.succeeded {
-            true => Probe::Passed(output.took / writes),
-            false => Probe::Failed(output.printed.lines().next().unwrap_or("failed").to_owned()),
-        })
     }
 }
 
+/// Writes to the disk of a node and waits until each write is saved.
+async fn write(cluster: &dyn Cluster, node: &NodeId, writes: u32) -> Result<Probe, FaultError> {
+    let script = format!(
+        "dd if=/dev/zero of=\"$0\" bs=512 count={writes} oflag=dsync conv=notrunc 2>&1 || end=1; rm -f \"$0\"; exit $end"
+    );
+    let output = probes::send(cluster, node, &script, PROBE_FILE).await?;
+    Ok(match output.succeeded {
+        true => Probe::Passed(output.took / writes),
+        false => Probe::Failed(output.printed.lines().next().unwrap_or("failed").to_owned()),
+    })
+}
+
 /// Writes blocks, and reads the probe's number of write calls from the kernel.
-async fn count_calls(cluster: &dyn Cluster, node: &NodeId, blocks: usize) -> Result<Probe, FaultError> {
+async fn count_calls(cluster: &dyn Cluster, node: &NodeId, one_in: usize) -> Result<Probe, FaultError> {
+    let blocks = SHORT_BLOCKS * one_in;
     let script = format!(
         "dd if=/dev/zero of=\"$0\" bs=512 count={blocks} 2>&1 && sed -n 's/syscw: //p' /proc/$$/io; rm -f \"$0\""
     );
@@ -234,19 +221,14 @@ async fn count_calls(cluster: &dyn Cluster, node: &NodeId, blocks: usize) -> Res
     Ok(calls.map_or_else(|| Probe::Failed(output.printed), |calls| Probe::Calls { blocks, calls }))
 }
 
-fn draw(
-    kind: Kind,
-    files: Option<Regex>,
-    election_timeout: Duration,
-    rng: &mut SeededRng,
-) -> (Failure, String) {
+fn draw(kind: Kind, files: Option<Regex>, unit: Duration, rng: &mut SeededRng) -> (Failure, String) {
     match kind {
         Kind::DiskFull if rng.one_in(2) => {
             (Failure::Full { thin: true }, "no space left, not even to overwrite a page".to_owned())
         }
         Kind::DiskFull => (Failure::Full { thin: false }, "no space left".to_owned()),
         Kind::SlowDisk => {
-            let high = election_timeout.mul_f64(rng.log_even(SLOW_UNITS.0, SLOW_UNITS.1));
+            let high = rng.time(unit, SLOW_UNITS);
             let failure = Failure::SlowSync { low: high / 2, high };
             (failure, format!("an fsync takes {:.0?} to {high:.0?}", high / 2))
         }
@@ -257,13 +239,13 @@ fn draw(
                 None if rng.one_in(3) => (Files::WrittenLast(None), " of the file written last".to_owned()),
                 None => (Files::All, String::new()),
             };
-            let of = if rng.one_in(2) { Operation::Write } else { Operation::Sync };
+            let (of, name) =
+                if rng.one_in(2) { (Operation::Write, "writes") } else { (Operation::Sync, "fsyncs") };
             if of == Operation::Write && rng.one_in(2) {
                 let words = format!("one in {one_in} writes{whose} is short");
                 return (Failure::ShortWrites { one_in, files }, words);
             }
-            let words = format!("one in {one_in} {}{whose} fails", of.name());
-            (Failure::Errors { of, one_in, files }, words)
+            (Failure::Errors { of, one_in, files }, format!("one in {one_in} {name}{whose} fails"))
         }
     }
 }

@@ -112,16 +112,6 @@ pub(crate) enum Operation {
     Write,
 }
 
-impl Operation {
-    /// The name in messages.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Sync => "fsyncs",
-            Self::Write => "writes",
-        }
-    }
-}
-
 #[derive(Debug)]
 struct Activity {
     failure: Failure,

@@ -188,15 +188,6 @@ impl Disk {
         inodes.map(Arc::new).map_err(|source| self.io(source))
     }
 
-    /// Applies a power failure: unsaved data is lost, as decided by the seed, or all of it without one. See
-    /// [`Self::offline`].
-    ///
-    /// # Errors
-    /// See [`Self::offline`].
-    pub(crate) async fn cut(&self, guardian: &Guardian, seed: Option<u64>) -> Result<Loss, DiskError> {
-        self.offline(guardian, move |inodes| cut_files(inodes, seed)).await
-    }
-
     /// Chooses settled data that can be corrupted, in a file with a matching path; `None` when there is none.
     ///
     /// # Errors
@@ -242,11 +233,6 @@ impl Disk {
         Ok(changed)
     }
 
-    /// The backing directory.
-    pub(crate) fn backing(&self) -> &Path {
-        &self.backing
-    }
-
     /// Moves the files to the mount point, where they are expected after the run. All processes must have exited.
     ///
     /// # Errors
@@ -267,7 +253,8 @@ impl Disk {
     }
 }
 
-fn cut_files(inodes: &Inodes, seed: Option<u64>) -> io::Result<Loss> {
+/// Applies a power failure to an unmounted disk: unsaved data is lost, as decided by the seed, or all of it without one.
+pub(crate) fn cut_files(inodes: &Inodes, seed: Option<u64>) -> io::Result<Loss> {
     let (mut loss, mut rng) = (Loss::default(), SeededRng::new(seed.unwrap_or_default()));
     if let Some(journal) = inodes.journal() {
         loss.names = journal.cut(&mut rng)?;

@@ -18,20 +18,18 @@
 //! since is correct again, and the node answers.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use async_trait::async_trait;
 use history::NodeId;
 use regex_lite::Regex;
 
 use crate::disk::{Corruption, Disk, Failure, Form, probes};
-use crate::fault::{EVIDENCE_LIMIT, Fault, FaultError, POLL_INTERVAL, Request, Scope, Skip, retry};
+use crate::fault::{Deadline, EVIDENCE_LIMIT, Fault, FaultError, Request, Scope, Skip, retry};
 use crate::faults::description::{Argument, Description, Need, Removes, resolve};
 use crate::links::FaultId;
 use crate::process::kill::End;
 use crate::process::procfs::Identity;
 use crate::process::restart::bring_up_tolerated;
-use crate::rng::SeededRng;
 use crate::selection::victims::Victims;
 use crate::{Cluster, ProcessError};
 
@@ -57,8 +55,7 @@ const CATCH_UP_UNITS: u32 = 4;
 const READ_PAGE: &str = "dd if=\"$0\" iflag=direct bs=4096 skip=PAGE count=1 2>/dev/null | cksum";
 
 /// A corrupt page of a node.
-#[derive(Debug)]
-pub(crate) struct WrongPage {
+pub(super) struct WrongPage {
     id: FaultId,
     form: Form,
     files: Option<Regex>,
@@ -67,88 +64,66 @@ pub(crate) struct WrongPage {
     victims: Victims,
     seed: u64,
     one_in: usize,
-    /// How the node ended.
-    ended: String,
-    corruption: Option<Arc<Corruption>>,
-    /// The checksum of the correct page.
-    right: String,
+    /// The page, and the checksum that it had before.
+    page: Option<(Arc<Corruption>, String)>,
     /// The process that was started with the corrupt page, and how often the page had been read before.
-    started: Option<Identity>,
-    read_before: u64,
+    started: Option<(Identity, u64)>,
 }
 
 #[async_trait]
 impl Fault for WrongPage {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
         let chosen = request.split_variant()?;
-        let form = form(chosen.variant).ok_or_else(|| request.unknown_selector())?;
-        let files = request.argument.map(Regex::new).transpose().map_err(|error| Skip(error.to_string()))?;
+        let form = Form::named(chosen.variant).ok_or_else(|| request.unknown_selector())?;
+        let files = request.argument.map(Regex::new).transpose()?;
         let processes = cluster.processes();
-        let eligible = |node: &NodeId| processes.is_active(node) && processes.disk(node).is_some();
         retry(cluster.election_timeout() * CATCH_UP_UNITS, || all_are_whole(cluster)).await?;
-        let victims = Victims::choose(&chosen, cluster, eligible).await?;
+        let victims = Victims::active(&chosen, cluster).await?;
         let node = victims.only_one()?;
-        let mut rng = SeededRng::new(!request.seed);
+        let mut rng = request.rng();
         let one_in = *rng.pick(&ONE_IN).expect("invariant: there are some");
-        let seed = rng.seed();
+        let (id, seed) = (request.id, rng.seed());
         let disk = processes.disk(&node).ok_or_else(|| Skip(format!("{node} has no simulated disk")))?;
-        let candidate = disk.choose_corruption(form, files.clone(), seed).await;
-        if candidate.map_err(|error| Skip(error.to_string()))?.is_none() {
+        if disk.choose_corruption(form, files.clone(), seed).await?.is_none() {
             return Err(Skip(format!("{node} has no settled page")));
         }
         let scope = Scope::of_nodes(&chosen, cluster, &victims.nodes, &victims.nodes);
-        let fault = Self {
-            id: request.id,
-            form,
-            files,
-            node,
-            disk,
-            victims,
-            seed,
-            one_in,
-            ended: String::new(),
-            corruption: None,
-            right: String::new(),
-            started: None,
-            read_before: 0,
-        };
-        Ok((scope, fault))
-    }
-
-    async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
-        self.ended = End::Killed.apply(cluster, &self.node).await?;
-        Ok(())
+        Ok((scope, Self { id, form, files, node, disk, victims, seed, one_in, page: None, started: None }))
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        let corruption = self.corrupt(cluster).await?;
-        let node = &self.node;
-        let deadline = Instant::now() + EVIDENCE_LIMIT;
-        let wrong = loop {
-            let read = read(cluster, node, &corruption).await?;
-            if read != self.right {
-                break read;
-            }
-            if Instant::now() > deadline {
-                return Err(FaultError::NotVerified(format!(
-                    "{corruption}, but a probe on {node} reads the correct page"
-                )));
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        };
-        self.read_before = self.disk.failures().hits(self.id);
-        if !cluster.survives_wrong_bytes() {
-            cluster.processes().tolerate_failures(node);
+        let (processes, node) = (cluster.processes(), &self.node);
+        let ended = End::Killed.apply(cluster, node).await?;
+        let chosen = self.disk.choose_corruption(self.form, self.files.clone(), self.seed).await;
+        let chosen = chosen.map_err(|error| ProcessError::Disk(node.clone(), error))?;
+        let no_page = || FaultError::NotApplicable(format!("{node} has no settled page any more"));
+        let corruption = Arc::new(chosen.ok_or_else(no_page)?);
+        let right = read(cluster, node, &corruption).await?;
+        let failure = Failure::Corrupt { corruption: Arc::clone(&corruption), one_in: self.one_in };
+        self.disk.failures().begin(self.id, failure, self.seed);
+        self.page = Some((Arc::clone(&corruption), right.clone()));
+        let stored = Arc::clone(&corruption);
+        processes.offline(node, move |disk| stored.store(disk)).await?;
+
+        let deadline = Deadline::after(EVIDENCE_LIMIT);
+        let mut wrong = read(cluster, node, &corruption).await?;
+        while wrong == right {
+            let reason = format!("{corruption}, but a probe on {node} reads the correct page");
+            deadline.wait_or(FaultError::NotVerified(reason)).await?;
+            wrong = read(cluster, node, &corruption).await?;
         }
-        self.started = Some(cluster.processes().launch(node).await?);
-        let (ended, right) = (&self.ended, &self.right);
+        let read_before = self.disk.failures().hits(self.id);
+        if !cluster.survives_wrong_bytes() {
+            processes.tolerate_failures(node);
+        }
+        self.started = Some((processes.launch(node).await?, read_before));
         Ok(format!("ended: {ended}; {corruption}: cksum {wrong} instead of {right}"))
     }
 
     fn effect(&self, cluster: &dyn Cluster) -> Option<String> {
-        let node = &self.node;
-        let ended = self.started.and_then(|started| cluster.processes().status_of(node, started));
-        let read = self.disk.failures().hits(self.id).saturating_sub(self.read_before);
+        let (node, (started, read_before)) = (&self.node, self.started?);
+        let ended = cluster.processes().status_of(node, started);
+        let read = self.disk.failures().hits(self.id).saturating_sub(read_before);
         match (ended, read) {
             (Some(status), _) => Some(format!("{node} ended with {status}")),
             (None, 0) => None,
@@ -157,11 +132,8 @@ impl Fault for WrongPage {
     }
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        let repaired = match self.corruption.take() {
-            Some(corruption) => self.repair(cluster, &corruption).await,
-            None => Ok(String::new()),
-        };
-        let answering = bring_up_tolerated(cluster, &mut self.victims).await;
+        let repaired = self.repair(cluster).await;
+        let answering = bring_up_tolerated(cluster, &self.victims.nodes).await;
         Ok(format!("{}{}", repaired?, answering?))
     }
 }
@@ -176,45 +148,18 @@ async fn all_are_whole(cluster: &dyn Cluster) -> Result<(), Skip> {
 }
 
 impl WrongPage {
-    /// Chooses a page and corrupts it; the node is not running.
-    async fn corrupt(&mut self, cluster: &dyn Cluster) -> Result<Arc<Corruption>, FaultError> {
-        let (processes, node) = (cluster.processes(), &self.node);
-        let chosen = self.disk.choose_corruption(self.form, self.files.clone(), self.seed).await;
-        let chosen = chosen.map_err(|source| ProcessError::Disk { node: node.clone(), source })?;
-        let Some(corruption) = chosen.map(Arc::new) else {
-            let reason = format!("{node} has no settled page any more");
-            return Err(FaultError::NotApplicable(reason));
-        };
-        self.right = read(cluster, node, &corruption).await?;
-        let failure = Failure::Corrupt { corruption: Arc::clone(&corruption), one_in: self.one_in };
-        self.disk.failures().begin(self.id, failure, self.seed);
-        self.corruption = Some(Arc::clone(&corruption));
-        let stored = Arc::clone(&corruption);
-        processes.offline(node, move |disk| stored.store(disk)).await?;
-        Ok(corruption)
-    }
-
     /// Kills a process that may have read the corrupt page, repairs the page, and verifies that.
-    async fn repair(
-        &self,
-        cluster: &dyn Cluster,
-        corruption: &Arc<Corruption>,
-    ) -> Result<String, FaultError> {
+    async fn repair(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
+        let Some((corruption, right)) = &self.page.take() else { return Ok(String::new()) };
         let (processes, node) = (cluster.processes(), &self.node);
-        if let Some(identity) = processes.identity(node) {
-            let killed = processes.kill(node).await;
-            // The process may exit by itself at the same time, which is tolerated.
-            if processes.ended(node, identity).await.is_err() {
-                killed?;
-            }
-        }
+        processes.end(node).await?;
         self.disk.failures().end(self.id);
         let stored = Arc::clone(corruption);
         if !processes.offline(node, move |disk| stored.repair(disk)).await? {
             return Ok(format!("{node} has written the page since, or moved the file; "));
         }
         let read = read(cluster, node, corruption).await?;
-        if read != self.right {
+        if read != *right {
             return Err(FaultError::NotVerified(format!("still: {corruption}")));
         }
         Ok(format!("a probe on {node} reads {read}; "))
@@ -226,13 +171,4 @@ async fn read(cluster: &dyn Cluster, node: &NodeId, corruption: &Corruption) -> 
     let script = READ_PAGE.replace("PAGE", &corruption.page.to_string());
     let output = probes::send(cluster, node, &script, &corruption.path.to_string_lossy()).await?;
     Ok(output.printed.trim().to_owned())
-}
-
-/// Whether a selector is about a page.
-pub(crate) fn is_selected_by(selector: &str) -> bool {
-    selector.split(' ').next().and_then(form).is_some()
-}
-
-fn form(name: &str) -> Option<Form> {
-    Form::ALL.into_iter().find(|form| form.name() == name)
 }

@@ -16,14 +16,14 @@
 //! The command runs below the guardian like a node, so nothing that it starts outlives the run; `end` must stop what
 //! `start` leaves running. Its output is kept in the run directory. The evidence is its exit status.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use history::NodeId;
 
 use crate::Cluster;
-use crate::fault::{Fault, FaultError, Request, Scope, Skip};
+use crate::fault::{Fault, FaultError, Request, Scope, Skip, words};
 use crate::faults::description::{Argument, Description, Need, resolve};
 use crate::guardian::{ExitStatus, SpawnCommand};
 use crate::selection::victims::Victims;
@@ -45,10 +45,9 @@ const LIMIT: Duration = Duration::from_secs(60);
 const QUOTED_WORDS: usize = 50;
 
 /// A fault that the user defined.
-#[derive(Debug)]
-pub(crate) struct Command {
+struct Command {
     nodes: Vec<NodeId>,
-    file: PathBuf,
+    file: String,
     /// Distinguishes the output of this fault from that of others.
     name: String,
     seed: u64,
@@ -59,26 +58,16 @@ pub(crate) struct Command {
 #[async_trait]
 impl Fault for Command {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
-        let file = request.argument.ok_or_else(|| Skip("it names no file".into()))?;
-        let victims = Victims::choose(request, cluster, |node| cluster.processes().is_active(node)).await?;
-        let fault = Self {
-            nodes: victims.nodes,
-            file: file.into(),
-            name: format!("command-{}", request.id.0),
-            seed: request.seed,
-            leader: cluster.leader().await,
-            printed: String::new(),
-        };
-        Ok((Scope::of_nodes(request, cluster, &fault.nodes, &[]), fault))
+        let file = request.argument.ok_or_else(|| Skip("it names no file".into()))?.to_owned();
+        let nodes = Victims::active(request, cluster).await?.nodes;
+        let (name, leader) = (format!("command-{}", request.id.0), cluster.leader().await);
+        let scope = Scope::of_nodes(request, cluster, &nodes, &[]);
+        Ok((scope, Self { nodes, file, name, seed: request.seed, leader, printed: String::new() }))
     }
 
-    async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
+    async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
         self.printed = self.execute(cluster, "start").await?;
-        Ok(())
-    }
-
-    async fn evidence(&mut self, _cluster: &dyn Cluster) -> Result<String, FaultError> {
-        Ok(format!("{} start: exit status 0", self.file.display()))
+        Ok(format!("{} start: exit status 0", self.file))
     }
 
     fn effect(&self, _cluster: &dyn Cluster) -> Option<String> {
@@ -87,7 +76,7 @@ impl Fault for Command {
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
         let printed = self.execute(cluster, "end").await?;
-        Ok(format!("{} end: exit status 0 {printed}", self.file.display()).trim_end().to_owned())
+        Ok(format!("{} end: exit status 0 {printed}", self.file).trim_end().to_owned())
     }
 }
 
@@ -95,16 +84,14 @@ impl Command {
     /// Runs the command and returns its output, shortened.
     async fn execute(&self, cluster: &dyn Cluster, step: &str) -> Result<String, FaultError> {
         let processes = cluster.processes();
-        let failed = |reason: String| FaultError::Command {
-            command: format!("{} {step}", self.file.display()),
-            reason,
-        };
-        let executable = processes.open(&self.file).await.map_err(|error| failed(error.to_string()))?;
+        let failed = |reason: String| FaultError::NotVerified(format!("{} {step}: {reason}", self.file));
+        let executable =
+            processes.open(self.file.as_ref()).await.map_err(|error| failed(error.to_string()))?;
         let directory = cluster.directory().join("commands");
         std::fs::create_dir_all(&directory)
             .map_err(|error| failed(format!("cannot create {}: {error}", directory.display())))?;
         let output = directory.join(format!("{}-{step}.log", self.name));
-        let arguments = vec![self.file.display().to_string(), step.to_owned()];
+        let arguments = vec![self.file.clone(), step.to_owned()];
         let command = SpawnCommand {
             environment: self.environment(cluster),
             directory,
@@ -124,12 +111,11 @@ impl Command {
     }
 
     fn environment(&self, cluster: &dyn Cluster) -> Vec<(String, String)> {
-        let names = |nodes: &[NodeId]| nodes.iter().map(|node| node.0.as_str()).collect::<Vec<_>>().join(" ");
         let all = cluster.processes().nodes();
         let mut variables = vec![
-            ("NODES".to_owned(), names(&self.nodes)),
-            ("ALL_NODES".to_owned(), names(&all)),
-            ("LEADER".to_owned(), self.leader.iter().map(ToString::to_string).collect()),
+            ("NODES".to_owned(), words(&self.nodes)),
+            ("ALL_NODES".to_owned(), words(&all)),
+            ("LEADER".to_owned(), words(&self.leader)),
             ("SEED".to_owned(), self.seed.to_string()),
         ];
         for node in &all {

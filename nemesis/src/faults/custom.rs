@@ -9,9 +9,8 @@
 //! because a server that they start must outlive the run.
 
 use std::fs::File;
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, ErrorKind};
 use std::net::TcpStream;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
@@ -59,108 +58,95 @@ pub struct CustomFault {
 }
 
 /// A fault that the user described.
-#[derive(Debug)]
-pub(crate) struct Custom {
+struct Custom {
     victims: Victims,
-    commands: Vec<(NodeId, CustomFault)>,
-    /// The beginning of the names of its logs.
-    log: PathBuf,
-    /// Idle connections to the nodes, from before the fault.
-    connections: Vec<(NodeId, TcpStream)>,
+    nodes: Vec<Affected>,
     /// What `start` printed.
     printed: Vec<String>,
+}
+
+/// One node of it.
+struct Affected {
+    node: NodeId,
+    commands: CustomFault,
+    /// The directory of its logs, and the beginning of their names.
+    logs: (PathBuf, String),
+    /// An idle connection to the node, from before the fault.
+    connection: Option<TcpStream>,
 }
 
 #[async_trait]
 impl Fault for Custom {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
         let name = request.argument.ok_or_else(|| Skip("it names no fault".into()))?;
-        let victims = Victims::choose(request, cluster, |node| cluster.processes().is_active(node)).await?;
-        let of = |node: &NodeId| Some((node.clone(), cluster.custom_fault(name, node)?));
-        let commands: Option<Vec<_>> = victims.nodes.iter().map(of).collect();
-        let commands = commands.ok_or_else(|| Skip(format!("the system has no fault `{name}`")))?;
+        let victims = Victims::active(request, cluster).await?;
+        let mut nodes = Vec::new();
+        for node in &victims.nodes {
+            let commands = cluster.custom_fault(name, node);
+            let commands = commands.ok_or_else(|| Skip(format!("the system has no fault `{name}`")))?;
+            let logs = (cluster.directory().join("commands"), format!("{name}-{}-{node}", request.id.0));
+            nodes.push(Affected { node: node.clone(), commands, logs, connection: None });
+        }
         let scope = Scope::of_nodes(request, cluster, &victims.nodes, &victims.nodes);
-        let log = cluster.directory().join("commands").join(format!("{name}-{}", request.id.0));
-        Ok((scope, Self { victims, commands, log, connections: Vec::new(), printed: Vec::new() }))
+        Ok((scope, Self { victims, nodes, printed: Vec::new() }))
     }
 
-    async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
-        for node in &self.victims.nodes {
-            self.connections.extend(connected(cluster, node).await.map(|idle| (node.clone(), idle)));
+    async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
+        for Affected { node, connection, .. } in &mut self.nodes {
+            *connection = connected(cluster, node).await;
             cluster.processes().set_affected(node, true);
         }
-        for (node, commands) in &self.commands {
-            let printed = self.execute(node, "start", &commands.start, commands).await?;
+        for node in &self.nodes {
+            let printed = node.execute("start", &node.commands.start).await?;
             self.printed.extend(Some(printed).filter(|text| !text.is_empty()));
         }
-        Ok(())
-    }
-
-    async fn evidence(&mut self, _cluster: &dyn Cluster) -> Result<String, FaultError> {
-        let started = self.commands.iter().map(|(_, commands)| shown(&commands.start));
-        Ok(format!("exit status 0: {}", list(started)))
+        Ok(format!("exit status 0: {}", list(self.nodes.iter().map(|node| shown(&node.commands.start)))))
     }
 
     fn effect(&self, _cluster: &dyn Cluster) -> Option<String> {
-        let closed: Vec<&NodeId> =
-            self.connections.iter().filter(|(_, idle)| is_closed(idle)).map(|(node, _)| node).collect();
-        let closed = (!closed.is_empty()).then(|| format!("connections of {} broke", list(closed)));
+        let closed = self.nodes.iter().filter(|node| node.connection.as_ref().is_some_and(is_closed));
+        let closed = list(closed.map(|affected| &affected.node));
+        let closed = (!closed.is_empty()).then(|| format!("connections of {closed} broke"));
         let effects: Vec<String> = closed.into_iter().chain(self.printed.clone()).collect();
         (!effects.is_empty()).then(|| effects.join("; "))
     }
 
+    /// Ends the fault on every node, also after an error, and waits until all nodes serve.
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        let healed = self.end(cluster).await;
+        let mut error = None;
+        for node in self.nodes.iter().filter(|node| !node.commands.heal.is_empty()) {
+            error = error.or(node.execute("heal", &node.commands.heal).await.err());
+        }
+        for node in &self.nodes {
+            if error.is_none() {
+                error = node.serves(cluster).await.err();
+            }
+        }
         self.victims.nodes.iter().for_each(|node| cluster.processes().set_affected(node, false));
-        self.victims.locks.clear();
-        healed
+        error.map_or(Ok(format!("serving again: {}", list(&self.victims.nodes))), Err)
     }
 }
 
-impl Custom {
-    /// Ends the fault on every node, also after an error, and waits until all nodes serve.
-    async fn end(&self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        let mut ended = Vec::new();
-        for (node, commands) in self.commands.iter().filter(|(_, commands)| !commands.heal.is_empty()) {
-            ended.push(self.execute(node, "heal", &commands.heal, commands).await.map(|_| ()));
+impl Affected {
+    async fn serves(&self, cluster: &dyn Cluster) -> Result<(), FaultError> {
+        if self.commands.check.is_empty() {
+            return external_answers(cluster, &self.node).await;
         }
-        ended.into_iter().collect::<Result<(), FaultError>>()?;
-        for (node, commands) in &self.commands {
-            self.serves(node, commands, cluster).await?;
-        }
-        Ok(format!("serving again: {}", list(&self.victims.nodes)))
-    }
-
-    async fn serves(
-        &self,
-        node: &NodeId,
-        commands: &CustomFault,
-        cluster: &dyn Cluster,
-    ) -> Result<(), FaultError> {
-        if commands.check.is_empty() {
-            return external_answers(cluster, node).await;
-        }
-        let deadline = Instant::now() + commands.timeout;
-        while let Err(error) = self.execute(node, "check", &commands.check, commands).await {
-            if Instant::now() > deadline {
-                return Err(error);
+        let deadline = Instant::now() + self.commands.timeout;
+        loop {
+            match self.execute("check", &self.commands.check).await {
+                Err(_) if Instant::now() <= deadline => sleep(CHECK_PAUSE).await,
+                checked => return checked.map(drop),
             }
-            sleep(CHECK_PAUSE).await;
         }
-        Ok(())
     }
 
     /// Executes a command, and returns what it printed, shortened. Its output goes to a file and not to a pipe, which a
     /// server that it starts would keep open.
-    async fn execute(
-        &self,
-        node: &NodeId,
-        step: &str,
-        words: &[String],
-        CustomFault { directory, timeout: limit, .. }: &CustomFault,
-    ) -> Result<String, FaultError> {
-        let failed = |reason: String| FaultError::Command { command: shown(words), reason };
-        let log = self.log.with_file_name(format!("{}-{node}-{step}.log", name_of(&self.log)));
+    async fn execute(&self, step: &str, words: &[String]) -> Result<String, FaultError> {
+        let CustomFault { directory, timeout: limit, .. } = &self.commands;
+        let failed = |reason: String| FaultError::NotVerified(format!("{}: {reason}", shown(words)));
+        let log = self.logs.0.join(format!("{}-{step}.log", self.logs.1));
         let mut child = spawn(words, directory, &log).map_err(|error| failed(error.to_string()))?;
         let Ok(ended) = timeout(*limit, child.wait()).await else {
             // It may have ended meanwhile.
@@ -182,19 +168,15 @@ fn spawn(words: &[String], directory: &Path, log: &Path) -> io::Result<tokio::pr
     let (program, arguments) = words.split_first().ok_or(ErrorKind::InvalidInput)?;
     std::fs::create_dir_all(log.parent().unwrap_or(directory))?;
     let output = File::create(log)?;
-    let mut command = std::process::Command::new(program);
+    let mut command = tokio::process::Command::new(program);
     command.args(arguments).current_dir(directory).process_group(0).stdin(Stdio::null());
-    command.stdout(output.try_clone()?).stderr(output);
-    tokio::process::Command::from(command).kill_on_drop(true).spawn()
-}
-
-fn name_of(path: &Path) -> String {
-    path.file_name().unwrap_or_default().to_string_lossy().into_owned()
+    command.stdout(output.try_clone()?).stderr(output).kill_on_drop(true).spawn()
 }
 
 /// A command without its arguments, which may be secrets.
 fn shown(words: &[String]) -> String {
-    words.first().map(|program| name_of(Path::new(program))).unwrap_or_default()
+    let program = words.first().and_then(|program| Path::new(program).file_name());
+    program.unwrap_or_default().to_string_lossy().into_owned()
 }
 
 /// An idle connection to a node.
@@ -207,13 +189,5 @@ async fn connected(cluster: &dyn Cluster, node: &NodeId) -> Option<TcpStream> {
 
 /// Whether the other end has closed an idle connection. What it sent before is skipped.
 fn is_closed(mut connection: &TcpStream) -> bool {
-    let mut skipped = [0; 1024];
-    loop {
-        match connection.read(&mut skipped) {
-            Ok(0) => return true,
-            Ok(_) => {}
-            Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            Err(error) => return error.kind() != ErrorKind::WouldBlock,
-        }
-    }
+    !io::copy(&mut connection, &mut io::sink()).is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
 }

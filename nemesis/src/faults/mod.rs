@@ -12,15 +12,15 @@ pub mod scenario;
 
 use std::fmt;
 
-use crate::Area;
 use crate::clock::wrong_clock;
 use crate::disk::{damage, disk_fault, wrong_page};
 use crate::members::{membership, operation, wipe};
 use crate::network::{half_open, link_fault, message, partition};
-use crate::process::{crash_loop, kill, limit, pause, rolling_restart, starve};
-use crate::trigger;
-pub use custom::CustomFault;
+use crate::process::{kill, limit, pause, rolling_restart, starve};
+use crate::{Area, trigger};
 use description::{Argument, Description, Need, Removes};
+
+pub use custom::CustomFault;
 
 /// Defines [`Kind`] by lines `Variant => description`.
 macro_rules! registry {
@@ -53,7 +53,7 @@ registry! {
     Idle => partition::IDLE,
     Latency => link_fault::LATENCY,
     Term => kill::TERM,
-    CrashLoop => crash_loop::CRASH_LOOP,
+    CrashLoop => kill::CRASH_LOOP,
     RollingRestart => rolling_restart::ROLLING_RESTART,
     Upgrade => rolling_restart::UPGRADE,
     Starve => starve::STARVE,

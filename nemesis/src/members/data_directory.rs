@@ -23,21 +23,12 @@ impl fmt::Display for Contents {
 /// Removes everything in a directory, and returns what it contained. The directory itself is kept.
 pub(crate) fn empty(directory: &Path) -> io::Result<Contents> {
     let before = contents(directory)?;
-    clear(directory)?;
-    Ok(before)
-}
-
-/// Removes everything in a directory.
-pub(crate) fn clear(directory: &Path) -> io::Result<()> {
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
-        if entry.file_type()?.is_dir() {
-            fs::remove_dir_all(entry.path())?;
-        } else {
-            fs::remove_file(entry.path())?;
-        }
+        let remove = if entry.file_type()?.is_dir() { fs::remove_dir_all } else { fs::remove_file };
+        remove(entry.path())?;
     }
-    Ok(())
+    Ok(before)
 }
 
 /// The contents of a directory, with all directories below.

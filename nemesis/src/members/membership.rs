@@ -10,7 +10,7 @@
 //! that, or another node is removed or has not caught up, the fault waits for a while and is then skipped. Evidence: a
 //! node other than the one that executed the request does not list the member, by a linearizable read, and the process
 //! of the removed member has exited or answers no such read. A removed process may exit, and its log messages are
-//! tolerated. Healed: see [`crate::members::reconfiguration::rejoin`].
+//! tolerated. Healed: see [`Member::rejoin`].
 
 use async_trait::async_trait;
 use history::NodeId;
@@ -18,7 +18,7 @@ use history::NodeId;
 use crate::Cluster;
 use crate::fault::{Activity, Fault, FaultError, Request, Scope, Skip, list, retry};
 use crate::faults::description::{Description, Need, Removes, resolve};
-use crate::members::reconfiguration::{self, Change};
+use crate::members::reconfiguration::{Change, Member};
 use crate::selection::quorum::minority;
 use crate::selection::victims::Victims;
 
@@ -45,13 +45,12 @@ pub(crate) const MEMBERSHIP: Description = Description {
 pub(crate) const PATIENCE_UNITS: u32 = 6;
 
 /// A change of members.
-#[derive(Debug)]
-pub(crate) struct ChangeMembers {
+struct ChangeMembers {
     victims: Victims,
     /// Whether the nodes are added again at once.
     replaces: bool,
     changes: Vec<Change>,
-    evidence: String,
+    is_verified: bool,
 }
 
 #[async_trait]
@@ -65,7 +64,7 @@ impl Fault for ChangeMembers {
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
         for node in &self.victims.nodes {
-            match reconfiguration::leave(cluster, node, None).await {
+            match (Member { cluster, node }).leave(None).await {
                 // A partial removal is a fault too.
                 Err(error) if error.is_lost_precondition() && !self.changes.is_empty() => break,
                 change => self.changes.push(change?),
@@ -77,28 +76,30 @@ impl Fault for ChangeMembers {
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
         let mut evidence = Vec::new();
         for (node, change) in self.victims.nodes.iter().zip(&self.changes) {
-            evidence.push(reconfiguration::gone(cluster, node, change).await?);
+            evidence.push(Member { cluster, node }.gone(change).await?);
         }
-        self.evidence = list(evidence);
-        Ok(self.evidence.clone())
+        self.is_verified = true;
+        Ok(list(evidence))
     }
 
     async fn while_active(&mut self, cluster: &dyn Cluster, activity: &Activity) -> Result<(), FaultError> {
         if self.replaces {
-            activity.record(self.bring_back(cluster).await?).await;
+            activity.record(self.heal(cluster).await?).await;
         }
         Ok(())
     }
 
     fn effect(&self, _cluster: &dyn Cluster) -> Option<String> {
         let left = self.victims.nodes.iter().take(self.changes.len());
-        (!self.evidence.is_empty()).then(|| format!("{} left the cluster", list(left)))
+        self.is_verified.then(|| format!("{} left the cluster", list(left)))
     }
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        let healed = self.bring_back(cluster).await;
-        self.victims.locks.clear();
-        healed
+        let mut back = Vec::new();
+        for node in &self.victims.nodes {
+            back.push(Member { cluster, node }.rejoin(None).await?);
+        }
+        Ok(list(back))
     }
 }
 
@@ -113,21 +114,13 @@ impl ChangeMembers {
         let leader = if is_follower { cluster.leader().await } else { None };
         let selector = if is_follower { "one" } else { chosen.selector };
         let eligible = |node: &NodeId| cluster.processes().is_active(node) && leader.as_ref() != Some(node);
-        let victims = Victims::choose(&Request { selector, ..*request }, cluster, eligible).await?;
+        let victims = Victims::choose(&Request { selector, ..*request }, cluster, &eligible).await?;
         let scope = Scope::of_nodes(&chosen, cluster, &victims.nodes, &victims.nodes);
         if !scope.leaves_quorum {
             return Err(Skip(format!("no majority would be left without {}", list(&victims.nodes))));
         }
         let replaces = chosen.variant == "replace";
-        Ok((scope, Self { victims, replaces, changes: Vec::new(), evidence: String::new() }))
-    }
-
-    async fn bring_back(&self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        let mut back = Vec::new();
-        for node in &self.victims.nodes {
-            back.push(reconfiguration::rejoin(cluster, node, None).await?);
-        }
-        Ok(list(back))
+        Ok((scope, Self { victims, replaces, changes: Vec::new(), is_verified: false }))
     }
 }
 

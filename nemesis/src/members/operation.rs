@@ -9,10 +9,9 @@
 
 use async_trait::async_trait;
 use history::NodeId;
-use tokio::time::Instant;
 
 use crate::cluster::operate;
-use crate::fault::{Fault, FaultError, POLL_INTERVAL, Request, Scope, Skip};
+use crate::fault::{Deadline, Fault, FaultError, Request, Scope, Skip, retry};
 use crate::faults::description::{Argument, Description, Need, resolve};
 use crate::rng::SeededRng;
 use crate::selection::victims::chosen;
@@ -44,51 +43,41 @@ pub(crate) const OPERATION: Description = Description {
 const PATIENCE_UNITS: u32 = 15;
 
 /// One operation.
-#[derive(Debug)]
-pub(crate) struct Operate {
+struct Operate {
     node: NodeId,
     operation: Operation,
     /// Chooses another next leader when the first one leads already.
     rng: SeededRng,
     /// A description of what it did.
-    done: String,
+    done: Option<String>,
 }
 
 #[async_trait]
 impl Fault for Operate {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
-        let active = |node: &NodeId| cluster.processes().is_active(node);
-        let nodes = chosen(request, cluster, active).await?;
+        let nodes = chosen(request, cluster, &|node| cluster.processes().is_active(node)).await?;
         let node = nodes.first().cloned().ok_or_else(|| Skip("no node is up".to_owned()))?;
-        let mut rng = SeededRng::new(!request.seed);
+        let mut rng = request.rng();
         let operation = match request.kind {
             Kind::Transfer => Operation::Transfer { to: successor(cluster, &node, &mut rng).map_err(Skip)? },
             _ => Operation::Named(request.argument.unwrap_or_default().to_owned()),
         };
         let scope = Scope::of_nodes(request, cluster, &nodes, &[]).with(&operation);
-        Ok((scope, Self { node, operation, rng, done: String::new() }))
+        Ok((scope, Self { node, operation, rng, done: None }))
     }
 
-    async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
-        let deadline = Instant::now() + cluster.election_timeout() * PATIENCE_UNITS;
-        while self.done.is_empty() {
+    async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
+        let deadline = Deadline::after(cluster.election_timeout() * PATIENCE_UNITS);
+        loop {
             match self.ask(cluster).await {
-                Ok(done) => self.done = done,
-                Err(reason) if Instant::now() > deadline => {
-                    return Err(FaultError::NotApplicable(reason));
-                }
-                Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
+                Ok(done) => return Ok(self.done.insert(done).clone()),
+                Err(reason) => deadline.wait_or(FaultError::NotApplicable(reason)).await?,
             }
         }
-        Ok(())
-    }
-
-    async fn evidence(&mut self, _cluster: &dyn Cluster) -> Result<String, FaultError> {
-        Ok(self.done.clone())
     }
 
     fn effect(&self, _cluster: &dyn Cluster) -> Option<String> {
-        (!self.done.is_empty()).then(|| self.done.clone())
+        self.done.clone()
     }
 
     async fn heal(&mut self, _cluster: &dyn Cluster) -> Result<String, FaultError> {
@@ -107,14 +96,11 @@ impl Operate {
             *to = successor(cluster, &leader, &mut self.rng)?;
         }
         let asked = operate(cluster, &self.operation, &leader).await.map_err(|error| error.to_string())?;
-        let deadline = Instant::now() + cluster.election_timeout();
-        while Instant::now() < deadline {
-            if let Some(now) = cluster.leader().await.filter(|now| *now != leader) {
-                return Ok(format!("{asked}; {now} leads after {leader}"));
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
+        let other = || async { cluster.leader().await.filter(|now| *now != leader).ok_or(()) };
+        match retry(cluster.election_timeout(), other).await {
+            Ok(now) => Ok(format!("{asked}; {now} leads after {leader}")),
+            Err(()) => Err(format!("{asked}, but {leader} leads still")),
         }
-        Err(format!("{asked}, but {leader} leads still"))
     }
 }
 

@@ -20,7 +20,7 @@
 //! for itself. A violation may then be caused by the fault alone, so it is never chosen by default.
 //!
 //! Evidence: the exit status from `waitpid`; the directory contained files and is empty; with membership also that of
-//! [`crate::members::reconfiguration::gone`]. Healed: the node has caught up.
+//! [`Member::gone`]. Healed: the node has caught up.
 
 use async_trait::async_trait;
 use history::NodeId;
@@ -29,7 +29,7 @@ use crate::fault::{Fault, FaultError, READY_LIMIT, Request, Scope, Skip, retry};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::members::data_directory::Contents;
 use crate::members::membership::{PATIENCE_UNITS, all_are_settled};
-use crate::members::reconfiguration::{self, Change};
+use crate::members::reconfiguration::Member;
 use crate::process::kill::End;
 use crate::process::place::Place;
 use crate::process::restart::bring_up;
@@ -50,13 +50,10 @@ pub(crate) const WIPE: Description = Description {
 };
 
 /// A node that loses its data.
-#[derive(Debug)]
-pub(crate) struct Wipe {
-    victims: Victims,
+struct Wipe {
+    /// Keeps the node locked.
+    _victims: Victims,
     node: NodeId,
-    ended: String,
-    /// The removal of the member, with membership.
-    change: Option<Change>,
     lost: Contents,
 }
 
@@ -66,28 +63,24 @@ impl Fault for Wipe {
         retry(cluster.election_timeout() * PATIENCE_UNITS, || Self::choose(request, cluster)).await
     }
 
-    async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
-        self.ended = End::Killed.apply(cluster, &self.node).await?;
-        if cluster.offers_membership() {
-            self.change = Some(reconfiguration::leave(cluster, &self.node, None).await?);
-        } else {
-            make_dispensable(cluster, &self.node).await?;
-            cluster.processes().set_place(&self.node, Place::Returning);
-        }
-        self.lost = reconfiguration::empty(cluster, &self.node).await?;
-        Ok(())
-    }
-
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        if self.lost.files == 0 {
-            return Err(FaultError::NotVerified(format!("{} had written nothing", self.node)));
+        let node = &self.node;
+        let member = Member { cluster, node };
+        let ended = End::Killed.apply(cluster, node).await?;
+        let removal = if cluster.offers_membership() {
+            Some(member.leave(None).await?)
+        } else {
+            make_dispensable(cluster, node).await?;
+            cluster.processes().set_place(node, Place::Returning);
+            None
+        };
+        self.lost = member.empty().await?;
+        let evidence = format!("ended: {ended}; its data directory held {} and is empty", self.lost);
+        match removal {
+            _ if self.lost.files == 0 => Err(FaultError::NotVerified(format!("{node} had written nothing"))),
+            Some(removal) => Ok(format!("{evidence}; {}", member.gone(&removal).await?)),
+            None => Ok(evidence),
         }
-        let mut evidence =
-            format!("ended: {}; its data directory held {} and is empty", self.ended, self.lost);
-        if let Some(change) = &self.change {
-            evidence += &format!("; {}", reconfiguration::gone(cluster, &self.node, change).await?);
-        }
-        Ok(evidence)
     }
 
     fn effect(&self, _cluster: &dyn Cluster) -> Option<String> {
@@ -95,17 +88,21 @@ impl Fault for Wipe {
     }
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        let healed = self.bring_back(cluster).await;
-        self.victims.locks.clear();
-        healed
+        let node = &self.node;
+        if cluster.offers_membership() {
+            return Member { cluster, node }.rejoin(None).await;
+        }
+        let identity = bring_up(cluster, node).await?;
+        cluster.settle(std::slice::from_ref(node), READY_LIMIT).await.map_err(FaultError::NotVerified)?;
+        cluster.processes().set_place(node, Place::Settled);
+        Ok(format!("{node} ({identity}) answers and has caught up"))
     }
 }
 
 impl Wipe {
     async fn choose(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
         all_are_settled(cluster)?;
-        let processes = cluster.processes();
-        let victims = Victims::choose(request, cluster, |node| processes.is_active(node)).await?;
+        let victims = Victims::active(request, cluster).await?;
         let node = victims.only_one()?;
         let scope = Scope::of_nodes(request, cluster, &victims.nodes, &victims.nodes);
         let how = if cluster.offers_membership() {
@@ -117,21 +114,7 @@ impl Wipe {
             others_are_whole(cluster, &node)?;
             "comes back in place"
         };
-        Ok((
-            scope.with(how),
-            Self { victims, node, ended: String::new(), change: None, lost: Contents::default() },
-        ))
-    }
-
-    async fn bring_back(&self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        if cluster.offers_membership() {
-            return reconfiguration::rejoin(cluster, &self.node, None).await;
-        }
-        let identity = bring_up(cluster, &self.node).await?;
-        let caught_up = cluster.settle(std::slice::from_ref(&self.node), READY_LIMIT).await;
-        caught_up.map_err(FaultError::NotVerified)?;
-        cluster.processes().set_place(&self.node, Place::Settled);
-        Ok(format!("{} ({identity}) answers and has caught up", self.node))
+        Ok((scope.with(how), Self { _victims: victims, node, lost: Contents::default() }))
     }
 }
 
@@ -140,10 +123,8 @@ async fn make_dispensable(cluster: &dyn Cluster, node: &NodeId) -> Result<(), Fa
     let others = others(cluster, node);
     cluster.settle(&others, READY_LIMIT).await.map_err(FaultError::NotApplicable)?;
     for other in &others {
-        let status = cluster.status(other).await;
-        let status = status
-            .ok_or_else(|| FaultError::NotApplicable(format!("{other} does not report whether it leads")))?;
-        if status.leads {
+        let silent = || FaultError::NotApplicable(format!("{other} does not report whether it leads"));
+        if cluster.status(other).await.ok_or_else(silent)?.leads {
             let _lock = cluster.processes().lock(other).await?;
             End::Killed.apply(cluster, other).await?;
             bring_up(cluster, other).await?;
@@ -153,22 +134,16 @@ async fn make_dispensable(cluster: &dyn Cluster, node: &NodeId) -> Result<(), Fa
 }
 
 fn others_are_whole(cluster: &dyn Cluster, node: &NodeId) -> Result<(), Skip> {
-    let (others, processes, links) = (others(cluster, node), cluster.processes(), cluster.links());
-    if let Some(down) = others.iter().find(|other| !processes.is_active(other)) {
-        return Err(Skip(format!(
-            "{down} is down or paused, and only a node that all others can do without is wiped"
-        )));
+    let others = others(cluster, node);
+    let skip = |what| Err(Skip(format!("{what}, and only a node that all others can do without is wiped")));
+    if let Some(down) = others.iter().find(|other| !cluster.processes().is_active(other)) {
+        return skip(format!("{down} is down or paused"));
     }
     let held = |one: &NodeId| {
         let to_others = others.iter().filter(|other| *other != one);
-        to_others.flat_map(|other| Link::both(one, other)).find(|link| links.rule(link).held)
+        to_others.flat_map(|other| Link::both(one, other)).find(|link| cluster.links().rule(link).held)
     };
-    match others.iter().find_map(held) {
-        Some(link) => {
-            Err(Skip(format!("{link} is cut, and only a node that all others can do without is wiped")))
-        }
-        None => Ok(()),
-    }
+    others.iter().find_map(held).map_or(Ok(()), |link| skip(format!("{link} is cut")))
 }
 
 fn others(cluster: &dyn Cluster, node: &NodeId) -> Vec<NodeId> {

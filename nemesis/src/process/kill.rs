@@ -6,17 +6,23 @@
 //! manager. Written data is kept, so this is a crash of a process, not of a machine. A power failure also loses the
 //! data that was written since the last fsync (see [`crate::disk`]); the processes are always killed before the disk
 //! loses its data.
+//!
+//! A *crash loop* kills the nodes again after each start, before or soon after they are ready. This interrupts the steps
+//! of a restart (reading the log, truncating it, joining the peers) at arbitrary points, which a single kill rarely does.
+//! Its evidence is that of the first round, and its effect that a node was killed while it started. A node that exits by
+//! itself meanwhile has crashed.
 
 use async_trait::async_trait;
 use history::NodeId;
 
 use crate::disk::Loss;
-use crate::fault::{Fault, FaultError, Request, Scope, Skip, any_left, list, retry, unless_ended};
+use crate::fault::{Activity, Fault, FaultError, Request, Scope, Skip, any_left, list, retry, unless_ended};
 use crate::faults::description::{Argument, Description, Need, Removes, resolve};
 use crate::guardian::ExitStatus;
 use crate::links::LinkStats;
+use crate::process::Running;
 use crate::process::procfs::Identity;
-use crate::process::restart::bring_up_all;
+use crate::process::restart::{bring_up_all, start};
 use crate::rng::SeededRng;
 use crate::selection::quorum::majority;
 use crate::selection::victims::Victims;
@@ -50,18 +56,30 @@ pub(crate) const POWER: Description = Description {
     ..KILL
 };
 
+pub(crate) const CRASH_LOOP: Description = Description {
+    name: "crash-loop",
+    summary: "kills the processes of nodes repeatedly while they start",
+    selectors: &["leader", "leader", "one", "minority", "all"],
+    ..TERM
+};
+
+/// How long a node runs after its start in a crash loop, in election timeouts.
+const LIFE_UNITS: (f64, f64) = (0.02, 1.0);
+/// How long it stays down, in election timeouts.
+const DOWN_UNITS: (f64, f64) = (0.01, 0.2);
 /// How long the nodes that saved least have for an election before the others restart.
 const ELECTION_UNITS: u32 = 4;
 
 /// An end of some processes.
-#[derive(Debug)]
-pub(crate) struct Kill {
+struct Kill {
     end: End,
     victims: Victims,
-    killed: Vec<(NodeId, Identity)>,
+    killed: Running,
     ended_before: u64,
-    /// The seed for the losses of the disks in a power failure.
-    seed: u64,
+    /// Decides the losses of the disks in a power failure, and the times of a crash loop.
+    rng: SeededRng,
+    /// In a crash loop: the number of kills after the first round.
+    again: Option<u32>,
     lost: Loss,
     at_event: bool,
 }
@@ -74,17 +92,12 @@ impl Fault for Kill {
             Kind::Power => End::Powerless,
             _ => End::Killed,
         };
-        let processes = cluster.processes();
-        let eligible = |node: &NodeId| match end {
-            End::Killed => processes.identity(node).is_some(),
-            End::Powerless => processes.identity(node).is_some() && processes.disk(node).is_some(),
-            End::Orderly => processes.is_active(node),
-        };
-        let victims = Victims::choose(request, cluster, eligible).await?;
+        let victims = Victims::choose(request, cluster, &|node| end.is_possible(cluster, node)).await?;
         let scope = Scope::of_nodes(request, cluster, &victims.nodes, &victims.nodes);
         let ended_before = ended_connections(cluster, &victims.nodes);
-        let (killed, seed, lost) = (Vec::new(), !request.seed, Loss::default());
-        Ok((scope, Self { end, victims, killed, ended_before, seed, lost, at_event: request.at_event }))
+        let (rng, again) = (request.rng(), (request.kind == Kind::CrashLoop).then_some(0));
+        let (killed, lost, at_event) = (Vec::new(), Loss::default(), request.at_event);
+        Ok((scope, Self { end, victims, killed, ended_before, rng, again, lost, at_event }))
     }
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
@@ -96,64 +109,74 @@ impl Fault for Kill {
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        let mut ends = all_seen(cluster, self.end, &self.killed).await?;
-        if self.end == End::Powerless {
-            ends.extend(self.cut_power(cluster).await?);
+        let (mut ends, mut others) = (Vec::new(), Vec::new());
+        for (node, identity) in &self.killed {
+            match self.end.seen(cluster, node, *identity).await {
+                Err(FaultError::NotApplicable(reason)) => others.push(reason),
+                seen => ends.push(seen?),
+            }
+        }
+        if ends.is_empty() {
+            return Err(FaultError::NotApplicable(list(others)));
+        }
+        for node in self.victims.nodes.iter().filter(|_| self.end == End::Powerless) {
+            // What is promised at the event may be in any unsaved page.
+            let seed = Some(self.rng.seed()).filter(|_| !self.at_event);
+            let loss = cluster.processes().cut_power(node, seed).await?;
+            ends.push(format!("the disk of {node}: {loss}"));
+            self.lost += loss;
         }
         self.victims.locks.clear();
         Ok(format!("ended: {}", list(ends)))
     }
 
+    async fn while_active(&mut self, cluster: &dyn Cluster, activity: &Activity) -> Result<(), FaultError> {
+        let Some(again) = &mut self.again else { return Ok(()) };
+        for node in self.victims.nodes.iter().cycle() {
+            if !activity.lasts(self.rng.time(cluster.election_timeout(), DOWN_UNITS)).await {
+                break;
+            }
+            let _lock = cluster.processes().lock(node).await?;
+            start(cluster, node).await?;
+            tokio::time::sleep(self.rng.time(cluster.election_timeout(), LIFE_UNITS)).await;
+            match End::Killed.apply(cluster, node).await {
+                // A node that exited by itself has crashed, which is recorded; it is started again.
+                Err(error) if error.is_lost_precondition() => {}
+                seen => *again += seen.map(|_| 1)?,
+            }
+        }
+        Ok(())
+    }
+
     fn effect(&self, cluster: &dyn Cluster) -> Option<String> {
+        let nodes = list(&self.victims.nodes);
+        if let Some(again) = self.again {
+            return (again > 0).then(|| format!("killed {again} times more while starting: {nodes}"));
+        }
         if !self.lost.is_none() {
             return Some(format!("the disks: {}", self.lost));
         }
         let ended = ended_connections(cluster, &self.victims.nodes) - self.ended_before;
-        (ended > 0).then(|| format!("{ended} connections of {} broke", list(&self.victims.nodes)))
+        (ended > 0).then(|| format!("{ended} connections of {nodes} broke"))
     }
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
         self.victims.locks.clear();
-        if let Some(damaged) = self.damaged_majority(cluster) {
+        let (processes, mut damaged) = (cluster.processes(), self.victims.nodes.clone());
+        let needed = majority(processes.members().len());
+        if self.at_event && self.end == End::Powerless && needed < damaged.len() {
+            // The majority that had saved least can lead without the other nodes, so nothing that was promised may be
+            // missing there.
+            damaged.sort_by_cached_key(|node| processes.disk(node)?.failures().saved_until());
+            damaged.truncate(needed);
             bring_up_all(cluster, &damaged).await?;
-            one_leads(cluster, &damaged).await;
+            let leads =
+                || async { cluster.leader().await.filter(|leader| damaged.contains(leader)).ok_or(()) };
+            // A system that names no leader gets this time to choose one.
+            let _ = retry(cluster.election_timeout() * ELECTION_UNITS, leads).await;
         }
         bring_up_all(cluster, &self.victims.nodes).await
     }
-}
-
-impl Kill {
-    /// Applies the power failure to the disks of the killed nodes.
-    async fn cut_power(&mut self, cluster: &dyn Cluster) -> Result<Vec<String>, FaultError> {
-        let mut losses = Vec::new();
-        let mut rng = SeededRng::new(self.seed);
-        for node in &self.victims.nodes {
-            // What is promised at the event may be in any unsaved page.
-            let seed = Some(rng.seed()).filter(|_| !self.at_event);
-            if let Some(loss) = cluster.processes().cut_power(node, seed).await? {
-                losses.push(format!("the disk of {node}: {loss}"));
-                self.lost += loss;
-            }
-        }
-        Ok(losses)
-    }
-
-    /// The majority that had saved least before a power failure at an event. It can lead without the other nodes, so nothing that
-    /// was promised may be missing there.
-    fn damaged_majority(&self, cluster: &dyn Cluster) -> Option<Vec<NodeId>> {
-        let (processes, mut nodes) = (cluster.processes(), self.victims.nodes.clone());
-        nodes.sort_by_cached_key(|node| processes.disk(node).and_then(|disk| disk.failures().saved_until()));
-        let needed = majority(processes.members().len());
-        (self.at_event && self.end == End::Powerless && needed < nodes.len())
-            .then(|| nodes[..needed].to_vec())
-    }
-}
-
-/// Waits for one of these nodes to lead, or for the time in which one should.
-async fn one_leads(cluster: &dyn Cluster, among: &[NodeId]) {
-    let leads = || async { cluster.leader().await.filter(|leader| among.contains(leader)).ok_or(()) };
-    // A system that names no leader gets this time to choose one.
-    let _ = retry(cluster.election_timeout() * ELECTION_UNITS, leads).await;
 }
 
 /// A way to end a process.
@@ -168,6 +191,16 @@ pub(crate) enum End {
 }
 
 impl End {
+    /// Whether a node can be ended like this at the moment.
+    pub(crate) fn is_possible(self, cluster: &dyn Cluster, node: &NodeId) -> bool {
+        let processes = cluster.processes();
+        match self {
+            Self::Killed => processes.identity(node).is_some(),
+            Self::Powerless => processes.identity(node).is_some() && processes.disk(node).is_some(),
+            Self::Orderly => processes.is_active(node),
+        }
+    }
+
     /// Sends the signal; the caller holds the lock.
     async fn ask(self, cluster: &dyn Cluster, node: &NodeId) -> Result<Identity, ProcessError> {
         match self {
@@ -184,49 +217,25 @@ impl End {
     }
 
     /// Waits until the whole process tree has exited, and describes its end.
-    pub(crate) async fn seen(
-        self,
-        cluster: &dyn Cluster,
-        node: &NodeId,
-        identity: Identity,
-    ) -> Result<String, FaultError> {
-        let processes = cluster.processes();
-        let (status, asked_twice) = match processes.ended(node, identity).await {
-            Err(ProcessError::Immortal { .. }) if self == Self::Orderly => {
+    async fn seen(self, cluster: &dyn Cluster, node: &NodeId, main: Identity) -> Result<String, FaultError> {
+        let (processes, pid, is_orderly) = (cluster.processes(), main.pid, self == Self::Orderly);
+        match processes.ended(node, main).await {
+            Ok(ExitStatus::KILLED) if !is_orderly => Ok(format!("{node} (pid {pid}) by signal 9")),
+            Ok(status) if is_orderly && status.is_orderly() => {
+                Ok(format!("{node} (pid {pid}) with {status}"))
+            }
+            Err(ProcessError::Immortal(..)) if is_orderly => {
                 processes.kill(node).await?;
-                (processes.ended(node, identity).await?, true)
+                processes.ended(node, main).await?;
+                Ok(format!("{node} (pid {pid}) ignored SIGTERM and was killed"))
             }
-            status => (status?, false),
-        };
-        let pid = identity.pid;
-        match self {
-            _ if asked_twice => Ok(format!("{node} (pid {pid}) ignored SIGTERM and was killed")),
-            Self::Killed | Self::Powerless if status == ExitStatus::KILLED => {
-                Ok(format!("{node} (pid {pid}) by signal 9"))
-            }
-            Self::Orderly if status.is_orderly() => Ok(format!("{node} (pid {pid}) with {status}")),
             // The process exited by itself at the same time, which is recorded.
-            Self::Killed | Self::Powerless | Self::Orderly => Err(FaultError::NotApplicable(format!(
-                "{node} ({identity}) ended with {status}, which was not requested"
-            ))),
+            ended => {
+                let reason = format!("{node} ({main}) ended with {}, which was not requested", ended?);
+                Err(FaultError::NotApplicable(reason))
+            }
         }
     }
-}
-
-/// Waits until some processes have exited, and describes those that ended as requested.
-async fn all_seen(
-    cluster: &dyn Cluster,
-    end: End,
-    asked: &[(NodeId, Identity)],
-) -> Result<Vec<String>, FaultError> {
-    let (mut ends, mut others) = (Vec::new(), Vec::new());
-    for (node, identity) in asked {
-        match end.seen(cluster, node, *identity).await {
-            Err(FaultError::NotApplicable(reason)) => others.push(reason),
-            seen => ends.push(seen?),
-        }
-    }
-    if ends.is_empty() { Err(FaultError::NotApplicable(list(others))) } else { Ok(ends) }
 }
 
 fn ended_connections(cluster: &dyn Cluster, nodes: &[NodeId]) -> u64 {

@@ -13,14 +13,14 @@
 //! its backlog. Effect: the node exited, or did not accept connections of the harness. Healed: the original limits are
 //! restored, and the node answers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::fmt::Debug;
 use std::fs;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use history::NodeId;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
@@ -28,9 +28,9 @@ use tokio::time::{sleep, timeout};
 use crate::fault::{EVIDENCE_LIMIT, Fault, FaultError, Request, Scope, Skip, list, until};
 use crate::faults::description::{Description, Need, resolve};
 use crate::links::netlink::SockDiag;
-use crate::process::procfs::Identity;
+use crate::process::Running;
+use crate::process::procfs::{self, Identity};
 use crate::process::restart::bring_up_tolerated;
-use crate::rng::SeededRng;
 use crate::selection::victims::Victims;
 use crate::{Cluster, Kind};
 
@@ -62,26 +62,41 @@ const MORE_CONNECTIONS: u64 = 16;
 /// The time limit of a connection to a node; with a full backlog it takes longer.
 const CONNECT_LIMIT: Duration = Duration::from_secs(1);
 
-/// The limited resource.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum LimitKind {
-    Memory,
-    Descriptors,
+/// A resource that can be limited.
+struct Limited {
+    resource: Resource,
+    /// The name of the limit in `/proc/PID/limits`.
+    title: &'static str,
+    /// An amount of the resource.
+    amount: fn(u64) -> String,
+    /// The limit at which a process has some room left.
+    leaving: fn(i32, u64) -> Option<u64>,
 }
 
+const MEMORY: Limited = Limited {
+    resource: Resource::Data,
+    title: "Max data size",
+    amount: |bytes| format!("{} KiB of memory", bytes >> 10),
+    leaving: |pid, room| Some(data_bytes(pid)? + room),
+};
+
+const DESCRIPTORS: Limited = Limited {
+    resource: Resource::Nofile,
+    title: "Max open files",
+    amount: |count| format!("{count} descriptors"),
+    leaving: |pid, room| limit_above(&descriptors(pid).ok()?, room),
+};
+
 /// A limit on some nodes.
-#[derive(Debug)]
-pub(crate) struct Limit {
+struct Limit {
     victims: Victims,
-    means: LimitKind,
+    means: Limited,
     /// The remaining amount: bytes, or descriptors.
     room: u64,
     /// The main processes at the start of the fault.
-    processes: Vec<(NodeId, Identity)>,
-    /// The original limits of processes.
-    before: BTreeMap<Identity, Rlimit>,
-    /// The limits of processes.
-    limits: BTreeMap<Identity, u64>,
+    processes: Running,
+    /// The limited processes, with their original and their present limits.
+    limits: Vec<(Identity, Rlimit, u64)>,
     /// The connections of the harness, with the address of the node.
     connections: Vec<(SocketAddr, TcpStream)>,
 }
@@ -89,25 +104,15 @@ pub(crate) struct Limit {
 #[async_trait]
 impl Fault for Limit {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
-        let processes = cluster.processes();
-        let victims = Victims::choose(request, cluster, |node| processes.is_active(node)).await?;
-        let mut rng = SeededRng::new(!request.seed);
+        let victims = Victims::active(request, cluster).await?;
         let (means, room) = match request.kind {
-            Kind::MemoryLimit => (LimitKind::Memory, rng.log_even(ROOM_BYTES.0, ROOM_BYTES.1) as u64),
-            _ => (LimitKind::Descriptors, rng.below(ROOM_DESCRIPTORS) as u64),
+            Kind::MemoryLimit => (MEMORY, request.rng().log_even(ROOM_BYTES.0, ROOM_BYTES.1) as u64),
+            _ => (DESCRIPTORS, request.rng().below(ROOM_DESCRIPTORS) as u64),
         };
         let scope = Scope::of_nodes(request, cluster, &victims.nodes, &victims.nodes)
-            .with(format_args!("{} left", means.amount(room)));
-        let fault = Self {
-            processes: processes.running(&victims.nodes),
-            victims,
-            means,
-            room,
-            before: BTreeMap::new(),
-            limits: BTreeMap::new(),
-            connections: Vec::new(),
-        };
-        Ok((scope, fault))
+            .with(format_args!("{} left", (means.amount)(room)));
+        let processes = cluster.processes().running(&victims.nodes);
+        Ok((scope, Self { victims, means, room, processes, limits: Vec::new(), connections: Vec::new() }))
     }
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
@@ -122,20 +127,17 @@ impl Fault for Limit {
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
         let mut evidence = Vec::new();
-        for (process, limit) in &self.limits {
-            match self.means.limit(process.pid).map(|limit| limit.current) {
-                Some(Some(seen)) if seen == *limit => {
-                    evidence.push(format!("pid {} may have {}", process.pid, self.means.amount(*limit)))
+        for &(process @ Identity { pid, .. }, _, limit) in &self.limits {
+            evidence.push(match procfs::limit(pid, self.means.title).map(|limit| limit.current) {
+                Some(Some(seen)) if seen == limit => {
+                    format!("pid {pid} may have {}", (self.means.amount)(limit))
                 }
-                _ if !process.exists() => evidence.push(format!("pid {} ended", process.pid)),
-                seen => {
-                    let what = format!("the limit of {process} is {seen:?} and should be {limit}");
-                    return Err(FaultError::NotVerified(what));
-                }
-            }
+                _ if !process.exists() => format!("pid {pid} ended"),
+                seen => return Err(differs(process, &seen, &limit)),
+            });
         }
         let shows = || self.unanswered() > 0 || !cluster.processes().ended_of(&self.processes).is_empty();
-        if self.means == LimitKind::Descriptors && !until(EVIDENCE_LIMIT, shows).await {
+        if self.means.resource == Resource::Nofile && !until(EVIDENCE_LIMIT, shows).await {
             let what = format!("all of {} connections were accepted", self.connections.len());
             return Err(FaultError::NotVerified(what));
         }
@@ -145,13 +147,11 @@ impl Fault for Limit {
     fn effect(&self, cluster: &dyn Cluster) -> Option<String> {
         let (ended, unanswered) = (cluster.processes().ended_of(&self.processes), self.unanswered());
         let all = self.connections.len();
-        match (self.means, &ended[..]) {
-            (_, [_, ..]) => Some(format!("{} ended", list(ended))),
-            (LimitKind::Descriptors, []) if unanswered > 0 => {
-                Some(format!("{unanswered} of {all} connections were not accepted"))
-            }
-            _ => None,
+        if !ended.is_empty() {
+            return Some(format!("{} ended", list(ended)));
         }
+        (self.means.resource == Resource::Nofile && unanswered > 0)
+            .then(|| format!("{unanswered} of {all} connections were not accepted"))
     }
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
@@ -161,7 +161,7 @@ impl Fault for Limit {
         let loosened: Result<usize, FaultError> = loosened.sum();
         // A process that has just reached the limit may be about to exit.
         sleep(cluster.election_timeout()).await;
-        let answering = bring_up_tolerated(cluster, &mut self.victims).await;
+        let answering = bring_up_tolerated(cluster, &self.victims.nodes).await;
         Ok(format!("{} limits are what they were; {}", loosened?, answering?))
     }
 }
@@ -169,37 +169,33 @@ impl Fault for Limit {
 impl Limit {
     /// Limits the processes that are not limited yet. Returns whether there were any.
     fn tighten(&mut self, tree: &BTreeSet<Identity>) -> Result<bool, FaultError> {
-        let mut any = false;
-        for process in
-            tree.iter().filter(|process| !self.limits.contains_key(process)).copied().collect::<Vec<_>>()
-        {
-            let known = self.means.limit(process.pid).zip(self.means.used(process.pid, self.room));
+        let limited = self.limits.len();
+        for &process in tree {
+            let Err(at) = self.limits.binary_search_by_key(&process, |limited| limited.0) else { continue };
+            let used = (self.means.leaving)(process.pid, self.room);
             // The process has exited meanwhile.
-            let Some((before, used)) = known else { continue };
+            let Some((before, used)) = procfs::limit(process.pid, self.means.title).zip(used) else {
+                continue;
+            };
             let limit = before.current.map_or(used, |current| current.min(used));
-            set(process, self.means.resource(), Rlimit { current: Some(limit), ..before })?;
-            self.before.insert(process, before);
-            self.limits.insert(process, limit);
-            any = true;
+            set(process, self.means.resource, Rlimit { current: Some(limit), ..before })?;
+            self.limits.insert(at, (process, before, limit));
         }
-        Ok(any)
+        Ok(self.limits.len() > limited)
     }
 
     /// Restores the limits of the processes of a node and verifies that. Returns the number of processes.
     fn loosen(&self, main: Identity, tree: &BTreeSet<Identity>) -> Result<usize, FaultError> {
+        let original = |process: &Identity| Some(self.limits.iter().find(|limited| limited.0 == *process)?.1);
+        // A forked process has inherited the limit; a restarted node has none.
+        let inherited = tree.get(&main).and_then(original);
         let mut restored = 0;
         for process in tree {
-            // A forked process has inherited the limit; a restarted node has none.
-            let Some(before) =
-                self.before.get(process).or(self.before.get(&main).filter(|_| tree.contains(&main)))
-            else {
-                continue;
-            };
-            set(*process, self.means.resource(), *before)?;
-            let now = self.means.limit(process.pid);
-            if now.as_ref() != Some(before) && process.exists() {
-                let what = format!("the limit of {process} is {now:?} and should be {before:?}");
-                return Err(FaultError::NotVerified(what));
+            let Some(before) = original(process).or(inherited) else { continue };
+            set(*process, self.means.resource, before)?;
+            let now = procfs::limit(process.pid, self.means.title);
+            if now != Some(before) && process.exists() {
+                return Err(differs(*process, &now, &before));
             }
             restored += 1;
         }
@@ -208,9 +204,9 @@ impl Limit {
 
     /// Connects to the nodes, so that they need more than they have.
     async fn use_up(&mut self, cluster: &dyn Cluster) {
-        let count = match self.means {
-            LimitKind::Memory => MEMORY_CONNECTIONS / self.victims.nodes.len() as u64,
-            LimitKind::Descriptors => self.room + MORE_CONNECTIONS,
+        let count = match self.means.resource {
+            Resource::Data => MEMORY_CONNECTIONS / self.victims.nodes.len() as u64,
+            _ => self.room + MORE_CONNECTIONS,
         };
         for node in self.victims.nodes.iter().filter_map(|node| cluster.address(node)) {
             for _ in 0..count {
@@ -231,43 +227,8 @@ impl Limit {
     }
 }
 
-impl LimitKind {
-    fn resource(self) -> Resource {
-        match self {
-            Self::Memory => Resource::Data,
-            Self::Descriptors => Resource::Nofile,
-        }
-    }
-
-    /// The name of the limit in `/proc/PID/limits`.
-    fn title(self) -> &'static str {
-        match self {
-            Self::Memory => "Max data size",
-            Self::Descriptors => "Max open files",
-        }
-    }
-
-    /// An amount of the resource.
-    fn amount(self, count: u64) -> String {
-        match self {
-            Self::Memory => format!("{} KiB of memory", count >> 10),
-            Self::Descriptors => format!("{count} descriptors"),
-        }
-    }
-
-    /// The limit at which a process has `room` left.
-    fn used(self, pid: i32, room: u64) -> Option<u64> {
-        match self {
-            Self::Memory => {
-                Some(data_bytes(&fs::read_to_string(format!("/proc/{pid}/status")).ok()?)? + room)
-            }
-            Self::Descriptors => Some(limit_above(&descriptors(pid).ok()?, room)),
-        }
-    }
-
-    fn limit(self, pid: i32) -> Option<Rlimit> {
-        limit_in(&fs::read_to_string(format!("/proc/{pid}/limits")).ok()?, self.title())
-    }
+fn differs(process: Identity, seen: &dyn Debug, wanted: &dyn Debug) -> FaultError {
+    FaultError::NotVerified(format!("the limit of {process} is {seen:?} and should be {wanted:?}"))
 }
 
 /// Sets a limit of a process, if it still exists.
@@ -288,26 +249,15 @@ fn descriptors(pid: i32) -> io::Result<BTreeSet<u64>> {
 }
 
 /// The limit below which `room` numbers are free.
-fn limit_above(open: &BTreeSet<u64>, room: u64) -> u64 {
-    let mut free = (0..).filter(|number| !open.contains(number));
-    let last = usize::try_from(room).ok().and_then(|room| free.nth(room));
-    last.unwrap_or(u64::MAX)
+fn limit_above(open: &BTreeSet<u64>, room: u64) -> Option<u64> {
+    (0..).filter(|number| !open.contains(number)).nth(room as usize)
 }
 
 /// `VmData`, which `RLIMIT_DATA` limits.
-fn data_bytes(status: &str) -> Option<u64> {
+fn data_bytes(pid: i32) -> Option<u64> {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmData:"))?;
     Some(line.trim().strip_suffix(" kB")?.parse::<u64>().ok()? << 10)
-}
-
-/// Parses a line such as `Max open files   1024   1048576   files`.
-fn limit_in(limits: &str, title: &str) -> Option<Rlimit> {
-    let line = limits.lines().find_map(|line| line.strip_prefix(title))?;
-    let mut numbers = line.split_whitespace().map(|number| match number {
-        "unlimited" => Some(None),
-        number => number.parse().ok().map(Some),
-    });
-    Some(Rlimit { current: numbers.next()??, maximum: numbers.next()?? })
 }
 
 #[cfg(test)]
@@ -317,19 +267,19 @@ mod tests {
     #[test]
     fn limit_leaves_free_numbers_between_open_ones() {
         let open = BTreeSet::from([0, 1, 2, 5]);
-        assert_eq!(limit_above(&open, 0), 3, "3 is free, and it is refused");
-        assert_eq!(limit_above(&open, 2), 6, "3 and 4 can be opened");
-        assert_eq!(limit_above(&open, 3), 7);
+        assert_eq!(limit_above(&open, 0), Some(3), "3 is free, and it is refused");
+        assert_eq!(limit_above(&open, 2), Some(6), "3 and 4 can be opened");
+        assert_eq!(limit_above(&open, 3), Some(7));
     }
 
     #[test]
     fn own_limits_and_uses_are_read() {
         let own = std::process::id().cast_signed();
-        for means in [LimitKind::Memory, LimitKind::Descriptors] {
-            let limit = rustix::process::getrlimit(means.resource());
-            assert_eq!(means.limit(own), Some(limit));
+        for means in [MEMORY, DESCRIPTORS] {
+            let limit = rustix::process::getrlimit(means.resource);
+            assert_eq!(procfs::limit(own, means.title), Some(limit));
         }
-        assert!(LimitKind::Memory.used(own, 0).unwrap() > 100_000);
-        assert!(LimitKind::Descriptors.used(own, 0).unwrap() > 2);
+        assert!((MEMORY.leaving)(own, 0).unwrap() > 100_000);
+        assert!((DESCRIPTORS.leaving)(own, 0).unwrap() > 2);
     }
 }

@@ -7,10 +7,6 @@
 //! Readiness and leadership depend on the target and are not known here. The faults of processes are files beside this
 //! one; `restart` makes sure that a node runs and answers again.
 
-pub(crate) mod crash_loop;
-mod disks;
-mod downgrade;
-mod external;
 pub(crate) mod kill;
 pub(crate) mod limit;
 pub mod output;
@@ -35,7 +31,7 @@ use history::NodeId;
 use tokio::sync::{OwnedMutexGuard, mpsc, watch};
 
 use crate::clock::{ClockFile, NodeClock, Reader};
-use crate::disk::{DiskError, Pace};
+use crate::disk::{Disk, DiskError, Inodes, Loss, Pace, cut_files};
 use crate::guardian::{ExitStatus, Guardian, GuardianError, NodeSignal, OpenExecutable, Pipes, SpawnCommand};
 use crate::process::procfs::Identity;
 use crate::{EventSink, Registry};
@@ -43,6 +39,10 @@ use state::{NodeState, State, follow};
 
 /// The time limit for the exit of a process tree after its signal.
 const EXIT_LIMIT: Duration = Duration::from_secs(10);
+
+/// Nodes with their main processes.
+pub(crate) type Running = Vec<(NodeId, Identity)>;
+type Query<'a, T> = &'a (dyn Fn(&State) -> T + Sync);
 
 /// Why an operation on a node's process failed.
 #[derive(Debug, thiserror::Error)]
@@ -59,13 +59,8 @@ pub enum ProcessError {
     #[error("{0} is not a node of this cluster")]
     Unknown(NodeId),
     /// The node's disk cannot be used.
-    #[error("{node}: {source}")]
-    Disk {
-        /// Which node.
-        node: NodeId,
-        /// Why.
-        source: DiskError,
-    },
+    #[error("{0}: {1}")]
+    Disk(NodeId, #[source] DiskError),
     /// The node was removed from the cluster and has not rejoined.
     #[error("{0} is not a member of the cluster and cannot be started as one")]
     NoMember(NodeId),
@@ -80,14 +75,9 @@ pub enum ProcessError {
     /// The node has no process.
     #[error("{0} is not running")]
     NotRunning(NodeId),
-    /// The process has not exited.
-    #[error("{node} ({identity}) has not ended within {} s of the signal", EXIT_LIMIT.as_secs())]
-    Immortal {
-        /// Which node.
-        node: NodeId,
-        /// Its main process.
-        identity: Identity,
-    },
+    /// The main process of the node has not exited.
+    #[error("{0} ({1}) has not ended within {limit} s of the signal", limit = EXIT_LIMIT.as_secs())]
+    Immortal(NodeId, Identity),
 }
 
 /// The processes of all nodes of a cluster.
@@ -111,8 +101,7 @@ impl Processes {
     /// Outside of a tokio runtime.
     pub fn start(command: Command, sink: EventSink) -> Result<Arc<Self>, GuardianError> {
         let (guardian, events) = Guardian::start(command)?;
-        let registry = Registry::default();
-        registry.set_guardian(guardian.pid());
+        let registry = Registry::below(guardian.pid());
         let state = watch::Sender::new(State::default());
         let processes = Arc::new(Self { guardian, registry, state, pipes: OnceLock::new() });
         tokio::spawn(follow(events, sink, processes.state.clone(), processes.registry.clone()));
@@ -149,6 +138,67 @@ impl Processes {
         });
     }
 
+    /// Adds a node that runs already. It has no process here: the run can neither stop it nor see it end.
+    pub fn add_external(&self, node: NodeId) {
+        let command = SpawnCommand::new(OpenExecutable::NONE, Vec::new());
+        let added = NodeState { is_external: true, ..NodeState::new(command) };
+        self.state.send_modify(|state| _ = state.nodes.insert(node, added));
+    }
+
+    /// Whether a node ran before the run began.
+    pub fn is_external(&self, node: &NodeId) -> bool {
+        self.state.borrow().nodes.get(node).is_some_and(|state| state.is_external)
+    }
+
+    /// Whether a node runs, as far as is known.
+    pub fn is_running(&self, node: &NodeId) -> bool {
+        self.is_external(node) || self.identity(node).is_some()
+    }
+
+    /// Sets whether a command of the user affects such a node. It counts as down meanwhile, like a paused one.
+    pub(crate) fn set_affected(&self, node: &NodeId, is_affected: bool) {
+        self.modify(node, |state| state.paused = is_affected);
+    }
+
+    /// Puts the data of a node on a disk, which is mounted when the node starts.
+    pub fn set_disk(&self, node: &NodeId, disk: Disk) {
+        self.modify(node, |state| state.disk = Some(Arc::new(disk)));
+    }
+
+    /// The disk of a node, if it has one.
+    pub(crate) fn disk(&self, node: &NodeId) -> Option<Arc<Disk>> {
+        self.state.borrow().nodes.get(node).and_then(|state| state.disk.clone())
+    }
+
+    /// Fails the power of a disk whose node has no process. A seed decides which unsaved data survives;
+    /// without one, none does.
+    ///
+    /// # Errors
+    /// When there is no disk, or it is in use, or cannot be mounted again.
+    pub async fn cut_power(&self, node: &NodeId, seed: Option<u64>) -> Result<Loss, ProcessError> {
+        let loss = self.offline(node, move |inodes| cut_files(inodes, seed)).await?;
+        // The power returns before the node: a probe of another fault may write to the disk meanwhile.
+        self.set_pace(node, Pace::Usual);
+        Ok(loss)
+    }
+
+    /// Changes the data on the disk of a node that has no process, below the simulated disk; see [`Disk::offline`].
+    pub(crate) async fn offline<T: Send + 'static>(
+        &self,
+        node: &NodeId,
+        change: impl FnOnce(&Inodes) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, ProcessError> {
+        let disk = self.disk(node).ok_or_else(|| ProcessError::Unknown(node.clone()))?;
+        disk.offline(&self.guardian, change).await.map_err(|error| ProcessError::Disk(node.clone(), error))
+    }
+
+    /// Sets how pending fsyncs of a node end.
+    fn set_pace(&self, node: &NodeId, pace: Pace) {
+        if let Some(disk) = self.disk(node) {
+            disk.failures().set_pace(pace);
+        }
+    }
+
     /// Gives a node simulated clocks from its next start on, through a file at an absolute path.
     ///
     /// # Errors
@@ -180,11 +230,8 @@ impl Processes {
         let executable = self.open("/proc/self/exe".as_ref()).await;
         let executable = executable.map_err(|error| failed(&NodeId("guardian".into()), error))?;
         let own = |file| procfs::texts(self.guardian.pid(), file);
-        let variable = |text: String| {
-            let (name, value) = text.split_once('=')?;
-            Some((name.to_owned(), value.to_owned()))
-        };
-        let environment = own("environ").into_iter().filter_map(variable).collect();
+        let variable = |text: &String| text.split_once('=').map(|(name, value)| (name.into(), value.into()));
+        let environment = own("environ").iter().filter_map(variable).collect();
         Ok(SpawnCommand { environment, ..SpawnCommand::new(executable, own("cmdline")) })
     }
 
@@ -199,56 +246,24 @@ impl Processes {
         command: SpawnCommand,
         limit: Duration,
     ) -> Result<Option<ExitStatus>, ProcessError> {
-        self.state.send_modify(|state| _ = state.commands.insert(name.clone(), None));
-        let identity = self.guardian.spawn(name, command).await.map_err(|error| failed(name, error));
-        let result = match identity {
-            Ok(identity) => self.command_end(name, identity, limit).await,
-            Err(error) => Err(error),
+        let end = |state: &State| state.commands.get(name).copied().flatten();
+        let run = async {
+            let identity = self.guardian.spawn(name, command).await.map_err(|error| failed(name, error))?;
+            if let Some(status) = self.exit_within(limit, &end).await {
+                return Ok(Some(status));
+            }
+            // The command may exit at the same moment.
+            let killed =
+                self.guardian.signal(name, NodeSignal::Kill).await.map_err(|error| failed(name, error));
+            match self.exit_within(EXIT_LIMIT, &end).await {
+                Some(_) => Ok(None),
+                None => killed.and(Err(ProcessError::Immortal(name.clone(), identity))),
+            }
         };
+        self.state.send_modify(|state| _ = state.commands.insert(name.clone(), None));
+        let result = run.await;
         self.state.send_modify(|state| _ = state.commands.remove(name));
         result
-    }
-
-    async fn command_end(
-        &self,
-        name: &NodeId,
-        identity: Identity,
-        limit: Duration,
-    ) -> Result<Option<ExitStatus>, ProcessError> {
-        if let Some(status) = self.command_ends_within(name, limit).await {
-            return Ok(Some(status));
-        }
-        // The command may exit at the same moment.
-        let killed = self.guardian.signal(name, NodeSignal::Kill).await;
-        match self.command_ends_within(name, EXIT_LIMIT).await {
-            Some(_) => Ok(None),
-            None => {
-                killed.map_err(|error| failed(name, error))?;
-                Err(ProcessError::Immortal { node: name.clone(), identity })
-            }
-        }
-    }
-
-    async fn command_ends_within(&self, name: &NodeId, limit: Duration) -> Option<ExitStatus> {
-        let end = |state: &State| state.commands.get(name).copied().flatten();
-        let mut state = self.state.subscribe();
-        let ended = state.wait_for(|state| state.guardian_died || end(state).is_some());
-        let state = tokio::time::timeout(limit, ended).await.ok()?.ok()?;
-        end(&state)
-    }
-
-    /// Replaces the executable for the next start of a node; returns the previous one.
-    ///
-    /// # Errors
-    /// When there is no such node.
-    pub fn set_executable(
-        &self,
-        node: &NodeId,
-        executable: OpenExecutable,
-    ) -> Result<OpenExecutable, ProcessError> {
-        let before = self.get(node, |state| state.command.executable)?;
-        self.modify(node, |state| state.command.executable = executable);
-        Ok(before)
     }
 
     /// Starts a node's process and returns once it runs its program.
@@ -258,28 +273,22 @@ impl Processes {
     pub async fn launch(&self, node: &NodeId) -> Result<Identity, ProcessError> {
         let command = self.get(node, |state| state.command.clone())?;
         if let Some(disk) = self.disk(node) {
-            let mounted = disk.mount(&self.guardian).await;
-            mounted.map_err(|source| ProcessError::Disk { node: node.clone(), source })?;
+            disk.mount(&self.guardian).await.map_err(|error| ProcessError::Disk(node.clone(), error))?;
         }
         self.set_pace(node, Pace::Usual);
-        let identity = self.spawn(node, command).await.map_err(|e| failed(node, e))?;
+        let spawned = match command.is_piped {
+            false => self.guardian.spawn(node, command).await,
+            true => self.guardian.spawn_piped(node, command).await.map(|(identity, pipes)| {
+                // Without a receiver the pipes are closed, and the node notices that.
+                let _ = self.pipes.get().map(|receiver| receiver.send((node.clone(), pipes)));
+                identity
+            }),
+        };
+        let identity = spawned.map_err(|error| failed(node, error))?;
         // The event of the start follows the answer; callers that read the state afterwards must see it.
-        self.wait_for(node, |state| {
-            state.running == Some(identity) || state.last_end.is_some_and(|(ended, _)| ended == identity)
-        })
-        .await;
-        Ok(identity)
-    }
-
-    async fn spawn(&self, node: &NodeId, command: SpawnCommand) -> Result<Identity, GuardianError> {
-        if !command.is_piped {
-            return self.guardian.spawn(node, command).await;
-        }
-        let (identity, pipes) = self.guardian.spawn_piped(node, command).await?;
-        if let Some(receiver) = self.pipes.get() {
-            // Without a receiver the pipes are closed, and the node notices that.
-            let _ = receiver.send((node.clone(), pipes));
-        }
+        let is_known =
+            |state: &NodeState| state.running == Some(identity) || state.status_of(identity).is_some();
+        self.wait_for(&|state| is_known(&state.nodes[node])).await;
         Ok(identity)
     }
 
@@ -304,10 +313,9 @@ impl Processes {
         let identity = self.must_run(node)?;
         self.set_pace(node, during);
         self.modify(node, |state| state.kill_expected = true);
-        let killed = self.guardian.signal(node, NodeSignal::Kill).await;
+        let killed = self.signal(node, NodeSignal::Kill).await;
         self.set_pace(node, after);
-        killed.map_err(|e| not_signalled(node, e))?;
-        Ok(identity)
+        killed.and(Ok(identity))
     }
 
     /// Sets the signal that stops a node in order; `SIGTERM` by default.
@@ -322,9 +330,7 @@ impl Processes {
     pub async fn terminate(&self, node: &NodeId) -> Result<Identity, ProcessError> {
         let identity = self.must_run(node)?;
         self.modify(node, |state| state.term_expected = true);
-        let stop = self.get(node, |state| state.stop)?;
-        self.guardian.signal(node, stop).await.map_err(|e| not_signalled(node, e))?;
-        Ok(identity)
+        self.signal(node, self.get(node, |state| state.stop)?).await.and(Ok(identity))
     }
 
     /// Waits until a process of a node has exited with its whole tree, and returns its exit status.
@@ -332,11 +338,16 @@ impl Processes {
     /// # Errors
     /// When it still exists after the time limit.
     pub async fn ended(&self, node: &NodeId, identity: Identity) -> Result<ExitStatus, ProcessError> {
-        let over = |state: &NodeState| state.last_end.filter(|(ended, _)| *ended == identity);
-        let waited = self.wait_for(node, |state| over(state).is_some());
-        let _ = tokio::time::timeout(EXIT_LIMIT, waited).await;
-        let end = self.get(node, |state| over(state))?;
-        end.map(|(_, status)| status).ok_or_else(|| ProcessError::Immortal { node: node.clone(), identity })
+        let status = self.exit_within(EXIT_LIMIT, &|state| state.nodes.get(node)?.status_of(identity)).await;
+        status.ok_or_else(|| ProcessError::Immortal(node.clone(), identity))
+    }
+
+    /// Makes sure that a node has no process.
+    pub(crate) async fn end(&self, node: &NodeId) -> Result<(), ProcessError> {
+        let Some(identity) = self.identity(node) else { return Ok(()) };
+        // The process may exit by itself at the same moment; only its end matters.
+        let _ = self.kill(node).await;
+        self.ended(node, identity).await.map(drop)
     }
 
     /// Pauses the process tree of a node; returns how many processes got `SIGSTOP`.
@@ -345,13 +356,13 @@ impl Processes {
     /// When the node is not running.
     pub async fn pause(&self, node: &NodeId) -> Result<usize, ProcessError> {
         self.modify(node, |state| state.paused = true);
-        let stopped = self.guardian.signal(node, NodeSignal::Stop).await;
+        let stopped = self.signal(node, NodeSignal::Stop).await;
         self.set_pace(node, Pace::Hurried);
         if stopped.is_err() {
             self.modify(node, |state| state.paused = false);
             self.set_pace(node, Pace::Usual);
         }
-        stopped.map_err(|e| not_signalled(node, e))
+        stopped
     }
 
     /// Resumes the process tree of a node; returns how many processes got `SIGCONT`.
@@ -359,8 +370,7 @@ impl Processes {
     /// # Errors
     /// When the node is not running.
     pub async fn resume(&self, node: &NodeId) -> Result<usize, ProcessError> {
-        let reached = self.guardian.signal(node, NodeSignal::Continue).await;
-        let reached = reached.map_err(|e| not_signalled(node, e))?;
+        let reached = self.signal(node, NodeSignal::Continue).await?;
         self.set_pace(node, Pace::Usual);
         self.modify(node, |state| state.paused = false);
         Ok(reached)
@@ -398,9 +408,9 @@ impl Processes {
     }
 
     /// The output files of a node.
-    pub fn outputs(&self, node: &NodeId) -> BTreeSet<PathBuf> {
-        let of = |state: &NodeState| [state.command.stdout.clone(), state.command.stderr.clone()].into();
-        self.state.borrow().nodes.get(node).map(of).unwrap_or_default()
+    pub(crate) fn outputs(&self, node: &NodeId) -> Vec<PathBuf> {
+        self.get(node, |state| vec![state.command.stderr.clone(), state.command.stdout.clone()])
+            .unwrap_or_default()
     }
 
     /// The last process of a node that exited, and its exit status.
@@ -410,11 +420,11 @@ impl Processes {
 
     /// The exit status of a process of a node, if it was the last one that exited.
     pub(crate) fn status_of(&self, node: &NodeId, process: Identity) -> Option<ExitStatus> {
-        self.last_end(node).filter(|(ended, _)| *ended == process).map(|(_, status)| status)
+        self.state.borrow().nodes.get(node)?.status_of(process)
     }
 
     /// The main processes of those nodes that are running.
-    pub(crate) fn running(&self, nodes: &[NodeId]) -> Vec<(NodeId, Identity)> {
+    pub(crate) fn running(&self, nodes: &[NodeId]) -> Running {
         nodes.iter().filter_map(|node| Some((node.clone(), self.identity(node)?))).collect()
     }
 
@@ -434,14 +444,12 @@ impl Processes {
     /// # Errors
     /// When there is no such node.
     pub async fn lock(&self, node: &NodeId) -> Result<OwnedMutexGuard<()>, ProcessError> {
-        let lock = self.get(node, |state| state.lock.clone())?;
-        Ok(lock.lock_owned().await)
+        Ok(self.get(node, |state| state.lock.clone())?.lock_owned().await)
     }
 
     /// The same without waiting; `None` when the lock is taken.
     pub fn try_lock(&self, node: &NodeId) -> Option<OwnedMutexGuard<()>> {
-        let lock = self.get(node, |state| state.lock.clone()).ok()?;
-        lock.try_lock_owned().ok()
+        self.get(node, |state| state.lock.clone()).ok()?.try_lock_owned().ok()
     }
 
     /// Kills everything, as expected exits. No process is left when it returns. The data on simulated disks is moved to
@@ -472,28 +480,26 @@ impl Processes {
         self.state.send_modify(|state| _ = state.nodes.get_mut(node).map(change));
     }
 
-    /// Waits until the state of a node is as wanted, or the guardian has exited.
-    async fn wait_for(&self, node: &NodeId, wanted: impl Fn(&NodeState) -> bool) {
-        let mut state = self.state.subscribe();
-        let done = |state: &State| state.guardian_died || state.nodes.get(node).is_some_and(&wanted);
-        // The sender lives as long as `self`.
-        let _ = state.wait_for(done).await;
+    /// The guardian refuses a signal only when the node has no process any more.
+    async fn signal(&self, node: &NodeId, signal: NodeSignal) -> Result<usize, ProcessError> {
+        self.guardian.signal(node, signal).await.map_err(|error| match error {
+            GuardianError::Refused(_) => ProcessError::NotRunning(node.clone()),
+            error => failed(node, error),
+        })
     }
-}
 
-/// The length of a file in bytes.
-fn length(file: &Path) -> u64 {
-    std::fs::metadata(file).map_or(0, |metadata| metadata.len())
+    /// Waits until the state is as wanted, or the guardian has exited.
+    async fn wait_for(&self, wanted: Query<'_, bool>) {
+        // The sender lives as long as `self`.
+        let _ = self.state.subscribe().wait_for(|state| state.guardian_died || wanted(state)).await;
+    }
+
+    async fn exit_within(&self, limit: Duration, exit: Query<'_, Option<ExitStatus>>) -> Option<ExitStatus> {
+        let _ = tokio::time::timeout(limit, self.wait_for(&|state| exit(state).is_some())).await;
+        exit(&self.state.borrow())
+    }
 }
 
 fn failed(node: &NodeId, source: GuardianError) -> ProcessError {
     ProcessError::Guardian { node: node.clone(), source }
-}
-
-/// The guardian refuses a signal only when the node has no process any more.
-fn not_signalled(node: &NodeId, source: GuardianError) -> ProcessError {
-    match source {
-        GuardianError::Refused(_) => ProcessError::NotRunning(node.clone()),
-        source => failed(node, source),
-    }
 }

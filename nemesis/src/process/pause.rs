@@ -11,7 +11,8 @@ use crate::Cluster;
 use crate::fault::{Fault, FaultError, Request, Scope, Skip, any_left, list, unless_ended};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::links::LinkStats;
-use crate::process::procfs::{Identity, TaskCount};
+use crate::process::Running;
+use crate::process::procfs::TaskCount;
 use crate::process::restart::{all_stopped, resume};
 use crate::selection::victims::Victims;
 
@@ -24,10 +25,9 @@ pub(crate) const PAUSE: Description = Description {
 };
 
 /// A pause of some nodes.
-#[derive(Debug)]
-pub(crate) struct Pause {
+struct Pause {
     victims: Victims,
-    paused: Vec<(NodeId, Identity)>,
+    paused: Running,
     traffic_before: Vec<Traffic>,
 }
 
@@ -41,18 +41,13 @@ pub(crate) struct Traffic {
 #[async_trait]
 impl Fault for Pause {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
-        let victims = Victims::choose(request, cluster, |node| cluster.processes().is_active(node)).await?;
+        let victims = Victims::active(request, cluster).await?;
         let scope = Scope::of_nodes(request, cluster, &victims.nodes, &victims.nodes);
         Ok((scope, Self { victims, paused: Vec::new(), traffic_before: Vec::new() }))
     }
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
-        let processes = cluster.processes();
-        for node in &self.victims.nodes {
-            let identity = processes.identity(node);
-            let stopped = unless_ended(processes.pause(node).await)?;
-            self.paused.extend(stopped.and(identity).map(|identity| (node.clone(), identity)));
-        }
+        self.paused = pause_all(cluster, &self.victims.nodes).await?;
         any_left(&self.paused, &self.victims.nodes)
     }
 
@@ -91,6 +86,15 @@ impl Fault for Pause {
         }
         Ok(list(healed))
     }
+}
+
+/// Pauses those nodes that run, and returns their processes. A crashed node is restarted at the end of the run.
+pub(super) async fn pause_all(cluster: &dyn Cluster, nodes: &[NodeId]) -> Result<Running, FaultError> {
+    let mut paused = Vec::new();
+    for (node, identity) in cluster.processes().running(nodes) {
+        paused.extend(unless_ended(cluster.processes().pause(&node).await)?.and(Some((node, identity))));
+    }
+    Ok(paused)
 }
 
 /// The bytes on the links of a node so far.

@@ -1,12 +1,8 @@
-//! The membership state of nodes, and their data while they are not members.
-
-use std::path::Path;
+//! The membership state of nodes.
 
 use history::NodeId;
 
-use super::{ProcessError, Processes};
-use crate::disk::blocking;
-use crate::members::data_directory::{self, Contents};
+use super::Processes;
 
 /// The membership state of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -41,9 +37,9 @@ impl Processes {
         });
     }
 
-    /// Replaces the arguments for the next start of a node; the first is the name of the program.
-    pub(crate) fn set_arguments(&self, node: &NodeId, arguments: Vec<String>) {
-        self.modify(node, |state| state.command.arguments = arguments);
+    /// Makes a node a new member, which starts with these arguments; the first is the name of the program.
+    pub(crate) fn set_joining(&self, node: &NodeId, arguments: Vec<String>) {
+        self.modify(node, |state| (state.place, state.command.arguments) = (Place::Joining, arguments));
     }
 
     /// Remembers that a fault could not bring back its nodes, which are those that are not settled.
@@ -83,22 +79,5 @@ impl Processes {
     /// The nodes that are members.
     pub fn members(&self) -> Vec<NodeId> {
         self.nodes().into_iter().filter(|node| !self.is_away(node)).collect()
-    }
-
-    /// Deletes the data of a node without a process, in `directory` or on its simulated disk.
-    pub(crate) async fn empty(&self, node: &NodeId, directory: &Path) -> Result<Contents, ProcessError> {
-        if self.disk(node).is_some() {
-            return self.offline(node, |disk| data_directory::empty(&disk.directory)).await;
-        }
-        let directory = directory.to_owned();
-        let emptied = blocking(move || data_directory::empty(&directory)).await;
-        emptied.map_err(|source| ProcessError::Data { node: node.clone(), source })
-    }
-
-    /// The size of the data of a node without a process.
-    pub(crate) async fn contents(&self, node: &NodeId, directory: &Path) -> Result<Contents, ProcessError> {
-        let place = self.disk(node).map_or(directory.to_owned(), |disk| disk.backing().to_owned());
-        let contents = blocking(move || data_directory::contents(&place)).await;
-        contents.map_err(|source| ProcessError::Data { node: node.clone(), source })
     }
 }

@@ -15,7 +15,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use history::NodeId;
-use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+use rustix::process::{Pid, PidfdFlags, Rlimit, Signal, pidfd_open, pidfd_send_signal};
 use serde::{Deserialize, Serialize};
 
 /// The environment variable that identifies a process of a node after its parents have exited.
@@ -125,19 +125,17 @@ pub fn identity(pid: i32) -> Option<Identity> {
 
 /// The children of all threads of a process, zombies included.
 pub fn children(pid: i32) -> Vec<i32> {
-    let Ok(tasks) = fs::read_dir(format!("/proc/{pid}/task")) else { return Vec::new() };
-    let lists = tasks.flatten().filter_map(|task| fs::read_to_string(task.path().join("children")).ok());
-    lists
-        .flat_map(|list| {
-            list.split_ascii_whitespace().filter_map(|pid| pid.parse().ok()).collect::<Vec<i32>>()
-        })
-        .collect()
+    // Each pid is followed by a blank.
+    of_tasks(pid, "children").concat().split_ascii_whitespace().filter_map(|pid| pid.parse().ok()).collect()
 }
 
 /// All descendants of a process, without itself, zombies included.
 pub fn descendants(pid: i32) -> BTreeSet<Identity> {
+    with_descendants(children(pid))
+}
+
+fn with_descendants(mut open: Vec<i32>) -> BTreeSet<Identity> {
     let mut found = BTreeSet::new();
-    let mut open = children(pid);
     while let Some(pid) = open.pop() {
         if let Some(identity) = identity(pid)
             && found.insert(identity)
@@ -151,33 +149,36 @@ pub fn descendants(pid: i32) -> BTreeSet<Identity> {
 /// The process tree of a node: its main process, all descendants, and the processes that the guardian adopted after
 /// their parents had exited (daemons that fork twice).
 pub fn tree(node: &NodeId, main: i32, guardian: i32) -> BTreeSet<Identity> {
-    let mut found = descendants(main);
-    found.extend(identity(main));
+    let mut found = with_descendants(vec![main]);
     found.extend(strays(node, main, guardian));
     found
 }
 
 /// The processes of a node outside the tree of its main process.
 pub fn strays(node: &NodeId, main: i32, guardian: i32) -> BTreeSet<Identity> {
-    let mut found = BTreeSet::new();
-    for pid in children(guardian).into_iter().filter(|&pid| pid != main && belongs(pid, node, main)) {
-        found.extend(descendants(pid));
-        found.extend(identity(pid));
-    }
-    found
+    let is_stray = |&pid: &i32| pid != main && belongs(pid, node, main);
+    with_descendants(children(guardian).into_iter().filter(is_stray).collect())
 }
 
 /// Whether an adopted process descends from a node. The main process of a node leads a session; a process that left the
 /// session still has the node's [`mark`]. Where a hard limit forbids that, the node's name in the environment remains.
 pub(crate) fn belongs(pid: i32, node: &NodeId, main: i32) -> bool {
     stat(pid).is_some_and(|stat| stat.session == main)
-        || soft_limit_of_locks(pid) == Some(mark(node))
+        || limit(pid, "Max file locks").is_some_and(|limit| limit.current == Some(mark(node)))
         || texts(pid, "environ").contains(&format!("{NODE_VARIABLE}={node}"))
 }
 
-fn soft_limit_of_locks(pid: i32) -> Option<u64> {
+/// A limit of a process, from a line such as `Max open files   1024   unlimited   files`.
+pub(crate) fn limit(pid: i32, title: &str) -> Option<Rlimit> {
     let limits = fs::read_to_string(format!("/proc/{pid}/limits")).ok()?;
-    limits.split_once("Max file locks")?.1.split_ascii_whitespace().next()?.parse().ok()
+    let mut numbers = limits.split_once(title)?.1.split_ascii_whitespace().map(|number| number.parse().ok());
+    Some(Rlimit { current: numbers.next()?, maximum: numbers.next()? })
+}
+
+/// A file of each task (thread) of a process.
+fn of_tasks(pid: i32, file: &str) -> Vec<String> {
+    let tasks = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+    tasks.filter_map(|task| fs::read_to_string(task.path().join(file)).ok()).collect()
 }
 
 /// The arguments (`cmdline`) or the environment (`environ`) of a process; empty when they cannot be read.
@@ -188,9 +189,7 @@ pub(crate) fn texts(pid: i32, file: &str) -> Vec<String> {
 
 /// The state letters of all tasks (threads) of a process.
 pub fn task_states(pid: i32) -> Vec<char> {
-    let Ok(tasks) = fs::read_dir(format!("/proc/{pid}/task")) else { return Vec::new() };
-    let texts = tasks.flatten().filter_map(|task| fs::read_to_string(task.path().join("stat")).ok());
-    texts.filter_map(|text| Stat::parse(&text)).map(|stat| stat.state).collect()
+    of_tasks(pid, "stat").iter().filter_map(|text| Some(Stat::parse(text)?.state)).collect()
 }
 
 /// The inodes of all sockets that a process has open; empty when its descriptors cannot be read.

@@ -5,7 +5,7 @@
 //! This scan is needed for every accepted connection that must be attributed, which is rare: connections between
 //! servers are long-lived.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
@@ -20,60 +20,40 @@ pub struct Registry(Arc<RwLock<Known>>);
 
 #[derive(Debug, Default)]
 struct Known {
-    guardian: Option<i32>,
-    mains: BTreeMap<NodeId, i32>,
-    lent: BTreeMap<SocketAddr, Endpoint>,
+    /// The process that adopts orphans of nodes; 0 if there is none.
+    guardian: i32,
+    mains: Vec<(NodeId, i32)>,
+    lent: HashMap<SocketAddr, Endpoint>,
 }
 
 impl Registry {
-    /// Sets the process that adopts orphans of nodes.
-    pub fn set_guardian(&self, pid: i32) {
-        self.write().guardian = Some(pid);
+    /// An empty table for the nodes below a guardian.
+    pub(super) fn below(guardian: i32) -> Self {
+        Self(Arc::new(Known { guardian, ..Known::default() }.into()))
     }
 
     /// Sets or clears the main process of a node.
-    pub fn set_main(&self, node: &NodeId, main: Option<i32>) {
-        let mut known = self.write();
-        match main {
-            Some(pid) => known.mains.insert(node.clone(), pid),
-            None => known.mains.remove(node),
-        };
-    }
-
-    /// The main process of a node, while it runs.
-    fn main(&self, node: &NodeId) -> Option<i32> {
-        self.read().mains.get(node).copied()
+    pub(super) fn set_main(&self, node: &NodeId, main: Option<i32>) {
+        let mains = &mut self.write().mains;
+        mains.retain(|(other, _)| other != node);
+        mains.extend(main.map(|main| (node.clone(), main)));
     }
 
     /// All processes of a node at this moment.
     pub fn tree(&self, node: &NodeId) -> BTreeSet<Identity> {
         let guardian = self.read().guardian;
-        match (self.main(node), guardian) {
-            (Some(main), Some(guardian)) => procfs::tree(node, main, guardian),
-            (Some(main), None) => {
-                procfs::descendants(main).into_iter().chain(procfs::identity(main)).collect()
-            }
-            (None, _) => BTreeSet::new(),
-        }
+        let main = self.read().mains.iter().find(|(other, _)| other == node).map(|(_, main)| *main);
+        main.map(|main| procfs::tree(node, main, guardian)).unwrap_or_default()
     }
 
     /// The node that holds a socket.
     pub fn owner(&self, inode: u64) -> Option<NodeId> {
-        self.nodes().into_iter().find(|node| {
-            let tree = self.tree(node);
-            tree.iter().any(|process| procfs::sockets(process.pid).contains(&inode))
-        })
+        self.sockets().find(|(socket, _)| *socket == inode).map(|(_, node)| node)
     }
 
     /// All sockets of all nodes, by inode.
     pub fn owners(&self) -> HashMap<u64, NodeId> {
-        let mut owners = HashMap::new();
-        for node in self.nodes() {
-            for process in self.tree(&node) {
-                owners.extend(procfs::sockets(process.pid).into_iter().map(|inode| (inode, node.clone())));
-            }
-        }
-        owners
+        self.sockets().collect()
     }
 
     /// Attributes connections from `address`, which belongs to the harness, to another endpoint until the loan is
@@ -88,8 +68,12 @@ impl Registry {
         self.read().lent.get(&address).cloned()
     }
 
-    fn nodes(&self) -> Vec<NodeId> {
-        self.read().mains.keys().cloned().collect()
+    fn sockets(&self) -> impl Iterator<Item = (u64, NodeId)> {
+        let mains = self.read().mains.clone();
+        mains.into_iter().flat_map(|(node, _)| {
+            let sockets = self.tree(&node).into_iter().flat_map(|process| procfs::sockets(process.pid));
+            sockets.map(move |inode| (inode, node.clone()))
+        })
     }
 
     // Every change is a single operation, so the table is consistent after a panic.

@@ -7,7 +7,6 @@ use history::NodeId;
 use crate::fault::{EVIDENCE_LIMIT, FaultError, HEAL_LIMIT, READY_LIMIT, list, unless_ended, until};
 use crate::guardian::GuardianError;
 use crate::process::procfs::{Identity, TaskCount};
-use crate::selection::victims::Victims;
 use crate::{Cluster, ProcessError, Processes};
 
 /// Makes sure that nodes have processes that answer, and describes them. All are started before the first is waited
@@ -39,11 +38,10 @@ pub(crate) async fn bring_up_all(cluster: &dyn Cluster, nodes: &[NodeId]) -> Res
 /// another fault can tolerate them.
 pub(crate) async fn bring_up_tolerated(
     cluster: &dyn Cluster,
-    victims: &mut Victims,
+    nodes: &[NodeId],
 ) -> Result<String, FaultError> {
-    let answering = bring_up_held(cluster, &victims.nodes).await;
-    victims.nodes.iter().for_each(|node| cluster.processes().stop_tolerating_failures(node));
-    victims.locks.clear();
+    let answering = bring_up_held(cluster, nodes).await;
+    nodes.iter().for_each(|node| cluster.processes().stop_tolerating_failures(node));
     answering
 }
 
@@ -93,7 +91,7 @@ pub(crate) async fn bring_up(cluster: &dyn Cluster, node: &NodeId) -> Result<Ide
     let kept_before = keeps_upgrade();
     match start_and_wait(cluster, node).await {
         // The old version refused the downgrade, so the node is started with the new one.
-        Err(FaultError::NotReady { .. }) if !kept_before && keeps_upgrade() => {
+        Err(FaultError::NotReady(..)) if !kept_before && keeps_upgrade() => {
             start_and_wait(cluster, node).await
         }
         answering => answering,
@@ -108,7 +106,7 @@ async fn start_and_wait(cluster: &dyn Cluster, node: &NodeId) -> Result<Identity
     if processes.guardian_died() {
         return Err(ProcessError::Guardian { node: node.clone(), source: GuardianError::Gone }.into());
     }
-    let not_ready = |reason| FaultError::NotReady { node: node.clone(), reason };
+    let not_ready = |reason| FaultError::NotReady(node.clone(), reason);
     match processes.status_of(node, identity) {
         Some(status) => Err(not_ready(format!("its process ended with {status}"))),
         None => ready.map(|()| identity).map_err(not_ready),
@@ -145,11 +143,8 @@ pub(crate) async fn resume(
     }
     let count = || TaskCount::of(&processes.tree(node));
     if until(HEAL_LIMIT, || count().none_stopped()).await {
-        Ok(format!("{node} continues ({} tasks)", count().running))
-    } else {
-        Err(FaultError::NotVerified(format!(
-            "{node} was sent SIGCONT, but {} of its tasks are still stopped",
-            count().stopped
-        )))
+        return Ok(format!("{node} continues ({} tasks)", count().running));
     }
+    let reason = format!("{node} was sent SIGCONT, but {} of its tasks are still stopped", count().stopped);
+    Err(FaultError::NotVerified(reason))
 }

@@ -14,7 +14,7 @@ use crate::cluster::Upgrade;
 use crate::fault::{Activity, Fault, FaultError, Request, Scope, Skip, list};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::process::kill::End;
-use crate::process::procfs::{Identity, Image};
+use crate::process::procfs::Image;
 use crate::process::restart::bring_up;
 use crate::rng::SeededRng;
 use crate::selection::victims::Victims;
@@ -42,10 +42,9 @@ pub(crate) const UPGRADE: Description = Description {
 const REST_UNITS: (f64, f64) = (0.1, 1.0);
 
 /// A rolling restart.
-#[derive(Debug)]
-pub(crate) struct RollingRestart {
+struct RollingRestart {
     nodes: Vec<NodeId>,
-    seed: u64,
+    rng: SeededRng,
     upgrade: Option<Upgrade>,
     /// The restarted nodes, in order.
     restarted: Vec<NodeId>,
@@ -66,7 +65,7 @@ impl Fault for RollingRestart {
         }
         // Each node is locked again for its restart, so the locks of the choice are released here.
         let eligible = |node: &NodeId| processes.is_active(node) && !keeps(node);
-        let chosen = Victims::choose(request, cluster, eligible).await?.nodes;
+        let chosen = Victims::choose(request, cluster, &eligible).await?.nodes;
         let nodes = SeededRng::new(request.seed).shuffled(&chosen);
         let leaves_quorum =
             nodes.iter().all(|node| request.leaves_quorum(cluster, std::slice::from_ref(node), &[]));
@@ -74,18 +73,12 @@ impl Fault for RollingRestart {
         if let Some(upgrade) = &upgrade {
             scope = scope.with(format_args!("to {}", upgrade.path.display()));
         }
-        Ok((scope, Self { nodes, seed: request.seed, upgrade, restarted: Vec::new(), tried: 0 }))
-    }
-
-    async fn inject(&mut self, _cluster: &dyn Cluster) -> Result<(), FaultError> {
-        Ok(())
+        Ok((scope, Self { nodes, rng: request.rng(), upgrade, restarted: Vec::new(), tried: 0 }))
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        for node in self.nodes.clone() {
-            self.tried += 1;
-            let seen = self.restart(cluster, &node).await?;
-            if !self.restarted.is_empty() {
+        while self.tried < self.nodes.len() {
+            if let Some(seen) = self.restart_next(cluster).await? {
                 return Ok(seen);
             }
         }
@@ -93,15 +86,9 @@ impl Fault for RollingRestart {
     }
 
     async fn while_active(&mut self, cluster: &dyn Cluster, activity: &Activity) -> Result<(), FaultError> {
-        let mut rng = SeededRng::new(!self.seed);
-        for node in self.nodes.clone().into_iter().skip(self.tried) {
-            if !activity
-                .lasts(cluster.election_timeout().mul_f64(rng.log_even(REST_UNITS.0, REST_UNITS.1)))
-                .await
-            {
-                break;
-            }
-            self.restart(cluster, &node).await?;
+        let unit = cluster.election_timeout();
+        while self.tried < self.nodes.len() && activity.lasts(self.rng.time(unit, REST_UNITS)).await {
+            self.restart_next(cluster).await?;
         }
         Ok(())
     }
@@ -114,11 +101,14 @@ impl Fault for RollingRestart {
         let processes = cluster.processes();
         for node in &self.nodes {
             let _lock = processes.lock(node).await?;
-            if let Some(upgrade) = &self.upgrade {
-                downgrade(cluster, node, upgrade).await?;
-            } else {
-                bring_up(cluster, node).await?;
+            let is_downgraded =
+                self.upgrade.as_ref().is_some_and(|upgrade| processes.downgrade(node, upgrade));
+            if is_downgraded && processes.identity(node).is_some() {
+                // A paused process does not react to `SIGTERM`.
+                let end = if processes.is_paused(node) { End::Killed } else { End::Orderly };
+                end.apply(cluster, node).await?;
             }
+            bring_up(cluster, node).await?;
         }
         let answering = format!("answering: {}", list(&self.nodes));
         let Some(upgrade) = &self.upgrade else { return Ok(answering) };
@@ -127,58 +117,37 @@ impl Fault for RollingRestart {
             let _lock = processes.lock(node).await?;
             bring_up(cluster, node).await?;
         }
-        let keeping: Vec<&NodeId> = self.nodes.iter().filter(|node| processes.keeps_upgrade(node)).collect();
-        if keeping.is_empty() {
-            return Ok(answering);
-        }
-        let (path, keeping) = (upgrade.path.display(), list(&keeping));
-        Ok(format!(
-            "{answering}; still with {path}, because the older version refused the downgrade: {keeping}"
-        ))
+        let keeping = list(self.nodes.iter().filter(|node| processes.keeps_upgrade(node)));
+        let why =
+            format!("still with {}, because the older version refused the downgrade", upgrade.path.display());
+        Ok(if keeping.is_empty() { answering } else { format!("{answering}; {why}: {keeping}") })
     }
 }
 
 impl RollingRestart {
-    /// Restarts a node, unless another fault has it paused or down.
-    async fn restart(&mut self, cluster: &dyn Cluster, node: &NodeId) -> Result<String, FaultError> {
-        let processes = cluster.processes();
+    /// Restarts the next node; `None` if another fault has it paused or down.
+    async fn restart_next(&mut self, cluster: &dyn Cluster) -> Result<Option<String>, FaultError> {
+        let (processes, node) = (cluster.processes(), &self.nodes[self.tried]);
+        self.tried += 1;
         let _lock = processes.lock(node).await?;
         if !processes.is_active(node) {
-            return Ok(format!("{node} is affected by another fault"));
+            return Ok(None);
         }
         let ended = End::Orderly.apply(cluster, node).await?;
         if let Some(upgrade) = &self.upgrade {
-            processes.set_executable(node, upgrade.to)?;
+            processes.upgrade(node, upgrade);
         }
         let started = bring_up(cluster, node).await?;
-        if let Some(upgrade) = &self.upgrade {
-            executes(node, started, upgrade)?;
+        let unknown = |error| FaultError::NotVerified(format!("cannot see what {node} executes: {error}"));
+        if let Some(upgrade) = &self.upgrade
+            && Image::of_process(started.pid).map_err(unknown)? != upgrade.image
+        {
+            return Err(FaultError::NotVerified(format!(
+                "{node} ({started}) does not execute {}; if that is a script, name the program that it starts",
+                upgrade.path.display()
+            )));
         }
         self.restarted.push(node.clone());
-        Ok(format!("ended: {ended}; answers again ({started})"))
+        Ok(Some(format!("ended: {ended}; answers again ({started})")))
     }
-}
-
-/// Verifies that a process runs the other executable.
-fn executes(node: &NodeId, process: Identity, upgrade: &Upgrade) -> Result<(), FaultError> {
-    match Image::of_process(process.pid) {
-        Ok(image) if image == upgrade.image => Ok(()),
-        Ok(_) => Err(FaultError::NotVerified(format!(
-            "{node} ({process}) does not execute {}; if that is a script, name the program that it starts",
-            upgrade.path.display()
-        ))),
-        Err(error) => Err(FaultError::NotVerified(format!("cannot see what {node} executes: {error}"))),
-    }
-}
-
-/// Restarts a node with its own executable, unless it has refused the downgrade before.
-async fn downgrade(cluster: &dyn Cluster, node: &NodeId, upgrade: &Upgrade) -> Result<(), FaultError> {
-    let processes = cluster.processes();
-    let was_upgraded = !processes.keeps_upgrade(node) && processes.downgrade(node, upgrade)?;
-    if was_upgraded && processes.identity(node).is_some() {
-        // A paused process does not react to `SIGTERM`.
-        let end = if processes.is_paused(node) { End::Killed } else { End::Orderly };
-        end.apply(cluster, node).await?;
-    }
-    bring_up(cluster, node).await.map(|_| ())
 }

@@ -11,11 +11,10 @@ use async_trait::async_trait;
 use history::NodeId;
 
 use crate::Cluster;
-use crate::fault::{Activity, Fault, FaultError, Request, Scope, Skip, any_left, list, unless_ended};
+use crate::fault::{Activity, Fault, FaultError, Request, Scope, Skip, any_left, list};
 use crate::faults::description::{Description, Need, Removes, resolve};
-use crate::process::pause::traffic;
+use crate::process::pause::{pause_all, traffic};
 use crate::process::restart::{all_stopped, resume};
-use crate::rng::SeededRng;
 use crate::selection::victims::Victims;
 
 pub(crate) const STARVE: Description = Description {
@@ -35,22 +34,21 @@ const PERIOD_UNITS: (f64, f64) = (0.05, 0.4);
 const STOPPED_PART: (f64, f64) = (0.5, 0.9);
 
 /// Starvation of some nodes.
-#[derive(Debug)]
-pub(crate) struct Starve {
+struct Starve {
     victims: Victims,
     stopped: Duration,
     running: Duration,
     /// The number of periods in which a node received data while it was stopped.
-    missed: u64,
+    missed: usize,
     periods: u64,
 }
 
 #[async_trait]
 impl Fault for Starve {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
-        let victims = Victims::choose(request, cluster, |node| cluster.processes().is_active(node)).await?;
-        let mut rng = SeededRng::new(!request.seed);
-        let period = cluster.election_timeout().mul_f64(rng.log_even(PERIOD_UNITS.0, PERIOD_UNITS.1));
+        let victims = Victims::active(request, cluster).await?;
+        let mut rng = request.rng();
+        let period = rng.time(cluster.election_timeout(), PERIOD_UNITS);
         let stopped = period.mul_f64(rng.even(STOPPED_PART.0, STOPPED_PART.1));
         let running = period - stopped;
         let scope = Scope::of_nodes(request, cluster, &victims.nodes, &victims.nodes)
@@ -59,7 +57,7 @@ impl Fault for Starve {
     }
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
-        any_left(&stop(cluster, &self.victims.nodes).await?, &self.victims.nodes)
+        any_left(&pause_all(cluster, &self.victims.nodes).await?, &self.victims.nodes)
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
@@ -75,8 +73,15 @@ impl Fault for Starve {
     }
 
     async fn while_active(&mut self, cluster: &dyn Cluster, activity: &Activity) -> Result<(), FaultError> {
+        let nodes = &self.victims.nodes;
+        let received = || nodes.iter().map(|node| traffic(cluster, node).received).collect::<Vec<_>>();
         while activity.lasts(self.running).await {
-            self.period(cluster).await?;
+            pause_all(cluster, nodes).await?;
+            let before = received();
+            tokio::time::sleep(self.stopped).await;
+            self.periods += 1;
+            self.missed += before.iter().zip(received()).filter(|(before, after)| *before < after).count();
+            go_on(cluster, nodes).await?;
         }
         Ok(())
     }
@@ -88,41 +93,14 @@ impl Fault for Starve {
     }
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        let healed = go_on(cluster, &self.victims.nodes).await?;
-        self.victims.locks.clear();
-        Ok(list(healed))
+        go_on(cluster, &self.victims.nodes).await.map(list)
     }
-}
-
-impl Starve {
-    async fn period(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
-        let nodes = self.victims.nodes.clone();
-        stop(cluster, &nodes).await?;
-        let received = || nodes.iter().map(|node| traffic(cluster, node).received).collect::<Vec<_>>();
-        let before = received();
-        tokio::time::sleep(self.stopped).await;
-        self.periods += 1;
-        self.missed += before.iter().zip(received()).filter(|(before, after)| *before < after).count() as u64;
-        go_on(cluster, &nodes).await?;
-        Ok(())
-    }
-}
-
-/// Stops the running nodes and returns them. A crashed node is restarted at the end of the run.
-async fn stop<'a>(cluster: &dyn Cluster, nodes: &'a [NodeId]) -> Result<Vec<&'a NodeId>, FaultError> {
-    let mut stopped = Vec::new();
-    for node in nodes {
-        stopped.extend(unless_ended(cluster.processes().pause(node).await)?.map(|_| node));
-    }
-    Ok(stopped)
 }
 
 async fn go_on(cluster: &dyn Cluster, nodes: &[NodeId]) -> Result<Vec<String>, FaultError> {
     let mut resumed = Vec::new();
-    for node in nodes {
-        if let Some(identity) = cluster.processes().identity(node) {
-            resumed.push(resume(cluster.processes(), node, identity).await?);
-        }
+    for (node, identity) in cluster.processes().running(nodes) {
+        resumed.push(resume(cluster.processes(), &node, identity).await?);
     }
     Ok(resumed)
 }

@@ -1,6 +1,6 @@
 //! The state of the processes, as the guardian reports it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -8,17 +8,17 @@ use std::sync::Arc;
 use history::{NodeId, RunEvent};
 use tokio::sync::{Mutex, mpsc, watch};
 
-use super::downgrade::Downgrade;
 use super::output;
 use super::place::{Place, Removal};
 use super::procfs::Identity;
+use super::tolerated::Downgrade;
 use crate::clock::NodeClock;
 use crate::disk::Disk;
 use crate::guardian::{ExitStatus, GuardianEvent, NodeSignal, SpawnCommand};
 use crate::{EventSink, Registry};
 
 /// The state of a node's process.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(super) struct NodeState {
     pub(super) command: SpawnCommand,
     /// The simulated disk with its data, if there is one.
@@ -56,7 +56,7 @@ pub(super) struct NodeState {
 pub(super) struct State {
     pub(super) nodes: BTreeMap<NodeId, NodeState>,
     /// Commands that are not nodes, and their exit status.
-    pub(super) commands: BTreeMap<NodeId, Option<ExitStatus>>,
+    pub(super) commands: HashMap<NodeId, Option<ExitStatus>>,
     /// The run is over, and all nodes are killed.
     pub(super) closing: bool,
     pub(super) guardian_died: bool,
@@ -65,6 +65,11 @@ pub(super) struct State {
 impl NodeState {
     pub(super) fn logs(&self) -> [&Path; 2] {
         [&self.command.stdout, &self.command.stderr]
+    }
+
+    /// The exit status of a process, if it was the last one that exited.
+    pub(super) fn status_of(&self, process: Identity) -> Option<ExitStatus> {
+        self.last_end.filter(|(ended, _)| *ended == process).map(|(_, status)| status)
     }
 
     pub(super) fn new(command: SpawnCommand) -> Self {
@@ -99,6 +104,9 @@ pub(super) async fn follow(
     state: watch::Sender<State>,
     registry: Registry,
 ) {
+    let modify = |node: &NodeId, change: &dyn Fn(&mut NodeState)| {
+        state.send_modify(|state| _ = state.nodes.get_mut(node).map(change));
+    };
     while let Some(event) = events.recv().await {
         match event {
             GuardianEvent::Spawned { node, .. } if !state.borrow().nodes.contains_key(&node) => {}
@@ -108,67 +116,49 @@ pub(super) async fn follow(
             }
             GuardianEvent::Spawned { node, identity } => {
                 registry.set_main(&node, Some(identity.pid));
-                let generation = state.borrow().nodes.get(&node).map_or(0, |state| state.starts);
+                let generation = state.borrow().nodes[&node].starts;
                 let (time, pid) = (sink.now(), identity.pid);
                 sink.record(RunEvent::Started { time, node: node.clone(), pid, generation }).await;
-                state.send_modify(|state| state.started(&node, identity));
+                modify(&node, &|state| {
+                    (state.running, state.starts) = (Some(identity), generation + 1);
+                    (state.paused, state.kill_expected, state.term_expected) = (false, false, false);
+                });
             }
             GuardianEvent::Exited { node, identity, status } => {
                 registry.set_main(&node, None);
-                for log in state.borrow().nodes.get(&node).into_iter().flat_map(NodeState::logs) {
+                for log in state.borrow().nodes[&node].logs() {
                     // Without the mark, the whole log counts as the output of the process.
                     _ = output::mark_exit(log);
                 }
-                let refusal = state.borrow().nodes.get(&node).and_then(NodeState::refusal);
+                let refusal = state.borrow().nodes[&node].refusal();
                 let licensed = refusal.is_some() || state.borrow().expects(&node, status);
                 let (time, pid, text) = (sink.now(), identity.pid, status.to_string());
                 sink.record(RunEvent::Exited { time, node: node.clone(), pid, status: text, licensed }).await;
-                state.send_modify(|state| {
-                    state.ended(&node, Some((identity, status)));
-                    if let (Some(refusal), Some(node)) = (refusal, state.nodes.get_mut(&node)) {
-                        node.keep_newer(refusal);
+                modify(&node, &|state| {
+                    (state.running, state.paused, state.last_end) = (None, false, Some((identity, status)));
+                    if let Some(refusal) = &refusal {
+                        state.keep_newer(refusal.clone());
                     }
                 });
             }
             GuardianEvent::Died { detail } => {
                 sink.record(RunEvent::Infrastructure { time: sink.now(), detail }).await;
-                state.send_modify(State::guardian_died);
+                state.send_modify(|state| {
+                    state.guardian_died = true;
+                    state.nodes.values_mut().for_each(|node| (node.running, node.paused) = (None, false));
+                });
             }
         }
     }
 }
 
 impl State {
-    pub(super) fn started(&mut self, node: &NodeId, identity: Identity) {
-        let Some(state) = self.nodes.get_mut(node) else { return };
-        state.running = Some(identity);
-        state.paused = false;
-        state.kill_expected = false;
-        state.term_expected = false;
-        state.starts += 1;
-    }
-
-    pub(super) fn ended(&mut self, node: &NodeId, end: Option<(Identity, ExitStatus)>) {
-        let Some(state) = self.nodes.get_mut(node) else { return };
-        state.running = None;
-        state.paused = false;
-        state.last_end = end.or(state.last_end);
-    }
-
-    pub(super) fn guardian_died(&mut self) {
-        self.guardian_died = true;
-        for node in self.nodes.keys().cloned().collect::<Vec<_>>() {
-            self.ended(&node, None);
-        }
-    }
-
     /// Whether this exit was requested. After a request for `SIGKILL`, an exit code means that the process crashed
     /// first.
     pub(super) fn expects(&self, node: &NodeId, status: ExitStatus) -> bool {
-        let asked = |read: fn(&NodeState) -> bool| self.nodes.get(node).is_some_and(read);
-        let killed = self.closing || asked(|state| state.kill_expected);
-        asked(|state| state.tolerated.is_some())
-            || (killed && status == ExitStatus::KILLED)
-            || (asked(|state| state.term_expected) && status.is_orderly())
+        let node = &self.nodes[node];
+        node.tolerated.is_some()
+            || ((self.closing || node.kill_expected) && status == ExitStatus::KILLED)
+            || (node.term_expected && status.is_orderly())
     }
 }

@@ -1,19 +1,46 @@
-//! Tolerated failures: exits and log messages of nodes under a fault that they need not survive.
+//! Tolerated failures: exits and log messages of nodes under a fault that they need not survive, and of nodes that refuse
+//! to return to an older version after an upgrade.
+//!
+//! Some systems cannot be downgraded once the whole cluster runs a version. The older version then exits with a certain
+//! log message. Such an exit is expected, and the node is started with the newer version from then on. An exit without
+//! this message is judged like any other.
 
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom};
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use history::NodeId;
 
-use super::{NodeState, Processes, length};
+use super::{NodeState, Processes};
+use crate::Upgrade;
+use crate::guardian::OpenExecutable;
+
+/// The state of a node's downgrade.
+#[derive(Debug, Clone, Default)]
+pub(super) enum Downgrade {
+    /// It was never upgraded, or is still.
+    #[default]
+    None,
+    /// The older version was started again, and may still refuse.
+    Tried {
+        newer: OpenExecutable,
+        /// The log messages of a refusal.
+        refusals: &'static [&'static str],
+        /// The lengths of the logs when it was started.
+        begins: [u64; 2],
+    },
+    /// The older version refused: the node keeps the newer one.
+    Refused,
+}
+
+/// The parts of logs with a refusal.
+pub(super) type Refusal = Vec<(PathBuf, Range<u64>)>;
 
 impl Processes {
     /// Tolerates exits and log messages of a node from now on.
     pub(crate) fn tolerate_failures(&self, node: &NodeId) {
-        self.modify(node, |state| {
-            let logs = state.logs().map(length);
-            state.tolerated.get_or_insert(logs);
-        });
+        self.modify(node, |state| state.tolerated = state.tolerated.or(Some(state.logs().map(length))));
     }
 
     /// Ends the tolerance.
@@ -37,5 +64,97 @@ impl Processes {
             Some(node.tolerated?[own]..u64::MAX)
         };
         over.chain(state.nodes.values().filter_map(since)).collect()
+    }
+
+    /// Sets the newer version for the next start of a node.
+    pub(crate) fn upgrade(&self, node: &NodeId, upgrade: &Upgrade) {
+        self.modify(node, |state| state.command.executable = upgrade.to);
+    }
+
+    /// Sets the older version for the next start of an upgraded node that has not refused it before; returns whether it is one.
+    pub(crate) fn downgrade(&self, node: &NodeId, upgrade: &Upgrade) -> bool {
+        let Upgrade { from, to: newer, refusals, .. } = *upgrade;
+        if self.keeps_upgrade(node) || self.get(node, |state| state.command.executable).ok() != Some(newer) {
+            return false;
+        }
+        self.modify(node, |state| {
+            state.command.executable = from;
+            state.downgrade = Downgrade::Tried { newer, refusals, begins: state.logs().map(length) };
+        });
+        true
+    }
+
+    /// Whether a node keeps the newer version because the older one refused the downgrade.
+    pub(crate) fn keeps_upgrade(&self, node: &NodeId) -> bool {
+        self.get(node, |state| matches!(state.downgrade, Downgrade::Refused)).unwrap_or(false)
+    }
+}
+
+impl NodeState {
+    /// The parts of the logs in which an exited node refuses the downgrade; `None` when it exited for another reason.
+    pub(super) fn refusal(&self) -> Option<Refusal> {
+        let Downgrade::Tried { refusals, begins, .. } = &self.downgrade else { return None };
+        let part = |(log, begin): (&Path, u64)| {
+            Some((log.to_owned(), refusal_in(log, begin, refusals).ok()??..length(log)))
+        };
+        let said: Refusal = self.logs().into_iter().zip(*begins).filter_map(part).collect();
+        (!said.is_empty()).then_some(said)
+    }
+
+    /// Sets the newer version for all further starts, and tolerates the messages of the refusal.
+    pub(super) fn keep_newer(&mut self, refusal: Refusal) {
+        if let Downgrade::Tried { newer, .. } = std::mem::replace(&mut self.downgrade, Downgrade::Refused) {
+            self.command.executable = newer;
+        }
+        self.tolerated_logs.extend(refusal);
+    }
+}
+
+/// The position of the first line, after `begin`, that contains one of some texts.
+fn refusal_in(log: &Path, begin: u64, refusals: &[&str]) -> io::Result<Option<u64>> {
+    let mut file = File::open(log)?;
+    file.seek(SeekFrom::Start(begin))?;
+    let mut said = Vec::new();
+    file.read_to_end(&mut said)?;
+    let mut position = begin;
+    for line in said.split_inclusive(|byte| *byte == b'\n') {
+        let text = String::from_utf8_lossy(line);
+        if refusals.iter().any(|refusal| text.contains(refusal)) {
+            return Ok(Some(position));
+        }
+        position += line.len() as u64;
+    }
+    Ok(None)
+}
+
+/// The length of a file in bytes.
+fn length(file: &Path) -> u64 {
+    std::fs::metadata(file).map_or(0, |metadata| metadata.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusal_is_found_only_after_the_downgrade() {
+        const EARLIER: &str = "{\"msg\":\"invalid downgrade\"}\nstarted\n";
+        let begin = EARLIER.len() as u64;
+        let table = [
+            ("{\"level\":\"fatal\",\"msg\":\"invalid downgrade\"}\n", Some(begin)),
+            ("ready\n{\"msg\":\"invalid downgrade\"}\npanic: it\n", Some(begin + 6)),
+            ("panic: invalid downgrade; 3.4 is lower than 3.5", Some(begin)),
+            ("\u{fffd}\nthe storage is of a later version\n", Some(begin + 4)),
+            ("ready\n", None),
+            ("invalid\ndowngrade\n", None),
+            ("", None),
+        ];
+        let directory = tempfile::tempdir().unwrap();
+        let log = directory.path().join("stderr.log");
+        for (said, expected) in table {
+            std::fs::write(&log, format!("{EARLIER}{said}")).unwrap();
+            let refusals = ["invalid downgrade", "of a later version"];
+            assert_eq!(refusal_in(&log, begin, &refusals).unwrap(), expected, "{said:?}");
+        }
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use history::{FaultPhase, NodeId, RunEvent, ScheduledFault};
-use tokio::sync::{MutexGuard, watch};
+use tokio::sync::{MutexGuard, mpsc, watch};
 use tokio::time::Instant;
 
 use super::early_heal::HealableFault;
@@ -16,6 +16,8 @@ use crate::selection::quorum::is_undisturbed;
 use crate::trigger::{Caught, Trap};
 use crate::{Event, Kind, Nemesis};
 
+/// The capacity for steps that are not recorded yet.
+const STEPS_LIMIT: usize = 16;
 /// The interval at which the leader is checked while a fault is active.
 const LEADER_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -140,8 +142,8 @@ impl Record {
         leader: Option<&NodeId>,
         healable: Option<&HealableFault<'_>>,
     ) -> bool {
-        let (over, activity) = Activity::new();
-        let (activity, mut steps) = activity.with_steps();
+        let (over, (sender, mut steps)) = (watch::Sender::new(false), mpsc::channel(STEPS_LIMIT));
+        let activity = Activity::new(&over, Some(sender));
         let (acting, done) = watch::channel(false);
         let wait = async {
             let is_over = || *done.borrow() || healable.is_some_and(HealableFault::is_over);
@@ -303,7 +305,7 @@ impl Record {
     }
 
     async fn failed(&self, nodes: &[NodeId], error: &FaultError) {
-        if let FaultError::NotReady { node, reason } = error {
+        if let FaultError::NotReady(node, reason) = error {
             let (time, node, detail) = (self.runner.sink.now(), node.clone(), reason.clone());
             self.runner.sink.record(RunEvent::RestartFailed { time, node, detail }).await;
         }

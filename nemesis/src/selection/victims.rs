@@ -14,8 +14,10 @@ const LEADER_LIMIT_UNITS: u32 = 1;
 /// How long to wait for a leader that reaches a majority.
 const SUCCESSOR_LIMIT_UNITS: u32 = 4;
 
+/// Whether a fault can be applied to a node.
+type Eligible<'a> = &'a (dyn Fn(&NodeId) -> bool + Sync);
+
 /// The chosen nodes, with their locks.
-#[derive(Debug)]
 pub(crate) struct Victims {
     pub(crate) nodes: Vec<NodeId>,
     pub(crate) locks: Vec<OwnedMutexGuard<()>>,
@@ -26,7 +28,7 @@ impl Victims {
     pub(crate) async fn choose(
         request: &Request<'_>,
         cluster: &dyn Cluster,
-        eligible: impl Fn(&NodeId) -> bool + Send,
+        eligible: Eligible<'_>,
     ) -> Result<Self, Skip> {
         let mut victims = Self { nodes: chosen(request, cluster, eligible).await?, locks: Vec::new() };
         for node in &victims.nodes {
@@ -36,6 +38,13 @@ impl Victims {
         }
         victims.nodes.sort();
         Ok(victims)
+    }
+
+    /// Chooses among the nodes that run and are not paused. If the fault needs a simulated disk, they must have one.
+    pub(crate) async fn active(request: &Request<'_>, cluster: &dyn Cluster) -> Result<Self, Skip> {
+        let has_disk =
+            |node: &NodeId| !request.kind.needs_disks() || cluster.processes().disk(node).is_some();
+        Self::choose(request, cluster, &|node| cluster.processes().is_active(node) && has_disk(node)).await
     }
 
     /// The node of a fault that affects one at a time.
@@ -51,21 +60,35 @@ impl Victims {
 pub(crate) async fn chosen(
     request: &Request<'_>,
     cluster: &dyn Cluster,
-    eligible: impl Fn(&NodeId) -> bool + Send,
+    eligible: Eligible<'_>,
 ) -> Result<Vec<NodeId>, Skip> {
     let processes = cluster.processes();
     let all = processes.nodes();
     let candidates: Vec<NodeId> =
         all.iter().filter(|node| !processes.is_away(node) && eligible(node)).cloned().collect();
-    let mut order = SeededRng::new(request.seed).shuffled(&candidates);
-    match request.selector {
-        "leader" => Ok(vec![eligible_leader(cluster, &candidates).await?]),
-        "working-leader" => Ok(vec![working_leader(cluster, &candidates).await?]),
-        "one" => first(&mut order, 1),
-        "minority" => first(&mut order, minority(all.len())),
-        "majority" => first(&mut order, majority(all.len())),
-        "all" => first(&mut order, candidates.len()),
-        named => by_name(named, &candidates).ok_or_else(|| request.unknown_selector())?,
+    let count = match request.selector {
+        "one" => 1,
+        "minority" => minority(all.len()),
+        "majority" => majority(all.len()),
+        "all" => candidates.len(),
+        "working-leader" => return Ok(vec![working_leader(cluster, &candidates).await?]),
+        "leader" => {
+            let leader = leader(cluster).await?;
+            let down = Skip(format!("the leader {leader} is down or paused"));
+            return if candidates.contains(&leader) { Ok(vec![leader]) } else { Err(down) };
+        }
+        named => {
+            let names =
+                named.strip_prefix(NODES_PREFIX).ok_or_else(|| request.unknown_selector())?.split(' ');
+            let find = |name| candidates.iter().find(|node| node.0 == name).cloned();
+            let down = |name| Skip(format!("{name} is not a node, or is down or paused"));
+            return names.map(|name| find(name).ok_or_else(|| down(name))).collect();
+        }
+    };
+    match SeededRng::new(request.seed).shuffled(&candidates).get(..count) {
+        Some([]) => Err(Skip("no node can be chosen, or the cluster is too small".into())),
+        Some(first) => Ok(first.to_vec()),
+        None => Err(Skip(format!("{count} nodes are needed, but only {} are up", candidates.len()))),
     }
 }
 
@@ -74,15 +97,6 @@ pub(crate) async fn chosen(
 pub(crate) async fn leader(cluster: &dyn Cluster) -> Result<NodeId, Skip> {
     let known = || async { cluster.leader().await.ok_or_else(|| Skip("no leader is known".into())) };
     retry(cluster.election_timeout() * LEADER_LIMIT_UNITS, known).await
-}
-
-async fn eligible_leader(cluster: &dyn Cluster, candidates: &[NodeId]) -> Result<NodeId, Skip> {
-    let leader = leader(cluster).await?;
-    if candidates.contains(&leader) {
-        Ok(leader)
-    } else {
-        Err(Skip(format!("the leader {leader} is down or paused")))
-    }
 }
 
 /// A leader that reaches a majority. When there is none, this waits for the successor.
@@ -94,28 +108,4 @@ async fn working_leader(cluster: &dyn Cluster, candidates: &[NodeId]) -> Result<
         leader.ok_or_else(|| Skip("no leader that reaches a majority appeared".into()))
     };
     retry(cluster.election_timeout() * SUCCESSOR_LIMIT_UNITS, working).await
-}
-
-/// `None` when the selector names no nodes.
-fn by_name(selector: &str, candidates: &[NodeId]) -> Option<Result<Vec<NodeId>, Skip>> {
-    let names = selector.strip_prefix(NODES_PREFIX)?.split(' ').map(|name| NodeId(name.to_owned()));
-    let candidate = |node: NodeId| {
-        if candidates.contains(&node) {
-            Ok(node)
-        } else {
-            Err(Skip(format!("{node} is not a node, or is down or paused")))
-        }
-    };
-    Some(names.map(candidate).collect())
-}
-
-fn first(order: &mut Vec<NodeId>, count: usize) -> Result<Vec<NodeId>, Skip> {
-    if count == 0 {
-        return Err(Skip("no node can be chosen, or the cluster is too small".into()));
-    }
-    if order.len() < count {
-        return Err(Skip(format!("{count} nodes are needed, but only {} are up", order.len())));
-    }
-    order.truncate(count);
-    Ok(std::mem::take(order))
 }

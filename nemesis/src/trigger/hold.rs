@@ -24,8 +24,7 @@ pub(crate) const HOLD: Description = Description {
 const PART: u32 = 10;
 
 /// No fault.
-#[derive(Debug)]
-pub(crate) struct Hold;
+struct Hold;
 
 #[async_trait]
 impl Fault for Hold {

@@ -10,10 +10,10 @@ use super::script::{LinkChange, MemberChange, ProcessChange, Script, Side, Span,
 use crate::cluster::operate;
 use crate::fault::{Activity, FaultError, POLL_INTERVAL, list};
 use crate::links::{FaultId, Rule};
-use crate::members::reconfiguration;
+use crate::members::reconfiguration::Member;
 use crate::network::affected_links::all_links;
-use crate::network::link_probes::Timed;
-use crate::network::{grudges, link_probes};
+use crate::network::grudges;
+use crate::network::link_probes::{self, Timed};
 use crate::process::kill::End;
 use crate::process::procfs::Identity;
 use crate::process::restart::{all_stopped, bring_up, bring_up_all, resume, start};
@@ -333,7 +333,7 @@ impl Execution {
         let ended = self.end(cluster, node, End::Powerless).await?;
         // The steps lead to one state, which a part of the unsaved data could prevent.
         let loss = cluster.processes().cut_power(node, None::<u64>).await?;
-        Ok(loss.map_or(ended.clone(), |loss| format!("{ended}, the disk: {loss}")))
+        Ok(format!("{ended}, the disk: {loss}"))
     }
 
     async fn pause(&mut self, cluster: &dyn Cluster, node: &NodeId) -> Result<String, FaultError> {
@@ -376,7 +376,7 @@ impl Execution {
         let (removed, tried): (Vec<NodeId>, Vec<NodeId>) =
             self.away.keys().cloned().partition(|node| processes.identity(node).is_none());
         for node in removed.iter().chain(&tried) {
-            healed.push(reconfiguration::rejoin(cluster, node, None).await?);
+            healed.push(Member { cluster, node }.rejoin(None).await?);
             self.away.remove(node);
         }
         let down = Vec::from_iter(std::mem::take(&mut self.down));
@@ -495,20 +495,20 @@ impl Execution {
                     Operation::Add { node: node.clone() }
                 } else {
                     self.takes(&node, context).await?;
-                    reconfiguration::may_leave(cluster, &node);
+                    Member { cluster, node: &node }.may_leave();
                     Operation::Remove { node: node.clone() }
                 };
                 try_once(&operation, &at, context).await
             }
             (MemberChange { adds: true, .. }, at) => {
-                let back = reconfiguration::rejoin(cluster, &node, at.as_ref()).await?;
+                let back = Member { cluster, node: &node }.rejoin(at.as_ref()).await?;
                 self.away.remove(&node);
                 Ok(back)
             }
             (_, at) => {
                 self.takes(&node, context).await?;
-                let change = reconfiguration::leave(cluster, &node, at.as_ref()).await?;
-                reconfiguration::gone(cluster, &node, &change).await
+                let change = Member { cluster, node: &node }.leave(at.as_ref()).await?;
+                Member { cluster, node: &node }.gone(&change).await
             }
         }
     }

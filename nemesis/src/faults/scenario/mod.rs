@@ -15,16 +15,18 @@ mod shipped;
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
-use execution::{Context, Execution};
 use history::ScheduledFault;
-pub(crate) use script::Script;
-pub use script::ScriptError;
-pub use shipped::{SHIPPED, Shipped, UnknownScenario};
+use tokio::sync::watch;
 
 use crate::fault::{Activity, Fault, FaultError, Request, Scope, Skip};
 use crate::faults::description::{Argument, Description, Need, resolve};
 use crate::selection::quorum::minority;
 use crate::{Cluster, Kind, Nemesis};
+use execution::{Context, Execution};
+
+pub(crate) use script::Script;
+pub use script::ScriptError;
+pub use shipped::{SHIPPED, Shipped, UnknownScenario};
 
 pub(crate) const SCENARIO: Description = Description {
     argument: Argument::Required("NAME"),
@@ -110,7 +112,7 @@ impl Fault for Scenario {
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
         self.execution.prepare(cluster, &self.script).await?;
-        let (_over, activity) = Activity::new();
+        let activity = Activity::default();
         self.first_evidence = self.step(cluster, &activity).await?;
         Ok(())
     }
@@ -162,7 +164,8 @@ impl Scenario {
 
 /// Performs the steps before the first change; returns their number.
 async fn open(execution: &mut Execution, cluster: &dyn Cluster, script: &Script) -> Result<usize, Skip> {
-    let (over, activity) = Activity::new();
+    let over = watch::Sender::new(false);
+    let activity = Activity::new(&over, None);
     let limit = cluster.election_timeout() * OPENING_UNITS;
     let deadline = async {
         tokio::time::sleep(limit).await;
