@@ -232,13 +232,19 @@ pub(crate) trait Fault: Send {
 #[derive(Default)]
 pub(crate) struct Activity {
     over: watch::Sender<bool>,
+    end: Option<Instant>,
     steps: Option<mpsc::Sender<String>>,
 }
 
 impl Activity {
     /// An activity that ends when `over` is set, with a channel for the steps that the fault performs.
-    pub(crate) fn new(over: &watch::Sender<bool>, steps: Option<mpsc::Sender<String>>) -> Self {
-        Self { over: over.clone(), steps }
+    pub(crate) fn new(over: &watch::Sender<bool>, steps: mpsc::Sender<String>) -> Self {
+        Self { over: over.clone(), end: None, steps: Some(steps) }
+    }
+
+    /// An activity that ends at a fixed time, and records nothing.
+    pub(crate) fn until(end: Instant) -> Self {
+        Self { end: Some(end), ..Self::default() }
     }
 
     /// Records a step.
@@ -251,7 +257,9 @@ impl Activity {
 
     /// Waits; returns `false` when the time of the fault is over before.
     pub(crate) async fn lasts(&self, pause: Duration) -> bool {
-        tokio::time::timeout(pause, self.over.subscribe().wait_for(|over| *over)).await.is_err()
+        let left = self.end.map_or(pause, |end| pause.min(end - Instant::now()));
+        tokio::time::timeout(left, self.over.subscribe().wait_for(|over| *over)).await.is_err()
+            && left == pause
     }
 }
 

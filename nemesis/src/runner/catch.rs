@@ -75,8 +75,7 @@ impl Record {
             nodes.sort_by_key(|node| Some(node) != leader.as_ref());
             trap.search_unsaved(&nodes);
         }
-        let processes = cluster.processes();
-        trap.aim(powerless, processes.nodes().into_iter().filter(|node| processes.identity(node).is_none()));
+        trap.aim(powerless, cluster.processes());
         let next = Instant::now() + cluster.election_timeout() / CHOICES_PER_TIMEOUT;
         tokio::select! {
             () = trap.holds() => {}

@@ -143,7 +143,7 @@ impl Record {
         healable: Option<&HealableFault<'_>>,
     ) -> bool {
         let (over, (sender, mut steps)) = (watch::Sender::new(false), mpsc::channel(STEPS_LIMIT));
-        let activity = Activity::new(&over, Some(sender));
+        let activity = Activity::new(&over, sender);
         let (acting, done) = watch::channel(false);
         let wait = async {
             let is_over = || *done.borrow() || healable.is_some_and(HealableFault::is_over);

@@ -22,7 +22,7 @@ use super::{Event, Trigger};
 use crate::disk::Disk;
 use crate::links::{FaultId, Rule};
 use crate::selection::quorum::majority;
-use crate::{Cluster, Endpoint, Link, Links};
+use crate::{Cluster, Endpoint, Link, Links, Processes};
 
 /// The rules of a trigger are separate from those of its fault, which may be about the same links.
 const OWN_RULES: u32 = 1 << 31;
@@ -136,8 +136,10 @@ impl Trap {
         state.detector.search(Some(Unsaved::search(disks.collect())));
     }
 
-    /// The next event is held, and these nodes save nothing from then on. `down` have no process.
-    pub(crate) fn aim(&self, powerless: Powerless, down: impl IntoIterator<Item = NodeId>) {
+    /// The next event is held, and these nodes save nothing from then on.
+    pub(crate) fn aim(&self, powerless: Powerless, processes: &Processes) {
+        let mut down = processes.nodes();
+        down.retain(|node| processes.identity(node).is_none());
         let mut state = self.0.lock();
         state.detector.are_down(down);
         state.aim = Some(powerless);

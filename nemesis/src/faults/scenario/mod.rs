@@ -1,6 +1,6 @@
 //! Directed scenarios: scripts of faults that wait for the cluster state in which a certain bug would appear.
 //!
-//! `script` is the language, `shipped` has the scenarios of the suite, and `execution` performs the steps. A scenario is a
+//! `script` is the language, [`SHIPPED`] has the scenarios of the suite, and `execution` performs the steps. A scenario is a
 //! fault like any other: the steps before the first change choose the nodes, the first change is verified as its
 //! evidence, the other steps follow while it is active, and the heal undoes the rest. Every step is recorded.
 //!
@@ -10,23 +10,25 @@
 
 mod execution;
 mod script;
-mod shipped;
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use async_trait::async_trait;
 use history::ScheduledFault;
-use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::fault::{Activity, Fault, FaultError, Request, Scope, Skip};
 use crate::faults::description::{Argument, Description, Need, resolve};
+use crate::links::FaultId;
+use crate::network::affected_links::all_links;
+use crate::network::link_probes;
 use crate::selection::quorum::minority;
-use crate::{Cluster, Kind, Nemesis};
-use execution::{Context, Execution};
+use crate::{Cluster, Endpoint, Kind, Link, Nemesis};
+use execution::{Execution, State};
+use script::{Line, Step};
 
 pub(crate) use script::Script;
 pub use script::ScriptError;
-pub use shipped::{SHIPPED, Shipped, UnknownScenario};
 
 pub(crate) const SCENARIO: Description = Description {
     argument: Argument::Required("NAME"),
@@ -41,9 +43,75 @@ pub(crate) const SCENARIO: Description = Description {
 /// The time limit of the steps before the first change, in election timeouts: an election, and some time to observe it.
 const OPENING_UNITS: u32 = 10;
 
+/// A scenario of the suite.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Shipped {
+    /// The name in `scenario:NAME`.
+    pub name: &'static str,
+    text: &'static str,
+}
+
+impl Shipped {
+    /// A summary: the first comment of its file.
+    pub fn summary(&self) -> &'static str {
+        self.text.lines().next().map_or("", |line| line.trim_start_matches(['#', ' ']))
+    }
+}
+
+macro_rules! shipped {
+    ($($name:literal),* $(,)?) => {
+        &[$(Shipped { name: $name, text: include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/", $name, ".scenario")) }),*]
+    };
+}
+
+/// All of them, in the order of the help.
+pub const SHIPPED: &[Shipped] = shipped![
+    "raft-figure-8",
+    "single-server-bug-2015",
+    "lost-member-changes",
+    "minority-long-tail",
+    "shorter-later-log",
+    "disruptive-server",
+    "asymmetric-partition-2020",
+    "asymmetric-partition-2020-chain",
+    "isolated-leader-reads",
+    "stale-leader-read-under-pause",
+    "late-acknowledgements",
+    "power-failure-of-one",
+    "clients-hang-up",
+    "long-partition",
+];
+
+/// Why a scenario cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum UnknownScenario {
+    /// There is neither a scenario nor a file of that name.
+    #[error("scenario {name}: cannot read a file of that name ({error}); shipped are {}", crate::fault::list(SHIPPED.iter().map(|s| s.name)))]
+    Unreadable {
+        /// The requested name.
+        name: String,
+        /// Why it cannot be read.
+        error: std::io::Error,
+    },
+    /// The script is invalid.
+    #[error(transparent)]
+    Wrong(#[from] ScriptError),
+}
+
+/// The script of that name, or in the file of that name.
+fn load(name: &str) -> Result<Script, UnknownScenario> {
+    let shipped = SHIPPED.iter().find(|shipped| shipped.name == name);
+    let text = match shipped {
+        Some(shipped) => shipped.text.to_owned(),
+        None => std::fs::read_to_string(name)
+            .map_err(|error| UnknownScenario::Unreadable { name: name.to_owned(), error })?,
+    };
+    Ok(Script::parse(name, &text)?)
+}
+
 /// The scripts of the scenarios among some nemeses.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Scripts(BTreeMap<String, Script>);
+pub struct Scripts(HashMap<String, Script>);
 
 impl Scripts {
     /// Reads the scripts: shipped ones by name, others from files.
@@ -53,17 +121,17 @@ impl Scripts {
     pub fn load(nemeses: &[Nemesis]) -> Result<Self, UnknownScenario> {
         let names =
             nemeses.iter().filter(|nemesis| nemesis.kind() == Kind::Scenario).filter_map(Nemesis::argument);
-        names.map(|name| Ok((name.to_owned(), shipped::load(name)?))).collect::<Result<_, _>>().map(Self)
+        names.map(|name| Ok((name.to_owned(), load(name)?))).collect::<Result<_, _>>().map(Self)
     }
 
     /// Whether a script changes members, which needs a target that offers it.
     pub fn change_members(&self) -> bool {
-        self.0.values().any(Script::changes_members)
+        self.0.values().any(|script| script.has(|step| matches!(step, Step::Members(_))))
     }
 
     /// Whether a script fails the power of nodes, which needs simulated disks.
     pub fn need_disks(&self) -> bool {
-        self.0.values().any(Script::needs_disks)
+        self.0.values().any(|script| script.has(Step::needs_disks))
     }
 
     /// The script of a scenario.
@@ -75,16 +143,16 @@ impl Scripts {
 /// Whether a scheduled scenario fails the power of nodes. The script is that of the schedule, whose file may have changed.
 pub fn needs_disks(scheduled: &ScheduledFault) -> bool {
     let is_scenario = Kind::find(&scheduled.kind) == Some(Kind::Scenario);
-    is_scenario && Script::parse("", &scheduled.selector).is_ok_and(|script| script.needs_disks())
+    is_scenario && Script::parse("", &scheduled.selector).is_ok_and(|script| script.has(Step::needs_disks))
 }
 
 /// A running scenario.
-pub(crate) struct Scenario {
+struct Scenario {
+    id: FaultId,
     script: Script,
-    execution: Execution,
+    state: State,
     /// The number of completed steps.
     done: usize,
-    first_evidence: String,
     /// Why the rest was not done.
     halted: Option<String>,
 }
@@ -94,41 +162,38 @@ impl Fault for Scenario {
     /// The selector of a scenario is its whole script in one line.
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
         let name = request.argument.unwrap_or_default();
-        let script = Script::parse(name, request.selector).map_err(|error| Skip(error.to_string()))?;
-        let nodes = cluster.processes().nodes();
-        if nodes.len() < script.nodes_needed {
-            return Err(Skip(format!(
-                "it needs {} nodes, and there are {}",
-                script.nodes_needed,
-                nodes.len()
-            )));
+        let script = Script::parse(name, request.selector)?;
+        let (nodes, needed) = (cluster.processes().nodes(), script.nodes_needed);
+        if nodes.len() < needed {
+            return Err(Skip(format!("it needs {needed} nodes, and there are {}", nodes.len())));
         }
-        let mut execution = Execution::new(request.id, request.seed);
-        let done = open(&mut execution, cluster, &script).await?;
         let leaves_quorum = script.harms(nodes.len()) <= minority(nodes.len());
-        let scope = Scope { nodes, detail: execution.named_nodes(), leaves_quorum };
-        Ok((scope, Self { script, execution, done, first_evidence: String::new(), halted: None }))
+        let mut fault =
+            Self { id: request.id, script, state: State::new(request.seed), done: 0, halted: None };
+        let opening = Activity::until(Instant::now() + cluster.election_timeout() * OPENING_UNITS);
+        while !fault.next().step.changes() {
+            let done = fault.step(cluster, &opening).await;
+            done.map_err(|error| Skip(format!("`{}`: {error}", fault.next().text)))?;
+        }
+        Ok((Scope { nodes, detail: fault.state.named_nodes(), leaves_quorum }, fault))
     }
 
-    async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
-        self.execution.prepare(cluster, &self.script).await?;
-        let activity = Activity::default();
-        self.first_evidence = self.step(cluster, &activity).await?;
-        Ok(())
-    }
-
-    async fn evidence(&mut self, _cluster: &dyn Cluster) -> Result<String, FaultError> {
-        Ok(self.first_evidence.clone())
+    async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
+        // New connections cannot be established over a held link, so every link that the script may change gets a probe.
+        let nodes = cluster.processes().nodes();
+        let mut links = all_links(&nodes);
+        if self.script.has(Step::is_about_clients) {
+            links.extend(nodes.iter().flat_map(|node| Link::both(Endpoint::Clients, node)));
+        }
+        link_probes::all_pass(cluster.links(), &links).await?;
+        self.step(cluster, &Activity::default()).await
     }
 
     async fn while_active(&mut self, cluster: &dyn Cluster, activity: &Activity) -> Result<(), FaultError> {
-        while self.done < self.script.steps.len() {
+        while self.done < self.script.steps.len() && self.halted.is_none() {
             match self.step(cluster, activity).await {
                 Ok(seen) => activity.record(seen).await,
-                Err(error) if error.is_lost_precondition() => {
-                    self.halted = Some(error.to_string());
-                    break;
-                }
+                Err(error) if error.is_lost_precondition() => self.halted = Some(error.to_string()),
                 Err(error) => return Err(error),
             }
         }
@@ -141,49 +206,49 @@ impl Fault for Scenario {
     }
 
     fn unfinished(&self) -> Option<String> {
-        let reason = self.halted.as_deref()?;
-        let step = &self.script.steps[self.done].text;
+        let (reason, step) = (self.halted.as_ref()?, &self.next().text);
         Some(format!("step {} of {}, `{step}`: {reason}", self.done + 1, self.script.steps.len()))
     }
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        self.execution.heal(cluster).await
+        Execution { id: self.id, state: &mut self.state, cluster, activity: &Activity::default() }
+            .heal()
+            .await
     }
 }
 
 impl Scenario {
+    fn next(&self) -> &Line {
+        &self.script.steps[self.done]
+    }
+
     /// Performs the next step; returns a description of what was observed.
     async fn step(&mut self, cluster: &dyn Cluster, activity: &Activity) -> Result<String, FaultError> {
-        let line = &self.script.steps[self.done];
-        let seen = self.execution.perform(&line.step, Context { cluster, activity }).await?;
-        let done = format!("{}: {seen}", line.text);
+        let Line { step, text } = &self.script.steps[self.done];
+        let seen = Execution { id: self.id, state: &mut self.state, cluster, activity }.perform(step).await?;
         self.done += 1;
-        Ok(done)
+        Ok(format!("{text}: {seen}"))
     }
 }
 
-/// Performs the steps before the first change; returns their number.
-async fn open(execution: &mut Execution, cluster: &dyn Cluster, script: &Script) -> Result<usize, Skip> {
-    let over = watch::Sender::new(false);
-    let activity = Activity::new(&over, None);
-    let limit = cluster.election_timeout() * OPENING_UNITS;
-    let deadline = async {
-        tokio::time::sleep(limit).await;
-        over.send_replace(true);
-        std::future::pending::<()>().await;
-    };
-    let steps = async {
-        let mut done = 0;
-        for line in script.steps.iter().take_while(|line| !line.step.changes()) {
-            match execution.perform(&line.step, Context { cluster, activity: &activity }).await {
-                Ok(_) => done += 1,
-                Err(error) => return Err(Skip(format!("`{}`: {error}", line.text))),
-            }
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_shipped_scenario_parses_and_has_a_summary() {
+        for shipped in SHIPPED {
+            let script = load(shipped.name).unwrap();
+            assert!(shipped.text.starts_with("# "), "{}", shipped.name);
+            assert!(shipped.summary().len() > 20 && shipped.summary().len() < 110, "{}", shipped.summary());
+            let is_about_majority = shipped.text.contains("wait leader");
+            assert_eq!(script.nodes_needed >= 3, is_about_majority, "{}", shipped.name);
         }
-        Ok(done)
-    };
-    tokio::select! {
-        () = deadline => unreachable!("invariant: it never ends"),
-        opened = steps => opened,
+    }
+
+    #[test]
+    fn error_for_unknown_name_lists_known_names() {
+        let error = load("/nowhere/at-all").unwrap_err().to_string();
+        assert!(error.contains("/nowhere/at-all") && error.contains("raft-figure-8"), "{error}");
     }
 }

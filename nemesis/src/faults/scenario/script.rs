@@ -24,14 +24,16 @@
 //!
 //! Names begin with a capital letter. Errors have file and line. This module does not access the cluster.
 
-mod parser;
-
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::slice::from_ref;
 use std::time::Duration;
 
+use ProcessChange::{Kill, Pause, Power, Term};
+
 use crate::Trigger;
+use crate::fault::list;
 use crate::network::link_probes::PROBE_WAIT;
-use parser::Reader;
+use crate::schedule::length;
 
 /// The planned duration of a wait for a leader, in election timeouts.
 const WAIT_UNITS: f64 = 1.2;
@@ -43,26 +45,24 @@ const START: Duration = Duration::from_millis(200);
 const MEMBERS: Duration = Duration::from_millis(1500);
 /// Additional planned time for all steps together, in election timeouts.
 const SLACK_UNITS: f64 = 4.0;
+/// The maximum number of steps.
+const STEPS_LIMIT: usize = 200;
+/// The maximum number of names.
+const NAMES_LIMIT: usize = 12;
+/// The longest sleep.
+const SLEEP_LIMIT: Duration = Duration::from_secs(3600);
+const A_STEP: Expected = "a step: wait, pick, others, cut, isolate, slow, reset, heal, kill, term, power, start, pause, resume, remove, add, try, sleep or needs";
+const A_PICK: Expected = "`pick follower as F` or `pick 2 followers as A B`, with as many names";
+const A_WAY: Expected = "`L -> R` or `L <-> R`, with one or more names, or `clients`, on both sides";
+const A_CHANGE: Expected = "`remove F`, `remove F at M`, `add F` or `add F at M`";
+const A_TRY: Expected = "`try remove F at M`, `try add F at M` or `try start F`";
+const A_SPAN: Expected = "a time, such as `2 units`, `1..3 units`, `300ms` or `1.5s`";
+const NAMES: Expected = "one or more names, which begin with a capital letter";
 
 /// Why a script is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ScriptError {
-    /// A line is invalid.
-    #[error("{file}:{line}: `{step}`: expected {expected}")]
-    Line {
-        /// The file.
-        file: String,
-        /// The line, counted from 1.
-        line: usize,
-        /// The step as written.
-        step: String,
-        /// The expected syntax.
-        expected: String,
-    },
-    /// No step changes the cluster.
-    #[error("{0}: no step does anything to the cluster, such as `cut L -> R` or `kill L`")]
-    Idle(String),
-}
+#[error("{0}")]
+pub struct ScriptError(String);
 
 /// A script, and the smallest cluster for it.
 #[derive(Debug, Clone, PartialEq)]
@@ -90,7 +90,7 @@ pub(crate) enum Step {
     WaitEvent(Trigger, String),
     Pick(Vec<String>),
     Others(String),
-    Links(LinkChange, Vec<Way>),
+    Links(LinkChange, Ways),
     Isolate(Vec<String>),
     Process(ProcessChange, Vec<String>),
     Members(MemberChange),
@@ -132,25 +132,15 @@ pub(crate) struct MemberChange {
 
 /// All links from one side to the other.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Way {
-    pub(crate) from: Vec<Side>,
-    pub(crate) to: Vec<Side>,
+pub(crate) struct Ways {
+    pub(crate) from: Vec<String>,
+    pub(crate) to: Vec<String>,
+    /// Whether the opposite directions are included.
+    pub(crate) and_back: bool,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Side {
-    Named(String),
-    Clients,
-}
-
-impl Side {
-    fn name(&self) -> Option<&String> {
-        match self {
-            Self::Named(name) => Some(name),
-            Self::Clients => None,
-        }
-    }
-}
+/// The word for the clients among the names of a side.
+pub(crate) const CLIENTS: &str = "clients";
 
 /// A duration.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -176,19 +166,39 @@ impl Script {
     /// # Errors
     /// The first invalid line, and the expected syntax.
     pub(crate) fn parse(file: &str, text: &str) -> Result<Self, ScriptError> {
-        let mut reader =
-            Reader { file, script: Self { steps: Vec::new(), nodes_needed: 1 }, names: BTreeSet::new() };
+        let mut script = Self { steps: Vec::new(), nodes_needed: 1 };
         for (number, line) in (1..).zip(text.lines()) {
             let line = line.split_once('#').map_or(line, |(before, _)| before);
             for step in line.split(';').map(str::trim).filter(|step| !step.is_empty()) {
-                reader.read(number, step)?;
+                let wrong = |expected| ScriptError(format!("{file}:{number}: `{step}`: expected {expected}"));
+                script.push(&step.split_whitespace().collect::<Vec<_>>()).map_err(wrong)?;
             }
         }
-        if reader.script.steps.iter().any(|line| line.step.changes()) {
-            Ok(reader.script)
-        } else {
-            Err(ScriptError::Idle(file.to_owned()))
+        let idle = format!("{file}: no step does anything to the cluster, such as `cut L -> R` or `kill L`");
+        if script.has(Step::changes) { Ok(script) } else { Err(ScriptError(idle)) }
+    }
+
+    /// Adds a step, or returns what is expected in its place.
+    fn push(&mut self, words: &[&str]) -> Result<(), String> {
+        if let ["needs", count, "nodes"] = words {
+            self.nodes_needed = count.parse().map_err(|_| "a number of nodes")?;
+            return Ok(());
         }
+        let (step, known) = (step(words)?, self.sizes(0));
+        // Every valid step gives the names after `as`, and uses all others.
+        let mut used = words.iter().take_while(|word| **word != "as").filter(|word| name(word).is_ok());
+        if let Some(unknown) = used.find(|name| !known.contains_key(**name)) {
+            let which = if known.is_empty() { "there are none yet" } else { "known are " };
+            let known = list(known.keys());
+            return Err(format!(
+                "a name in the place of {unknown} that an earlier step gave; {which}{known}"
+            ));
+        }
+        if self.steps.len() == STEPS_LIMIT || known.len() + step.gives().len() > NAMES_LIMIT {
+            return Err(format!("at most {STEPS_LIMIT} steps and {NAMES_LIMIT} names"));
+        }
+        self.steps.push(Line { step, text: words.join(" ") });
+        Ok(())
     }
 
     /// The script in one line, without comments.
@@ -198,14 +208,9 @@ impl Script {
         needs.into_iter().chain(steps).collect::<Vec<_>>().join("; ")
     }
 
-    /// Whether it changes members.
-    pub(crate) fn changes_members(&self) -> bool {
-        self.steps.iter().any(|line| matches!(line.step, Step::Members(_)))
-    }
-
-    /// Whether the nodes need simulated disks.
-    pub(crate) fn needs_disks(&self) -> bool {
-        self.steps.iter().any(|line| line.step.needs_disks())
+    /// Whether any step is of a certain kind.
+    pub(crate) fn has(&self, kind: fn(&Step) -> bool) -> bool {
+        self.steps.iter().any(|line| kind(&line.step))
     }
 
     /// The maximum duration with all waits, in election timeouts.
@@ -230,46 +235,46 @@ impl Script {
     /// set without which the others are running and connected.
     pub(crate) fn harms(&self, nodes: usize) -> usize {
         let sizes = self.sizes(nodes);
-        let names: Vec<&str> = sizes.keys().copied().collect();
-        let is_harmless = |without: u32| {
-            let spared = |name: &str| {
-                names.iter().position(|known| *known == name).is_some_and(|i| without & (1 << i) == 0)
-            };
-            self.steps.iter().all(|line| line.step.spares(&spared))
+        // Each bit stands for a name.
+        let size_if_enough = |set: u32| {
+            let harmed =
+                || sizes.iter().zip(0..).filter(|(_, bit)| set & (1 << bit) != 0).map(|(name, _)| name);
+            let spared = |name: &String| name != CLIENTS && harmed().all(|(other, _)| other != name);
+            let is_enough = self.steps.iter().all(|line| line.step.spares(&spared));
+            is_enough.then(|| harmed().map(|(_, size)| size).sum())
         };
-        let size = |set: u32| {
-            (0..names.len()).filter(|i| set & (1 << i) != 0).map(|i| sizes[names[i]]).sum::<usize>()
-        };
-        let sets = (0..1_u32 << names.len()).filter(|set| is_harmless(*set));
-        sets.map(size).min().unwrap_or(nodes).min(nodes)
+        (0..1 << sizes.len()).filter_map(size_if_enough).fold(nodes, usize::min)
     }
 
     /// The number of nodes of each name.
     fn sizes(&self, nodes: usize) -> BTreeMap<&str, usize> {
         let mut sizes: BTreeMap<&str, usize> = BTreeMap::new();
-        for line in &self.steps {
-            match &line.step {
-                Step::WaitLeader { name, .. } | Step::WaitEvent(_, name) => _ = sizes.insert(name, 1),
-                Step::Pick(names) => sizes.extend(names.iter().map(|name| (name.as_str(), 1))),
-                Step::Others(name) => {
-                    let rest = nodes.saturating_sub(sizes.values().sum());
-                    sizes.insert(name, rest);
-                }
-                _ => {}
-            }
+        for Line { step, .. } in &self.steps {
+            let size =
+                if matches!(step, Step::Others(_)) { nodes.saturating_sub(sizes.values().sum()) } else { 1 };
+            sizes.extend(step.gives().iter().map(|name| (name.as_str(), size)));
         }
         sizes
     }
 }
 
 impl Step {
+    /// The names that it defines.
+    fn gives(&self) -> &[String] {
+        match self {
+            Self::WaitLeader { name, .. } | Self::WaitEvent(_, name) | Self::Others(name) => from_ref(name),
+            Self::Pick(names) => names,
+            _ => &[],
+        }
+    }
+
     /// Whether it changes processes or links.
     pub(crate) fn changes(&self) -> bool {
         matches!(self, Self::Links(..) | Self::Isolate(_) | Self::Process(..) | Self::Members(_))
     }
 
     /// Whether it needs simulated disks.
-    fn needs_disks(&self) -> bool {
+    pub(crate) fn needs_disks(&self) -> bool {
         match self {
             Self::Process(ProcessChange::Power, _) => true,
             Self::WaitEvent(trigger, _) => trigger.event.needs_disks(),
@@ -284,27 +289,103 @@ impl Step {
 
     /// Whether it affects links of clients.
     pub(crate) fn is_about_clients(&self) -> bool {
-        let has_clients = |way: &Way| way.from.iter().chain(&way.to).any(|side| *side == Side::Clients);
-        matches!(self, Self::Links(_, ways) if ways.iter().any(has_clients))
+        matches!(self, Self::Links(_, ways) if ways.from.iter().chain(&ways.to).any(|end| end == CLIENTS))
     }
 
     /// Whether it leaves the nodes and the links between them unchanged.
-    fn spares(&self, spared: &impl Fn(&str) -> bool) -> bool {
+    fn spares(&self, spared: &dyn Fn(&String) -> bool) -> bool {
+        let any = |names: &[String]| names.iter().any(spared);
         match self {
-            Self::Isolate(names)
-            | Self::Process(
-                ProcessChange::Kill | ProcessChange::Power | ProcessChange::Term | ProcessChange::Pause,
-                names,
-            ) => !names.iter().any(|name| spared(name)),
+            Self::Isolate(names) | Self::Process(Kill | Power | Term | Pause, names) => !any(names),
             Self::Members(change) => change.adds || !spared(&change.node),
-            Self::Links(LinkChange::Cut, ways) => ways.iter().all(|way| {
-                let any = |sides: &[Side]| {
-                    sides.iter().any(|side| matches!(side, Side::Named(name) if spared(name)))
-                };
-                !(any(&way.from) && any(&way.to))
-            }),
+            Self::Links(LinkChange::Cut, ways) => !(any(&ways.from) && any(&ways.to)),
             _ => true,
         }
+    }
+}
+
+type Expected = &'static str;
+
+const A_WAIT: Expected = "`wait leader as L`, `wait new leader as L`, `wait L leads`, `wait uncommitted on L`, or an event such as \
+     `wait acked as M`";
+
+fn step(words: &[&str]) -> Result<Step, Expected> {
+    Ok(match words {
+        ["wait", "leader", "as", leader] => Step::WaitLeader { new: false, name: name(leader)? },
+        ["wait", "new", "leader", "as", leader] => Step::WaitLeader { new: true, name: name(leader)? },
+        ["wait", "uncommitted", "on", node] => Step::WaitUncommitted(name(node)?),
+        ["wait", node, "leads"] => Step::WaitLeads(name(node)?),
+        ["wait", event, "as", node] => Step::WaitEvent(event.parse().map_err(|_| A_WAIT)?, name(node)?),
+        ["wait", ..] => return Err(A_WAIT),
+        ["pick", "follower", "as", follower] => Step::Pick(vec![name(follower)?]),
+        ["pick", count, "followers", "as", followers @ ..] if count.parse() == Ok(followers.len()) => {
+            Step::Pick(names(followers)?)
+        }
+        ["pick", ..] => return Err(A_PICK),
+        ["others", "as", rest] => Step::Others(name(rest)?),
+        ["others", ..] => return Err("`others as R`"),
+        ["cut", ends @ ..] => Step::Links(LinkChange::Cut, ways(ends)?),
+        ["reset", ends @ ..] => Step::Links(LinkChange::Reset, ways(ends)?),
+        ["slow", ends @ .., "by", amount, unit @ ("unit" | "units")] => {
+            Step::Links(LinkChange::Slow(span(&[*amount, *unit])?), ways(ends)?)
+        }
+        ["slow", ends @ .., "by", length] => Step::Links(LinkChange::Slow(span(&[*length])?), ways(ends)?),
+        ["slow", ..] => return Err("`slow L -> R by 80ms` or `slow L -> R by 0.5 units`"),
+        ["heal"] => Step::Heal,
+        ["heal", "links"] => Step::HealLinks,
+        ["heal", ends @ ..] => Step::Links(LinkChange::Heal, ways(ends)?),
+        ["isolate", nodes @ ..] => Step::Isolate(names(nodes)?),
+        ["kill", nodes @ ..] => Step::Process(ProcessChange::Kill, names(nodes)?),
+        ["power", nodes @ ..] => Step::Process(ProcessChange::Power, names(nodes)?),
+        ["term", nodes @ ..] => Step::Process(ProcessChange::Term, names(nodes)?),
+        ["start", nodes @ ..] => Step::Process(ProcessChange::Start, names(nodes)?),
+        ["pause", nodes @ ..] => Step::Process(ProcessChange::Pause, names(nodes)?),
+        ["resume", nodes @ ..] => Step::Process(ProcessChange::Resume, names(nodes)?),
+        ["remove" | "add", ..] => Step::Members(member_change(words, false)?),
+        ["try", "start", nodes @ ..] => Step::Process(ProcessChange::TryStart, names(nodes)?),
+        ["try", words @ ..] => Step::Members(member_change(words, true).map_err(|_| A_TRY)?),
+        ["sleep", length @ ..] => Step::Sleep(span(length)?),
+        _ => return Err(A_STEP),
+    })
+}
+
+fn name(word: &str) -> Result<String, Expected> {
+    let is_name =
+        word.starts_with(|c: char| c.is_ascii_uppercase()) && word.chars().all(|c| c.is_ascii_alphanumeric());
+    if is_name { Ok(word.to_owned()) } else { Err(NAMES) }
+}
+
+fn names(words: &[&str]) -> Result<Vec<String>, Expected> {
+    if words.is_empty() { Err(NAMES) } else { words.iter().map(|word| name(word)).collect() }
+}
+
+fn member_change(words: &[&str], only_tried: bool) -> Result<MemberChange, Expected> {
+    let (verb, node, at) = match words {
+        [verb @ ("add" | "remove"), node] if !only_tried => (verb, node, None),
+        [verb @ ("add" | "remove"), node, "at", at] => (verb, node, Some(name(at)?)),
+        _ => return Err(A_CHANGE),
+    };
+    Ok(MemberChange { adds: *verb == "add", node: name(node)?, at, only_tried })
+}
+
+fn ways(words: &[&str]) -> Result<Ways, Expected> {
+    let end = |word: &&str| if *word == CLIENTS { Ok(CLIENTS.to_owned()) } else { name(word) };
+    let side = |words: &[&str]| if words.is_empty() { Err(A_WAY) } else { words.iter().map(end).collect() };
+    let arrow = words.iter().position(|word| matches!(*word, "->" | "<->")).ok_or(A_WAY)?;
+    Ok(Ways { from: side(&words[..arrow])?, to: side(&words[arrow + 1..])?, and_back: words[arrow] == "<->" })
+}
+
+fn span(words: &[&str]) -> Result<Span, Expected> {
+    let number =
+        |text: &str| text.parse::<f64>().ok().filter(|number| (0.0..1e6).contains(number)).ok_or(A_SPAN);
+    match words {
+        [amount, "unit" | "units"] => {
+            let (low, high) = amount.split_once("..").unwrap_or((amount, amount));
+            let (low, high) = (number(low)?, number(high)?);
+            if low <= high { Ok(Span::Units(low, high)) } else { Err(A_SPAN) }
+        }
+        [text] => length(text).filter(|length| *length <= SLEEP_LIMIT).map(Span::Exactly).ok_or(A_SPAN),
+        _ => Err(A_SPAN),
     }
 }
 
@@ -335,7 +416,7 @@ mod tests {
             remove B; add B; remove B at M; add B at M; try remove A at M; try add A at M; heal";
         let script = parse(text).unwrap();
         assert_eq!((script.nodes_needed, script.steps.len()), (5, 30));
-        assert!(script.needs_disks());
+        assert!(script.has(Step::needs_disks));
         assert_eq!(parse(&script.one_line()).unwrap(), script);
     }
 
@@ -369,10 +450,8 @@ mod tests {
     #[test]
     fn double_arrow_cuts_both_directions() {
         let script = parse("wait leader as L; others as R; cut L <-> R clients").unwrap();
-        let Step::Links(LinkChange::Cut, ways) = &script.steps[2].step else { panic!("{script:?}") };
-        let (leader, rest) = (vec![Side::Named("L".into())], vec![Side::Named("R".into()), Side::Clients]);
-        let there = Way { from: leader.clone(), to: rest.clone() };
-        assert_eq!(*ways, [there, Way { from: rest, to: leader }]);
+        let ways = Ways { from: vec!["L".into()], to: vec!["R".into(), CLIENTS.into()], and_back: true };
+        assert_eq!(script.steps[2].step, Step::Links(LinkChange::Cut, ways));
     }
 
     #[test]
