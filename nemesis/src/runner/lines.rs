@@ -10,12 +10,12 @@ use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use history::NodeId;
 use history::text::shortened;
-use history::{FaultPhase, NodeId, ScheduledFault};
 use regex_lite::Regex;
 use tokio::time::Instant;
 
-use super::record::{LOAD_IS_OVER, Ready, Record, WAIT_SHARE};
+use super::record::{Ready, Record, WAIT_SHARE};
 use crate::fault::{NODES_PREFIX, Scope, Skip};
 
 /// The interval at which the output is read.
@@ -25,64 +25,43 @@ const LINE_LIMIT_BYTES: u64 = 256 << 10;
 /// How much of a line is quoted, in characters.
 const QUOTED_CHARACTERS: usize = 200;
 
-impl Record {
+type Tails = Vec<(NodeId, Tail)>;
+
+impl Record<'_> {
     /// Waits for a line that matches, for most of the planned time, and chooses the node that wrote it. Skips the fault
     /// if none comes.
-    pub(super) async fn watch(&self, pattern: &str, scheduled: &ScheduledFault) -> Option<Ready<'_>> {
-        let begin = Instant::now();
-        let tails = match self.tails(scheduled).await {
-            Ok(tails) => tails,
-            Err(skip) => {
-                self.skipped(scheduled, &skip).await;
-                return None;
-            }
-        };
-        match self.ready_at_line(pattern, tails, scheduled, begin).await {
-            Ok(ready) => Some(ready),
-            Err(Skip(reason)) => {
-                self.step(FaultPhase::Skipped, &[], format!("{}: {reason}", self.nemesis)).await;
-                None
-            }
-        }
+    pub(super) async fn watch(&self, pattern: &str) -> Result<Ready<'_>, String> {
+        let until = Instant::now() + Duration::from(self.scheduled.duration);
+        let tails = self.tails().await.map_err(|skip| self.not_tried(skip))?;
+        self.at_line(pattern, tails, until)
+            .await
+            .map_err(|Skip(reason)| format!("{}: {reason}", self.nemesis))
     }
 
     /// Opens the output of the chosen nodes, or of all: only lines from here on count.
-    async fn tails(&self, scheduled: &ScheduledFault) -> Result<Vec<(NodeId, Tail)>, Skip> {
-        let _injection = self.injection().await;
-        let processes = self.runner.cluster.processes();
-        let nodes = match scheduled.selector.as_str() {
-            _ if self.runner.is_stopped() => return Err(Skip(LOAD_IS_OVER.to_owned())),
-            "any" => processes.nodes(),
+    async fn tails(&self) -> Result<Tails, Skip> {
+        let _injection = self.runner.injection().await?;
+        let nodes = match self.scheduled.selector.as_str() {
+            "any" => self.cluster.processes().nodes(),
             // The node is locked again when the line has appeared.
-            selector => self.choose(scheduled, selector).await?.0.nodes,
+            selector => self.allowed(self.choose(selector).await?)?.scope.nodes,
         };
         let mut tails = Vec::new();
         for node in &nodes {
-            for path in processes.outputs(node) {
-                let tail =
-                    Tail::at_end(&path).map_err(|e| Skip(format!("cannot watch {}: {e}", path.display())))?;
-                tails.push((node.clone(), tail));
+            for path in self.cluster.processes().outputs(node) {
+                let failed = |error| Skip(format!("cannot watch {}: {error}", path.display()));
+                tails.push((node.clone(), Tail::at_end(&path).map_err(failed)?));
             }
         }
         Ok(tails)
     }
 
-    async fn ready_at_line(
-        &self,
-        pattern: &str,
-        mut tails: Vec<(NodeId, Tail)>,
-        scheduled: &ScheduledFault,
-        begin: Instant,
-    ) -> Result<Ready<'_>, Skip> {
-        let pattern = Regex::new(pattern).map_err(|error| Skip(error.to_string()))?;
-        let duration = Duration::from(scheduled.duration);
-        let latest = begin + duration - duration / WAIT_SHARE;
-        let mut look = || {
-            let line = |(node, tail): &mut (NodeId, Tail)| Some((node.clone(), tail.find(&pattern)?));
-            tails.iter_mut().find_map(line)
-        };
+    async fn at_line(&self, pattern: &str, mut tails: Tails, until: Instant) -> Result<Ready<'_>, Skip> {
+        let pattern = Regex::new(pattern)?;
+        let latest = until - Duration::from(self.scheduled.duration) / WAIT_SHARE;
+        let find = |(node, tail): &mut (NodeId, Tail)| Some((node.clone(), tail.find(&pattern)?));
         let (node, line) = loop {
-            if let Some(found) = look() {
+            if let Some(found) = tails.iter_mut().find_map(find) {
                 break found;
             }
             let next = latest.min(Instant::now() + POLL_INTERVAL);
@@ -90,14 +69,11 @@ impl Record {
                 return Err(Skip(format!("no line that matches {pattern} came in time")));
             }
         };
-        let (cluster, chosen) = (&*self.runner.cluster, format!("{NODES_PREFIX}{node}"));
-        let resolve = self.nemesis.kind().description().resolve;
-        let (_, fault) = resolve(&self.request(scheduled, &chosen), cluster).await?;
-        let node = std::slice::from_ref(&node);
-        let scope = Scope::of_nodes(&self.request(scheduled, &scheduled.selector), cluster, node, node);
-        self.allowed(&scope)?;
-        let line = shortened(&line, QUOTED_CHARACTERS);
-        Ok(Ready { at_line: format!(" at the line {line:?}"), ..Ready::new(scope, fault, begin + duration) })
+        let ready = self.choose(&format!("{NODES_PREFIX}{node}")).await?;
+        let node = &ready.scope.nodes;
+        let scope = Scope::of_nodes(&self.request(&self.scheduled.selector), self.cluster, node, node);
+        let at_line = format!(" at the line {:?}", shortened(&line, QUOTED_CHARACTERS));
+        self.allowed(Ready { scope, at_line, until, ..ready })
     }
 }
 

@@ -8,55 +8,61 @@
 //! faults act. A fault that has lost its precondition is withdrawn and recorded as skipped, with the reason. This is no
 //! failure.
 //!
-//! The runner makes no verdict: it records events, and the tally counts how far the faults of each kind came.
+//! The runner makes no verdict: it records events.
 
 mod catch;
-mod early_heal;
 mod lines;
 mod record;
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use history::{RunEvent, ScheduledFault};
-use tokio::sync::{Mutex as AsyncMutex, watch};
+use history::{Nanos, RunEvent, ScheduledFault};
+use tokio::sync::{Mutex, MutexGuard, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
+use crate::fault::Skip;
 use crate::links::audit::PeriodicAudit;
 use crate::recovery::heal_everything;
-use crate::{Answer, Cluster, EventSink, Kind, Nemesis};
-use early_heal::EarlyHeal;
-pub use early_heal::{Rules, Served};
-use record::Record;
+use crate::schedule::Quorum;
+use crate::selection::quorum::{is_idle, is_left_after};
+use crate::{Answer, Cluster, EventSink};
+use record::{LOAD_IS_OVER, Record};
 
-const LIVES: &str = "invariant: a fault neither panics nor is aborted";
+/// Faults are healed early after this time without a successful operation, in election timeouts.
+const SILENCE_TIMEOUTS: u32 = 3;
 
-/// How many faults of one kind reached each step.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Tally {
-    /// Scheduled.
-    pub planned: u32,
-    /// Not tried, for a reason that was recorded.
-    pub skipped: u32,
-    /// Applied, and not skipped afterwards.
-    pub injected: u32,
-    /// Verified to be active.
-    pub verified: u32,
-    /// Observed to affect the system.
-    pub effective: u32,
-    /// Verified to be healed.
-    pub healed: u32,
-    /// Failed to be applied, verified or healed.
-    pub failed: u32,
+/// What a schedule respects while it is executed.
+#[derive(Debug, Clone, Default)]
+pub struct Rules {
+    /// Whether faults may take the majority away.
+    pub quorum: Quorum,
+    /// The end of the last operation that succeeded; `None` if faults last as planned although no client is served.
+    pub served: Option<Served>,
+}
+
+impl From<Quorum> for Rules {
+    fn from(quorum: Quorum) -> Self {
+        Self { quorum, served: None }
+    }
+}
+
+/// The time at which a client was last served. Clones share it.
+#[derive(Debug, Clone, Default)]
+pub struct Served(Arc<AtomicU64>);
+
+impl Served {
+    /// An operation succeeded.
+    pub fn at(&self, time: Nanos) {
+        self.0.fetch_max(time.0, Ordering::Relaxed);
+    }
 }
 
 /// The result of a schedule.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Summary {
-    /// How far the faults of each kind came.
-    pub kinds: BTreeMap<Kind, Tally>,
     /// What could not be healed at the end. Empty when the cluster is whole.
     pub unhealed: Vec<String>,
     /// The number of faults of the schedule that were started.
@@ -95,77 +101,75 @@ pub fn run_rest<'a>(
     stop: watch::Receiver<bool>,
     rules: impl Into<Rules>,
 ) -> Answer<'a, Summary> {
-    // The box compiles all faults in this crate and not in every program that awaits the result.
-    Box::pin(carry_out(part, cluster, sink, stop, rules.into()))
+    let (rules, injection, early_heal) = (rules.into(), Mutex::default(), watch::Sender::default());
+    carry_out(part, Arc::new(Runner { cluster, sink, stop, rules, injection, early_heal }))
 }
 
-async fn carry_out(
-    part: Part<'_>,
-    cluster: Arc<dyn Cluster>,
-    sink: EventSink,
-    stop: watch::Receiver<bool>,
-    rules: Rules,
-) -> Summary {
-    let Part { schedule, done, elapsed } = part;
-    let audit = PeriodicAudit::start(cluster.links().clone(), sink.clone());
-    let runner = Runner {
-        cluster,
-        sink,
-        stop,
-        rules,
-        injection: Arc::default(),
-        early_heal: Arc::default(),
-        summary: Arc::default(),
-    };
-    let begin = Instant::now();
-    let mut lives = JoinSet::new();
-    let mut begun = done;
-    for (index, fault) in (0..).zip(schedule.iter().cloned()).skip(done) {
-        let moment = begin + Duration::from(fault.at).saturating_sub(elapsed);
-        if runner.stopped_before(moment).await && done > 0 {
-            break;
+/// The box compiles all faults in this crate and not in every program that awaits the result.
+fn carry_out(Part { schedule, done, elapsed }: Part<'_>, runner: Arc<Runner>) -> Answer<'_, Summary> {
+    Box::pin(async move {
+        let audit = PeriodicAudit::start(runner.cluster.links().clone(), runner.sink.clone());
+        let begin = Instant::now();
+        let mut lives = JoinSet::new();
+        let mut begun = done;
+        for (index, fault) in (0..).zip(schedule.iter().cloned()).skip(done) {
+            let moment = begin + Duration::from(fault.at).saturating_sub(elapsed);
+            if runner.stopped_before(moment).await && done > 0 {
+                break;
+            }
+            begun += 1;
+            lives.spawn(runner.clone().live(index, fault));
+            // Collects finished tasks, because a long schedule has too many faults to keep.
+            while let Some(ended) = lives.try_join_next() {
+                ended.expect("invariant: a fault neither panics nor is aborted");
+            }
         }
-        begun += 1;
-        lives.spawn(runner.clone().live(index, fault));
-        // Collects finished tasks, because a long schedule has too many faults to keep.
-        while let Some(ended) = lives.try_join_next() {
-            ended.expect(LIVES);
-        }
-    }
-    while let Some(ended) = lives.join_next().await {
-        ended.expect(LIVES);
-    }
-    audit.finish().await;
-    let unhealed = heal_everything(&*runner.cluster, &runner.sink).await;
-    let kinds = runner.summary().kinds.clone();
-    Summary { kinds, unhealed, begun }
+        lives.join_all().await;
+        audit.finish().await;
+        Summary { unhealed: heal_everything(&*runner.cluster, &runner.sink).await, begun }
+    })
 }
 
-#[derive(Clone)]
 struct Runner {
     cluster: Arc<dyn Cluster>,
     sink: EventSink,
     stop: watch::Receiver<bool>,
     rules: Rules,
     /// Held by the fault that is being resolved, injected and verified.
-    injection: Arc<AsyncMutex<()>>,
-    early_heal: Arc<EarlyHeal>,
-    summary: Arc<Mutex<Summary>>,
+    injection: Mutex<()>,
+    /// Asks for an early heal. Each fault that allows one has a receiver, from its injection to the end of its healing.
+    early_heal: watch::Sender<()>,
 }
 
 impl Runner {
     /// Executes one fault from its start to its heal.
-    async fn live(self, index: u32, scheduled: ScheduledFault) {
-        let nemesis = match scheduled.kind.parse::<Nemesis>() {
-            Ok(nemesis) => nemesis,
+    async fn live(self: Arc<Self>, index: u32, scheduled: ScheduledFault) {
+        match scheduled.kind.parse() {
+            Ok(nemesis) => {
+                Record { runner: &self, cluster: &*self.cluster, index, nemesis, scheduled }.live().await
+            }
             Err(error) => {
                 let (time, detail) = (self.sink.now(), format!("fault {index}: {error}"));
-                return self.sink.record(RunEvent::Infrastructure { time, detail }).await;
+                self.sink.record(RunEvent::Infrastructure { time, detail }).await;
             }
-        };
-        let record = Record { runner: self, index, nemesis };
-        record.count(|tally| tally.planned += 1);
-        record.live(&scheduled).await;
+        }
+    }
+
+    /// Waits until no other fault is being injected.
+    ///
+    /// While no client is served, further faults test nothing. So if the active faults have taken the majority, and no
+    /// operation has succeeded for a while, they are healed first. Scripts are left alone: their steps belong together.
+    /// So is a cluster that is kept idle on purpose.
+    async fn injection(&self) -> Result<MutexGuard<'_, ()>, Skip> {
+        let (injection, cluster) = (self.injection.lock().await, &*self.cluster);
+        let limit = Nanos::from(SILENCE_TIMEOUTS * cluster.election_timeout());
+        let is_silent = |served: &Served| Nanos(served.0.load(Ordering::Relaxed)) + limit <= self.sink.now();
+        let is_silent = self.rules.served.as_ref().is_some_and(is_silent);
+        if is_silent && !is_idle(cluster) && !is_left_after(cluster, &[], &[]) {
+            self.early_heal.send_replace(());
+            self.early_heal.closed().await;
+        }
+        if self.is_stopped() { Err(Skip(LOAD_IS_OVER.to_owned())) } else { Ok(injection) }
     }
 
     /// Waits for a moment; returns early, with `true`, when the run is stopped.
@@ -182,10 +186,5 @@ impl Runner {
 
     fn is_stopped(&self) -> bool {
         *self.stop.borrow()
-    }
-
-    // Counters are whole after every single operation.
-    fn summary(&self) -> MutexGuard<'_, Summary> {
-        self.summary.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -55,6 +55,9 @@ pub(crate) fn has_role(role: &str) -> bool {
 pub(crate) struct TestHost {
     pub(crate) processes: Arc<Processes>,
     pub(crate) events: mpsc::Receiver<RunEvent>,
+    /// The events that were received, and how many of them the test has read.
+    received: Vec<RunEvent>,
+    read: usize,
     pub(crate) sink: EventSink,
     pub(crate) directory: TempDir,
 }
@@ -69,7 +72,14 @@ impl TestHost {
         let (sender, events) = mpsc::channel(4096);
         let sink = EventSink::new(Clock::start(), sender);
         let processes = Processes::start(guardian, sink.clone()).unwrap();
-        Self { processes, events, sink, directory: tempfile::tempdir().unwrap() }
+        Self {
+            processes,
+            events,
+            received: Vec::new(),
+            read: 0,
+            sink,
+            directory: tempfile::tempdir().unwrap(),
+        }
     }
 
     pub(crate) fn log(&self, node: &NodeId) -> PathBuf {
@@ -129,14 +139,24 @@ impl TestHost {
     /// The next relevant event.
     pub(crate) async fn next_event(&mut self, wanted: impl Fn(&RunEvent) -> bool) -> RunEvent {
         crate::common::within(async {
-            loop {
-                let event = self.events.recv().await.expect("the sink is open");
-                if wanted(&event) {
-                    return event;
-                }
+            while !self.received[self.read..].iter().any(&wanted) {
+                self.received.push(self.events.recv().await.expect("the sink is open"));
             }
         })
-        .await
+        .await;
+        self.read += self.received[self.read..].iter().position(wanted).unwrap() + 1;
+        self.received[self.read - 1].clone()
+    }
+
+    /// The events so far that the test has not read.
+    pub(crate) fn unread(&mut self) -> Vec<RunEvent> {
+        let end = self.all_events().len();
+        self.received[std::mem::replace(&mut self.read, end)..].to_vec()
+    }
+
+    pub(crate) fn all_events(&mut self) -> &[RunEvent] {
+        self.received.extend(std::iter::from_fn(|| self.events.try_recv().ok()));
+        &self.received
     }
 }
 

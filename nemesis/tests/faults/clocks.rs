@@ -32,9 +32,11 @@ async fn clock_is_changed_again_only_after_a_verified_heal() {
     const PERIOD: Duration = Duration::from_millis(25);
     let mut scene = Scene::new().await;
     let faults: Vec<_> = (0..40).map(|i| fault(PERIOD * i, PERIOD, Kind::Clock, "leader")).collect();
-    let (summary, events) = scene.run_whole(&faults).await;
-    let tally = summary.kinds[&Kind::Clock];
-    assert!(tally.failed == 0 && tally.healed > 2, "{tally:?} {events:#?}");
+    let (_, events) = scene.run_whole(&faults).await;
+    assert!(
+        first_failure(&events).is_none() && details(&events, FaultPhase::Healed).len() > 2,
+        "{events:#?}"
+    );
 }
 
 /// A scene whose leader does nothing without requests.
@@ -62,11 +64,11 @@ async fn idle_node_gets_reads_until_its_clock_is_right() {
 async fn clock_fault_fails_when_the_node_never_reads_the_time() {
     let mut scene = with_idle_leader().await;
     scene.cluster.system().loses_reads = true;
-    let (summary, events) = scene.run_whole(&[at_once(Kind::Clock, "leader")]).await;
+    let (_, events) = scene.run_whole(&[at_once(Kind::Clock, "leader")]).await;
     let failed = &details(&events, FaultPhase::Failed)[0];
     assert!(failed.starts_with("n1 has not read the time since its wall clock was changed"), "{failed}");
     assert_eq!(phases(&events, 0).last(), Some(&FaultPhase::Healed), "{events:#?}");
-    assert_eq!(summary.kinds[&Kind::Clock].verified, 0);
+    assert_eq!(count(&events, Kind::Clock, FaultPhase::Verified), 0);
 }
 
 #[tokio::test]
@@ -93,10 +95,7 @@ async fn restarted_node_keeps_its_wrong_clock() {
     let clock = scene.cluster.processes.clock(&n(1)).unwrap();
     eventually("the new process asks for the time", || clock.is_seen(Area::Wall)).await;
     assert!(!clock.is_right(Area::Wall));
-    let tally = scene.end(handle).await.kinds[&Kind::Clock];
-    assert_eq!(
-        (tally.healed, tally.effective, tally.skipped, tally.failed),
-        (1, 1, 1, 0),
-        "a clock is wrong in one way"
-    );
+    scene.end(handle).await;
+    assert_eq!(phases(scene.host.all_events(), 0), WHOLE_LIFE);
+    assert_eq!(phases(scene.host.all_events(), 2), [FaultPhase::Skipped], "a clock is wrong in one way");
 }

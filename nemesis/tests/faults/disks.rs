@@ -109,9 +109,8 @@ async fn page_is_corrupted_only_when_all_nodes_have_caught_up() {
     for (lagging_answers, skipped) in [(1, 0), (usize::MAX, 1)] {
         let Some(mut scene) = Scene::with_disks().await else { return };
         scene.cluster.system().lagging_answers = lagging_answers;
-        let (summary, events) =
-            scene.run_whole(&[fault(SOME_RECORDS, A_WHILE, Kind::BitFlip, "read one")]).await;
-        assert_eq!(summary.kinds[&Kind::BitFlip].skipped, skipped, "{events:#?}");
+        let (_, events) = scene.run_whole(&[fault(SOME_RECORDS, A_WHILE, Kind::BitFlip, "read one")]).await;
+        assert_eq!(details(&events, FaultPhase::Skipped).len(), skipped, "{events:#?}");
     }
 }
 
@@ -173,11 +172,11 @@ async fn errors_of_other_files_have_no_effect_and_an_exit_at_a_short_write_is_to
             seed,
             ..fault(SOME_RECORDS, A_LONG_WHILE, Kind::DiskError, "one")
         };
-        let (summary, events) = scene.run_whole(&[planned]).await;
-        let tally = summary.kinds[&Kind::DiskError];
-        assert_eq!((tally.verified, tally.healed), (1, 1), "{events:#?}");
+        let (_, events) = scene.run_whole(&[planned]).await;
         let is_affected = !kind.ends_with("other$");
-        assert_eq!(tally.effective == 1, is_affected, "{kind}: {events:#?}");
+        let counts = [FaultPhase::Verified, FaultPhase::Effect, FaultPhase::Healed]
+            .map(|phase| details(&events, phase).len());
+        assert_eq!(counts, [1, usize::from(is_affected), 1], "{kind}: {events:#?}");
         let injected = |event: &RunEvent| matches!(event, RunEvent::Fault { phase: FaultPhase::Injected, detail, .. } if detail.contains(words));
         assert!(events.iter().any(injected), "{kind}: {events:#?}");
         if words.ends_with("is short") {
@@ -208,7 +207,7 @@ async fn node_that_waits_for_its_disk_can_be_paused_and_killed() {
     scene.phase(2, FaultPhase::Healed).await;
     scene.end(handle).await;
     assert!((1..=NODES).all(|i| TaskCount::of(&scene.cluster.processes.tree(&n(i))).none_stopped()));
-    let events = scene.recorded();
+    let events = scene.host.unread();
     assert_eq!(first_failure(&events), None);
 }
 

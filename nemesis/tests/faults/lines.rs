@@ -7,7 +7,7 @@ use history::{FaultPhase, ScheduledFault};
 use nemesis::Kind;
 use nemesis::schedule::{Quorum, resolved};
 
-use crate::common::{n, within};
+use crate::common::n;
 use crate::scene::*;
 
 /// A kill of the first node whose output matches `pattern`.
@@ -41,8 +41,8 @@ async fn node_is_killed_at_the_matching_line_and_restarted() {
     let ended = format!("ended: n2 (pid {}) by signal 9 at the line \"elected in term 7\"", before.pid);
     assert_eq!(evidence, ended);
     lines.iter().for_each(tokio::task::JoinHandle::abort);
-    let tally = scene.end(handle).await.kinds[&Kind::Kill];
-    assert_eq!((tally.verified, tally.healed, tally.failed), (1, 1, 0));
+    assert_eq!(scene.end(handle).await.kinds[&Kind::Kill].healed, 1);
+    assert_eq!(first_failure(scene.host.all_events()), None);
     assert!(scene.cluster.processes.is_active(&n(2)));
     assert_ne!(scene.cluster.processes.identity(&n(2)), Some(before));
 }
@@ -59,10 +59,9 @@ async fn earlier_lines_and_lines_of_other_nodes_do_not_match() {
     early.abort();
     assert!(early.await.unwrap_err().is_cancelled());
     let other = chatter(&scene, 3, "ready early");
-    let (summary, events) = scene.run_whole(&[kill_at("^ready", "leader", A_WHILE)]).await;
+    let (_, events) = scene.run_whole(&[kill_at("^ready", "leader", A_WHILE)]).await;
     other.abort();
     assert_eq!(phases(&events, 0), [FaultPhase::Skipped]);
-    assert_eq!(summary.kinds[&Kind::Kill].skipped, 1);
     assert_eq!(first_failure(&events), None);
 }
 
@@ -103,15 +102,10 @@ async fn kill_at_a_line_can_be_repeated_on_the_same_node() {
     let planned = [kill_at("now", "any", Duration::from_secs(20))];
     let handle = scene.run(&planned);
     let line = chatter(&scene, 3, "now");
-    let mut events = Vec::new();
-    while events
-        .last()
-        .is_none_or(|event| !matches!(event, history::RunEvent::Fault { phase: FaultPhase::Verified, .. }))
-    {
-        events.push(within(scene.host.events.recv()).await.unwrap());
-    }
+    scene.phase(0, FaultPhase::Verified).await;
     line.abort();
     scene.end(handle).await;
-    let again = resolved(&planned, &events, events[0].time());
+    let events = scene.host.all_events();
+    let again = resolved(&planned, events, events[0].time());
     assert_eq!((again[0].kind.as_str(), again[0].selector.as_str()), ("kill:now", "nodes n3"));
 }

@@ -25,10 +25,10 @@ use std::time::{Duration, Instant, SystemTime};
 
 use cluster::has_role;
 use common::{n, within};
-use history::{FaultPhase, Nanos, RunEvent, ScheduledFault};
+use history::{FaultPhase, RunEvent, ScheduledFault};
 use nemesis::procfs::TaskCount;
-use nemesis::schedule::{Quorum, Timing};
-use nemesis::{Kind, Nemesis, heal_everything, schedule};
+use nemesis::schedule::{self, Quorum, Timing};
+use nemesis::{Kind, Nemesis, heal_everything};
 use scene::*;
 
 /// The preamble of a connection between nodes, and a message with its length.
@@ -306,7 +306,7 @@ async fn lost_guardian_is_not_reported_as_a_node_failure() {
     scene.host.next_event(|event| matches!(event, RunEvent::Infrastructure { .. })).await;
     scene.stop.send_replace(true);
     assert_eq!(within(handle).await.unwrap().unhealed.len(), NODES);
-    for event in scene.recorded() {
+    for event in scene.host.unread() {
         assert!(!matches!(event, RunEvent::RestartFailed { .. }), "{event:?}");
     }
 }
@@ -323,15 +323,15 @@ async fn planned_schedule_ends_with_a_whole_cluster() {
     let (summary, events) = scene.run_whole(&faults).await;
     assert_eq!(first_failure(&events), None);
     assert_eq!(summary.unhealed, [""; 0]);
-    for kind in &kinds {
-        let tally = summary.kinds[kind];
-        assert_eq!(tally.planned, tally.skipped + tally.healed, "{kind}: {tally:?}");
-        assert_eq!(tally.verified, tally.injected, "{kind}: {tally:?}");
+    for (index, fault) in (0..).zip(&faults) {
+        let has = |phase| phases(&events, index).contains(&phase);
+        assert!(
+            has(FaultPhase::Skipped) || has(FaultPhase::Verified) && has(FaultPhase::Healed),
+            "{fault:?}: {events:#?}"
+        );
     }
     // Which faults find their nodes locked by others depends on the machine. Each kind has a test of its own.
-    let verified = summary.kinds.values().filter(|tally| tally.verified > 0).count();
-    assert!(4 * verified >= 3 * kinds.len(), "{:#?}", summary.kinds);
-    let times: Vec<Nanos> = events.iter().map(RunEvent::time).collect();
-    assert!(!times.is_empty());
+    let verified = kinds.iter().filter(|kind| count(&events, **kind, FaultPhase::Verified) > 0).count();
+    assert!(4 * verified >= 3 * kinds.len(), "{events:#?}");
     scene.flows().await;
 }

@@ -65,7 +65,7 @@ async fn end_without_changes(silent: bool, recovers: bool) -> (Vec<(FaultPhase, 
     }
     assert_eq!(handle.await.unwrap().unhealed, [""; 0], "the run goes on without the member");
     let (mut phases, mut last) = (Vec::new(), String::new());
-    while let Ok(event) = scene.host.events.try_recv() {
+    for event in scene.host.unread() {
         if let RunEvent::Fault { phase, leaves_quorum, detail, .. } = event {
             phases.push((phase, leaves_quorum));
             last = detail;

@@ -36,7 +36,7 @@ async fn faults_that_overlap_in_any_order_leave_a_whole_cluster() {
         tokio::time::sleep(faults[FAULTS].at.into()).await;
         scene.stop.send_replace(true);
         let summary = within(handle).await.unwrap();
-        let events = scene.recorded();
+        let events = scene.host.unread();
         assert_eq!((first_failure(&events), summary.unhealed), (None, Vec::new()), "{seed}: {nemeses:?}");
         scene.flows().await;
     }

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use history::{FaultPhase, NodeId, RunEvent, ScheduledFault};
 use nemesis::Kind;
 use nemesis::links::{FaultId, Rule};
-use nemesis::runner::Tally;
 use tokio::sync::watch;
 
 use crate::common::n;
@@ -52,14 +51,14 @@ impl FakeCluster {
 }
 
 /// Runs one fault; the cluster changes after its choice.
-async fn run_with_change(kind: &str, selector: &str, change: Change) -> (Tally, Vec<RunEvent>) {
+async fn run_with_change(kind: &str, selector: &str, change: Change) -> Vec<RunEvent> {
     let mut scene = Scene::new().await;
     scene.cluster.system().meanwhile = Some(change);
     let planned = ScheduledFault { kind: kind.to_owned(), ..at_once(Kind::Kill, selector) };
     let (summary, events) = scene.run_whole(&[planned]).await;
     assert_eq!(summary.unhealed, [""; 0]);
     scene.flows().await;
-    (summary.kinds.into_values().next().unwrap(), events)
+    events
 }
 
 fn failure(events: &[RunEvent]) -> Option<&RunEvent> {
@@ -90,11 +89,10 @@ async fn fault_without_its_precondition_is_skipped_with_the_reason() {
         ("half-open", "links n1→n2 n1→n3", Change::CutsAll, "cut all of its links"),
         ("message", "all", Change::CutsAll, "cut all of its links"),
     ] {
-        let (tally, events) = run_with_change(kind, selector, change).await;
+        let events = run_with_change(kind, selector, change).await;
         assert_eq!(failure(&events), None, "{kind}");
         let expected = [FaultPhase::Injected, FaultPhase::Skipped, FaultPhase::Healing, FaultPhase::Healed];
         assert_eq!(phases(&events, 0), expected, "{kind}: {events:#?}");
-        assert_eq!(tally, Tally { planned: 1, skipped: 1, ..Tally::default() }, "{kind}");
         let says = |event: &RunEvent| matches!(event, RunEvent::Fault { phase: FaultPhase::Skipped, detail, .. } if detail.contains(reason));
         assert!(events.iter().any(says), "{kind}: {events:#?}");
     }
@@ -111,9 +109,8 @@ async fn fault_that_the_cluster_does_not_support_is_skipped() {
         (Kind::Packet, "loss all"),
         (Kind::Membership, "remove one"),
     ] {
-        let (summary, events) = scene.run_whole(&[at_once(kind, selector)]).await;
+        let (_, events) = scene.run_whole(&[at_once(kind, selector)]).await;
         assert_eq!(phases(&events, 0), [FaultPhase::Skipped], "{kind}");
-        assert_eq!(summary.kinds[&kind].skipped, 1, "{kind}");
     }
 }
 
@@ -139,8 +136,9 @@ async fn fault_is_applied_to_the_remaining_nodes() {
         ("transfer", "nodes n1", Change::Leads(Some(n(2)))),
         ("transfer", "nodes n1", Change::Leads(Some(n(3)))),
     ] {
-        let (tally, events) = run_with_change(kind, selector, change).await;
-        assert_eq!((failure(&events), tally.verified, tally.healed), (None, 1, 1), "{kind}: {events:#?}");
+        let events = run_with_change(kind, selector, change).await;
+        let counts = [FaultPhase::Verified, FaultPhase::Healed].map(|phase| details(&events, phase).len());
+        assert_eq!((failure(&events), counts), (None, [1, 1]), "{kind}: {events:#?}");
     }
 }
 
@@ -149,6 +147,6 @@ async fn scenario_whose_first_change_is_impossible_is_skipped() {
     let mut scene = Scene::new().await;
     scene.cluster.undergo(Change::Ends(vec![n(2), n(3)])).await;
     let script = "wait leader as L; pick follower as A; pause A";
-    let (summary, events) = scene.run_whole(&[scenario(script, FOR_EVER)]).await;
-    assert_eq!((failure(&events), summary.kinds[&Kind::Scenario].skipped), (None, 1), "{events:#?}");
+    let (_, events) = scene.run_whole(&[scenario(script, FOR_EVER)]).await;
+    assert_eq!((failure(&events), details(&events, FaultPhase::Skipped).len()), (None, 1), "{events:#?}");
 }

@@ -113,7 +113,7 @@ async fn upgrade_and_return(scene: &mut Scene, last_words: &str) -> (Summary, Ve
     std::fs::write(scene.poison(), last_words).unwrap();
     scene.stop.send_replace(true);
     let summary = within(handle).await.unwrap();
-    let events = scene.recorded();
+    let events = scene.host.unread();
     (summary, events)
 }
 
@@ -133,8 +133,8 @@ async fn node_keeps_the_new_version_when_the_downgrade_is_refused() {
         assert!(scene.cluster.processes.tolerated_log_parts(&log).iter().any(|part| part.contains(&at)));
     }
     scene.stop.send_replace(false);
-    let (summary, _) = scene.run_whole(&[at_once(Kind::Upgrade, "all")]).await;
-    assert_eq!(summary.kinds[&Kind::Upgrade].skipped, 1, "there is nothing left to upgrade");
+    let (_, events) = scene.run_whole(&[at_once(Kind::Upgrade, "all")]).await;
+    assert_eq!(phases(&events, 0), [FaultPhase::Skipped], "there is nothing left to upgrade");
     scene.flows().await;
 }
 
@@ -181,15 +181,15 @@ async fn background_processes_of_a_command_live_while_the_fault_is_active() {
 /// another thread writes the file does so for a moment.
 #[tokio::test]
 async fn command_that_is_open_for_writing_is_waited_for() {
-    let scene = Scene::new().await;
+    let mut scene = Scene::new().await;
     let kind = script(&scene, "true");
     let writer =
         std::fs::File::options().append(true).open(scene.cluster.directory.join("command.sh")).unwrap();
     let handle = scene.run(&[ScheduledFault { kind, ..at_once(Kind::Kill, "leader") }]);
     tokio::time::sleep(A_WHILE).await;
     drop(writer);
-    let summary = within(handle).await.unwrap();
-    assert_eq!((summary.kinds[&Kind::Command].healed, summary.unhealed), (1, Vec::new()));
+    scene.phase(0, FaultPhase::Healed).await;
+    scene.end(handle).await;
 }
 
 #[tokio::test]
@@ -211,7 +211,7 @@ async fn starved_node_is_paused_part_of_the_time() {
         eventually("it runs", || count().none_stopped()).await;
     }
     scene.end(handle).await;
-    assert!(scene.host.events.try_recv().is_ok(), "something was recorded");
+    assert!(!scene.host.unread().is_empty(), "something was recorded");
     assert!(count().none_stopped());
 }
 
@@ -224,5 +224,8 @@ async fn other_faults_leave_a_starved_node_alone() {
     ];
     let (summary, events) = scene.run_whole(&faults).await;
     assert_eq!(first_failure(&events), None);
-    assert_eq!((summary.kinds[&Kind::Starve].healed, summary.kinds[&Kind::Pause].skipped), (1, 1));
+    assert_eq!(
+        (summary.kinds[&Kind::Starve].healed, count(&events, Kind::Pause, FaultPhase::Skipped)),
+        (1, 1)
+    );
 }

@@ -2,7 +2,6 @@
 
 use history::FaultPhase;
 use nemesis::procfs::TaskCount;
-use nemesis::runner::Tally;
 use nemesis::{Endpoint, Kind, Link, NodeStatus};
 
 use crate::common::{eventually, n, within};
@@ -16,8 +15,7 @@ async fn every_step_is_verified_and_recorded() {
     let (summary, events) = scene.run_whole(&[scenario(script, FOR_EVER)]).await;
     assert_eq!(first_failure(&events), None);
     assert_eq!(summary.unhealed, [""; 0]);
-    let tally = Tally { planned: 1, injected: 1, verified: 1, effective: 1, healed: 1, ..Tally::default() };
-    assert_eq!(summary.kinds[&Kind::Scenario], tally);
+    assert_eq!(summary.kinds[&Kind::Scenario].healed, 1);
     let injected = details(&events, FaultPhase::Injected);
     assert!(injected[0].contains("L is n1"), "{injected:?}");
     assert_eq!(details(&events, FaultPhase::Verified), ["cut clients -> L: 1 probes were stopped"]);
@@ -107,7 +105,8 @@ async fn waits_end_when_the_cluster_reaches_the_state() {
     assert_eq!(uncommitted, "wait uncommitted on M: n3 holds 7 entries that may not be committed");
     scene.cluster.system().status = Some(NodeStatus { leads: true, uncommitted: Some(0) });
     assert_eq!(scene.phase(0, FaultPhase::Acted).await, "wait M leads: n3 leads");
-    assert_eq!(within(handle).await.unwrap().kinds[&Kind::Scenario].effective, 1);
+    assert_eq!(scene.phase(0, FaultPhase::Effect).await, "all 6 steps were done");
+    scene.end(handle).await;
 }
 
 /// The phases of a scenario that cannot continue.
@@ -145,12 +144,10 @@ async fn scenario_with_an_impossible_step_is_skipped_with_the_reason() {
     ] {
         let mut scene = Scene::new().await;
         scene.cluster.system().status = Some(NodeStatus { leads: false, uncommitted: None });
-        let (summary, events) = scene.run_whole(&[scenario(script, A_WHILE)]).await;
+        let (_, events) = scene.run_whole(&[scenario(script, A_WHILE)]).await;
         assert_eq!(phases(&events, 0), phases_seen, "{events:#?}");
         let skipped = details(&events, FaultPhase::Skipped);
         assert!(skipped[0].ends_with(reason), "{skipped:?} is not {reason}");
-        let tally = summary.kinds[&Kind::Scenario];
-        assert_eq!((tally.skipped, tally.effective, tally.failed), (1, 0, 0));
         scene.flows().await;
     }
 }
@@ -174,6 +171,6 @@ async fn change_of_leader_is_no_effect_of_a_scenario() {
     scene.phase(0, FaultPhase::Verified).await;
     scene.cluster.system().leader = Some(n(2));
     scene.phase(0, FaultPhase::Skipped).await;
-    let tally = within(handle).await.unwrap().kinds[&Kind::Scenario];
+    let tally = &scene.end(handle).await.kinds[&Kind::Scenario];
     assert_eq!((tally.effective, tally.healed), (0, 1));
 }

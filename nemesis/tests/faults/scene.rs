@@ -12,12 +12,12 @@ use async_trait::async_trait;
 use history::{FaultPhase, Framing, NodeId, RunEvent, ScheduledFault};
 use nemesis::links::{ANY_PORT, Unattributed};
 use nemesis::procfs::Image;
-use nemesis::runner::{Rules, Summary, Tally, run};
+use nemesis::runner::{Rules, Summary, run};
 use nemesis::scenario::Scripts;
-use nemesis::schedule::{Quorum, Setting, Timing};
+use nemesis::schedule::{self, Quorum, Setting, Timing};
 use nemesis::{
     Cluster, CustomFault, Endpoint, Kind, Links, Nemesis, NodeStatus, Operation, Processes, RequestError,
-    Upgrade, schedule,
+    Upgrade,
 };
 use tokio::io::AsyncWriteExt;
 use tokio::sync::watch;
@@ -260,6 +260,30 @@ impl Cluster for FakeCluster {
     }
 }
 
+/// How often the faults of one kind have recorded an effect, and a heal.
+pub(crate) struct Tally {
+    pub(crate) effective: usize,
+    pub(crate) healed: usize,
+}
+
+/// The end of a run.
+pub(crate) struct Outcome {
+    pub(crate) kinds: BTreeMap<Kind, Tally>,
+    pub(crate) unhealed: Vec<String>,
+}
+
+impl Outcome {
+    fn of(summary: Summary, events: &[RunEvent]) -> Self {
+        let tally = |kind| Tally {
+            effective: count(events, kind, FaultPhase::Effect),
+            healed: count(events, kind, FaultPhase::Healed),
+        };
+        Self { kinds: Kind::ALL.map(|kind| (kind, tally(kind))).into(), unhealed: summary.unhealed }
+    }
+}
+
+type Run = tokio::task::JoinHandle<Summary>;
+
 pub(crate) struct Scene {
     pub(crate) host: TestHost,
     pub(crate) cluster: Arc<FakeCluster>,
@@ -383,24 +407,21 @@ impl Scene {
         }
     }
 
-    pub(crate) fn run(&self, faults: &[ScheduledFault]) -> tokio::task::JoinHandle<Summary> {
+    pub(crate) fn run(&self, faults: &[ScheduledFault]) -> Run {
         self.run_with(faults, Quorum::AtMost)
     }
 
-    pub(crate) fn run_with(
-        &self,
-        faults: &[ScheduledFault],
-        rules: impl Into<Rules>,
-    ) -> tokio::task::JoinHandle<Summary> {
+    pub(crate) fn run_with(&self, faults: &[ScheduledFault], rules: impl Into<Rules>) -> Run {
         let (faults, cluster) = (faults.to_vec(), self.cluster.clone());
         let (sink, stop, rules) = (self.host.sink.clone(), self.stop.subscribe(), rules.into());
         tokio::spawn(async move { run(&faults, cluster, sink, stop, rules).await })
     }
 
     /// Runs faults to their end; returns the summary and all recorded events.
-    pub(crate) async fn run_whole(&mut self, faults: &[ScheduledFault]) -> (Summary, Vec<RunEvent>) {
+    pub(crate) async fn run_whole(&mut self, faults: &[ScheduledFault]) -> (Outcome, Vec<RunEvent>) {
         let summary = within(self.run(faults)).await.unwrap();
-        (summary, self.recorded())
+        let events = self.host.unread();
+        (Outcome::of(summary, &events), events)
     }
 
     /// Runs a fault that must be applied, verified, effective and healed; returns all recorded events.
@@ -409,33 +430,21 @@ impl Scene {
         let (summary, events) = self.run_whole(&[fault]).await;
         assert_eq!(phases(&events, 0), WHOLE_LIFE, "{what}: {events:#?}");
         assert_eq!((first_failure(&events), summary.unhealed), (None, Vec::new()), "{what}");
-        let tally =
-            Tally { planned: 1, injected: 1, verified: 1, effective: 1, healed: 1, ..Tally::default() };
-        assert_eq!(summary.kinds.into_values().collect::<Vec<_>>(), [tally], "{what}");
         events
     }
 
-    /// The recorded events that no one has read.
-    pub(crate) fn recorded(&mut self) -> Vec<RunEvent> {
-        std::iter::from_fn(|| self.host.events.try_recv().ok()).collect()
-    }
-
     /// Starts a run with one fault that stays active; returns its evidence too.
-    pub(crate) async fn begin(
-        &mut self,
-        kind: Kind,
-        selector: &str,
-    ) -> (tokio::task::JoinHandle<Summary>, String) {
+    pub(crate) async fn begin(&mut self, kind: Kind, selector: &str) -> (Run, String) {
         let run = self.run(&[fault(Duration::ZERO, FOR_EVER, kind, selector)]);
         (run, self.phase(0, FaultPhase::Verified).await)
     }
 
     /// Stops a run, after which the cluster must be whole.
-    pub(crate) async fn end(&self, run: tokio::task::JoinHandle<Summary>) -> Summary {
+    pub(crate) async fn end(&mut self, run: Run) -> Outcome {
         self.stop.send_replace(true);
         let summary = within(run).await.unwrap();
         assert_eq!(summary.unhealed, [""; 0]);
-        summary
+        Outcome::of(summary, self.host.all_events())
     }
 
     /// Waits until a fault reaches a phase; returns its detail.
@@ -550,6 +559,15 @@ pub(crate) fn details(events: &[RunEvent], of: FaultPhase) -> Vec<String> {
         _ => None,
     };
     events.iter().filter_map(detail).collect()
+}
+
+/// How often the faults of a kind have recorded a phase.
+pub(crate) fn count(events: &[RunEvent], of: Kind, wanted: FaultPhase) -> usize {
+    let counts = |event: &&RunEvent| match event {
+        RunEvent::Fault { kind, phase, .. } => *phase == wanted && Kind::find(kind) == Some(of),
+        _ => false,
+    };
+    events.iter().filter(counts).count()
 }
 
 /// The exits of processes in order: the node, the exit status, and whether it was expected.

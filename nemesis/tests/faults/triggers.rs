@@ -73,7 +73,7 @@ async fn answer_arrives_after_its_node_was_killed() {
         "the first shows that the node accepts writes, and the third was held and arrived"
     );
     assert_eq!(within(run).await.unwrap().unhealed, [""; 0]);
-    let events = scene.recorded();
+    let events = scene.host.unread();
     assert_eq!(phases(&events, 0), WHOLE_LIFE, "{events:#?}");
     assert_eq!(details(&events, FaultPhase::Injected), ["leader: nodes n1"]);
     assert_eq!(held(&events), [("n1".to_owned(), 2, vec![Process(7)])]);
@@ -103,7 +103,7 @@ async fn control_only_holds_the_answer() {
         assert!(client.perform(3, true).await);
     }
     assert_eq!(scene.cluster.processes.identity(&n(2)), before);
-    let events = scene.recorded();
+    let events = scene.host.unread();
     assert_eq!(phases(&events, 0), WHOLE_LIFE, "{events:#?}");
     assert_eq!(held(&events), [("n2".to_owned(), 1, vec![Process(3)])]);
 }
@@ -118,7 +118,7 @@ async fn majority_loses_power_before_the_answer_arrives() {
         client.perform(5, true).await;
     }
     assert_eq!(within(run).await.unwrap().unhealed, [""; 0]);
-    let events = scene.recorded();
+    let events = scene.host.unread();
     assert_eq!(phases(&events, 0), WHOLE_LIFE, "{events:#?}");
     assert_eq!(held(&events), [("n3".to_owned(), 1, vec![Process(5)])]);
 }
@@ -139,7 +139,7 @@ async fn power_fails_after_the_only_write_that_succeeds_without_fsyncs() {
     assert!(client.perform(5, true).await);
     scene.cluster.system().election_timeout = None;
     assert_eq!(within(run).await.unwrap().unhealed, [""; 0]);
-    let events = scene.recorded();
+    let events = scene.host.unread();
     assert_eq!(phases(&events, 0), WHOLE_LIFE, "{events:#?}");
     assert_eq!(held(&events), [("n3".to_owned(), 1, Vec::new())]);
     let effect = details(&events, FaultPhase::Effect).remove(0);
