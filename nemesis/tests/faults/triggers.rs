@@ -157,3 +157,15 @@ async fn quorum_option_applies_to_faults_at_events() {
     let skipped = scene.phase(0, FaultPhase::Skipped).await;
     assert!(skipped.contains("no majority would be left beside majority: nodes n"), "{skipped}");
 }
+
+#[tokio::test]
+async fn step_of_a_scenario_tells_what_was_held() {
+    let mut scene = Scene::new().await;
+    let client = Client::of(&scene, 1).await;
+    let run = scene.run(&[scenario("wait leader as L; isolate L; wait acked as M; isolate M", FOR_EVER)]);
+    while !run.is_finished() {
+        assert!(client.perform(1, true).await);
+    }
+    let step = details(&scene.host.unread(), FaultPhase::Acted).remove(1);
+    assert!(step.contains("; the answer of n1 to a client was held for "), "{step}");
+}

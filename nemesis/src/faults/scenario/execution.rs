@@ -79,7 +79,7 @@ impl Execution<'_> {
         let held = self.state.held.take_if(|_| !step.is_instant()).filter(|_| step.changes());
         let Some(held) = held else { return self.act(step).await };
         let (seen, caught) = held.hold_while(self.cluster, self.act(step)).await;
-        let held = caught.map(|caught| format!("; {caught} was held for {:.0?}", caught.lasted));
+        let held = caught.map(|caught| format!("; {caught} for {:.0?}", caught.lasted));
         Ok(seen? + &held.unwrap_or_default())
     }
 
