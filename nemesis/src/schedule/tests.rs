@@ -327,3 +327,11 @@ fn fault_that_is_too_long_does_not_end_the_schedule() {
     let number = (0..300).filter(few).count();
     assert!(number < 15, "{number} of 300 schedules have fewer than two faults");
 }
+
+#[test]
+fn fault_with_the_name_of_a_scenario_as_its_argument_is_no_scenario() {
+    let nemeses = ["operation:long-partition", "scenario:long-partition"].map(|name| name.parse().unwrap());
+    let scripts = Scripts::load(&nemeses).unwrap();
+    let planned = super::plan(&nemeses[..1], &Setting { scripts, ..setting(1, LOAD, LOAD / 100, 5) });
+    assert!(["one", "leader"].contains(&planned[0].selector.as_str()), "{planned:?}");
+}

@@ -136,7 +136,7 @@ impl Scripts {
 
     /// The script of a scenario.
     pub(crate) fn get(&self, nemesis: &Nemesis) -> Option<&Script> {
-        self.0.get(nemesis.argument()?)
+        self.0.get(nemesis.argument()?).filter(|_| nemesis.kind() == Kind::Scenario)
     }
 }
 
