@@ -6,7 +6,8 @@ use std::str::FromStr;
 use regex_lite::Regex;
 
 use crate::fault::list;
-use crate::{Kind, Trigger, UnknownEvent};
+use crate::faults::description::Argument;
+use crate::{Kind, Trigger};
 
 /// A kind of fault with its argument or its trigger: `kill`, `command:./drain.sh`, `kill@acked:3`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,6 +18,27 @@ pub struct Nemesis {
 }
 
 impl Nemesis {
+    /// A kind with the text after its name.
+    fn with(kind: Kind, rest: &str) -> Result<Self, String> {
+        if let Some(event) = rest.strip_prefix('@') {
+            if !kind.may_wait_for_event() {
+                let possible = list(Kind::ALL.into_iter().filter(|kind| kind.may_wait_for_event()));
+                return Err(format!("`{kind}` cannot wait for an event; possible are {possible}"));
+            }
+            let trigger = event.parse().map_err(|error| format!("{kind}@…: {error}"))?;
+            return Ok(Self { trigger: Some(trigger), ..kind.into() });
+        }
+        match (rest.strip_prefix(':').filter(|argument| !argument.is_empty()), kind.description().argument) {
+            (None, Argument::Required(_)) => Err(format!("`{kind}` needs an argument: {}", kind.usage())),
+            (None, _) if kind.needs_event() => Err(format!("`{kind}` needs an event, as in `{kind}@acked`")),
+            (Some(text), Argument::None) => Err(format!("`{kind}` takes no argument, but got {text:?}")),
+            (Some(text), Argument::Pattern) if Regex::new(text).is_err() => Err(format!(
+                "{kind}:{text}: what comes after the colon must be a regular expression, in which `.` stands for a comma"
+            )),
+            (argument, _) => Ok(Self { argument: argument.map(str::to_owned), ..kind.into() }),
+        }
+    }
+
     /// The kind.
     pub fn kind(&self) -> Kind {
         self.kind
@@ -76,59 +98,17 @@ pub enum UnknownNemesis {
     /// There is no such kind.
     #[error("unknown nemesis {0:?}; possible are {names}", names = list(Kind::ALL.map(Kind::usage)))]
     Kind(String),
-    /// The kind needs an argument.
-    #[error("`{0}` needs an argument: {usage}", usage = .0.usage())]
-    NoArgument(Kind),
-    /// The kind takes no argument.
-    #[error("`{0}` takes no argument, but got {1:?}")]
-    Argument(Kind, String),
-    /// The argument is no regular expression.
-    #[error(
-        "{0}:{1}: what comes after the colon must be a regular expression, in which `.` stands for a comma"
-    )]
-    Pattern(Kind, String),
-    /// There is no such event.
-    #[error("{0}@…: {1}")]
-    Event(Kind, UnknownEvent),
-    /// The kind is too slow to wait for an event, or takes an argument.
-    #[error("`{0}` cannot wait for an event; possible are {names}", names = list(events_for()))]
-    Slow(Kind),
-    /// The kind does nothing without an event.
-    #[error("`{0}` needs an event, as in `{0}@{first}`", first = crate::Event::ALL[0])]
-    NoEvent(Kind),
-}
-
-/// The kinds that can wait for an event.
-fn events_for() -> impl Iterator<Item = Kind> {
-    Kind::ALL.into_iter().filter(|kind| kind.may_wait_for_event())
+    /// Its argument or its event does not fit the kind.
+    #[error("{0}")]
+    Invalid(String),
 }
 
 impl FromStr for Nemesis {
     type Err = UnknownNemesis;
 
     fn from_str(text: &str) -> Result<Self, UnknownNemesis> {
-        // A regular expression may have an @ too.
-        if let Some((name, event)) = text.split_once('@').filter(|(name, _)| !name.contains(':')) {
-            let kind = Kind::find(name).ok_or_else(|| UnknownNemesis::Kind(text.to_owned()))?;
-            if !kind.may_wait_for_event() {
-                return Err(UnknownNemesis::Slow(kind));
-            }
-            let trigger = event.parse().map_err(|error| UnknownNemesis::Event(kind, error))?;
-            return Ok(Self { trigger: Some(trigger), ..kind.into() });
-        }
-        let argument = text.split_once(':').map(|(_, argument)| argument);
         let kind = Kind::find(text).ok_or_else(|| UnknownNemesis::Kind(text.to_owned()))?;
-        match argument.filter(|argument| !argument.is_empty()) {
-            None if kind.takes_argument() => Err(UnknownNemesis::NoArgument(kind)),
-            None if kind.needs_event() => Err(UnknownNemesis::NoEvent(kind)),
-            Some(argument) if !kind.may_take_argument() => {
-                Err(UnknownNemesis::Argument(kind, argument.to_owned()))
-            }
-            Some(pattern) if kind.takes_pattern() && Regex::new(pattern).is_err() => {
-                Err(UnknownNemesis::Pattern(kind, pattern.to_owned()))
-            }
-            argument => Ok(Self { argument: argument.map(str::to_owned), ..kind.into() }),
-        }
+        Self::with(kind, &text[kind.name().len()..]).map_err(UnknownNemesis::Invalid)
     }
 }
 
@@ -140,7 +120,7 @@ mod tests {
     fn every_kind_is_found_by_its_name() {
         for kind in Kind::ALL {
             let text = match kind {
-                _ if kind.may_take_argument() => format!("{kind}:./a@b:c.sh"),
+                _ if kind.description().argument != Argument::None => format!("{kind}:./a@b:c.sh"),
                 _ if kind.may_wait_for_event() => format!("{kind}@acked:3"),
                 _ => kind.to_string(),
             };
@@ -154,15 +134,15 @@ mod tests {
     fn each_invalid_name_has_its_own_error() {
         let message = |text: &str| text.parse::<Nemesis>().unwrap_err().to_string();
         assert!(message("flood").starts_with("unknown nemesis \"flood\"; possible are kill[:REGEX], "));
-        assert_eq!(message("command"), "`command` needs an argument: command:FILE");
-        assert_eq!(message("command:"), message("command"));
-        assert_eq!(message("pause:n1"), "`pause` takes no argument, but got \"n1\"");
-        assert!(message("kill:a(b").contains("must be a regular expression"));
-        assert!(message("kill@died").starts_with("kill@…: \"died\" is no event; possible are acked"));
         assert!(message("flood@acked").starts_with("unknown nemesis \"flood@acked\""));
-        assert!(
-            message("clock@acked").starts_with("`clock` cannot wait for an event; possible are kill, pause,")
-        );
-        assert_eq!(message("hold"), "`hold` needs an event, as in `hold@acked`");
+        let wrong = ["command", "command:", "pause:n1", "kill:a(b", "kill@died", "clock@acked", "hold"];
+        expect_test::expect![[r#"
+            `command` needs an argument: command:FILE
+            `command` needs an argument: command:FILE
+            `pause` takes no argument, but got "n1"
+            kill:a(b: what comes after the colon must be a regular expression, in which `.` stands for a comma
+            kill@…: "died" is no event; possible are acked, sync, names, hub, answer, bulk, back, asked, each with a number such as `acked:3` for the third
+            `clock` cannot wait for an event; possible are kill, pause, partition, black-hole, power, hold
+            `hold` needs an event, as in `hold@acked`"#]].assert_eq(&wrong.map(message).join("\n"));
     }
 }

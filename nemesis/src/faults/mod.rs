@@ -117,16 +117,6 @@ impl Kind {
         if needs.is_empty() { "nothing".to_owned() } else { needs.join(", ") }
     }
 
-    /// Whether an argument can follow the name: `kill:REGEX`.
-    pub fn may_take_argument(self) -> bool {
-        self.description().argument != Argument::None
-    }
-
-    /// Whether that argument is a regular expression.
-    pub(crate) fn takes_pattern(self) -> bool {
-        self.description().argument == Argument::Pattern
-    }
-
     /// Whether an argument must follow the name: `command:FILE`.
     pub fn takes_argument(self) -> bool {
         matches!(self.description().argument, Argument::Required(_))

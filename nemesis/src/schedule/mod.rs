@@ -27,13 +27,12 @@ mod resolved;
 mod tests;
 mod timing;
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use history::{Nanos, ScheduledFault};
 
-use crate::faults::description::{Description, Removes};
-use crate::faults::scenario::{Script, Scripts};
+use crate::faults::description::Removes;
+use crate::faults::scenario::Scripts;
 use crate::network::partition::ALL_CLIENTS;
 use crate::rng::SeededRng;
 use crate::selection::quorum::{majority, minority};
@@ -83,8 +82,6 @@ const DEAD_SUCCESSOR_UNITS: (f64, f64) = (0.5, 2.0);
 const REPAIR_UNITS: (f64, f64) = (2.5, 3.5);
 /// For so many kinds a round after the first one has every composition with a node that returns once.
 const KINDS_PER_COMPOSITION: usize = 4;
-/// The minimum number of whole rounds.
-const ROUNDS_AT_LEAST: usize = 1;
 /// The maximum number of faults: enough for a day of a system with an election timeout of 200 ms.
 const FAULTS_LIMIT: usize = 200_000;
 
@@ -133,9 +130,7 @@ pub fn plan(nemeses: &[Nemesis], setting: &Setting) -> Vec<ScheduledFault> {
         time: 0.0,
         faults: Vec::new(),
     };
-    for _ in 0..ROUNDS_AT_LEAST {
-        draft.round(&possible);
-    }
+    draft.round(&possible);
     let timing = setting.timing;
     let is_free = timing.interval.is_none() && timing.quiet.is_none();
     let shrink = if is_free { (window / draft.end()).min(1.0) } else { 1.0 };
@@ -151,23 +146,17 @@ pub fn plan(nemeses: &[Nemesis], setting: &Setting) -> Vec<ScheduledFault> {
 impl Setting {
     /// Whether the cluster is large enough for this kind, and the quorum option allows it.
     pub fn allows(&self, nemesis: &Nemesis) -> bool {
-        match nemesis.kind() {
-            Kind::Scenario => {
-                let fits = |script: &Script| {
-                    let spares = script.harms(self.nodes) <= minority(self.nodes);
-                    self.nodes >= script.nodes_needed && (spares || self.timing.quorum != Quorum::Never)
-                };
-                self.scripts.get(nemesis).is_some_and(fits)
-            }
-            _ => !self.selectors(nemesis).is_empty(),
-        }
+        // A scenario has no selectors.
+        let Some(script) = self.scripts.get(nemesis) else { return !self.selectors(nemesis).is_empty() };
+        self.nodes >= script.nodes_needed && self.bears(script.harms(self.nodes))
     }
 
     /// The selectors of a kind that fit the cluster and the quorum option.
     fn selectors(&self, nemesis: &Nemesis) -> Vec<&'static str> {
         let kind = nemesis.kind();
         let takes = |selector: &&str| self.nodes - removed(kind, selector, self.nodes) < majority(self.nodes);
-        let mut usual = selectors(kind, self.nodes);
+        let mut usual = kind.description().selectors.to_vec();
+        usual.retain(|selector| self.nodes >= (kind.description().min_nodes)(selector));
         usual.retain(|selector| self.has_leader || !names_a_role(selector));
         usual.retain(|selector| self.cuts_clients || !selector.starts_with("clients"));
         let needs_links = nemesis.trigger().is_some_and(|trigger| trigger.event.needs_links());
@@ -175,8 +164,7 @@ impl Setting {
         if usual.is_empty() || !has_event || needs_links && self.nodes < 2 {
             return Vec::new();
         }
-        let at_event = selectors_at_event(nemesis);
-        let all = match at_event {
+        let all = match selectors_at_event(nemesis) {
             Some(all) if self.timing.quorum != Quorum::Never || !all.iter().all(takes) => all.to_vec(),
             _ => usual,
         };
@@ -220,12 +208,6 @@ fn removed(kind: Kind, selector: &str, nodes: usize) -> usize {
     kind.description().removes.count(selector, nodes)
 }
 
-/// The selectors of a kind that fit a cluster of this size. What occurs twice is drawn twice as often.
-fn selectors(kind: Kind, nodes: usize) -> Vec<&'static str> {
-    let Description { selectors, min_nodes, .. } = kind.description();
-    selectors.iter().copied().filter(|selector| nodes >= min_nodes(selector)).collect()
-}
-
 /// A fault with times in seconds from the end of the fault-free beginning.
 struct Drafted {
     /// The number of its step.
@@ -261,18 +243,6 @@ enum Step {
     Both(Nemesis, Nemesis),
 }
 
-impl Step {
-    /// The additional gap after it, in election timeouts.
-    fn gap(&self, rng: &mut SeededRng) -> f64 {
-        match self {
-            Self::Single(nemesis) | Self::Both(nemesis, _) if nemesis.trigger().is_some() => {
-                rng.even(GAP_AFTER_EVENT_UNITS.0, GAP_AFTER_EVENT_UNITS.1)
-            }
-            _ => 0.0,
-        }
-    }
-}
-
 impl Draft<'_> {
     /// Every kind once, and the possible compositions, in random order.
     fn round(&mut self, nemeses: &[Nemesis]) {
@@ -293,10 +263,8 @@ impl Draft<'_> {
                 steps.extend(others.iter().filter(weakens).copied().cloned().map(Step::KillDuringFault));
             }
             let bears_both = self.setting.bears(minority(self.setting.nodes) + 1);
-            let mut behind = Vec::new();
-            behind.extend(
-                (bears_both && has(Kind::Pause)).then_some(Step::StaleMinority(Kind::Pause, "minority")),
-            );
+            let paused = Step::StaleMinority(Kind::Pause, "minority");
+            let mut behind = Vec::from_iter((bears_both && has(Kind::Pause)).then_some(paused));
             if has(Kind::Partition) && self.setting.has_leader {
                 let cut_off = Step::StaleMinority(Kind::Partition, "follower-minority");
                 behind.extend(bears_both.then_some(cut_off));
@@ -317,7 +285,9 @@ impl Draft<'_> {
         }
         for step in self.rng.shuffled(&steps) {
             let begin = self.time;
-            let after = step.gap(&mut self.rng) * self.election_timeout;
+            let at_event =
+                matches!(&step, Step::Single(first) | Step::Both(first, _) if first.trigger().is_some());
+            let after = if at_event { self.seconds(GAP_AFTER_EVENT_UNITS) } else { 0.0 };
             let end = match step {
                 Step::Single(kind) => self.single(begin, kind),
                 Step::StaleMinority(kind, selector) => self.stale_minority(begin, kind, selector),
@@ -332,7 +302,7 @@ impl Draft<'_> {
             self.steps += 1;
             self.time = match self.setting.timing.interval {
                 Some(interval) => begin + interval.draw(&mut self.rng),
-                None => end + after + self.rng.even(GAP_UNITS.0, GAP_UNITS.1) * self.election_timeout,
+                None => end + after + self.seconds(GAP_UNITS),
             };
         }
     }
@@ -343,15 +313,14 @@ impl Draft<'_> {
             return self.add(at, (units, units), nemesis, &selector);
         }
         if waits_for_a_line(&nemesis) {
-            let has_leader = self.setting.has_leader;
-            let watched: Vec<&str> =
-                WATCHED.iter().copied().filter(|node| has_leader || !names_a_role(node)).collect();
-            let selector = self.rng.pick(&watched).copied().expect("invariant: there are some");
+            let mut watched = WATCHED.to_vec();
+            watched.retain(|node| self.setting.has_leader || !names_a_role(node));
+            let selector = self.pick(&watched);
             return self.add(at, WATCH_UNITS, nemesis, selector);
         }
         let is_control = nemesis.trigger().is_some() && self.is_control(&nemesis);
         let nemesis = if is_control { nemesis.control() } else { nemesis };
-        let selector = self.selector(&nemesis);
+        let selector = self.pick(&self.setting.selectors(&nemesis));
         let units = if waits_long(&nemesis) { WATCH_UNITS } else { DURATION_UNITS };
         self.add(at, units, nemesis, selector)
     }
@@ -367,23 +336,22 @@ impl Draft<'_> {
 
     fn stale_minority(&mut self, begin: f64, laggard: Kind, selector: &'static str) -> f64 {
         let back = self.add(begin, COMPOSED_UNITS, laggard.into(), selector);
-        let dead = self.rng.even(DEAD_BEFORE_HEAL_UNITS.0, DEAD_BEFORE_HEAL_UNITS.1) * self.election_timeout;
+        let dead = self.seconds(DEAD_BEFORE_HEAL_UNITS);
         let killed = if self.setting.has_leader { "working-leader" } else { "one" };
         back.max(self.add(back - dead, DURATION_UNITS, Kind::Kill.into(), killed))
     }
 
     fn uncommitted_tail(&mut self, begin: f64, selector: &'static str) -> f64 {
         let healed = self.add(begin, COMPOSED_UNITS, Kind::Partition.into(), selector);
-        let delay = self.rng.even(SUCCESSOR_UNITS.0, SUCCESSOR_UNITS.1) * self.election_timeout;
+        let delay = self.seconds(SUCCESSOR_UNITS);
         healed.max(self.add(begin + delay, DURATION_UNITS, Kind::Kill.into(), "working-leader"))
     }
 
     fn idle_successor(&mut self, begin: f64) -> f64 {
         let (unit, once) = (self.election_timeout, |units| (units, units));
-        let selector =
-            *self.rng.pick(&["strand-leader", "leader-minority"]).expect("invariant: there are two");
+        let selector = self.pick(&["strand-leader", "leader-minority"]);
         let healed = self.add(begin, once(COMPOSED_UNITS.0), Kind::Partition.into(), selector);
-        let restart = healed + self.rng.even(REPAIR_UNITS.0, REPAIR_UNITS.1) * unit;
+        let restart = healed + self.seconds(REPAIR_UNITS);
         let idle = begin + TAIL_UNITS * unit;
         self.add(idle, once((restart - idle) / unit + DURATION_UNITS.0), Kind::Idle.into(), ALL_CLIENTS);
         let (before, down) = DEAD_SUCCESSOR_UNITS;
@@ -392,8 +360,7 @@ impl Draft<'_> {
     }
 
     fn kill_during_fault(&mut self, begin: f64, fault: Nemesis) -> f64 {
-        let choices = self.weakening(&fault);
-        let selector = self.rng.pick(&choices).copied().expect("invariant: others are not composed");
+        let selector = self.pick(&self.weakening(&fault));
         let over = self.add(begin, COMPOSED_UNITS, fault, selector);
         let at = self.rng.even(begin, over);
         over.max(self.add(at, DURATION_UNITS, Kind::Kill.into(), "working-leader"))
@@ -420,9 +387,13 @@ impl Draft<'_> {
         selectors
     }
 
-    fn selector(&mut self, nemesis: &Nemesis) -> &'static str {
-        let choices = self.setting.selectors(nemesis);
-        self.rng.pick(&choices).copied().expect("invariant: kinds without selectors are not planned")
+    fn pick(&mut self, selectors: &[&'static str]) -> &'static str {
+        self.rng.pick(selectors).expect("invariant: kinds without selectors are not planned")
+    }
+
+    /// A time in a range of election timeouts.
+    fn seconds(&mut self, (low, high): (f64, f64)) -> f64 {
+        self.rng.even(low, high) * self.election_timeout
     }
 
     /// Adds a fault and returns its end.
@@ -437,7 +408,7 @@ impl Draft<'_> {
     /// Moves every step that overlaps a fault-free time, and all later steps, to the next period. Steps that are longer
     /// than the rest of a period are shortened.
     fn keep_quiet(&mut self, quiet: Quiet) {
-        let (active, period) = quiet.seconds();
+        let (active, period) = ((quiet.period - quiet.quiet).as_secs_f64(), quiet.period.as_secs_f64());
         let mut late = 0.0;
         for step in self.faults.chunk_by_mut(|one, next| one.step == next.step) {
             let begin = step.iter().map(|fault| fault.at).fold(f64::MAX, f64::min);
@@ -462,23 +433,21 @@ impl Draft<'_> {
     /// The steps that fit into the window, with all times multiplied by `shrink`.
     fn finish(self, head: f64, window: f64, shrink: f64) -> Vec<ScheduledFault> {
         let fits = |fault: &Drafted| (fault.at + fault.duration) * shrink <= window + f64::EPSILON * window;
-        let too_long: BTreeSet<usize> =
-            self.faults.iter().filter(|fault| !fits(fault)).map(|fault| fault.step).collect();
-        let mut faults: Vec<ScheduledFault> = self
-            .faults
-            .into_iter()
-            .filter(|fault| !too_long.contains(&fault.step))
-            .map(|fault| ScheduledFault {
-                at: milliseconds(head + fault.at * shrink),
-                duration: milliseconds(fault.duration * shrink),
-                kind: fault.nemesis.to_string(),
-                selector: fault.selector,
-                seed: fault.seed,
-            })
-            .collect();
-        faults.sort_by_key(|fault| fault.at);
-        faults
+        let steps = self.faults.chunk_by(|one, next| one.step == next.step);
+        let faults = steps.filter(|step| step.iter().all(fits)).flatten().map(|fault| ScheduledFault {
+            at: milliseconds(head + fault.at * shrink),
+            duration: milliseconds(fault.duration * shrink),
+            kind: fault.nemesis.to_string(),
+            selector: fault.selector.clone(),
+            seed: fault.seed,
+        });
+        in_order(faults.collect())
     }
+}
+
+fn in_order(mut faults: Vec<ScheduledFault>) -> Vec<ScheduledFault> {
+    faults.sort_by_key(|fault| fault.at);
+    faults
 }
 
 /// Whole milliseconds, so that rounding errors of floating point never show in a schedule.

@@ -1,10 +1,10 @@
 //! The schedule of a finished run with its actual nodes, links and times, so that it can be repeated.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use history::{FaultPhase, Nanos, RunEvent, ScheduledFault};
 
-use super::{DESTINATION, SOURCE};
+use super::{DESTINATION, SOURCE, in_order};
 use crate::{Kind, Nemesis};
 
 /// The injected faults of `schedule`, as recorded in `events`: with the times at which they were injected and began to
@@ -14,39 +14,26 @@ use crate::{Kind, Nemesis};
 ///
 /// A fault that was active at the end of the events keeps its planned duration.
 pub fn resolved(schedule: &[ScheduledFault], events: &[RunEvent], load: Nanos) -> Vec<ScheduledFault> {
-    let healing = healing_times(events);
-    let injected = events.iter().filter_map(|event| match event {
-        RunEvent::Fault { time, fault, phase: FaultPhase::Injected, detail, .. } => {
-            Some((*time, *fault, detail))
+    let (mut injected, mut healing) = (Vec::new(), HashMap::new());
+    for event in events {
+        let RunEvent::Fault { time, fault, phase, detail, .. } = event else { continue };
+        injected.extend((*phase == FaultPhase::Injected).then_some((*time, fault, detail)));
+        healing.extend((*phase == FaultPhase::Healing).then_some((fault, *time)));
+    }
+    let faults = injected.into_iter().filter_map(|(time, index, detail)| {
+        let mut fault = schedule.get(*index as usize)?.clone();
+        // The steps of a script are resolved one by one, and an event decides again which node it is.
+        let is_script = fault.kind.starts_with(Kind::Scenario.name());
+        if !is_script && ![SOURCE, DESTINATION].contains(&fault.selector.as_str()) {
+            fault.selector = chosen(detail).to_owned();
         }
-        _ => None,
+        if !fault.kind.parse::<Nemesis>().is_ok_and(|nemesis| nemesis.trigger().is_some()) {
+            fault.at = time - load;
+            fault.duration = healing.get(index).map_or(fault.duration, |healing| *healing - time);
+        }
+        Some(fault)
     });
-    let mut faults: Vec<ScheduledFault> = injected
-        .filter_map(|(time, index, detail)| {
-            let planned = schedule.get(index as usize)?;
-            let duration = healing.get(&index).map_or(planned.duration, |healing| *healing - time);
-            // The steps of a script are resolved one by one, so it is repeated as written.
-            let is_script = planned.kind.starts_with(Kind::Scenario.name());
-            let selector = if is_script { planned.selector.clone() } else { chosen(detail).to_owned() };
-            if planned.kind.parse::<Nemesis>().is_ok_and(|nemesis| nemesis.trigger().is_some()) {
-                // The event decides again which node it is.
-                let is_at_event = [SOURCE, DESTINATION].contains(&planned.selector.as_str());
-                let selector = if is_at_event { planned.selector.clone() } else { selector };
-                return Some(ScheduledFault { selector, ..planned.clone() });
-            }
-            Some(ScheduledFault { at: time - load, duration, selector, ..planned.clone() })
-        })
-        .collect();
-    faults.sort_by_key(|fault| fault.at);
-    faults
-}
-
-fn healing_times(events: &[RunEvent]) -> BTreeMap<u32, Nanos> {
-    let times = events.iter().filter_map(|event| match event {
-        RunEvent::Fault { time, fault, phase: FaultPhase::Healing, .. } => Some((*fault, *time)),
-        _ => None,
-    });
-    times.collect()
+    in_order(faults.collect())
 }
 
 /// The part of a description that is a selector: `leader: nodes n1; more` → `nodes n1`.
@@ -79,10 +66,9 @@ mod tests {
             event(3600, 0, FaultPhase::Healing, ""),
         ];
         let again = resolved(&schedule, &events, Nanos::from_millis(2000));
-        let read: Vec<(&str, u64, u64)> = again
-            .iter()
-            .map(|f| (f.selector.as_str(), f.at.0 / 1_000_000, f.duration.0 / 1_000_000))
-            .collect();
+        let read = Vec::from_iter(
+            again.iter().map(|f| (&*f.selector, f.at.0 / 1_000_000, f.duration.0 / 1_000_000)),
+        );
         assert_eq!(read, [("nodes n2", 1020, 580), ("links n1→n2 n2→n1", 1100, 500)]);
     }
 

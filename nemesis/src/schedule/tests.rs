@@ -1,32 +1,26 @@
 //! The guarantees of schedules.
 
-use super::*;
+use std::collections::BTreeSet;
 use std::fmt::Write;
+
+use super::*;
 
 const THREE: [Kind; 3] = [Kind::Kill, Kind::Pause, Kind::Partition];
 const LOAD: Duration = Duration::from_secs(20);
+/// Election timeouts.
+const FAST: Duration = Duration::from_millis(200);
+const USUAL: Duration = Duration::from_millis(300);
+const UNITS: [Duration; 3] = [Duration::from_millis(100), USUAL, Duration::from_secs(1)];
 
 fn plan(kinds: &[Kind], seed: u64, limit: Duration, unit: Duration, nodes: usize) -> Vec<ScheduledFault> {
     let nemeses: Vec<Nemesis> = kinds.iter().copied().map(Nemesis::from).collect();
     super::plan(&nemeses, &setting(seed, limit, unit, nodes))
 }
 
-fn setting(seed: u64, time_limit: Duration, unit: Duration, nodes: usize) -> Setting {
-    let timing = Timing::default();
-    Setting {
-        seed,
-        time_limit,
-        election_timeout: unit,
-        nodes,
-        has_leader: true,
-        cuts_clients: true,
-        timing,
-        scripts: Scripts::default(),
-    }
-}
-
-fn units() -> [Duration; 3] {
-    [100, 300, 1000].map(Duration::from_millis)
+fn setting(seed: u64, time_limit: Duration, election_timeout: Duration, nodes: usize) -> Setting {
+    let (timing, scripts) = Default::default();
+    let (has_leader, cuts_clients) = (true, true);
+    Setting { seed, time_limit, election_timeout, nodes, has_leader, cuts_clients, timing, scripts }
 }
 
 fn count(faults: &[ScheduledFault], kind: Kind) -> usize {
@@ -35,7 +29,7 @@ fn count(faults: &[ScheduledFault], kind: Kind) -> usize {
 
 #[test]
 fn every_kind_occurs_twice_in_twenty_seconds() {
-    for unit in units() {
+    for unit in UNITS {
         for seed in 0..300 {
             let faults = plan(&THREE, seed, LOAD, unit, 3);
             assert!(THREE.iter().all(|kind| count(&faults, *kind) >= 2), "seed {seed}, unit {unit:?}");
@@ -45,8 +39,7 @@ fn every_kind_occurs_twice_in_twenty_seconds() {
 
 #[test]
 fn fast_system_gets_about_one_fault_every_two_seconds() {
-    let total: usize =
-        (0..300).map(|seed| plan(&THREE, seed, LOAD, Duration::from_millis(300), 3).len()).sum();
+    let total: usize = (0..300).map(|seed| plan(&THREE, seed, LOAD, USUAL, 3).len()).sum();
     let mean = total as f64 / 300.0;
     assert!((8.0..20.0).contains(&mean), "{mean} faults in 20 s");
 }
@@ -54,13 +47,13 @@ fn fast_system_gets_about_one_fault_every_two_seconds() {
 #[test]
 fn schedule_covers_a_load_of_one_day() {
     let day = Duration::from_secs(24 * 3600);
-    let last = plan(&THREE, 1, day, Duration::from_millis(200), 5).pop().unwrap();
+    let last = plan(&THREE, 1, day, FAST, 5).pop().unwrap();
     assert!(last.at > Nanos::from(day - Duration::from_secs(30)), "the last of them: {last:?}");
 }
 
 #[test]
 fn beginning_and_end_are_quiet() {
-    for unit in units() {
+    for unit in UNITS {
         for seed in 0..300 {
             let faults = plan(&Kind::ALL, seed, LOAD, unit, 5);
             assert!(faults.iter().all(|fault| fault.at >= Nanos::from(QUIET_HEAD)));
@@ -72,7 +65,7 @@ fn beginning_and_end_are_quiet() {
 
 #[test]
 fn every_round_has_a_stale_minority_and_an_uncommitted_tail() {
-    let faults = plan(&THREE, 3, Duration::from_secs(600), Duration::from_millis(300), 5);
+    let faults = plan(&THREE, 3, LOAD * 30, USUAL, 5);
     let successors = faults.iter().filter(|fault| fault.selector == "working-leader").count();
     let rounds = count(&faults, Kind::Pause) / 2;
     assert!(
@@ -87,7 +80,7 @@ fn every_round_has_a_stale_minority_and_an_uncommitted_tail() {
 
 #[test]
 fn no_client_reaches_the_successors_before_all_nodes_have_restarted() {
-    let unit = Duration::from_millis(200);
+    let unit = FAST;
     let faults = plan(&[Kind::Kill, Kind::Partition, Kind::Idle], 3, LOAD * 10, unit, 5);
     let end = |fault: &ScheduledFault| fault.at + fault.duration;
     let compositions: Vec<_> = faults.windows(4).filter(|four| four[1].kind == "idle").collect();
@@ -104,15 +97,14 @@ fn no_client_reaches_the_successors_before_all_nodes_have_restarted() {
 
 #[test]
 fn tails_are_not_rare_among_many_kinds() {
-    let faults = plan(&Kind::ALL, 3, Duration::from_secs(600), Duration::from_millis(300), 5);
+    let faults = plan(&Kind::ALL, 3, LOAD * 30, USUAL, 5);
     let tails = faults.iter().filter(|fault| fault.selector == "strand-leader").count();
     assert!(tails > 2 * count(&faults, Kind::Reset), "{tails} tails");
 }
 
 #[test]
 fn kinds_that_do_not_kill_overlap_too() {
-    let faults =
-        plan(&[Kind::Pause, Kind::Latency], 3, Duration::from_secs(600), Duration::from_millis(300), 3);
+    let faults = plan(&[Kind::Pause, Kind::Latency], 3, LOAD * 30, USUAL, 3);
     let overlaps = faults.windows(2).filter(|pair| pair[1].at < pair[0].at + pair[0].duration).count();
     assert!(overlaps * 6 > faults.len(), "{overlaps} of {} faults", faults.len());
 }
@@ -142,7 +134,7 @@ fn plan_with(timing: Timing, seed: u64) -> Vec<ScheduledFault> {
     // With `idle` all nodes restart, whether the quorum has to break or not.
     let kinds = Kind::ALL.into_iter().filter(|kind| !kind.takes_argument() && *kind != Kind::Idle);
     let nemeses: Vec<Nemesis> = kinds.map(Nemesis::from).collect();
-    let setting = setting(seed, Duration::from_secs(120), Duration::from_millis(200), 5);
+    let setting = setting(seed, Duration::from_secs(120), FAST, 5);
     super::plan(&nemeses, &Setting { timing, ..setting })
 }
 
@@ -202,7 +194,7 @@ fn quorum_option_decides_whether_a_majority_is_hit() {
 #[test]
 fn first_fault_at_an_event_is_no_control() {
     for seed in 0..200 {
-        let setting = setting(seed, LOAD, Duration::from_millis(200), 5);
+        let setting = setting(seed, LOAD, FAST, 5);
         assert_eq!(super::plan(&["power@acked".parse().unwrap()], &setting)[0].kind, "power@acked", "{seed}");
     }
 }
@@ -210,31 +202,24 @@ fn first_fault_at_an_event_is_no_control() {
 #[test]
 fn faults_at_events_respect_the_quorum_and_leave_time_to_see_their_effect() {
     let planned = |kind: &str, quorum, nodes| {
-        let setting = setting(1, LOAD * 10, Duration::from_millis(200), nodes);
+        let setting = setting(1, LOAD * 10, FAST, nodes);
         let setting = Setting { timing: Timing { quorum, ..Timing::default() }, ..setting };
         super::plan(&[kind.parse().unwrap()], &setting)
     };
-    let selectors = |faults: &[ScheduledFault]| -> std::collections::BTreeSet<String> {
+    let selectors = |faults: &[ScheduledFault]| {
         let harmful = faults.iter().filter(|fault| !fault.kind.starts_with("hold"));
-        harmful.map(|fault| fault.selector.clone()).collect()
+        crate::fault::words(harmful.map(|fault| &fault.selector).collect::<BTreeSet<_>>())
     };
     let powerless = planned("power@acked:2", Quorum::AtMost, 5);
-    assert_eq!(selectors(&powerless), ["all", "majority"].map(str::to_owned).into());
+    assert_eq!(selectors(&powerless), "all majority");
     let (controls, faults): (Vec<_>, Vec<_>) =
         powerless.iter().partition(|fault| fault.kind == "hold@acked:2");
     assert!((1..faults.len() / 10).contains(&controls.len()), "{} beside {}", controls.len(), faults.len());
     assert!(faults.iter().all(|fault| fault.kind == "power@acked:2"));
     let gap = Nanos::from_millis(600);
     assert!(powerless.windows(2).all(|pair| pair[0].at + pair[0].duration + gap <= pair[1].at));
-    let spared = selectors(&planned("power@acked", Quorum::Never, 5));
-    assert!(
-        spared.contains("leader") && !spared.contains("majority") && !spared.contains("all"),
-        "{spared:?}"
-    );
-    assert_eq!(
-        selectors(&planned("kill@hub", Quorum::AtMost, 3)),
-        [DESTINATION, SOURCE].map(str::to_owned).into()
-    );
+    assert_eq!(selectors(&planned("power@acked", Quorum::Never, 5)), "leader minority one");
+    assert_eq!(selectors(&planned("kill@hub", Quorum::AtMost, 3)), "destination source");
     assert!(planned("kill@hub", Quorum::AtMost, 1).is_empty(), "it needs links between nodes");
 }
 
@@ -243,13 +228,13 @@ fn scenario_that_may_break_the_quorum_is_not_planned_with_quorum_never() {
     let nemeses =
         ["scenario:raft-figure-8", "scenario:disruptive-server"].map(|name| name.parse::<Nemesis>().unwrap());
     let scripts = Scripts::load(&nemeses).unwrap();
-    let setting = Setting { scripts, ..setting(1, LOAD * 3, Duration::from_millis(200), 5) };
-    let planned = |quorum, nodes| -> std::collections::BTreeSet<String> {
+    let setting = Setting { scripts, ..setting(1, LOAD * 3, FAST, 5) };
+    let planned = |quorum, nodes| -> BTreeSet<String> {
         let timing = Timing { quorum, ..Timing::default() };
         let setting = Setting { timing, nodes, ..setting.clone() };
         super::plan(&nemeses, &setting).into_iter().map(|fault| fault.kind).collect()
     };
-    let both: std::collections::BTreeSet<String> = nemeses.iter().map(ToString::to_string).collect();
+    let both: BTreeSet<String> = nemeses.iter().map(ToString::to_string).collect();
     let harmless = both.iter().filter(|name| name.ends_with("server")).cloned().collect();
     assert_eq!(planned(Quorum::AtMost, 5), both);
     assert_eq!(planned(Quorum::Never, 7), harmless);
@@ -258,10 +243,7 @@ fn scenario_that_may_break_the_quorum_is_not_planned_with_quorum_never() {
 
 #[test]
 fn membership_changes_need_enough_remaining_members() {
-    let planned = |nodes| {
-        let kinds = [Kind::Membership, Kind::Wipe];
-        plan(&kinds, 1, LOAD * 10, Duration::from_millis(200), nodes)
-    };
+    let planned = |nodes| plan(&[Kind::Membership, Kind::Wipe], 1, LOAD * 10, FAST, nodes);
     let shrinks = |faults: &[ScheduledFault]| faults.iter().any(|fault| fault.selector == "shrink minority");
     assert!(planned(2).is_empty());
     assert!(planned(3).len() > 20 && !shrinks(&planned(3)), "two of three would leave one");
@@ -270,7 +252,7 @@ fn membership_changes_need_enough_remaining_members() {
 
 #[test]
 fn schedule_does_not_depend_on_the_order_of_kinds() {
-    let unit = Duration::from_millis(300);
+    let unit = USUAL;
     let reversed: Vec<Kind> = Kind::ALL.into_iter().rev().collect();
     assert_eq!(plan(&Kind::ALL, 5, LOAD, unit, 3), plan(&reversed, 5, LOAD, unit, 3));
 }
@@ -278,7 +260,7 @@ fn schedule_does_not_depend_on_the_order_of_kinds() {
 #[test]
 fn schedule_of_a_seed_never_changes() {
     let mut text = String::new();
-    for fault in plan(&THREE, 1, LOAD / 2, Duration::from_millis(300), 3) {
+    for fault in plan(&THREE, 1, LOAD / 2, USUAL, 3) {
         let (at, duration) = (fault.at.0 / 1_000_000, fault.duration.0 / 1_000_000);
         writeln!(text, "{at} +{duration} {} {} {:016x}", fault.kind, fault.selector, fault.seed).unwrap();
     }
@@ -302,11 +284,7 @@ const SCHEDULE_OF_SEED_1: &str = "\
 #[test]
 fn faults_of_a_system_without_a_known_leader_choose_nodes_by_number() {
     let nemeses = [Kind::Kill, Kind::Pause, Kind::Partition, Kind::Clock].map(Nemesis::from);
-    let setting = Setting {
-        has_leader: false,
-        cuts_clients: false,
-        ..setting(1, LOAD * 3, Duration::from_millis(200), 3)
-    };
+    let setting = Setting { has_leader: false, cuts_clients: false, ..setting(1, LOAD * 3, FAST, 3) };
     let planned = super::plan(&nemeses, &setting);
     for nemesis in &nemeses {
         assert!(planned.iter().any(|fault| fault.kind == nemesis.to_string()), "{nemesis}");

@@ -65,13 +65,8 @@ pub struct InvalidTiming {
 
 /// A duration with its unit: `300ms`, `1.5s`, `2m`.
 pub(crate) fn length(text: &str) -> Option<Duration> {
-    let (number, seconds) = if let Some(number) = text.strip_suffix("ms") {
-        (number, 1e-3)
-    } else if let Some(number) = text.strip_suffix('s') {
-        (number, 1.0)
-    } else {
-        (text.strip_suffix('m')?, 60.0)
-    };
+    let with_unit = |(unit, seconds)| Some((text.strip_suffix(unit)?, seconds));
+    let (number, seconds) = [("ms", 1e-3), ("s", 1.0), ("m", 60.0)].into_iter().find_map(with_unit)?;
     let number = number.parse::<f64>().ok().filter(|number| (0.0..1e9).contains(number))?;
     Some(Duration::from_secs_f64(number * seconds))
 }
@@ -119,13 +114,6 @@ impl FromStr for Quiet {
         let expected = "two times such as `2s/10s`: nothing for the last 2 s of every 10 s";
         let (quiet, period) = parts.ok_or_else(|| InvalidTiming { text: text.to_owned(), expected })?;
         Ok(Self { quiet, period })
-    }
-}
-
-impl Quiet {
-    /// The part of each period in which faults may be active, and the period, in seconds.
-    pub(super) fn seconds(self) -> (f64, f64) {
-        ((self.period - self.quiet).as_secs_f64(), self.period.as_secs_f64())
     }
 }
 

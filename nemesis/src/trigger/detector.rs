@@ -1,7 +1,7 @@
 //! Recognizes events in what links and disks see, without knowing the protocol.
 
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{HashMap, HashSet};
 use std::mem;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,7 +16,6 @@ use super::{Event, OpenOperations};
 use crate::Endpoint;
 
 /// What detectors have to know of the cluster.
-#[derive(Debug, Clone)]
 pub(super) struct Setting {
     pub(super) election_timeout: Duration,
     /// When the trigger began to wait.
@@ -27,7 +26,6 @@ pub(super) struct Setting {
 }
 
 /// Looks for one kind of event.
-#[derive(Debug)]
 pub(super) enum Detector {
     Acked(Answers),
     Sync,
@@ -36,20 +34,20 @@ pub(super) enum Detector {
     Answer(Calls),
     Bulk(Bulk),
     /// The nodes that were down and have not answered since.
-    Back(BTreeSet<NodeId>),
+    Back(HashSet<NodeId>),
     Asked,
 }
 
 impl Detector {
     pub(super) fn new(event: Event, setting: Setting) -> Self {
         match event {
-            Event::Acked => Self::Acked(Answers::new(setting.operations)),
+            Event::Acked => Self::Acked(Answers { operations: setting.operations, ..Answers::default() }),
             Event::Sync => Self::Sync,
             Event::Names => Self::Names,
             Event::Hub => Self::Hub(Hub::new(&setting)),
             Event::Answer => Self::Answer(Calls::new(&setting)),
             Event::Bulk => Self::Bulk(Bulk::new(&setting)),
-            Event::Back => Self::Back(BTreeSet::new()),
+            Event::Back => Self::Back(HashSet::new()),
             Event::Asked => Self::Asked,
         }
     }
@@ -95,7 +93,7 @@ impl Detector {
 /// clients need several exchanges for one write. So an answer is an event if the last write that its node has answered succeeded,
 /// and needed as many exchanges. That count is often wrong if clients use several connections each. A surer sign is that the request
 /// has waited through a search. Reads can wait behind writes, but need no fsync, so they are answered before the first write succeeds.
-#[derive(Debug)]
+#[derive(Default)]
 pub(super) struct Answers {
     operations: OpenOperations,
     /// The time of the request that each connection waits for, and its operation if one is known.
@@ -103,13 +101,12 @@ pub(super) struct Answers {
     /// The operations whose end is not known yet.
     open: Vec<Exchanges>,
     /// The exchanges of the last write that each node has answered; none if that failed.
-    needed: BTreeMap<NodeId, Option<u32>>,
+    needed: HashMap<NodeId, Option<u32>>,
     unsaved: Option<Unsaved>,
     /// The middle of a search that has ended. Earlier requests that are still open have waited for the disks.
     stalled_before: Option<Instant>,
 }
 
-#[derive(Debug)]
 struct Exchanges {
     operation: Arc<Operation>,
     number: u32,
@@ -119,17 +116,6 @@ struct Exchanges {
 }
 
 impl Answers {
-    fn new(operations: OpenOperations) -> Self {
-        Self {
-            operations,
-            requests: HashMap::new(),
-            open: Vec::new(),
-            needed: BTreeMap::new(),
-            unsaved: None,
-            stalled_before: None,
-        }
-    }
-
     fn end_write(&mut self, burst: &Burst<'_>) -> bool {
         self.forget_ended();
         match (&burst.link.source, &burst.link.destination) {
@@ -189,9 +175,13 @@ mod tests {
     use crate::Link;
     use crate::disk::Failures;
 
-    fn detector(event: Event, operations: &OpenOperations) -> Detector {
-        let (election_timeout, operations) = (Duration::from_millis(200), operations.clone());
-        Detector::new(event, Setting { election_timeout, begun: Instant::now(), majority: 2, operations })
+    /// A detector, the operations that it watches, a node, and the links of its answers and requests.
+    fn scene(event: Event) -> (Detector, OpenOperations, NodeId, [Link; 2]) {
+        let (operations, node) = (OpenOperations::default(), NodeId::numbered(1));
+        operations.watch();
+        let (election_timeout, begun) = (Duration::from_millis(200), Instant::now());
+        let setting = Setting { election_timeout, begun, majority: 2, operations: operations.clone() };
+        (Detector::new(event, setting), operations, node.clone(), Link::both(Endpoint::Clients, &node))
     }
 
     fn bytes(link: &Link, connection: u64) -> Observation<'_> {
@@ -200,11 +190,7 @@ mod tests {
 
     #[test]
     fn first_bytes_after_the_request_of_a_write_acknowledge_it() {
-        let operations = OpenOperations::default();
-        operations.watch();
-        let mut detector = detector(Event::Acked, &operations);
-        let node = NodeId::numbered(1);
-        let [answer, request] = Link::both(Endpoint::Clients, &node);
+        let (mut detector, operations, node, [answer, request]) = scene(Event::Acked);
         for succeeds in [false, true] {
             let earlier = operations.begin(Process(0), &node, true);
             assert!(!detector.sees(&bytes(&request, 0)));
@@ -224,11 +210,7 @@ mod tests {
 
     #[test]
     fn write_is_acknowledged_by_as_many_exchanges_as_the_last_one_needed() {
-        let operations = OpenOperations::default();
-        operations.watch();
-        let mut detector = detector(Event::Acked, &operations);
-        let node = NodeId::numbered(1);
-        let [answer, request] = Link::both(Endpoint::Clients, &node);
+        let (mut detector, operations, node, [answer, request]) = scene(Event::Acked);
         let mut seen = Vec::new();
         for exchanges in [2, 2, 1, 1] {
             let write = operations.begin(Process(0), &node, true);
@@ -246,12 +228,9 @@ mod tests {
 
     /// Which of some writes a search takes. Each is saved by so many of its two disks before the answer, and succeeds or not.
     fn taken(writes: &[(usize, bool)]) -> Vec<bool> {
-        let (operations, node) = (OpenOperations::default(), NodeId::numbered(1));
-        operations.watch();
-        let mut detector = detector(Event::Acked, &operations);
+        let (mut detector, operations, node, [answer, request]) = scene(Event::Acked);
         let disks: Vec<Arc<Failures>> = vec![Arc::default(), Arc::default()];
         detector.search(Some(Unsaved::search(disks.clone())));
-        let [answer, request] = Link::both(Endpoint::Clients, &node);
         let perform = |&(saved, succeeds): &(usize, bool)| {
             let write = operations.begin(Process(0), &node, true);
             detector.sees(&bytes(&request, 0));
@@ -273,10 +252,7 @@ mod tests {
 
     #[test]
     fn answer_that_waited_for_the_fsyncs_acknowledges_a_write() {
-        let (operations, node) = (OpenOperations::default(), NodeId::numbered(1));
-        operations.watch();
-        let mut detector = detector(Event::Acked, &operations);
-        let [answer, request] = Link::both(Endpoint::Clients, &node);
+        let (mut detector, operations, node, [answer, request]) = scene(Event::Acked);
         let ask = |detector: &mut Detector, connection: u32, writes| {
             let operation = operations.begin(Process(connection), &node, writes);
             assert!(!detector.sees(&bytes(&request, connection.into())));
@@ -298,9 +274,7 @@ mod tests {
 
     #[test]
     fn node_is_back_with_its_first_answer_to_a_client() {
-        let mut detector = detector(Event::Back, &OpenOperations::default());
-        let (one, two) = (NodeId::numbered(1), NodeId::numbered(2));
-        let [answer, request] = Link::both(Endpoint::Clients, &one);
+        let ((mut detector, _, one, [answer, request]), two) = (scene(Event::Back), NodeId::numbered(2));
         assert!(!detector.sees(&bytes(&answer, 1)), "it was never down");
         detector.are_down([one.clone()]);
         assert!(!detector.sees(&bytes(&request, 2)) && !detector.sees(&bytes(&Link::new(&one, &two), 3)));

@@ -123,11 +123,9 @@ impl fmt::Display for Trigger {
 
 /// A text that names no event.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{text:?} is no event; possible are {names}, each with a number such as `{first}:3` for the third",
+#[error("{0:?} is no event; possible are {names}, each with a number such as `{first}:3` for the third",
     names = Event::ALL.map(Event::name).join(", "), first = Event::ALL[0])]
-pub struct UnknownEvent {
-    text: String,
-}
+pub struct UnknownEvent(String);
 
 impl FromStr for Trigger {
     type Err = UnknownEvent;
@@ -136,10 +134,8 @@ impl FromStr for Trigger {
         let (name, number) = text.split_once(':').unwrap_or((text, "1"));
         let event = Event::ALL.into_iter().find(|event| event.name() == name);
         let number = number.parse().ok().filter(|number| *number > 0);
-        event
-            .zip(number)
-            .map(|(event, number)| Self { event, number })
-            .ok_or_else(|| UnknownEvent { text: text.to_owned() })
+        let (event, number) = event.zip(number).ok_or_else(|| UnknownEvent(text.to_owned()))?;
+        Ok(Self { event, number })
     }
 }
 

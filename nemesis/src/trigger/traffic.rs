@@ -3,7 +3,7 @@
 //! Two nodes are *partners* while they take turns steadily, as a leader and a follower do. docs/design/faults.md compares what is
 //! recognized with the logs of two servers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 
 use history::NodeId;
@@ -31,7 +31,6 @@ const BULK_BYTES: usize = 4096;
 const BULK_TIMEOUTS: u32 = 4;
 
 /// The pairs of nodes that have talked, each with its ends in order.
-#[derive(Debug)]
 struct Conversations {
     election_timeout: Duration,
     pairs: BTreeMap<[NodeId; 2], Pair>,
@@ -40,7 +39,6 @@ struct Conversations {
     times: Option<(Instant, Instant)>,
 }
 
-#[derive(Debug)]
 struct Pair {
     /// Who sent last, and when.
     last: (NodeId, Instant),
@@ -112,7 +110,6 @@ impl Conversations {
 
 /// Looks for a node that begins to lead: with the partners that follow it, it is a majority. Followers send much at times, too, so
 /// the present leader stays until it has lost its majority, or another node has more partners.
-#[derive(Debug)]
 pub(super) struct Hub {
     conversations: Conversations,
     majority: usize,
@@ -155,18 +152,17 @@ impl Hub {
 
 /// Looks for answers to calls. A node calls if it has no partner, and sends little without being asked: it begins an election, or
 /// looks for the leader. An answer comes soon, and is hardly longer than the call.
-#[derive(Debug)]
 pub(super) struct Calls {
     conversations: Conversations,
     /// The time and the size of the open call of each link.
-    calls: BTreeMap<[NodeId; 2], (Instant, usize)>,
+    calls: HashMap<[NodeId; 2], (Instant, usize)>,
     /// The time of the last message of each link that was neither a call nor an answer.
-    others: BTreeMap<[NodeId; 2], Instant>,
+    others: HashMap<[NodeId; 2], Instant>,
 }
 
 impl Calls {
     pub(super) fn new(setting: &Setting) -> Self {
-        Self { conversations: Conversations::new(setting), calls: BTreeMap::new(), others: BTreeMap::new() }
+        Self { conversations: Conversations::new(setting), calls: HashMap::new(), others: HashMap::new() }
     }
 
     /// Whether this burst answers a call.
@@ -196,21 +192,20 @@ impl Calls {
 }
 
 /// Looks for a node that catches up: it was silent while others talked, has returned, and is sent much.
-#[derive(Debug)]
 pub(super) struct Bulk {
     conversations: Conversations,
     /// The time of the last turn of any partners.
     steady: Option<Instant>,
     /// When each node sent last.
-    sent: BTreeMap<NodeId, Instant>,
+    sent: HashMap<NodeId, Instant>,
     /// The nodes that are behind: when they returned, and the bytes that they were sent since.
-    behind: BTreeMap<NodeId, (Instant, usize)>,
+    behind: HashMap<NodeId, (Instant, usize)>,
 }
 
 impl Bulk {
     pub(super) fn new(setting: &Setting) -> Self {
         let conversations = Conversations::new(setting);
-        Self { conversations, steady: None, sent: BTreeMap::new(), behind: BTreeMap::new() }
+        Self { conversations, steady: None, sent: HashMap::new(), behind: HashMap::new() }
     }
 
     /// Whether a transfer begins with this burst.
@@ -258,15 +253,8 @@ mod tests {
         fn send(&mut self, time: u64, [from, to]: [usize; 2], bytes: usize) {
             let link = Link::new(NodeId::numbered(from), NodeId::numbered(to));
             let (at, is_first) = (self.begin + Duration::from_millis(time), self.is_first);
-            if self.detector.sees(&Observation::Bytes(Burst {
-                link: &link,
-                connection: 0,
-                bytes,
-                at,
-                is_first,
-            })) {
-                self.events.push((time, from));
-            }
+            let burst = Burst { link: &link, connection: 0, bytes, at, is_first };
+            self.events.extend(self.detector.sees(&Observation::Bytes(burst)).then_some((time, from)));
         }
 
         /// A node sends to others, and they answer after a millisecond.

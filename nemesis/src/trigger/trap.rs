@@ -4,7 +4,6 @@
 //! a disk lets no fsync end. If the fault is a power failure, the disks of its nodes save nothing from the same moment on:
 //! the failure takes milliseconds, and an fsync would be faster.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,10 +18,10 @@ use super::operations::{Operation, ended_ok};
 use super::tap::{Burst, Observation};
 use super::unsaved::Unsaved;
 use super::{Event, Trigger};
-use crate::disk::Disk;
+use crate::disk::Failures;
 use crate::links::{FaultId, Rule};
 use crate::selection::quorum::majority;
-use crate::{Cluster, Endpoint, Link, Links, Processes};
+use crate::{Cluster, Endpoint, Links, Processes};
 
 /// The rules of a trigger are separate from those of its fault, which may be about the same links.
 const OWN_RULES: u32 = 1 << 31;
@@ -44,7 +43,7 @@ struct Shared {
     id: FaultId,
     links: Links,
     trigger: Trigger,
-    disks: BTreeMap<NodeId, Arc<Disk>>,
+    disks: Vec<(NodeId, Arc<Failures>)>,
     state: Mutex<State>,
     /// Whether an event is held.
     holds: watch::Sender<bool>,
@@ -56,19 +55,8 @@ struct State {
     seen: u32,
     /// What to do at the next event; `None` while none must be held.
     aim: Option<Powerless>,
-    held: Option<Held>,
-}
-
-/// An event that is held.
-struct Held {
-    since: Instant,
-    place: Place,
-    number: u32,
-    frozen: Vec<Arc<Disk>>,
-    /// The writes that are open.
-    writes: Vec<Arc<Operation>>,
-    /// If fsyncs are held instead of an answer: the number of writes that have succeeded without them.
-    early: usize,
+    /// The event that is held, and the disks that are frozen for it.
+    held: Option<(Caught, Vec<Arc<Failures>>)>,
 }
 
 /// Where an event was seen.
@@ -79,7 +67,7 @@ pub(crate) struct Place {
     pub(crate) to: Option<Endpoint>,
 }
 
-/// An event that was held.
+/// An event that is or was held.
 pub(crate) struct Caught {
     pub(crate) trigger: Trigger,
     /// Which one it was.
@@ -91,7 +79,7 @@ pub(crate) struct Caught {
     was_in_time: bool,
     /// The writes that were open when it was held and when it was released.
     writes: Vec<Arc<Operation>>,
-    /// See [`Held::early`].
+    /// If fsyncs are held instead of an answer: the number of writes that have succeeded without them.
     early: usize,
 }
 
@@ -108,10 +96,10 @@ impl Trap {
             majority: majority(nodes.len()),
             operations: links.operations().clone(),
         };
-        let disks: BTreeMap<NodeId, Arc<Disk>> =
-            nodes.into_iter().filter_map(|node| Some((node.clone(), processes.disk(&node)?))).collect();
+        let disk = |node: NodeId| Some((node.clone(), Arc::clone(processes.disk(&node)?.failures())));
+        let disks: Vec<_> = nodes.into_iter().filter_map(disk).collect();
         for (node, disk) in disks.iter().filter(|_| trigger.event.needs_disks()) {
-            disk.failures().show_to(links.tap(), node);
+            disk.show_to(links.tap(), node);
         }
         let detector = Detector::new(trigger.event, setting);
         let state = Mutex::new(State { detector, seen: 0, aim: None, held: None });
@@ -130,10 +118,9 @@ impl Trap {
     /// only an event if they lack its write.
     pub(crate) fn search_unsaved(&self, nodes: &[NodeId]) {
         let Some(nodes) = nodes.get(..majority(self.0.disks.len())) else { return };
-        let disks = nodes.iter().filter_map(|node| Some(Arc::clone(self.0.disks.get(node)?.failures())));
         let mut state = self.0.lock();
         state.seen = 0;
-        state.detector.search(Some(Unsaved::search(disks.collect())));
+        state.detector.search(Some(Unsaved::search(self.0.disks_of(&|node| nodes.contains(node)))));
     }
 
     /// The next event is held, and these nodes save nothing from then on.
@@ -152,11 +139,11 @@ impl Trap {
         if let (Some(powerless), Some(search)) = (state.aim.take(), state.detector.search(None))
             && let Some(node) = search.early.first()
         {
-            let held = self.0.hold(Place { node: node.clone(), to: None }, &powerless, 1);
-            state.held =
-                Some(Held { since: search.since, writes: Vec::new(), early: search.early.len(), ..held });
+            let (held, frozen) = self.0.hold(Place { node: node.clone(), to: None }, &powerless, 1);
+            let (since, early) = (search.since, search.early.len());
+            state.held = Some((Caught { since, writes: Vec::new(), early, ..held }, frozen));
         }
-        state.held.as_ref().map(|held| held.place.clone())
+        state.held.as_ref().map(|(held, _)| held.place.clone())
     }
 
     /// Waits until an event is held.
@@ -172,30 +159,22 @@ impl Trap {
         applied: impl Future<Output = Result<T, E>>,
     ) -> (Result<T, E>, Option<Caught>) {
         let mut applied = pin!(applied);
-        let since = self.0.lock().held.as_ref().filter(|held| held.early == 0).map(|held| held.since);
+        let since = self.0.lock().held.as_ref().and_then(|(held, _)| (held.early == 0).then_some(held.since));
         let age = since.map_or(Duration::ZERO, |since| since.elapsed());
         let limit = (cluster.request_timeout() / HELD_SHARE).saturating_sub(age);
-        match timeout(limit, &mut applied).await {
-            Ok(result) => {
-                let caught = self.release(result.is_ok());
-                (result, caught)
-            }
-            Err(_late) => {
-                let caught = self.release(false);
-                (applied.await, caught)
-            }
-        }
+        let in_time = timeout(limit, &mut applied).await;
+        let caught = self.release(matches!(in_time, Ok(Ok(_))));
+        (if let Ok(result) = in_time { result } else { applied.await }, caught)
     }
 
     /// Lets the event go on. `is_active` says whether the fault is active. `None` if no event is held.
     pub(crate) fn release(&self, is_active: bool) -> Option<Caught> {
-        let Held { since, place, number, frozen, mut writes, early } = self.0.lock().held.take()?;
-        writes.retain(|write| !write.has_ended());
-        frozen.iter().for_each(|disk| disk.failures().thaw());
+        let (mut held, frozen) = self.0.lock().held.take()?;
+        held.writes.retain(|write| !write.has_ended());
+        frozen.iter().for_each(|disk| disk.thaw());
         self.0.links.lift(self.0.id);
         self.0.holds.send_replace(false);
-        let (trigger, lasted, was_in_time) = (self.0.trigger, since.elapsed(), is_active);
-        Some(Caught { trigger, number, since, lasted, place, was_in_time, writes, early })
+        Some(Caught { lasted: held.since.elapsed(), was_in_time: is_active, ..held })
     }
 }
 
@@ -215,9 +194,15 @@ impl Shared {
             return;
         }
         state.seen += 1;
-        let Some(place) = Place::of(sight).filter(|_| state.seen >= self.trigger.number) else { return };
+        let (node, to) = match *sight {
+            Observation::Bytes(Burst { link, .. }) => (link.source.node(), Some(link.destination.clone())),
+            Observation::Sync(node) | Observation::Names(node) | Observation::Asked(node) => {
+                (Some(node), None)
+            }
+        };
+        let Some(node) = node.filter(|_| state.seen >= self.trigger.number) else { return };
         let Some(powerless) = state.aim.take() else { return };
-        state.held = Some(self.hold(place, &powerless, state.seen));
+        state.held = Some(self.hold(Place { node: node.clone(), to }, &powerless, state.seen));
         if let Observation::Bytes(Burst { link, .. }) = sight {
             self.links.impose(self.id, link, Rule::HOLD);
         }
@@ -225,42 +210,25 @@ impl Shared {
     }
 
     /// Freezes the disks that must save nothing from now on.
-    fn hold(&self, place: Place, powerless: &Powerless, number: u32) -> Held {
-        let is_frozen = |node: &NodeId| match powerless {
+    fn hold(&self, place: Place, powerless: &Powerless, number: u32) -> (Caught, Vec<Arc<Failures>>) {
+        let frozen = self.disks_of(&|node| match powerless {
             _ if self.trigger.event.needs_disks() && *node == place.node => true,
             Powerless::These(nodes) => nodes.contains(node),
             Powerless::Source => *node == place.node,
-        };
-        let frozen: Vec<Arc<Disk>> =
-            self.disks.iter().filter(|(node, _)| is_frozen(node)).map(|(_, disk)| Arc::clone(disk)).collect();
-        frozen.iter().for_each(|disk| disk.failures().freeze());
-        Held {
-            since: Instant::now(),
-            place,
-            number,
-            frozen,
-            writes: self.links.operations().writes(),
-            early: 0,
-        }
+        });
+        frozen.iter().for_each(|disk| disk.freeze());
+        let (trigger, writes) = (self.trigger, self.links.operations().writes());
+        let (since, lasted) = (Instant::now(), Duration::ZERO);
+        (Caught { trigger, number, since, lasted, place, was_in_time: false, writes, early: 0 }, frozen)
+    }
+
+    fn disks_of(&self, is_wanted: &dyn Fn(&NodeId) -> bool) -> Vec<Arc<Failures>> {
+        self.disks.iter().filter(|(node, _)| is_wanted(node)).map(|(_, disk)| Arc::clone(disk)).collect()
     }
 
     // Every change is complete before anything that can panic.
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Place {
-    /// `None` for messages of clients.
-    fn of(sight: &Observation<'_>) -> Option<Self> {
-        Some(match sight {
-            Observation::Bytes(Burst { link: Link { source, destination }, .. }) => {
-                Self { node: source.node()?.clone(), to: Some(destination.clone()) }
-            }
-            Observation::Sync(node) | Observation::Names(node) | Observation::Asked(node) => {
-                Self { node: (*node).clone(), to: None }
-            }
-        })
     }
 }
 
