@@ -16,10 +16,11 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::ptr::NonNull;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rustix::mm::{MapFlags, ProtFlags, mmap, munmap};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
@@ -152,13 +153,13 @@ impl NodeClock {
 
     /// The current skew of a clock.
     pub fn skew(&self, area: Area) -> Skew {
-        let _writer = self.writing();
+        let _writer = self.writer.lock();
         self.read(area)
     }
 
     /// Changes a clock; returns its new skew.
     pub fn change(&self, area: Area, movement: Movement) -> Skew {
-        let _writer = self.writing();
+        let _writer = self.writer.lock();
         let skew = movement.on(self.read(area), true_ns(area));
         self.write(area, skew);
         skew
@@ -167,7 +168,7 @@ impl NodeClock {
     /// Corrects a clock. A monotonic one keeps its offset and runs at the right speed. Returns `false` if it ran back
     /// nevertheless, because this process was suspended for longer than `CARRY_MARGIN`.
     pub fn make_right(&self, area: Area) -> bool {
-        let _writer = self.writing();
+        let _writer = self.writer.lock();
         if area == Area::Wall {
             self.write(area, Skew::default());
             return true;
@@ -220,11 +221,6 @@ impl NodeClock {
         let word =
             |i: usize| self.memory.word(slot + i * size_of::<i64>()).load(Ordering::Relaxed).cast_signed();
         Skew { base_ns: word(0), rate: word(1), offset_ns: word(2), period_ns: word(3), delta_ns: word(4) }
-    }
-
-    /// A panic during an update leaves the version unchanged.
-    fn writing(&self) -> MutexGuard<'_, ()> {
-        self.writer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use regex_lite::Regex;
 
-use super::image::{PAGE_BYTES, Page};
+use super::image::{PAGE_BYTES, Page, read_up_to};
 use super::inodes::{Inode, Inodes};
 use crate::rng::SeededRng;
 
@@ -50,7 +50,8 @@ impl fmt::Display for Corruption {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { form, path, page, .. } = self;
         let path = path.display();
-        match (form, self.first_difference()) {
+        let differs = self.right.iter().zip(&self.wrong).position(|(right, wrong)| right != wrong);
+        match (form, differs.map(|at| page * PAGE_BYTES + at as u64)) {
             (Form::Stale, _) | (_, None) => {
                 write!(f, "page {page} of {path} is as it was before its last write")
             }
@@ -79,17 +80,17 @@ impl Corruption {
                 candidates.push((number, inode, path, pages));
             }
         }
-        if candidates.is_empty() {
-            return Ok(None);
-        }
-        let (number, inode, path, mut pages) = candidates.swap_remove(rng.below(candidates.len()));
-        let (page, before) = pages.swap_remove(rng.below(pages.len()));
-        let right = read(&inode, page)?;
+        let Some((number, inode, path, pages)) = rng.pick(&candidates) else { return Ok(None) };
+        let &(page, ref before) = &pages[rng.below(pages.len())];
+        // The part of the page within the file.
+        let mut right = vec![0; PAGE_BYTES as usize];
+        let length = read_up_to(inode.file()?, &mut right, page * PAGE_BYTES)?;
+        right.truncate(length);
         let wrong = match form {
             Form::Stale => before.bytes()[..right.len()].to_vec(),
             Form::Read | Form::Stored => flipped(&right, rng),
         };
-        Ok(Some(Self { form, path, page, inode: number, right, wrong }))
+        Ok(Some(Self { form, path: path.clone(), page, inode: *number, right, wrong }))
     }
 
     /// Corrupts the stored page, unless only reads are affected.
@@ -114,28 +115,16 @@ impl Corruption {
     /// Corrupts data that was read from a file; returns whether it includes the page.
     pub(super) fn misread(&self, inode: u64, offset: u64, bytes: &mut [u8]) -> bool {
         let begin = self.page * PAGE_BYTES;
-        if inode != self.inode || offset >= begin + self.right.len() as u64 {
-            return false;
-        }
-        let Some(end) = (offset + bytes.len() as u64).checked_sub(begin).filter(|end| *end > 0) else {
-            return false;
-        };
-        if self.form == Form::Read {
-            let pairs = self.right.iter().zip(&self.wrong).zip(begin..begin + end);
-            for ((right, wrong), at) in pairs.filter(|(_, at)| *at >= offset) {
-                let read = &mut bytes[usize::try_from(at - offset).expect("invariant: within the buffer")];
-                // Pages that were written since are returned unchanged.
-                if read == right {
-                    *read = *wrong;
-                }
+        let common = begin.max(offset)..(begin + self.right.len() as u64).min(offset + bytes.len() as u64);
+        let includes = inode == self.inode && !common.is_empty();
+        for at in common.take_while(|_| includes && self.form == Form::Read) {
+            let (read, in_page) = (&mut bytes[(at - offset) as usize], (at - begin) as usize);
+            // Pages that were written since are returned unchanged.
+            if *read == self.right[in_page] {
+                *read = self.wrong[in_page];
             }
         }
-        true
-    }
-
-    fn first_difference(&self) -> Option<u64> {
-        let at = self.right.iter().zip(&self.wrong).position(|(right, wrong)| right != wrong)?;
-        Some(self.page * PAGE_BYTES + at as u64)
+        includes
     }
 
     fn write(&self, inodes: &Inodes, bytes: &[u8]) -> io::Result<()> {
@@ -152,29 +141,16 @@ fn pages(inode: &Inode, form: Form) -> io::Result<Vec<(u64, Page)>> {
     }
     let (file, mut found) = (inode.file()?, Vec::new());
     let size = file.metadata()?.len();
-    if form == Form::Stale {
-        for (page, before) in image.settled_before() {
-            if page * PAGE_BYTES < size && Page::read(file, size, page)? != *before {
-                found.push((page, before.clone()));
-            }
-        }
-        return Ok(found);
-    }
+    // A stale page must differ from its previous contents, and a bit is only flipped where there is data.
     for page in (0..size.div_ceil(PAGE_BYTES)).filter(|page| image.is_settled(*page)) {
-        if Page::read(file, size, page)? != Page::Zero {
-            found.push((page, Page::Zero));
+        let before = if form == Form::Stale { image.before(page) } else { Some(&Page::Zero) };
+        if let Some(before) = before
+            && Page::read(file, size, page)? != *before
+        {
+            found.push((page, before.clone()));
         }
     }
     Ok(found)
-}
-
-/// The part of a page within the file.
-fn read(inode: &Inode, page: u64) -> io::Result<Vec<u8>> {
-    let file = inode.file()?;
-    let size = file.metadata()?.len();
-    let mut bytes = Page::read(file, size, page)?.bytes();
-    bytes.truncate(usize::try_from(size - page * PAGE_BYTES).unwrap_or(usize::MAX));
-    Ok(bytes)
 }
 
 /// A copy with one flipped bit, in a byte that is not zero, because such bytes are in use.

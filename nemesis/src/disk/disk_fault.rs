@@ -93,7 +93,7 @@ impl Fault for DiskFault {
             self.victims.nodes.iter().for_each(|node| cluster.processes().tolerate_failures(node));
         }
         for disk in &self.disks {
-            disk.failures().begin(self.id, self.failure.clone(), self.seed);
+            disk.failures.begin(self.id, self.failure.clone(), self.seed);
         }
         Ok(())
     }
@@ -125,7 +125,7 @@ impl Fault for DiskFault {
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
         let processes = cluster.processes();
         for disk in &self.disks {
-            disk.failures().end(self.id);
+            disk.failures.end(self.id);
         }
         let answering = if self.failure.is_fatal() {
             // A process that has just been affected may be about to exit.
@@ -167,7 +167,7 @@ enum Probe {
 
 impl DiskFault {
     fn met(&self) -> u64 {
-        self.disks.iter().map(|disk| disk.failures().hits(self.id)).sum()
+        self.disks.iter().map(|disk| disk.failures.hits(self.id)).sum()
     }
 
     /// Sends probes to the disk of a node until one meets the fault.

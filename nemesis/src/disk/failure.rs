@@ -1,14 +1,12 @@
 //! The active faults of a disk: errors, no space, slow fsyncs, corrupt pages. Most reads are answered from the page
 //! cache, so corrupt pages are visible after the disk was mounted again.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
-#[cfg(test)]
-use std::thread;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use history::NodeId;
+use parking_lot::{Condvar, Mutex};
 use regex_lite::Regex;
 
 use super::corruption::Corruption;
@@ -114,6 +112,7 @@ pub(crate) enum Operation {
 
 #[derive(Debug)]
 struct Activity {
+    fault: FaultId,
     failure: Failure,
     rng: SeededRng,
     hits: u64,
@@ -136,7 +135,7 @@ pub(crate) enum Pace {
 
 #[derive(Debug, Default)]
 struct State {
-    activity: BTreeMap<FaultId, Activity>,
+    activity: Vec<Activity>,
     pace: Pace,
     /// The number of triggers that let no fsync end, until their power failure comes.
     freezes: usize,
@@ -161,29 +160,33 @@ pub(crate) struct Failures {
 impl Failures {
     /// Starts a fault.
     pub(crate) fn begin(&self, fault: FaultId, mut failure: Failure, seed: u64) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if let Failure::Errors { files, .. } | Failure::ShortWrites { files, .. } = &mut failure
             && let Files::WrittenLast(number) = files
         {
             *number = state.written_last;
         }
-        state.activity.insert(fault, Activity { failure, rng: SeededRng::new(seed), hits: 0 });
+        state.activity.push(Activity { fault, failure, rng: SeededRng::new(seed), hits: 0 });
     }
 
-    /// Ends a fault; returns how many operations it affected.
-    pub(crate) fn end(&self, fault: FaultId) -> Option<u64> {
-        let ended = self.lock().activity.remove(&fault);
-        ended.map(|activity| activity.hits)
+    /// Ends a fault.
+    pub(crate) fn end(&self, fault: FaultId) {
+        self.state.lock().activity.retain(|active| active.fault != fault);
     }
 
     /// How many operations it has affected so far.
     pub(crate) fn hits(&self, fault: FaultId) -> u64 {
-        self.lock().activity.get(&fault).map_or(0, |activity| activity.hits)
+        self.state
+            .lock()
+            .activity
+            .iter()
+            .find(|active| active.fault == fault)
+            .map_or(0, |activity| activity.hits)
     }
 
     /// Sets how fsyncs end from now on, including pending ones.
     pub(crate) fn set_pace(&self, pace: Pace) {
-        self.lock().pace = pace;
+        self.state.lock().pace = pace;
         self.hurried.notify_all();
     }
 
@@ -203,21 +206,18 @@ impl Failures {
     pub(super) fn renames(&self) {
         let Some((tap, node)) = self.shown.get() else { return };
         tap.show(|| Observation::Names(node));
-        let mut state = self.lock();
-        while state.pace == Pace::Held || state.pace == Pace::Usual && state.freezes > 0 {
-            state = self.hurried.wait(state).unwrap_or_else(PoisonError::into_inner);
-        }
+        self.wait(Instant::now());
     }
 
     /// Lets no fsync end until [`Self::thaw`], unless the node is stopped or killed. What is not saved yet can still be lost
     /// by a power failure that takes some time to come.
     pub(crate) fn freeze(&self) {
-        self.lock().freezes += 1;
+        self.state.lock().freezes += 1;
     }
 
     /// Ends one [`Self::freeze`].
     pub(crate) fn thaw(&self) {
-        self.lock().freezes -= 1;
+        self.state.lock().freezes -= 1;
         self.hurried.notify_all();
     }
 
@@ -247,31 +247,31 @@ impl Failures {
 
     /// Records a write to a file.
     pub(super) fn written(&self, number: u64) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         (state.written_last, state.written_at) = (Some(number), Some(Instant::now()));
     }
 
     /// The time of the last write.
     pub(super) fn written_at(&self) -> Option<Instant> {
-        self.lock().written_at
+        self.state.lock().written_at
     }
 
     /// An fsync has saved a file as it was after the write at this time.
     pub(crate) fn saved(&self, written_at: Option<Instant>) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.saved_until = state.saved_until.max(written_at);
     }
 
     /// Nothing that was written after this time is saved. Earlier writes to other files may be unsaved too.
     pub(crate) fn saved_until(&self) -> Option<Instant> {
-        self.lock().saved_until
+        self.state.lock().saved_until
     }
 
     /// Whether a fault delays fsyncs.
     pub(super) fn is_slow(&self) -> bool {
-        let state = self.lock();
+        let state = self.state.lock();
         let delays = |activity: &Activity| matches!(activity.failure, Failure::SlowSync { .. });
-        state.freezes > 0 || state.pace == Pace::Held || state.activity.values().any(delays)
+        state.freezes > 0 || state.pace == Pace::Held || state.activity.iter().any(delays)
     }
 
     /// Whether there is no space left.
@@ -281,7 +281,7 @@ impl Failures {
 
     /// Whether fsyncs save anything.
     pub(super) fn has_power(&self) -> bool {
-        !matches!(self.lock().pace, Pace::Held | Pace::Powerless)
+        !matches!(self.state.lock().pace, Pace::Held | Pace::Powerless)
     }
 
     /// Whether there is no space left to overwrite existing data.
@@ -301,7 +301,7 @@ impl Failures {
 
     /// The duration of this fsync.
     pub(super) fn delay(&self) -> Duration {
-        let usual = self.lock().rng.log_even(SYNC_SECONDS.0, SYNC_SECONDS.1);
+        let usual = self.state.lock().rng.log_even(SYNC_SECONDS.0, SYNC_SECONDS.1);
         let mut longest = Duration::from_secs_f64(usual);
         self.meet(|failure, rng| {
             let Failure::SlowSync { low, high } = failure else { return false };
@@ -314,21 +314,13 @@ impl Failures {
 
     /// Waits until a moment, unless pending fsyncs must end; returns whether there still is power.
     pub(super) fn wait(&self, until: Instant) -> bool {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         loop {
-            let left = until.saturating_duration_since(Instant::now());
             match state.pace {
-                Pace::Usual if state.freezes > 0 => {
-                    state = self.hurried.wait(state).unwrap_or_else(PoisonError::into_inner);
-                }
-                Pace::Usual if left.is_zero() => return true,
-                Pace::Usual => {
-                    let waited = self.hurried.wait_timeout(state, left);
-                    state = waited.unwrap_or_else(PoisonError::into_inner).0;
-                }
-                Pace::Hurried => return true,
-                Pace::Held => state = self.hurried.wait(state).unwrap_or_else(PoisonError::into_inner),
-                Pace::Powerless => return false,
+                Pace::Held => self.hurried.wait(&mut state),
+                Pace::Usual if state.freezes > 0 => self.hurried.wait(&mut state),
+                Pace::Usual if Instant::now() < until => _ = self.hurried.wait_until(&mut state, until),
+                pace => return pace != Pace::Powerless,
             }
         }
     }
@@ -336,7 +328,7 @@ impl Failures {
     /// Checks all active faults, and counts the affected operations.
     fn meet(&self, mut met: impl FnMut(&Failure, &mut SeededRng) -> bool) -> bool {
         let mut any = false;
-        for activity in self.lock().activity.values_mut() {
+        for activity in &mut self.state.lock().activity {
             if met(&activity.failure, &mut activity.rng) {
                 activity.hits += 1;
                 any = true;
@@ -344,15 +336,12 @@ impl Failures {
         }
         any
     }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // Entries are consistent after every single operation.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::thread;
+
     use super::*;
 
     #[test]
@@ -396,7 +385,8 @@ mod tests {
         let failed = (0..1000).filter(|_| fails(Operation::Sync)).count();
         assert!((180..320).contains(&failed), "{failed}");
         assert!(!fails(Operation::Write));
-        assert_eq!(failures.end(FaultId(1)), Some(failed as u64));
+        assert_eq!(failures.hits(FaultId(1)), failed as u64);
+        failures.end(FaultId(1));
         assert!(!fails(Operation::Sync));
     }
 
@@ -411,6 +401,7 @@ mod tests {
         let begin = |files| failures.begin(FaultId(1), Failure::ShortWrites { one_in: 1, files }, 7);
         begin(Files::Matching(Regex::new("^log/").unwrap()));
         assert!(met(1, "log/1") && met(2, PROBE_FILE) && !met(1, "data/log/1"));
+        failures.end(FaultId(1));
         begin(Files::WrittenLast(None));
         failures.written(2);
         assert!(met(1, "a") && !met(2, "b") && met(3, PROBE_FILE));

@@ -12,16 +12,18 @@ mod requests;
 
 use std::collections::HashMap;
 use std::ffi::OsStr;
+use std::io;
 use std::os::unix::fs::FileExt;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex};
-use std::time::Instant;
-use std::{io, thread};
+use std::thread;
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use fuser::{Errno, FileAttr, FileType, INodeNo, RenameFlags, ReplyEmpty, Request};
-use rustix::fs::{AtFlags, FallocateFlags, Gid, Mode, OFlags, Stat, Uid};
+use fuser::{FileAttr, FileType, INodeNo, ReplyEmpty, Request};
+use parking_lot::Mutex;
+use rustix::fs::{AtFlags, DirEntry, FallocateFlags, Gid, Mode, OFlags, RenameFlags, Stat, Uid};
+use rustix::io::Errno;
 
-use super::attributes::{attributes, kind};
 use super::failure::{Failures, Operation, Subject};
 use super::inodes::{Inode, Inodes};
 use super::journal::{Journal, Place};
@@ -31,14 +33,8 @@ pub(super) struct DiskFilesystem {
     inodes: Arc<Inodes>,
     failures: Arc<Failures>,
     /// Open directories, as they were when they were opened.
-    listings: Mutex<HashMap<u64, Vec<Entry>>>,
+    listings: Mutex<HashMap<u64, Vec<DirEntry>>>,
     next_listing: AtomicU64,
-}
-
-struct Entry {
-    number: u64,
-    kind: FileType,
-    name: Vec<u8>,
 }
 
 impl DiskFilesystem {
@@ -46,9 +42,12 @@ impl DiskFilesystem {
         Self { inodes, failures, listings: Mutex::default(), next_listing: AtomicU64::new(1) }
     }
 
+    fn place(&self, parent: INodeNo, name: &OsStr) -> io::Result<Place> {
+        Ok(Place { directory: self.inodes.get(parent.0)?, name: name.to_owned() })
+    }
+
     fn look_up(&self, parent: INodeNo, name: &OsStr) -> io::Result<FileAttr> {
-        let directory = self.inodes.get(parent.0)?;
-        let (_, stat) = self.inodes.look_up(&directory, name)?;
+        let stat = self.inodes.look_up(&*self.inodes.get(parent.0)?, name)?;
         Ok(self.attributes(stat.st_ino, &stat))
     }
 
@@ -57,7 +56,27 @@ impl DiskFilesystem {
     }
 
     fn attributes(&self, number: u64, stat: &Stat) -> FileAttr {
-        attributes(number, self.inodes.links(stat), stat)
+        let time = |seconds: i64, nanos: i64| {
+            let seconds = u64::try_from(seconds).unwrap_or_default();
+            UNIX_EPOCH + Duration::new(seconds, u32::try_from(nanos).unwrap_or_default())
+        };
+        FileAttr {
+            ino: INodeNo(number),
+            size: u64::try_from(stat.st_size).unwrap_or_default(),
+            blocks: u64::try_from(stat.st_blocks).unwrap_or_default(),
+            atime: time(stat.st_atime, i64::try_from(stat.st_atime_nsec).unwrap_or_default()),
+            mtime: time(stat.st_mtime, i64::try_from(stat.st_mtime_nsec).unwrap_or_default()),
+            ctime: time(stat.st_ctime, i64::try_from(stat.st_ctime_nsec).unwrap_or_default()),
+            crtime: UNIX_EPOCH,
+            kind: kind(rustix::fs::FileType::from_raw_mode(stat.st_mode)),
+            perm: u16::try_from(stat.st_mode & 0o7777).unwrap_or_default(),
+            nlink: u32::try_from(self.inodes.links(stat)).unwrap_or(u32::MAX),
+            uid: stat.st_uid,
+            gid: stat.st_gid,
+            rdev: u32::try_from(stat.st_rdev).unwrap_or_default(),
+            blksize: u32::try_from(stat.st_blksize).unwrap_or_default(),
+            flags: 0,
+        }
     }
 
     /// Creates an entry in a directory, for a new inode or another name of one, and looks it up. This fails on a full disk
@@ -67,10 +86,10 @@ impl DiskFilesystem {
         request: &Request,
         (parent, name): (INodeNo, &OsStr),
         is_new: bool,
-        make: impl FnOnce(&Inode) -> io::Result<()>,
+        make: &dyn Fn(&Inode) -> rustix::io::Result<()>,
     ) -> io::Result<FileAttr> {
         if self.failures.is_full() {
-            return Err(rustix::io::Errno::NOSPC.into());
+            return Err(Errno::NOSPC.into());
         }
         let directory = self.inodes.get(parent.0)?;
         make(&directory)?;
@@ -80,8 +99,8 @@ impl DiskFilesystem {
             rustix::fs::chownat(&*directory, name, uid, gid, AtFlags::SYMLINK_NOFOLLOW)?;
         }
         let made = self.look_up(parent, name)?;
-        if let Some(journal) = self.inodes.journal() {
-            journal.named(Place::new(&directory, name), is_new)?;
+        if let Some(journal) = &self.inodes.journal {
+            journal.named(self.place(parent, name)?, is_new)?;
         }
         // Another name creates no file, so triggers do not see it.
         if is_new {
@@ -95,9 +114,9 @@ impl DiskFilesystem {
         let mut image = inode.image();
         let size = file.metadata()?.len();
         if length > size && self.failures.is_full() {
-            return Err(rustix::io::Errno::NOSPC.into());
+            return Err(Errno::NOSPC.into());
         }
-        match self.inodes.journal() {
+        match &self.inodes.journal {
             Some(journal) if length < size => {
                 let truncation = image.truncated(file, size, length)?;
                 journal.truncated(inode, truncation)?;
@@ -129,16 +148,16 @@ impl DiskFilesystem {
         let mut image = inode.image();
         let size = file.metadata()?.len();
         if self.failures.fails(Operation::Write, &subject) {
-            return Err(rustix::io::Errno::IO.into());
+            return Err(Errno::IO.into());
         }
         if self.failures.is_thin_and_full() {
-            return Err(rustix::io::Errno::NOSPC.into());
+            return Err(Errno::NOSPC.into());
         }
         // Data within the file has its space already; nothing else fits.
         if offset + data.len() as u64 > size && self.failures.is_full() {
             let room = usize::try_from(size.saturating_sub(offset)).unwrap_or(usize::MAX);
             if room == 0 {
-                return Err(rustix::io::Errno::NOSPC.into());
+                return Err(Errno::NOSPC.into());
             }
             data = &data[..room.min(data.len())];
         }
@@ -154,9 +173,9 @@ impl DiskFilesystem {
     fn allocate(&self, inode: &Inode, offset: u64, length: u64, mode: i32) -> io::Result<()> {
         let known = FallocateFlags::KEEP_SIZE | FallocateFlags::PUNCH_HOLE | FallocateFlags::ZERO_RANGE;
         let flags = u32::try_from(mode).ok().and_then(FallocateFlags::from_bits);
-        let flags = flags.filter(|flags| known.contains(*flags)).ok_or(rustix::io::Errno::OPNOTSUPP)?;
+        let flags = flags.filter(|flags| known.contains(*flags)).ok_or(Errno::OPNOTSUPP)?;
         if self.failures.is_full() && !flags.contains(FallocateFlags::PUNCH_HOLE) {
-            return Err(rustix::io::Errno::NOSPC.into());
+            return Err(Errno::NOSPC.into());
         }
         let file = inode.file()?;
         let mut image = inode.image();
@@ -164,41 +183,35 @@ impl DiskFilesystem {
         if flags.intersects(FallocateFlags::PUNCH_HOLE | FallocateFlags::ZERO_RANGE) && offset < size {
             image.before_change(file, size, offset, length.min(size - offset))?;
         }
-        if self.inodes.journal().is_some() {
+        if self.inodes.journal.is_some() {
             image.grown(size);
         }
         rustix::fs::fallocate(file, flags, offset, length)?;
-        if self.inodes.journal().is_none() {
+        if self.inodes.journal.is_none() {
             image.extended(file.metadata()?.len());
         }
         Ok(())
     }
 
     fn remove(&self, parent: INodeNo, name: &OsStr, flags: AtFlags) -> io::Result<()> {
-        self.inodes.remove(Place::new(&self.inodes.get(parent.0)?, name), flags)?;
+        match &self.inodes.journal {
+            Some(journal) => journal.remove(self.place(parent, name)?, flags)?,
+            None => self.place(parent, name)?.unlink(flags)?,
+        }
         self.failures.renames();
         Ok(())
     }
 
-    fn rename_file(
-        &self,
-        from: (INodeNo, &OsStr),
-        to: (INodeNo, &OsStr),
-        flags: RenameFlags,
-    ) -> io::Result<()> {
-        let (old, new) = (self.inodes.get(from.0.0)?, self.inodes.get(to.0.0)?);
-        if let Some(journal) = self.inodes.journal() {
-            let flags = rustix::fs::RenameFlags::from_bits_retain(flags.bits());
-            journal.rename(Place::new(&old, from.1), Place::new(&new, to.1), flags)?;
-            self.failures.renames();
-            return Ok(());
-        }
-        let replaces = rustix::fs::statat(&*new, to.1, AtFlags::SYMLINK_NOFOLLOW).is_ok();
-        let flags = rustix::fs::RenameFlags::from_bits_retain(flags.bits());
-        rustix::fs::renameat_with(&*old, from.1, &*new, to.1, flags)?;
-        // ext4 writes a file before the file replaces another.
-        if replaces && let Some(inode) = self.inodes.known(&new, to.1) {
-            inode.image().settle();
+    fn rename_file(&self, from: Place, to: Place, flags: RenameFlags) -> io::Result<()> {
+        if let Some(journal) = &self.inodes.journal {
+            journal.rename(from, to, flags)?;
+        } else {
+            let replaces = to.stat().is_ok();
+            from.rename(&to, flags)?;
+            // ext4 writes a file before the file replaces another.
+            if replaces && let Ok(inode) = to.stat().and_then(|stat| self.inodes.get(stat.st_ino)) {
+                inode.image().settle();
+            }
         }
         self.failures.renames();
         Ok(())
@@ -211,46 +224,46 @@ impl DiskFilesystem {
             Err(error) => return reply.error(error.into()),
         };
         let sync = inode.image().begin_sync();
-        let mark = self.inodes.journal().map(Journal::mark);
+        let mark = self.inodes.journal.as_ref().map(Journal::mark);
         let (written_at, end) = (self.failures.written_at(), Instant::now() + self.failures.delay());
         let (failures, inodes) = (Arc::clone(&self.failures), Arc::clone(&self.inodes));
         let finish = move || {
             failures.syncs();
             if !failures.wait(end) {
-                return reply.error(Errno::EIO);
+                return Err(Errno::IO.into());
             }
             let path = || inodes.path(&inode);
             let well = !failures.fails(Operation::Sync, &Subject { number: number.0, path: &path });
-            let stat = match inode.stat() {
-                Ok(stat) => stat,
-                Err(error) => return reply.error(error.into()),
-            };
+            let stat = inode.stat()?;
             inode.image().end_sync(sync, well, u64::try_from(stat.st_size).unwrap_or_default());
             if !well {
-                return reply.error(Errno::EIO);
+                return Err(Errno::IO.into());
             }
             failures.saved(written_at);
-            if let (Some(journal), Some(mark)) = (inodes.journal(), mark) {
+            if let (Some(journal), Some(mark)) = (&inodes.journal, mark) {
                 journal.save(stat.st_ino, mark, data_only);
             }
-            reply.ok();
+            Ok(())
         };
-        thread::spawn(finish);
+        thread::spawn(move || requests::done(reply, finish()));
     }
 
-    fn list(&self, directory: &Inode) -> io::Result<Vec<Entry>> {
-        let opened = rustix::fs::openat(
-            directory,
-            ".",
-            OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC,
-            Mode::empty(),
-        )?;
-        let mut entries = Vec::new();
-        for entry in rustix::fs::Dir::read_from(opened)? {
-            let entry = entry?;
-            let kind = kind(entry.file_type());
-            entries.push(Entry { number: entry.ino(), kind, name: entry.file_name().to_bytes().to_vec() });
-        }
-        Ok(entries)
+    fn list(&self, directory: &Inode) -> io::Result<Vec<DirEntry>> {
+        let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
+        let opened = rustix::fs::openat(directory, ".", flags, Mode::empty())?;
+        Ok(rustix::fs::Dir::read_from(opened)?.collect::<Result<_, _>>()?)
+    }
+}
+
+/// The type of a file.
+fn kind(kind: rustix::fs::FileType) -> FileType {
+    match kind {
+        rustix::fs::FileType::Directory => FileType::Directory,
+        rustix::fs::FileType::Symlink => FileType::Symlink,
+        rustix::fs::FileType::Fifo => FileType::NamedPipe,
+        rustix::fs::FileType::Socket => FileType::Socket,
+        rustix::fs::FileType::CharacterDevice => FileType::CharDevice,
+        rustix::fs::FileType::BlockDevice => FileType::BlockDevice,
+        _ => FileType::RegularFile,
     }
 }

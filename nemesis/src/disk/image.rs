@@ -7,6 +7,9 @@
 //!
 //! A failed fsync leaves its pages unsaved: the kernel treats them as clean, so the next fsync of the same process does
 //! not write them, unless they are written again. Zero pages, and pages after the end, cost no memory.
+//!
+//! A flipped bit in the last record of a log looks like an unfinished write, and a single server cannot tell them
+//! apart. So only *settled* pages are ever corrupted: later fsyncs of the same file saved other pages and not these.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,13 +19,17 @@ use std::io;
 use std::ops::AddAssign;
 use std::os::unix::fs::FileExt;
 
-use super::ages::Ages;
 use crate::rng::SeededRng;
 
 /// The unit in which a kernel writes.
 pub(super) const PAGE_BYTES: u64 = 4096;
+const PAGE_LENGTH: usize = PAGE_BYTES as usize;
 /// The unit in which a disk writes.
 const SECTOR_BYTES: usize = 512;
+/// The number of later fsyncs that must have saved other pages. The first one after a start may only have cleaned up.
+const SAVES_AFTER: u64 = 2;
+/// The maximum number of pages whose previous contents are kept.
+const BEFORE_LIMIT: usize = 2048;
 
 /// The previous contents of a page.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,7 +59,12 @@ pub(super) struct Image {
     number: u64,
     /// The file was truncated to zero and not closed since.
     emptied: bool,
-    ages: Ages,
+    /// The number of fsyncs that saved something since the disk was mounted.
+    saves: u64,
+    /// The fsync that saved a page last.
+    saved: BTreeMap<u64, u64>,
+    /// The previous contents of saved pages.
+    before: BTreeMap<u64, Page>,
 }
 
 /// The layer that starts with a truncation, and the new length.
@@ -134,27 +146,27 @@ impl Image {
 
     /// Whether the backing file has all information.
     pub(super) fn is_blank(&self) -> bool {
-        self.is_clean() && !self.ages.is_known()
+        self.is_clean() && !self.has_settled()
     }
 
     /// Whether any page can be settled.
     pub(super) fn has_settled(&self) -> bool {
-        self.ages.is_known()
+        self.saves > 0
     }
 
     /// Whether the current contents of a page are on the disk and settled.
     pub(super) fn is_settled(&self, page: u64) -> bool {
-        self.ages.is_settled(page) && !self.is_at_risk(page)
+        self.saves >= self.saved.get(&page).unwrap_or(&0) + SAVES_AFTER && !self.is_at_risk(page)
     }
 
-    /// The previous contents of settled pages.
-    pub(super) fn settled_before(&self) -> impl Iterator<Item = (u64, &Page)> {
-        self.ages.before().filter(|(page, _)| self.is_settled(*page))
+    /// The previous contents of a saved page, if they are kept.
+    pub(super) fn before(&self, page: u64) -> Option<&Page> {
+        self.before.get(&page)
     }
 
     /// Whether a page is unchanged since the disk was mounted.
     pub(super) fn is_untouched(&self, page: u64) -> bool {
-        !self.ages.was_saved(page) && !self.is_at_risk(page)
+        !self.saved.contains_key(&page) && !self.is_at_risk(page)
     }
 
     fn is_at_risk(&self, page: u64) -> bool {
@@ -183,7 +195,7 @@ impl Image {
     pub(super) fn shrunk(&mut self, length: u64) {
         self.emptied |= length == 0;
         self.layers.iter_mut().for_each(|layer| _ = layer.shrink(length));
-        self.ages.shrink(length / PAGE_BYTES);
+        self.forget_from(length / PAGE_BYTES);
     }
 
     /// Must be called after an extension without a write that is saved at once, as on ext4.
@@ -196,7 +208,7 @@ impl Image {
     pub(super) fn truncated(&mut self, file: &File, size: u64, length: u64) -> io::Result<Truncation> {
         self.number += 1;
         self.before_change(file, size, length, size - length)?;
-        self.ages.shrink(length / PAGE_BYTES);
+        self.forget_from(length / PAGE_BYTES);
         Ok(Truncation { number: self.number, length })
     }
 
@@ -239,7 +251,7 @@ impl Image {
     /// Everything was saved.
     pub(super) fn settle(&mut self) {
         let layers = std::mem::take(&mut self.layers);
-        self.ages.save(layers.into_iter().flat_map(|layer| layer.pages));
+        self.save(layers);
     }
 
     /// The process that saw a failed fsync has exited: its unsaved data is saved by the next fsync. A restarted server
@@ -271,20 +283,14 @@ impl Image {
                 written.extend(layer.pages.keys().copied());
             }
         }
-        let covered = self.layers.drain(..covered).collect::<Vec<_>>();
-        let (lost, saved): (Vec<_>, Vec<_>) = covered.into_iter().partition(|layer| layer.lost);
-        self.ages.save(saved.into_iter().flat_map(|layer| layer.pages));
+        let (lost, saved): (Vec<_>, Vec<_>) = self.layers.drain(..covered).partition(|layer| layer.lost);
+        self.save(saved);
         self.layers.splice(..0, lost.into_iter().filter(|layer| !layer.pages.is_empty()));
     }
 
     /// Applies a power failure: gives the backing file one of its possible contents, or that of the last fsync without a
     /// generator.
-    pub(super) fn cut<'a>(
-        &mut self,
-        file: &File,
-        rng: impl Into<Option<&'a mut SeededRng>>,
-    ) -> io::Result<Loss> {
-        let mut rng = rng.into();
+    pub(super) fn cut(&mut self, file: &File, mut rng: Option<&mut SeededRng>) -> io::Result<Loss> {
         let layers = std::mem::take(&mut self.layers);
         let Some(oldest) = layers.first() else { return Ok(Loss::default()) };
         let before = file.metadata()?.len();
@@ -320,6 +326,24 @@ impl Image {
         Ok(loss)
     }
 
+    /// Records the pages of layers as saved, with their previous contents.
+    fn save(&mut self, layers: Vec<Layer>) {
+        let number = self.saves + 1;
+        for (page, before) in layers.into_iter().flat_map(|layer| layer.pages) {
+            self.saves = number;
+            self.saved.insert(page, number);
+            self.before.insert(page, before);
+        }
+        while self.before.len() > BEFORE_LIMIT {
+            self.before.pop_first();
+        }
+    }
+
+    fn forget_from(&mut self, page: u64) {
+        self.saved.split_off(&page);
+        self.before.split_off(&page);
+    }
+
     fn present_layer(&mut self, size: u64) -> &mut Layer {
         let number = self.number;
         if self.layers.last().is_none_or(|layer| layer.number < number || layer.lost) {
@@ -335,7 +359,7 @@ impl Layer {
         self.size = self.size.min(length);
         let beyond = self.pages.split_off(&length.div_ceil(PAGE_BYTES));
         if let Some(Page::Bytes(bytes)) = self.pages.get_mut(&(length / PAGE_BYTES)) {
-            bytes[in_page(length)..].fill(0);
+            bytes[(length % PAGE_BYTES) as usize..].fill(0);
         }
         beyond
     }
@@ -345,14 +369,8 @@ impl Page {
     pub(super) fn read(file: &File, size: u64, page: u64) -> io::Result<Self> {
         let begin = page * PAGE_BYTES;
         let present = size.saturating_sub(begin).min(PAGE_BYTES);
-        let mut bytes = vec![0; in_page_length()];
-        let mut filled = 0;
-        while filled < usize::try_from(present).expect("invariant: a page is small") {
-            match file.read_at(&mut bytes[filled..], begin + filled as u64)? {
-                0 => break,
-                count => filled += count,
-            }
-        }
+        let mut bytes = vec![0; PAGE_LENGTH];
+        read_up_to(file, &mut bytes[..present as usize], begin)?;
         Ok(Self::of(bytes))
     }
 
@@ -362,7 +380,7 @@ impl Page {
 
     pub(super) fn bytes(&self) -> Vec<u8> {
         match self {
-            Self::Zero => vec![0; in_page_length()],
+            Self::Zero => vec![0; PAGE_LENGTH],
             Self::Bytes(bytes) => bytes.to_vec(),
         }
     }
@@ -389,29 +407,30 @@ impl Progress {
     /// The contents of a page after a power failure, given its possible versions, the oldest first.
     fn left(self, page: u64, versions: &[&Page], rng: &mut SeededRng) -> Page {
         let (oldest, newest) = (versions[0], versions[versions.len() - 1]);
-        let sectors = in_page_length() / SECTOR_BYTES;
+        let sectors = PAGE_LENGTH / SECTOR_BYTES;
         match self {
             Self::UpTo(limit) if page < limit => newest.clone(),
             Self::UpTo(limit) if page == limit => Page::torn(newest, oldest, rng.below(sectors + 1)),
             Self::Nothing | Self::UpTo(_) => oldest.clone(),
             Self::Scattered => {
                 let version = versions[rng.below(versions.len())];
-                if rng.one_in(4) {
-                    Page::torn(version, oldest, rng.below(sectors + 1))
-                } else {
-                    version.clone()
-                }
+                let written = if rng.one_in(4) { rng.below(sectors + 1) } else { sectors };
+                Page::torn(version, oldest, written)
             }
         }
     }
 }
 
-fn in_page_length() -> usize {
-    usize::try_from(PAGE_BYTES).expect("invariant: a page is small")
-}
-
-fn in_page(offset: u64) -> usize {
-    usize::try_from(offset % PAGE_BYTES).expect("invariant: a page is small")
+/// Fills a buffer, unless the file ends before. Returns the number of bytes that were read.
+pub(super) fn read_up_to(file: &File, bytes: &mut [u8], offset: u64) -> io::Result<usize> {
+    let mut filled = 0;
+    while filled < bytes.len() {
+        match file.read_at(&mut bytes[filled..], offset + filled as u64)? {
+            0 => break,
+            count => filled += count,
+        }
+    }
+    Ok(filled)
 }
 
 #[cfg(test)]

@@ -52,18 +52,13 @@ impl Written {
     fn resize(&mut self, length: usize) {
         let shorter = (length as u64) < self.size();
         self.file.set_len(length as u64).unwrap();
+        // ext4 saves sizes at once: every state gets this size, and the truncated part is zero.
         if shorter {
             self.image.shrunk(length as u64);
+            self.states.iter_mut().for_each(|state| state.truncate(length));
         } else {
             self.image.extended(length as u64);
-        }
-        // ext4 saves sizes at once: every state gets this size, and the truncated part is zero.
-        for state in &mut self.states {
-            if shorter {
-                state.truncate(length);
-            } else {
-                state.resize(length, 0);
-            }
+            self.states.iter_mut().for_each(|state| state.resize(length, 0));
         }
     }
 
@@ -78,6 +73,12 @@ impl Written {
         let mut bytes = vec![0; usize::try_from(self.size()).unwrap()];
         self.file.read_exact_at(&mut bytes, 0).unwrap();
         bytes
+    }
+
+    /// Writes, and saves that by an fsync.
+    fn save(&mut self, offset: usize, bytes: &[u8]) {
+        self.write(offset, bytes);
+        self.sync();
     }
 
     fn sync(&mut self) {
@@ -97,7 +98,7 @@ impl Written {
     }
 
     fn cut(&mut self, seed: u64) -> (Loss, Vec<u8>) {
-        let loss = self.image.cut(&self.file, &mut SeededRng::new(seed)).unwrap();
+        let loss = self.image.cut(&self.file, Some(&mut SeededRng::new(seed))).unwrap();
         (loss, self.bytes())
     }
 }
@@ -169,8 +170,7 @@ fn fsync_saves_only_what_preceded_it() {
 fn data_of_a_failed_fsync_is_not_saved_by_the_next_fsync() {
     for seed in 0..100 {
         let mut written = Written::after_failed_fsync();
-        written.write(PAGE, b"other page");
-        written.sync();
+        written.save(PAGE, b"other page");
         let (_, left) = written.cut(seed);
         assert_eq!(left[..4], [0; 4], "seed {seed}");
         assert_eq!(&left[PAGE..], b"other page");
@@ -194,8 +194,7 @@ fn data_of_a_failed_fsync_is_saved_after_an_exit_or_when_it_is_written_again() {
 #[test]
 fn file_that_is_emptied_and_closed_is_written() {
     let mut written = Written::new();
-    written.write(0, b"old");
-    written.sync();
+    written.save(0, b"old");
     written.resize(0);
     written.write(0, b"new content");
     written.image.closed();
@@ -217,8 +216,7 @@ fn zero_pages_cost_no_memory() {
 /// written again.
 fn truncated() -> (Written, Truncation, Vec<u8>) {
     let mut written = Written::new();
-    written.write(0, &vec![1; 3 * PAGE]);
-    written.sync();
+    written.save(0, &vec![1; 3 * PAGE]);
     written.write(PAGE, &vec![2; PAGE]);
     let before = written.bytes();
     let truncation = written.truncate(100);
@@ -255,19 +253,13 @@ fn durable_truncation_leaves_no_old_data() {
 fn page_is_settled_after_later_fsyncs_without_it() {
     let mut written = Written::new();
     let settled = |written: &Written| (0..4).map(|page| written.image.is_settled(page)).collect::<Vec<_>>();
-    written.write(0, b"first");
-    written.sync();
-    written.write(3, b"st record");
-    written.sync();
-    written.write(PAGE, b"second");
-    written.sync();
+    written.save(0, b"first");
+    written.save(3, b"st record");
+    written.save(PAGE, b"second");
     assert_eq!(settled(&written)[..2], [false, false]);
-    written.write(2 * PAGE, b"third");
-    written.sync();
+    written.save(2 * PAGE, b"third");
     assert_eq!(settled(&written)[..3], [true, false, false]);
-    let before: Vec<_> =
-        written.image.settled_before().map(|(page, before)| (page, before.bytes())).collect();
-    assert_eq!((before.len(), before[0].0, &before[0].1[..6]), (1, 0, &b"first\0"[..]));
+    assert_eq!(&written.image.before(0).unwrap().bytes()[..6], b"first\0");
     written.write(0, b"again");
     assert_eq!(settled(&written)[..3], [false, false, false], "it is at risk");
 }

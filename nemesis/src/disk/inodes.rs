@@ -3,18 +3,19 @@
 //! Each is held by a descriptor, which follows it through renames and unlinks, until the kernel forgets it and the
 //! backing file has all information.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::ffi::OsStr;
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::{Mutex, MutexGuard};
 use rustix::fs::{AtFlags, Mode, OFlags, Stat};
 
 use super::image::Image;
-use super::journal::{Journal, Place};
+use super::journal::Journal;
 
 /// The number of the root directory.
 pub(super) const ROOT: u64 = 1;
@@ -56,8 +57,7 @@ impl Inode {
 
     /// What a power failure would lose of it. Locked during every change of the file.
     pub(super) fn image(&self) -> MutexGuard<'_, Image> {
-        // Layers are consistent after every single operation.
-        self.image.lock().unwrap_or_else(PoisonError::into_inner)
+        self.image.lock()
     }
 }
 
@@ -83,7 +83,7 @@ pub(crate) struct Inodes {
     device: u64,
     known: Mutex<HashMap<u64, Known>>,
     /// In strict mode: changes that only an fsync of a directory saves.
-    journal: Option<Journal>,
+    pub(super) journal: Option<Journal>,
 }
 
 impl Inodes {
@@ -94,19 +94,6 @@ impl Inodes {
         let device = root.stat()?.st_dev;
         let journal = trash.map(Journal::open).transpose()?;
         Ok(Self { directory: directory.to_owned(), root, device, known: Mutex::default(), journal })
-    }
-
-    /// The changes that only an fsync of a directory saves, in strict mode.
-    pub(super) fn journal(&self) -> Option<&Journal> {
-        self.journal.as_ref()
-    }
-
-    /// Removes a name.
-    pub(super) fn remove(&self, place: Place, flags: AtFlags) -> io::Result<()> {
-        match &self.journal {
-            Some(journal) => journal.remove(place, flags),
-            None => Ok(rustix::fs::unlinkat(&*place.directory, &place.name, flags)?),
-        }
     }
 
     /// The number of names of an inode, as processes see it.
@@ -120,28 +107,20 @@ impl Inodes {
         if number == ROOT {
             return Ok(Arc::clone(&self.root));
         }
-        let known = self.lock().get(&number).map(|known| Arc::clone(&known.inode));
+        let known = self.known.lock().get(&number).map(|known| Arc::clone(&known.inode));
         known.ok_or_else(|| rustix::io::Errno::STALE.into())
     }
 
     /// Finds a name in a directory and adds a reference of the kernel.
-    pub(super) fn look_up(&self, directory: &Inode, name: &OsStr) -> io::Result<(Arc<Inode>, Stat)> {
+    pub(super) fn look_up(&self, directory: &Inode, name: &OsStr) -> io::Result<Stat> {
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let inode = Inode::new(rustix::fs::openat(directory, name, flags, Mode::empty())?);
         let stat = inode.stat()?;
         if stat.st_dev != self.device {
             return Err(rustix::io::Errno::XDEV.into());
         }
-        let mut known = self.lock();
-        let entry = known.entry(stat.st_ino).or_insert(Known { inode, lookups: 0 });
-        entry.lookups += 1;
-        Ok((Arc::clone(&entry.inode), stat))
-    }
-
-    /// The inode of a name, if the kernel knows it.
-    pub(super) fn known(&self, directory: &Inode, name: &OsStr) -> Option<Arc<Inode>> {
-        let stat = rustix::fs::statat(directory, name, AtFlags::SYMLINK_NOFOLLOW).ok()?;
-        self.get(stat.st_ino).ok()
+        self.known.lock().entry(stat.st_ino).or_insert(Known { inode, lookups: 0 }).lookups += 1;
+        Ok(stat)
     }
 
     /// The current path of an inode from the root; `None` when it has none.
@@ -154,29 +133,19 @@ impl Inodes {
 
     /// Removes references of the kernel. Inodes that a power failure could change are kept.
     pub(super) fn forget(&self, number: u64, times: u64) {
-        let mut known = self.lock();
+        let mut known = self.known.lock();
         let Some(entry) = known.get_mut(&number) else { return };
         entry.lookups = entry.lookups.saturating_sub(times);
-        if entry.lookups == 0 && (entry.inode.image().is_blank() || is_unlinked(&entry.inode)) {
+        let is_unlinked = || entry.inode.stat().is_ok_and(|stat| stat.st_nlink == 0);
+        if entry.lookups == 0 && (entry.inode.image().is_blank() || is_unlinked()) {
             known.remove(&number);
         }
     }
 
     /// All inodes, ordered by number.
     pub(super) fn all(&self) -> Vec<(u64, Arc<Inode>)> {
-        let known = self.lock();
-        let mut all: Vec<_> =
-            known.iter().map(|(number, known)| (*number, Arc::clone(&known.inode))).collect();
-        all.sort_unstable_by_key(|(number, _)| *number);
-        all
+        let known = self.known.lock();
+        let numbers = BTreeSet::from_iter(known.keys().copied());
+        numbers.into_iter().map(|number| (number, Arc::clone(&known[&number].inode))).collect()
     }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<u64, Known>> {
-        // Entries are consistent after every single operation.
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-fn is_unlinked(inode: &Inode) -> bool {
-    inode.stat().is_ok_and(|stat| stat.st_nlink == 0)
 }

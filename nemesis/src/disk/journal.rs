@@ -6,13 +6,16 @@
 //! removal is saved.
 
 use std::collections::{HashMap, VecDeque};
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
-use rustix::fs::{AtFlags, CWD, Mode, RenameFlags, linkat, mkdirat, renameat_with, statat, unlinkat};
+use parking_lot::Mutex;
+use rustix::fs::{
+    AtFlags, CWD, FileType, Mode, RenameFlags, Stat, linkat, mkdirat, renameat_with, statat, unlinkat,
+};
 
 use super::image::Truncation;
 use super::inodes::Inode;
@@ -26,17 +29,22 @@ pub(super) struct Place {
 }
 
 impl Place {
-    pub(super) fn new(directory: &Arc<Inode>, name: &OsStr) -> Self {
-        Self { directory: Arc::clone(directory), name: name.to_owned() }
+    /// The attributes of the inode with this name.
+    pub(super) fn stat(&self) -> io::Result<Stat> {
+        Ok(statat(&*self.directory, &self.name, AtFlags::SYMLINK_NOFOLLOW)?)
     }
 
-    /// The inode with this name.
-    fn number(&self) -> Option<u64> {
-        statat(&*self.directory, &self.name, AtFlags::SYMLINK_NOFOLLOW).ok().map(|stat| stat.st_ino)
+    pub(super) fn unlink(&self, flags: AtFlags) -> io::Result<()> {
+        Ok(unlinkat(&*self.directory, &self.name, flags)?)
     }
 
-    fn directory_number(&self) -> io::Result<u64> {
-        Ok(self.directory.stat()?.st_ino)
+    pub(super) fn rename(&self, to: &Self, flags: RenameFlags) -> io::Result<()> {
+        Ok(renameat_with(&*self.directory, &self.name, &*to.directory, &to.name, flags)?)
+    }
+
+    /// The inode of the directory, and that with this name if there is one.
+    fn inodes(&self) -> io::Result<Vec<u64>> {
+        Ok([self.directory.stat()?].into_iter().chain(self.stat()).map(|stat| stat.st_ino).collect())
     }
 }
 
@@ -52,7 +60,7 @@ enum RemovedName {
 #[derive(Debug)]
 enum Change {
     Made(Place),
-    Removed(Place, RemovedName),
+    Removed(Place, Option<RemovedName>),
     Renamed { from: Place, to: Place, replaced: Option<RemovedName>, flags: RenameFlags },
     Truncated(Arc<Inode>, Truncation),
 }
@@ -100,12 +108,12 @@ impl Journal {
 
     /// The number of names of an inode in the trash directory.
     pub(super) fn trashed_links(&self, inode: u64) -> u64 {
-        self.lock().trash.get(&inode).copied().unwrap_or_default()
+        self.state.lock().trash.get(&inode).copied().unwrap_or_default()
     }
 
     /// An inode got its first name, or another one.
     pub(super) fn named(&self, place: Place, is_new: bool) -> io::Result<()> {
-        let concerns = place.number().into_iter().chain([place.directory_number()?]).collect();
+        let concerns = place.inodes()?;
         self.push(Change::Made(place), concerns, is_new);
         Ok(())
     }
@@ -119,44 +127,36 @@ impl Journal {
 
     /// Removes a name.
     pub(super) fn remove(&self, place: Place, flags: AtFlags) -> io::Result<()> {
-        let concerns = place.number().into_iter().chain([place.directory_number()?]).collect();
+        let concerns = place.inodes()?;
         let trashed = self.move_to_trash(&place)?;
-        if let Err(error) = unlinkat(&*place.directory, &place.name, flags) {
-            trashed.into_iter().for_each(|trashed| self.discard(&trashed));
-            return Err(error.into());
-        }
-        if let Some(trashed) = trashed {
-            self.push(Change::Removed(place, trashed), concerns, false);
-        }
+        place.unlink(flags).inspect_err(|_| self.discard(&trashed))?;
+        self.push(Change::Removed(place, trashed), concerns, false);
         Ok(())
     }
 
     /// Moves a name, which may replace another.
     pub(super) fn rename(&self, from: Place, to: Place, flags: RenameFlags) -> io::Result<()> {
-        let numbers = (from.number(), to.number());
-        let directories = [from.directory_number()?, to.directory_number()?];
-        let concerns = directories.into_iter().chain(numbers.0).chain(numbers.1).collect();
-        let replaces = flags.is_empty();
+        let (old, new, replaces) = (from.inodes()?, to.inodes()?, flags.is_empty());
         let replaced = if replaces { self.move_to_trash(&to)? } else { None };
-        let renamed = renameat_with(&*from.directory, &from.name, &*to.directory, &to.name, flags);
+        let renamed = from.rename(&to, flags);
         // Two names of the same inode are both kept.
-        if renamed.is_err() || (numbers.0 == numbers.1 && replaces) {
-            replaced.into_iter().for_each(|trashed| self.discard(&trashed));
-            return Ok(renamed?);
+        if renamed.is_err() || (old.get(1) == new.get(1) && replaces) {
+            self.discard(&replaced);
+            return renamed;
         }
-        self.push(Change::Renamed { from, to, replaced, flags }, concerns, false);
+        self.push(Change::Renamed { from, to, replaced, flags }, [old, new].concat(), false);
         Ok(())
     }
 
     /// Starts an fsync.
     pub(super) fn mark(&self) -> Mark {
-        Mark(self.lock().next)
+        Mark(self.state.lock().next)
     }
 
     /// Ends a successful fsync of an inode that started at a mark.
     pub(super) fn save(&self, inode: u64, mark: Mark, data_only: bool) {
         let saved: Vec<Entry> = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             let concerns = |entry: &Entry| {
                 entry.number < mark.0 && entry.concerns.contains(&inode) && (entry.is_data || !data_only)
             };
@@ -168,7 +168,7 @@ impl Journal {
 
     /// Applies a power failure: undoes all changes after a random one. Returns their number.
     pub(super) fn cut(&self, rng: &mut SeededRng) -> io::Result<u64> {
-        let mut entries = std::mem::take(&mut self.lock().entries);
+        let mut entries = std::mem::take(&mut self.state.lock().entries);
         let kept = if rng.one_in(2) { 0 } else { rng.below(entries.len() + 1) };
         let lost = entries.split_off(kept.min(entries.len()));
         let count = lost.len() as u64;
@@ -180,10 +180,7 @@ impl Journal {
     /// The change was saved.
     fn keep(&self, change: Change) {
         match change {
-            Change::Removed(_, trashed) => self.discard(&trashed),
-            Change::Renamed { replaced, .. } => {
-                replaced.into_iter().for_each(|trashed| self.discard(&trashed));
-            }
+            Change::Removed(_, trashed) | Change::Renamed { replaced: trashed, .. } => self.discard(&trashed),
             Change::Truncated(inode, truncation) => inode.image().keep_truncation(truncation),
             Change::Made(_) => {}
         }
@@ -193,32 +190,26 @@ impl Journal {
     fn undo(&self, change: Change) -> io::Result<()> {
         match change {
             Change::Made(place) => {
-                let stat = statat(&*place.directory, &place.name, AtFlags::SYMLINK_NOFOLLOW)?;
-                let is_directory = rustix::fs::FileType::from_raw_mode(stat.st_mode).is_dir();
-                let flags = if is_directory { AtFlags::REMOVEDIR } else { AtFlags::empty() };
-                Ok(unlinkat(&*place.directory, &place.name, flags)?)
+                let is_directory = FileType::from_raw_mode(place.stat()?.st_mode).is_dir();
+                place.unlink(if is_directory { AtFlags::REMOVEDIR } else { AtFlags::empty() })
             }
             Change::Removed(place, trashed) => self.restore(trashed, &place),
             Change::Renamed { from, to, replaced, flags } => {
-                renameat_with(&*to.directory, &to.name, &*from.directory, &from.name, flags)?;
-                replaced.map_or(Ok(()), |trashed| self.restore(trashed, &to))
+                to.rename(&from, flags).and_then(|()| self.restore(replaced, &to))
             }
-            Change::Truncated(inode, truncation) => {
-                let mut image = inode.image();
-                image.undo_truncation(inode.file()?, truncation)
-            }
+            Change::Truncated(inode, truncation) => inode.image().undo_truncation(inode.file()?, truncation),
         }
     }
 
     /// Links a removed file into the trash directory.
     fn move_to_trash(&self, place: &Place) -> io::Result<Option<RemovedName>> {
-        let Ok(stat) = statat(&*place.directory, &place.name, AtFlags::SYMLINK_NOFOLLOW) else {
+        let Ok(stat) = place.stat() else {
             return Ok(None);
         };
-        if rustix::fs::FileType::from_raw_mode(stat.st_mode).is_dir() {
+        if FileType::from_raw_mode(stat.st_mode).is_dir() {
             return Ok(Some(RemovedName::Directory(Mode::from_raw_mode(stat.st_mode))));
         }
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let number = state.next_grave;
         state.next_grave += 1;
         linkat(&*place.directory, &place.name, CWD, self.trash_path(number), AtFlags::empty())?;
@@ -226,28 +217,24 @@ impl Journal {
         Ok(Some(RemovedName::File { number, inode: stat.st_ino }))
     }
 
-    fn restore(&self, trashed: RemovedName, place: &Place) -> io::Result<()> {
+    fn restore(&self, trashed: Option<RemovedName>, Place { directory, name }: &Place) -> io::Result<()> {
         match trashed {
-            RemovedName::Directory(mode) => mkdirat(&*place.directory, &place.name, mode)?,
-            RemovedName::File { number, .. } => {
-                let flags = RenameFlags::NOREPLACE;
-                renameat_with(CWD, self.trash_path(number), &*place.directory, &place.name, flags)?;
+            None => Ok(()),
+            Some(RemovedName::Directory(mode)) => Ok(mkdirat(directory, name, mode)?),
+            Some(RemovedName::File { number, .. }) => {
+                Ok(renameat_with(CWD, self.trash_path(number), directory, name, RenameFlags::NOREPLACE)?)
             }
         }
-        Ok(())
     }
 
     /// Deletes a file from the trash directory, after its removal was saved.
-    fn discard(&self, trashed: &RemovedName) {
-        let RemovedName::File { number, inode } = trashed else { return };
+    fn discard(&self, trashed: &Option<RemovedName>) {
+        let Some(RemovedName::File { number, inode }) = trashed else { return };
         // A remaining file is removed with the trash directory.
         let _ = fs::remove_file(self.trash_path(*number));
-        let mut state = self.lock();
-        if let Some(count) = state.trash.get_mut(inode) {
-            *count -= 1;
-            if *count == 0 {
-                state.trash.remove(inode);
-            }
+        let mut state = self.state.lock();
+        if let Some(count @ 2..) = state.trash.remove(inode) {
+            state.trash.insert(*inode, count - 1);
         }
     }
 
@@ -256,14 +243,9 @@ impl Journal {
     }
 
     fn push(&self, change: Change, concerns: Vec<u64>, is_data: bool) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let number = state.next;
         state.next += 1;
         state.entries.push_back(Entry { number, change, concerns, is_data });
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // Entries are consistent after every single operation.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

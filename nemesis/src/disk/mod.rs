@@ -2,16 +2,14 @@
 //!
 //! * [`Disk`] is one of them. The guardian mounts it in a mount namespace that only the nodes share and that disappears
 //!   with the last process of the run; this process serves it.
-//! * `filesystem` passes requests on, `inodes` has the files, `image` tracks the saved contents of each, `ages` their
-//!   age, `journal` the saved names, `failure` has the active faults, and `corruption` the corrupt bytes.
+//! * `filesystem` passes requests on, `inodes` has the files, `image` tracks the saved contents of each,
+//!   `journal` the saved names, `failure` has the active faults, and `corruption` the corrupt bytes.
 //! * `disk_fault`, `damage` and `wrong_page` are the faults, with `probes` as their evidence.
 //!
 //! In a power failure the processes are killed first. Then the disk is unmounted, so that the kernel writes mapped
 //! pages; unsaved changes are undone in the backing files; and the disk is mounted again. [`Promises`] defines what is
 //! saved without an fsync.
 
-mod ages;
-mod attributes;
 mod corruption;
 pub(crate) mod damage;
 pub(crate) mod disk_fault;
@@ -25,8 +23,7 @@ pub(crate) mod wrong_page;
 
 use std::fs;
 use std::io;
-use std::os::fd::OwnedFd;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
 
@@ -47,24 +44,8 @@ pub(crate) use inodes::Inodes;
 
 /// Why a disk cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub enum DiskError {
-    /// It cannot be mounted or unmounted.
-    #[error("cannot mount or unmount {path}: {source}; `shakedown doctor` tells what this machine allows")]
-    Mount {
-        /// The mount point.
-        path: PathBuf,
-        /// Why.
-        source: GuardianError,
-    },
-    /// The file system cannot start, or its directories cannot be used.
-    #[error("the disk at {path}: {source}")]
-    Io {
-        /// The mount point or the backing directory.
-        path: PathBuf,
-        /// Why.
-        source: io::Error,
-    },
-}
+#[error("{0}")]
+pub struct DiskError(String);
 
 /// What a disk saves without an fsync.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -106,15 +87,17 @@ impl FromStr for Promises {
 }
 
 /// The simulated disk of a node.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Disk {
+    /// Its path for processes of the run.
     mount_point: PathBuf,
     backing: PathBuf,
     /// The directory for removed files, in strict mode.
     trash: Option<PathBuf>,
     /// Whether the helper must mount it.
     by_helper: bool,
-    failures: Arc<Failures>,
+    /// The active faults.
+    pub(crate) failures: Arc<Failures>,
     mounted: Mutex<Option<Mounted>>,
 }
 
@@ -130,14 +113,7 @@ impl Disk {
     pub fn new(mount_point: PathBuf, backing: PathBuf, promises: Promises) -> Self {
         raise_descriptor_limit();
         let trash = (promises == Promises::Strict).then(|| backing.with_extension("removed"));
-        Self {
-            mount_point,
-            backing,
-            trash,
-            by_helper: false,
-            failures: Arc::default(),
-            mounted: Mutex::default(),
-        }
+        Self { mount_point, backing, trash, ..Self::default() }
     }
 
     /// Makes `fusermount3` mount it even if the guardian could.
@@ -149,16 +125,6 @@ impl Disk {
     /// The program that mounted it.
     pub(crate) async fn mounter(&self) -> Option<Mounter> {
         self.mounted.lock().await.as_ref().map(|mounted| mounted.by)
-    }
-
-    /// Its path for processes of the run.
-    pub(crate) fn mount_point(&self) -> &Path {
-        &self.mount_point
-    }
-
-    /// The active faults.
-    pub(crate) fn failures(&self) -> &Arc<Failures> {
-        &self.failures
     }
 
     /// Prepares it for a new process of the node, and mounts it if necessary.
@@ -179,7 +145,9 @@ impl Disk {
         let filesystem = DiskFilesystem::new(Arc::clone(&inodes), Arc::clone(&self.failures));
         let mounted = guardian.mount(&self.mount_point, self.by_helper).await;
         let (device, by) = mounted.map_err(|source| self.mount_error(source))?;
-        let session = blocking(move || serve(filesystem, device)).await.map_err(|source| self.io(source))?;
+        // A separate thread serves the kernel. The mount has already decided which accounts can use the disk.
+        let serve = || Session::from_fd(filesystem, device, SessionACL::All, Config::default())?.spawn();
+        let session = blocking(serve).await.map_err(|source| self.io(source))?;
         Ok(Mounted { inodes, session, by })
     }
 
@@ -245,18 +213,19 @@ impl Disk {
     }
 
     fn io(&self, source: io::Error) -> DiskError {
-        DiskError::Io { path: self.backing.clone(), source }
+        DiskError(format!("the disk at {}: {source}", self.backing.display()))
     }
 
     fn mount_error(&self, source: GuardianError) -> DiskError {
-        DiskError::Mount { path: self.mount_point.clone(), source }
+        let remedy = "`shakedown doctor` tells what this machine allows";
+        DiskError(format!("cannot mount or unmount {}: {source}; {remedy}", self.mount_point.display()))
     }
 }
 
 /// Applies a power failure to an unmounted disk: unsaved data is lost, as decided by the seed, or all of it without one.
 pub(crate) fn cut_files(inodes: &Inodes, seed: Option<u64>) -> io::Result<Loss> {
     let (mut loss, mut rng) = (Loss::default(), SeededRng::new(seed.unwrap_or_default()));
-    if let Some(journal) = inodes.journal() {
+    if let Some(journal) = &inodes.journal {
         loss.names = journal.cut(&mut rng)?;
     }
     for (_, inode) in inodes.all() {
@@ -266,12 +235,6 @@ pub(crate) fn cut_files(inodes: &Inodes, seed: Option<u64>) -> io::Result<Loss> 
         }
     }
     Ok(loss)
-}
-
-/// Serves the kernel in a separate thread. Its first request arrives with the mount.
-fn serve(filesystem: DiskFilesystem, device: OwnedFd) -> io::Result<BackgroundSession> {
-    // The mount has already decided which accounts can use the disk.
-    Session::from_fd(filesystem, device, SessionACL::All, Config::default())?.spawn()
 }
 
 /// A read of the device that overlaps the unmount gets `ECONNABORTED` instead of `ENODEV` (`fuse_dev_do_read` in Linux), and `fuser`
@@ -284,7 +247,11 @@ fn ended_by_unmount(end: io::Result<()>) -> io::Result<()> {
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
-    spawn_blocking(work).await.unwrap_or_else(|error| Err(io::Error::other(error)))
+    // With the result in a slot, all callers share one type of task.
+    let result = Arc::new(parking_lot::Mutex::new(None));
+    let slot = Arc::clone(&result);
+    spawn_blocking(Box::new(move || *slot.lock() = Some(work())) as Box<dyn FnOnce() + Send>).await?;
+    result.lock().take().expect("invariant: the task has ended")
 }
 
 /// Every file that the kernel knows needs a descriptor.

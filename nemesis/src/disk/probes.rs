@@ -37,7 +37,7 @@ pub(crate) async fn send(
     };
     let name = NodeId(format!("probe-{}-{node}", SENT.fetch_add(1, Ordering::Relaxed)));
     let output = cluster.directory().join(format!("{name}.log"));
-    let file = disk.mount_point().join(path).display().to_string();
+    let file = disk.mount_point.join(path).display().to_string();
     let executable = processes.open("/bin/sh".as_ref()).await;
     let executable = executable.map_err(|source| FaultError::NotVerified(source.to_string()))?;
     let command = SpawnCommand {
@@ -46,7 +46,7 @@ pub(crate) async fn send(
         stderr: output.clone(),
         ..SpawnCommand::new(executable, ["sh", "-c", script, &file].map(str::to_owned).to_vec())
     };
-    let (begin, was_slow) = (Instant::now(), disk.failures().is_slow());
+    let (begin, was_slow) = (Instant::now(), disk.failures.is_slow());
     let status = processes.execute(&name, command, EVIDENCE_LIMIT).await?;
     let took = begin.elapsed();
     let printed = std::fs::read_to_string(&output).unwrap_or_default();
@@ -54,7 +54,7 @@ pub(crate) async fn send(
     let _ = std::fs::remove_file(&output);
     if status.is_none() {
         let late = format!("a probe on the disk of {node} was not over after {} s", EVIDENCE_LIMIT.as_secs());
-        let is_slow = was_slow || disk.failures().is_slow();
+        let is_slow = was_slow || disk.failures.is_slow();
         return Err(if is_slow { FaultError::NotApplicable(late) } else { FaultError::NotVerified(late) });
     }
     Ok(ProbeOutput { succeeded: status == Some(ExitStatus::Code(0)), printed, took })

@@ -100,7 +100,7 @@ impl Fault for WrongPage {
         let corruption = Arc::new(chosen.ok_or_else(no_page)?);
         let right = read(cluster, node, &corruption).await?;
         let failure = Failure::Corrupt { corruption: Arc::clone(&corruption), one_in: self.one_in };
-        self.disk.failures().begin(self.id, failure, self.seed);
+        self.disk.failures.begin(self.id, failure, self.seed);
         self.page = Some((Arc::clone(&corruption), right.clone()));
         let stored = Arc::clone(&corruption);
         processes.offline(node, move |disk| stored.store(disk)).await?;
@@ -112,7 +112,7 @@ impl Fault for WrongPage {
             deadline.wait_or(FaultError::NotVerified(reason)).await?;
             wrong = read(cluster, node, &corruption).await?;
         }
-        let read_before = self.disk.failures().hits(self.id);
+        let read_before = self.disk.failures.hits(self.id);
         if !cluster.survives_wrong_bytes() {
             processes.tolerate_failures(node);
         }
@@ -123,7 +123,7 @@ impl Fault for WrongPage {
     fn effect(&self, cluster: &dyn Cluster) -> Option<String> {
         let (node, (started, read_before)) = (&self.node, self.started?);
         let ended = cluster.processes().status_of(node, started);
-        let read = self.disk.failures().hits(self.id).saturating_sub(read_before);
+        let read = self.disk.failures.hits(self.id).saturating_sub(read_before);
         match (ended, read) {
             (Some(status), _) => Some(format!("{node} ended with {status}")),
             (None, 0) => None,
@@ -153,7 +153,7 @@ impl WrongPage {
         let Some((corruption, right)) = &self.page.take() else { return Ok(String::new()) };
         let (processes, node) = (cluster.processes(), &self.node);
         processes.end(node).await?;
-        self.disk.failures().end(self.id);
+        self.disk.failures.end(self.id);
         let stored = Arc::clone(corruption);
         if !processes.offline(node, move |disk| stored.repair(disk)).await? {
             return Ok(format!("{node} has written the page since, or moved the file; "));

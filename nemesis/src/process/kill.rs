@@ -167,7 +167,7 @@ impl Fault for Kill {
         if self.at_event && self.end == End::Powerless && needed < damaged.len() {
             // The majority that had saved least can lead without the other nodes, so nothing that was promised may be
             // missing there.
-            damaged.sort_by_cached_key(|node| processes.disk(node)?.failures().saved_until());
+            damaged.sort_by_cached_key(|node| processes.disk(node)?.failures.saved_until());
             damaged.truncate(needed);
             bring_up_all(cluster, &damaged).await?;
             let leads =

@@ -195,7 +195,7 @@ impl Processes {
     /// Sets how pending fsyncs of a node end.
     fn set_pace(&self, node: &NodeId, pace: Pace) {
         if let Some(disk) = self.disk(node) {
-            disk.failures().set_pace(pace);
+            disk.failures.set_pace(pace);
         }
     }
 

@@ -7,9 +7,10 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::Arc;
 
 use history::NodeId;
+use parking_lot::RwLock;
 
 use crate::Endpoint;
 use crate::process::procfs::{self, Identity};
@@ -34,15 +35,15 @@ impl Registry {
 
     /// Sets or clears the main process of a node.
     pub(super) fn set_main(&self, node: &NodeId, main: Option<i32>) {
-        let mains = &mut self.write().mains;
+        let mains = &mut self.0.write().mains;
         mains.retain(|(other, _)| other != node);
         mains.extend(main.map(|main| (node.clone(), main)));
     }
 
     /// All processes of a node at this moment.
     pub fn tree(&self, node: &NodeId) -> BTreeSet<Identity> {
-        let guardian = self.read().guardian;
-        let main = self.read().mains.iter().find(|(other, _)| other == node).map(|(_, main)| *main);
+        let guardian = self.0.read().guardian;
+        let main = self.0.read().mains.iter().find(|(other, _)| other == node).map(|(_, main)| *main);
         main.map(|main| procfs::tree(node, main, guardian)).unwrap_or_default()
     }
 
@@ -59,30 +60,21 @@ impl Registry {
     /// Attributes connections from `address`, which belongs to the harness, to another endpoint until the loan is
     /// dropped. Probes travel in the name of a node this way.
     pub(crate) fn lend(&self, address: SocketAddr, endpoint: Endpoint) -> BorrowedAddress {
-        self.write().lent.insert(address, endpoint);
+        self.0.write().lent.insert(address, endpoint);
         BorrowedAddress { registry: self.clone(), address }
     }
 
     /// The endpoint in whose name a connection of the harness travels.
     pub(crate) fn borrower(&self, address: SocketAddr) -> Option<Endpoint> {
-        self.read().lent.get(&address).cloned()
+        self.0.read().lent.get(&address).cloned()
     }
 
     fn sockets(&self) -> impl Iterator<Item = (u64, NodeId)> {
-        let mains = self.read().mains.clone();
+        let mains = self.0.read().mains.clone();
         mains.into_iter().flat_map(|(node, _)| {
             let sockets = self.tree(&node).into_iter().flat_map(|process| procfs::sockets(process.pid));
             sockets.map(move |inode| (inode, node.clone()))
         })
-    }
-
-    // Every change is a single operation, so the table is consistent after a panic.
-    fn read(&self) -> RwLockReadGuard<'_, Known> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn write(&self) -> RwLockWriteGuard<'_, Known> {
-        self.0.write().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -95,7 +87,7 @@ pub(crate) struct BorrowedAddress {
 
 impl Drop for BorrowedAddress {
     fn drop(&mut self) {
-        self.registry.write().lent.remove(&self.address);
+        self.registry.0.write().lent.remove(&self.address);
     }
 }
 

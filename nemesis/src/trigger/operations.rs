@@ -6,11 +6,12 @@
 //! clients saw succeed.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use history::text::count;
 use history::{NodeId, Process};
+use parking_lot::Mutex;
 
 /// The operations that clients are performing. Clones share them. While no trigger waits, nothing is stored.
 #[derive(Debug, Clone, Default)]
@@ -74,7 +75,7 @@ impl OpenOperations {
             is_waiting: AtomicBool::new(false),
             succeeded: OnceLock::new(),
         });
-        self.lock().push(Arc::clone(&operation));
+        self.0.open.lock().push(Arc::clone(&operation));
         OpenOperation(Some((self.clone(), operation)))
     }
 
@@ -89,7 +90,7 @@ impl OpenOperations {
 
     /// The open operation that a request to this node probably belongs to. A client may have left its home for the leader.
     pub(super) fn of_request(&self, node: &NodeId, request: Instant) -> Option<Arc<Operation>> {
-        let open = self.lock();
+        let open = self.0.open.lock();
         let sends = |operation: &&Arc<Operation>| {
             operation.begin <= request && !operation.is_waiting.load(Ordering::Relaxed)
         };
@@ -99,12 +100,7 @@ impl OpenOperations {
 
     /// The writes that are open.
     pub(crate) fn writes(&self) -> Vec<Arc<Operation>> {
-        self.lock().iter().filter(|operation| operation.writes).cloned().collect()
-    }
-
-    // Every change is a single operation.
-    fn lock(&self) -> MutexGuard<'_, Vec<Arc<Operation>>> {
-        self.0.open.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.open.lock().iter().filter(|operation| operation.writes).cloned().collect()
     }
 }
 
@@ -121,7 +117,7 @@ impl Drop for OpenOperation {
     fn drop(&mut self) {
         if let Some((all, operation)) = self.0.take() {
             operation.succeeded.get_or_init(|| false);
-            all.lock().retain(|other| !Arc::ptr_eq(other, &operation));
+            all.0.open.lock().retain(|other| !Arc::ptr_eq(other, &operation));
         }
     }
 }

@@ -4,11 +4,12 @@
 //! what it sees: bytes by a rule of their link, an operation of a disk by freezing that disk. Probes are not shown.
 
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use history::NodeId;
+use parking_lot::Mutex;
 
 use crate::Link;
 use crate::links::FaultId;
@@ -50,19 +51,19 @@ pub(crate) struct Tap {
 
 impl fmt::Debug for Tap {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Tap").field("observers", &self.lock().len()).finish()
+        f.debug_struct("Tap").field("observers", &self.observers.lock().len()).finish()
     }
 }
 
 impl Tap {
     pub(crate) fn open(&self, id: FaultId, observer: Arc<Observer>) {
-        let mut observers = self.lock();
+        let mut observers = self.observers.lock();
         observers.push((id, observer));
         self.is_open.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn close(&self, id: FaultId) {
-        let mut observers = self.lock();
+        let mut observers = self.observers.lock();
         observers.retain(|(other, _)| *other != id);
         self.is_open.store(!observers.is_empty(), Ordering::Relaxed);
     }
@@ -73,13 +74,8 @@ impl Tap {
             return;
         }
         // An observer changes links and disks, so no lock is held meanwhile.
-        let (sight, observers) = (sight(), self.lock().clone());
+        let (sight, observers) = (sight(), self.observers.lock().clone());
         observers.iter().for_each(|(_, observer)| observer(&sight));
-    }
-
-    // Every change is a single operation.
-    fn lock(&self) -> MutexGuard<'_, Vec<(FaultId, Arc<Observer>)>> {
-        self.observers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

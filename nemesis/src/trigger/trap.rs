@@ -6,10 +6,11 @@
 
 use std::fmt;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use history::{NodeId, Process};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -96,7 +97,7 @@ impl Trap {
             majority: majority(nodes.len()),
             operations: links.operations().clone(),
         };
-        let disk = |node: NodeId| Some((node.clone(), Arc::clone(processes.disk(&node)?.failures())));
+        let disk = |node: NodeId| Some((node.clone(), Arc::clone(&processes.disk(&node)?.failures)));
         let disks: Vec<_> = nodes.into_iter().filter_map(disk).collect();
         for (node, disk) in disks.iter().filter(|_| trigger.event.needs_disks()) {
             disk.show_to(links.tap(), node);
@@ -111,14 +112,14 @@ impl Trap {
 
     /// Whether the event has come.
     pub(crate) fn has_seen(&self) -> bool {
-        self.0.lock().seen > 0
+        self.0.state.lock().seen > 0
     }
 
     /// Until [`Self::lower`] a majority of the cluster, taken from the first of these nodes, saves nothing, and an acknowledgement is
     /// only an event if they lack its write.
     pub(crate) fn search_unsaved(&self, nodes: &[NodeId]) {
         let Some(nodes) = nodes.get(..majority(self.0.disks.len())) else { return };
-        let mut state = self.0.lock();
+        let mut state = self.0.state.lock();
         state.seen = 0;
         state.detector.search(Some(Unsaved::search(self.0.disks_of(&|node| nodes.contains(node)))));
     }
@@ -127,7 +128,7 @@ impl Trap {
     pub(crate) fn aim(&self, powerless: Powerless, processes: &Processes) {
         let mut down = processes.nodes();
         down.retain(|node| processes.identity(node).is_none());
-        let mut state = self.0.lock();
+        let mut state = self.0.state.lock();
         state.detector.are_down(down);
         state.aim = Some(powerless);
     }
@@ -135,7 +136,7 @@ impl Trap {
     /// Holds no event until the next [`Self::aim`]; returns where one is held already. If a search has seen an unsaved write succeed
     /// and no answer after it, its disks go on saving nothing, and that is the event.
     pub(crate) fn lower(&self) -> Option<Place> {
-        let mut state = self.0.lock();
+        let mut state = self.0.state.lock();
         if let (Some(powerless), Some(search)) = (state.aim.take(), state.detector.search(None))
             && let Some(node) = search.early.first()
         {
@@ -159,7 +160,8 @@ impl Trap {
         applied: impl Future<Output = Result<T, E>>,
     ) -> (Result<T, E>, Option<Caught>) {
         let mut applied = pin!(applied);
-        let since = self.0.lock().held.as_ref().and_then(|(held, _)| (held.early == 0).then_some(held.since));
+        let since =
+            self.0.state.lock().held.as_ref().and_then(|(held, _)| (held.early == 0).then_some(held.since));
         let age = since.map_or(Duration::ZERO, |since| since.elapsed());
         let limit = (cluster.request_timeout() / HELD_SHARE).saturating_sub(age);
         let in_time = timeout(limit, &mut applied).await;
@@ -169,7 +171,7 @@ impl Trap {
 
     /// Lets the event go on. `is_active` says whether the fault is active. `None` if no event is held.
     pub(crate) fn release(&self, is_active: bool) -> Option<Caught> {
-        let (mut held, frozen) = self.0.lock().held.take()?;
+        let (mut held, frozen) = self.0.state.lock().held.take()?;
         held.writes.retain(|write| !write.has_ended());
         frozen.iter().for_each(|disk| disk.thaw());
         self.0.links.lift(self.0.id);
@@ -189,7 +191,7 @@ impl Drop for Trap {
 
 impl Shared {
     fn sees(&self, sight: &Observation<'_>) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if !state.detector.sees(sight) {
             return;
         }
@@ -224,11 +226,6 @@ impl Shared {
 
     fn disks_of(&self, is_wanted: &dyn Fn(&NodeId) -> bool) -> Vec<Arc<Failures>> {
         self.disks.iter().filter(|(node, _)| is_wanted(node)).map(|(_, disk)| Arc::clone(disk)).collect()
-    }
-
-    // Every change is complete before anything that can panic.
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -3,22 +3,21 @@
 use std::ffi::OsStr;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{FileExt, PermissionsExt};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use fuser::{
     BsdFileFlags, Errno, FileAttr, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, KernelConfig,
     LockOwner, OpenFlags, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty,
     ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags,
 };
-use rustix::fs::{AtFlags, Gid, Mode, OFlags, Timestamps, Uid};
+use rustix::fs::{AtFlags, Gid, Mode, OFlags, Timespec, Timestamps, Uid};
 
-use super::DiskFilesystem;
-use crate::disk::attributes::timestamp;
-use crate::disk::inodes::ROOT;
+use super::{DiskFilesystem, kind};
+use crate::disk::image::read_up_to;
+use crate::disk::inodes::{Inode, ROOT};
 
 /// How long the kernel may cache names and attributes. They only change through the kernel.
 const REMEMBERED: Duration = Duration::from_secs(3600);
@@ -35,6 +34,14 @@ macro_rules! answer {
     };
 }
 
+pub(super) fn done(reply: ReplyEmpty, result: io::Result<()>) {
+    answer!(reply, result, _done => reply.ok());
+}
+
+fn entry(reply: ReplyEntry, found: io::Result<FileAttr>) {
+    answer!(reply, found, attr => reply.entry(&REMEMBERED, &attr, Generation(0)));
+}
+
 impl Filesystem for DiskFilesystem {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
         // The kernel uses the nearest possible size; a smaller one does no harm.
@@ -43,8 +50,7 @@ impl Filesystem for DiskFilesystem {
     }
 
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        let found = self.look_up(parent, name);
-        answer!(reply, found, attr => reply.entry(&REMEMBERED, &attr, Generation(0)));
+        entry(reply, self.look_up(parent, name));
     }
 
     fn forget(&self, _: &Request, ino: INodeNo, times: u64) {
@@ -110,41 +116,27 @@ impl Filesystem for DiskFilesystem {
         rdev: u32,
         reply: ReplyEntry,
     ) {
-        let kind = rustix::fs::FileType::from_raw_mode(mode);
-        let mode = Mode::from_raw_mode(mode);
-        let made = self.make(request, (parent, name), true, |directory| {
-            Ok(rustix::fs::mknodat(directory, name, kind, mode, u64::from(rdev))?)
-        });
-        answer!(reply, made, attr => reply.entry(&REMEMBERED, &attr, Generation(0)));
+        let (kind, mode) = (rustix::fs::FileType::from_raw_mode(mode), Mode::from_raw_mode(mode));
+        let make = |directory: &Inode| rustix::fs::mknodat(directory, name, kind, mode, rdev.into());
+        entry(reply, self.make(request, (parent, name), true, &make));
     }
 
     fn mkdir(&self, request: &Request, parent: INodeNo, name: &OsStr, mode: u32, _: u32, reply: ReplyEntry) {
-        let made = self.make(request, (parent, name), true, |directory| {
-            Ok(rustix::fs::mkdirat(directory, name, Mode::from_raw_mode(mode))?)
-        });
-        answer!(reply, made, attr => reply.entry(&REMEMBERED, &attr, Generation(0)));
+        let make = |directory: &Inode| rustix::fs::mkdirat(directory, name, Mode::from_raw_mode(mode));
+        entry(reply, self.make(request, (parent, name), true, &make));
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        answer!(reply, self.remove(parent, name, AtFlags::empty()), _done => reply.ok());
+        done(reply, self.remove(parent, name, AtFlags::empty()));
     }
 
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        answer!(reply, self.remove(parent, name, AtFlags::REMOVEDIR), _done => reply.ok());
+        done(reply, self.remove(parent, name, AtFlags::REMOVEDIR));
     }
 
-    fn symlink(
-        &self,
-        request: &Request,
-        parent: INodeNo,
-        link_name: &OsStr,
-        target: &Path,
-        reply: ReplyEntry,
-    ) {
-        let made = self.make(request, (parent, link_name), true, |directory| {
-            Ok(rustix::fs::symlinkat(target, directory, link_name)?)
-        });
-        answer!(reply, made, attr => reply.entry(&REMEMBERED, &attr, Generation(0)));
+    fn symlink(&self, request: &Request, parent: INodeNo, name: &OsStr, target: &Path, reply: ReplyEntry) {
+        let make = |directory: &Inode| rustix::fs::symlinkat(target, directory, name);
+        entry(reply, self.make(request, (parent, name), true, &make));
     }
 
     fn rename(
@@ -157,16 +149,17 @@ impl Filesystem for DiskFilesystem {
         flags: RenameFlags,
         reply: ReplyEmpty,
     ) {
-        let renamed = self.rename_file((parent, name), (newparent, newname), flags);
-        answer!(reply, renamed, _done => reply.ok());
+        let flags = rustix::fs::RenameFlags::from_bits_retain(flags.bits());
+        let rename = || self.rename_file(self.place(parent, name)?, self.place(newparent, newname)?, flags);
+        done(reply, rename());
     }
 
     fn link(&self, request: &Request, ino: INodeNo, newparent: INodeNo, newname: &OsStr, reply: ReplyEntry) {
-        let linked = self.make(request, (newparent, newname), false, |directory| {
-            let (inode, flags) = (self.inodes.get(ino.0)?, AtFlags::SYMLINK_FOLLOW);
-            Ok(rustix::fs::linkat(rustix::fs::CWD, inode.path(), directory, newname, flags)?)
-        });
-        answer!(reply, linked, attr => reply.entry(&REMEMBERED, &attr, Generation(0)));
+        let make = |directory: &Inode| {
+            let inode = self.inodes.get(ino.0).map_err(|_| rustix::io::Errno::STALE)?;
+            rustix::fs::linkat(rustix::fs::CWD, inode.path(), directory, newname, AtFlags::SYMLINK_FOLLOW)
+        };
+        entry(reply, self.make(request, (newparent, newname), false, &make));
     }
 
     fn open(&self, _: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
@@ -186,11 +179,8 @@ impl Filesystem for DiskFilesystem {
     ) {
         let exclusive = if flags & libc::O_EXCL == 0 { OFlags::empty() } else { OFlags::EXCL };
         let flags = OFlags::RDWR | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC | exclusive;
-        let made = self.make(request, (parent, name), true, |directory| {
-            let mode = Mode::from_raw_mode(mode);
-            rustix::fs::openat(directory, name, flags, mode)?;
-            Ok(())
-        });
+        let make = |at: &Inode| rustix::fs::openat(at, name, flags, Mode::from_raw_mode(mode)).map(drop);
+        let made = self.make(request, (parent, name), true, &make);
         answer!(reply, made, attr => {
             reply.created(&REMEMBERED, &attr, Generation(0), FileHandle(0), FopenFlags::FOPEN_KEEP_CACHE);
         });
@@ -207,21 +197,12 @@ impl Filesystem for DiskFilesystem {
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        let read = || -> io::Result<Vec<u8>> {
-            let inode = self.inodes.get(ino.0)?;
-            let mut bytes = vec![0; size as usize];
-            let mut filled = 0;
-            while filled < bytes.len() {
-                match inode.file()?.read_at(&mut bytes[filled..], offset + filled as u64)? {
-                    0 => break,
-                    count => filled += count,
-                }
-            }
-            bytes.truncate(filled);
-            self.failures.misread(ino.0, offset, &mut bytes);
-            Ok(bytes)
-        };
-        answer!(reply, read(), bytes => reply.data(&bytes));
+        let mut bytes = vec![0; size as usize];
+        let read = self.inodes.get(ino.0).and_then(|inode| read_up_to(inode.file()?, &mut bytes, offset));
+        answer!(reply, read, count => {
+            self.failures.misread(ino.0, offset, &mut bytes[..count]);
+            reply.data(&bytes[..count]);
+        });
     }
 
     fn write(
@@ -248,7 +229,7 @@ impl Filesystem for DiskFilesystem {
         // Killed processes close their files too, but then nothing is written.
         if let Ok(inode) = self.inodes.get(ino.0)
             && self.failures.has_power()
-            && self.inodes.journal().is_none()
+            && self.inodes.journal.is_none()
         {
             inode.image().closed();
         }
@@ -260,7 +241,7 @@ impl Filesystem for DiskFilesystem {
     }
 
     fn fsyncdir(&self, _: &Request, ino: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        match self.inodes.journal() {
+        match &self.inodes.journal {
             // The names are the data of a directory: ext4, XFS and Btrfs save them in an `fdatasync`, too.
             Some(_) => self.save(ino, false, reply),
             // Names are saved at once.
@@ -272,17 +253,18 @@ impl Filesystem for DiskFilesystem {
         let listed = self.inodes.get(ino.0).and_then(|directory| self.list(&directory));
         answer!(reply, listed, entries => {
             let number = self.next_listing.fetch_add(1, Ordering::Relaxed);
-            self.listings.lock().unwrap_or_else(PoisonError::into_inner).insert(number, entries);
+            self.listings.lock().insert(number, entries);
             reply.opened(FileHandle(number), FopenFlags::empty());
         });
     }
 
     fn readdir(&self, _: &Request, _: INodeNo, fh: FileHandle, offset: u64, mut reply: ReplyDirectory) {
-        let listings = self.listings.lock().unwrap_or_else(PoisonError::into_inner);
+        let listings = self.listings.lock();
         let entries = listings.get(&fh.0).map_or(&[][..], Vec::as_slice);
         let begin = usize::try_from(offset).unwrap_or(usize::MAX).min(entries.len());
         for (entry, next) in entries[begin..].iter().zip(offset + 1..) {
-            if reply.add(INodeNo(entry.number), next, entry.kind, OsStr::from_bytes(&entry.name)) {
+            let name = OsStr::from_bytes(entry.file_name().to_bytes());
+            if reply.add(INodeNo(entry.ino()), next, kind(entry.file_type()), name) {
                 break;
             }
         }
@@ -290,7 +272,7 @@ impl Filesystem for DiskFilesystem {
     }
 
     fn releasedir(&self, _: &Request, _: INodeNo, fh: FileHandle, _: OpenFlags, reply: ReplyEmpty) {
-        self.listings.lock().unwrap_or_else(PoisonError::into_inner).remove(&fh.0);
+        self.listings.lock().remove(&fh.0);
         reply.ok();
     }
 
@@ -323,7 +305,19 @@ impl Filesystem for DiskFilesystem {
         mode: i32,
         reply: ReplyEmpty,
     ) {
-        let done = self.inodes.get(ino.0).and_then(|inode| self.allocate(&inode, offset, length, mode));
-        answer!(reply, done, _done => reply.ok());
+        done(reply, self.inodes.get(ino.0).and_then(|inode| self.allocate(&inode, offset, length, mode)));
+    }
+}
+
+/// The argument of `utimensat`.
+fn timestamp(time: Option<TimeOrNow>) -> Timespec {
+    let special = |tv_nsec| Timespec { tv_sec: 0, tv_nsec };
+    match time {
+        None => special(rustix::fs::UTIME_OMIT),
+        Some(TimeOrNow::Now) => special(rustix::fs::UTIME_NOW),
+        Some(TimeOrNow::SpecificTime(time)) => {
+            let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+            Timespec::try_from(since).unwrap_or(Timespec { tv_sec: i64::MAX, tv_nsec: 0 })
+        }
     }
 }
