@@ -28,8 +28,6 @@ use crate::{Answer, EventSink, Kind, Link, Links, Processes};
 const LIMIT: Duration = Duration::from_secs(5);
 /// How long to wait for a message that must not arrive.
 const CUT_WAIT: Duration = Duration::from_millis(100);
-/// The capacity for events of a test, which are not read.
-const EVENTS_LIMIT: usize = 16;
 const DAY_NS: i64 = 86_400_000_000_000;
 /// A program that does nothing for a while.
 const IDLER: &str = "sleep";
@@ -78,7 +76,7 @@ struct Mechanism {
 }
 
 impl Mechanism {
-    fn found(&self, result: Result<String, impl ToString>) -> Probe {
+    fn found(&self, result: ProbeResult) -> Probe {
         let available = result.is_ok();
         let remedy = if available { "" } else { self.remedy };
         let detail = result.unwrap_or_else(|reason| reason.to_string());
@@ -160,44 +158,34 @@ pub fn examine(guardian: impl Fn() -> Command) -> Answer<'static, Vec<Probe>> {
 
 fn examine_with([first, second, third, fourth, fifth]: [Command; 5]) -> Answer<'static, Vec<Probe>> {
     Box::pin(async move {
-        let mut probes = examine_processes(first).await;
+        let not_tried = || Err("not tried, because the guardian does not work".into());
+        let [guardian, pause, parent_death] =
+            examine_processes(first).await.unwrap_or_else(|reason| [Err(reason), not_tried(), not_tried()]);
+        let mut probes = vec![GUARDIAN.found(guardian), PAUSE.found(pause), PARENT_DEATH.found(parent_death)];
         probes.push(LOOPBACK.found(loopback()));
         probes.push(SOCK_DIAG.found(sock_diag()));
         probes.push(CLOCK.found(clock(second).await));
-        probes.push(FUSE.found(disks(third).await));
-        probes.push(SWITCH.found(switch(fourth).await));
+        probes.push(FUSE.found(try_disk(third).await));
+        probes.push(SWITCH.found(switch(fourth).await.map_err(Failure::from)));
         probes.push(USER_NAMESPACES.found(user_namespaces(fifth).await));
         probes
     })
 }
 
-async fn examine_processes(guardian: Command) -> Vec<Probe> {
-    let started = match Guardian::start(guardian) {
-        Ok((guardian, events)) => start_listed(&guardian).await.map(|node| (guardian, events, node)),
-        Err(error) => Err(error.into()),
-    };
-    let (guardian, mut events, node) = match started {
-        Ok(started) => started,
-        Err(reason) => {
-            let nothing = || ProbeResult::Err("not tried, because the guardian does not work".into());
-            return vec![GUARDIAN.found(Err(reason)), PAUSE.found(nothing()), PARENT_DEATH.found(nothing())];
-        }
-    };
-    let seen = format!("started and listed {node}");
+/// The results for the guardian, for pauses and for the parent-death signal.
+async fn examine_processes(guardian: Command) -> Result<[ProbeResult; 3], Failure> {
+    let (guardian, mut events) = Guardian::start(guardian)?;
+    let node = start_idler(&guardian, None).await?;
+    if !procfs::descendants(guardian.pid()).contains(&node) {
+        return Err(
+            format!("{node} is not listed below the guardian; is CONFIG_PROC_CHILDREN missing?").into()
+        );
+    }
     let pause = pause(&guardian, node).await;
     let parent_death = parent_death(&guardian, node).await;
     // The event stream ends when the guardian and everything below it have exited.
     while !matches!(events.recv().await, Some(GuardianEvent::Died { .. }) | None) {}
-    vec![GUARDIAN.found(ProbeResult::Ok(seen)), PAUSE.found(pause), PARENT_DEATH.found(parent_death)]
-}
-
-async fn start_listed(guardian: &Guardian) -> Result<Identity, Failure> {
-    let identity = start_idler(guardian, None).await?;
-    if procfs::descendants(guardian.pid()).contains(&identity) {
-        Ok(identity)
-    } else {
-        Err(format!("{identity} is not listed below the guardian; is CONFIG_PROC_CHILDREN missing?").into())
-    }
+    Ok([Ok(format!("started and listed {node}")), pause, parent_death])
 }
 
 /// Starts a process that does nothing for a while.
@@ -221,10 +209,9 @@ fn find_program(name: &str) -> Result<PathBuf, Failure> {
 async fn pause(guardian: &Guardian, node: Identity) -> ProbeResult {
     guardian.signal(&idler(), NodeSignal::Stop).await?;
     let count = || TaskCount::of(&[node].into());
-    if until(LIMIT, || count().all_stopped()).await {
-        Ok("a stopped process shows state T in /proc".into())
-    } else {
-        Err(format!("a stopped process shows {:?}", procfs::task_states(node.pid)).into())
+    match until(LIMIT, || count().all_stopped()).await {
+        true => Ok("a stopped process shows state T in /proc".into()),
+        false => Err(format!("a stopped process shows {:?}", procfs::task_states(node.pid)).into()),
     }
 }
 
@@ -232,10 +219,9 @@ async fn pause(guardian: &Guardian, node: Identity) -> ProbeResult {
 async fn parent_death(guardian: &Guardian, node: Identity) -> ProbeResult {
     let above = procfs::identity(guardian.pid()).ok_or("the guardian exited unexpectedly")?;
     above.signal(Signal::KILL);
-    if until(LIMIT, || !node.exists()).await {
-        Ok("a node ended with its killed guardian".into())
-    } else {
-        Err(format!("{node} survived its killed guardian").into())
+    match until(LIMIT, || !node.exists()).await {
+        true => Ok("a node ended with its killed guardian".into()),
+        false => Err(format!("{node} survived its killed guardian").into()),
     }
 }
 
@@ -273,9 +259,7 @@ async fn clock(guardian: Command) -> ProbeResult {
 
 /// Processes whose events are not read.
 fn processes(guardian: Command) -> Result<Arc<Processes>, GuardianError> {
-    let (events, _recorded) = mpsc::channel(EVENTS_LIMIT);
-    let sink = EventSink::new(history::Clock::start(), events);
-    Processes::start(guardian, sink)
+    Processes::start(guardian, EventSink::new(history::Clock::start(), mpsc::channel(1).0))
 }
 
 /// Tests a switch between two network namespaces: a message passes, none passes a cut, and one passes after it.
@@ -356,10 +340,7 @@ fn forbidden_by_setting() -> String {
         ("/proc/sys/kernel/unprivileged_userns_clone", "0"),
         ("/proc/sys/kernel/apparmor_restrict_unprivileged_userns", "1"),
     ];
-    let forbids = |(file, value): &(&str, &str)| setting(file).as_deref() == Some(*value);
+    let forbids =
+        |(file, value): &(&str, &str)| fs::read_to_string(file).is_ok_and(|set| set.trim() == *value);
     settings.iter().filter(|it| forbids(it)).map(|(file, value)| format!("; {file} is {value}")).collect()
-}
-
-fn setting(path: &str) -> Option<String> {
-    fs::read_to_string(path).ok().map(|text| text.trim().to_owned())
 }

@@ -16,12 +16,9 @@ mod page;
 pub(crate) mod probe;
 mod skew;
 #[cfg(target_arch = "x86_64")]
-mod stopped;
-#[cfg(target_arch = "x86_64")]
 mod stub;
 #[cfg(target_arch = "x86_64")]
 mod substitute;
-mod time;
 pub(crate) mod trace;
 #[cfg(target_arch = "x86_64")]
 mod vdso;

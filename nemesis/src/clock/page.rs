@@ -8,7 +8,7 @@
 //! it reads the slot: a slot is only overwritten after the version has changed, so a reader never uses a mixture, and
 //! never waits for a writer.
 
-#![allow(unsafe_code, reason = "memory that other processes map has no safe wrapper")]
+#![allow(unsafe_code, reason = "shared memory, and clocks past the vDSO, have no safe wrapper")]
 
 use std::fmt;
 use std::fs::{File, OpenOptions};
@@ -26,7 +26,6 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
 use super::skew::{Movement, Skew};
-use super::time::true_ns;
 
 /// The size of a page, of which the file has three. The stub uses the following constants too.
 pub(crate) const PAGE_BYTES: usize = 4096;
@@ -86,6 +85,24 @@ impl fmt::Display for Area {
     }
 }
 
+/// The time of a clock by a system call, in nanoseconds.
+pub(crate) fn true_ns(area: Area) -> i64 {
+    // SAFETY: the kernel fills the structure that is passed.
+    nanoseconds(|time| _ = unsafe { libc::syscall(libc::SYS_clock_gettime, area.clock(), time) })
+}
+
+/// The time of a clock by the C library.
+pub(crate) fn shown_ns(area: Area) -> i64 {
+    // SAFETY: the library fills the structure that is passed.
+    nanoseconds(|time| _ = unsafe { libc::clock_gettime(area.clock(), time) })
+}
+
+fn nanoseconds(clock: impl FnOnce(*mut libc::timespec)) -> i64 {
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    clock(&raw mut time);
+    time.tv_sec * 1_000_000_000 + time.tv_nsec
+}
+
 /// The kind of process that maps a file, which decides where its readings are counted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -114,7 +131,8 @@ impl Reader {
 /// The simulated clocks of a node.
 #[derive(Debug)]
 pub struct NodeClock {
-    path: PathBuf,
+    /// The file.
+    pub(super) path: PathBuf,
     memory: Memory,
     /// Held during a change of a clock.
     writer: Mutex<()>,
@@ -144,11 +162,6 @@ impl NodeClock {
     /// Reserves a clock for one fault until the guard is dropped; `None` while another fault has it.
     pub(crate) fn claim(&self, area: Area) -> Option<OwnedMutexGuard<()>> {
         Arc::clone(&self.claims[area as usize]).try_lock_owned().ok()
-    }
-
-    /// The file.
-    pub(crate) fn path(&self) -> &Path {
-        &self.path
     }
 
     /// The current skew of a clock.

@@ -9,12 +9,11 @@ use std::time::Duration;
 use history::NodeId;
 
 use super::ClockFile;
-use super::page::{Area, NodeClock, Reader};
+use super::page::{Area, NodeClock, Reader, shown_ns, true_ns};
 use super::skew::{Skew, Span};
-use super::time::{shown_ns, true_ns};
 use crate::Processes;
 use crate::fault::{FaultError, list};
-use crate::guardian::{ExitStatus, SpawnCommand};
+use crate::guardian::ExitStatus;
 
 /// Makes the guardian's executable a probe: the clock, and the pause between two readings in nanoseconds.
 const VARIABLE: &str = "SHAKEDOWN_CLOCK_CANARY";
@@ -86,20 +85,12 @@ pub(crate) async fn send(
     area: Area,
     skew: &Skew,
 ) -> Result<String, FaultError> {
-    let output = clock.path().with_file_name(format!("{name}.log"));
+    let output = clock.path.with_file_name(format!("{name}.log"));
     let pause = if skew.period_ns == 0 { PAUSE.as_nanos() } else { skew.period_ns.unsigned_abs().into() };
-    let again = processes.guardian_again().await?;
-    let command = SpawnCommand {
-        environment: again
-            .environment
-            .into_iter()
-            .chain([(VARIABLE.to_owned(), format!("{} {pause}", area.name()))])
-            .collect(),
-        stdout: output.clone(),
-        stderr: output.clone(),
-        clock: Some(ClockFile { path: clock.path().to_owned(), reader: Reader::Probe }),
-        ..again
-    };
+    let mut command = processes.guardian_again().await?;
+    command.environment.push((VARIABLE.to_owned(), format!("{} {pause}", area.name())));
+    (command.stdout, command.stderr) = (output.clone(), output.clone());
+    command.clock = Some(ClockFile { path: clock.path.clone(), reader: Reader::Probe });
     let status = processes.execute(name, command, LIMIT).await?;
     let printed = std::fs::read_to_string(&output).unwrap_or_default();
     // The recorded event or the error has its output.
@@ -112,16 +103,12 @@ fn judge(printed: &str, status: Option<ExitStatus>, area: Area, skew: &Skew) -> 
     if status != Some(ExitStatus::Code(0)) || readings.len() != READINGS {
         return Err(format!("the probe of the {area} ended with {status:?} and printed {printed:?}"));
     }
-    match readings.iter().find(|reading| !reading.fits(skew)) {
-        None => {
-            let mut off: Vec<String> = readings.iter().map(|reading| reading.off().to_string()).collect();
-            off.dedup();
-            Ok(list(off))
-        }
-        Some(wrong) => {
-            Err(format!("a probe reads a {area} that is off by {}, which {skew:?} is not", wrong.off()))
-        }
+    if let Some(wrong) = readings.iter().find(|reading| !reading.fits(skew)) {
+        return Err(format!("a probe reads a {area} that is off by {}, which {skew:?} is not", wrong.off()));
     }
+    let mut off: Vec<String> = readings.iter().map(|reading| reading.off().to_string()).collect();
+    off.dedup();
+    Ok(list(off))
 }
 
 #[cfg(test)]

@@ -4,26 +4,28 @@
 //! the auxiliary vector on the stack is changed to name the copy. Afterwards clocks are changed through the file alone.
 //! Children inherit the mappings until they execute a program themselves.
 
+#![allow(unsafe_code, reason = "registers of another process have no safe wrapper")]
+
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::ops::Range;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::FileExt;
 
+use libc::{c_int, c_long, user_regs_struct};
 use rustix::process::Pid;
 
 use super::ClockFile;
 use super::page::PAGE_BYTES;
-use super::stopped::Stopped;
 use super::stub::Stub;
-
+use super::trace::{Stop, detach, next_stop, request, resume};
 use super::vdso::Vdso;
 
 /// The entry of the auxiliary vector that names the vDSO, and its end.
 const AT_SYSINFO_EHDR: u64 = 33;
 const AT_NULL: u64 = 0;
-/// Auxiliary vectors have a few dozen entries; arguments and environment may be many.
-const WORDS_LIMIT: u64 = 1 << 22;
+/// Auxiliary vectors have a few dozen entries.
+const ENTRIES_LIMIT: usize = 1024;
 
 const READ: u64 = libc::PROT_READ as u64;
 const READ_WRITE: u64 = (libc::PROT_READ | libc::PROT_WRITE) as u64;
@@ -55,13 +57,13 @@ fn substitute_stopped(pid: Pid, process: &mut Stopped, clock: &ClockFile) -> Res
         Vdso::parse(range.start, image).ok_or("its vDSO is not understood; is it a 32-bit program?")?;
     let real = vdso.clock_gettime().ok_or("its vDSO has no clock_gettime")?;
     let stub = Stub::asking(real);
-    let entry = auxiliary_entry(&memory, process.stack(), range.start)
+    let entry = auxiliary_entry(&memory, process.registers.rsp, range.start)
         .map_err(step("cannot read its stack"))?
         .ok_or("its auxiliary vector does not name its vDSO")?;
-    process.enter_at(vdso.syscall_instruction().ok_or("its vDSO never enters the kernel")?);
+    process.entry = vdso.syscall_instruction().ok_or("its vDSO never enters the kernel")?;
     let base =
-        map(process, &memory, vdso.length() as u64, clock).map_err(step("cannot map the substitute"))?;
-    let behind = base + vdso.length() as u64;
+        map(process, &memory, vdso.bytes.len() as u64, clock).map_err(step("cannot map the substitute"))?;
+    let behind = base + vdso.bytes.len() as u64;
     memory.write_all_at(&vdso.redirected(base, &stub), base).map_err(step("cannot write the substitute"))?;
     memory.write_all_at(&stub.code, behind).map_err(step("cannot write the substitute"))?;
     process
@@ -103,15 +105,11 @@ fn auxiliary_entry(memory: &File, stack: u64, vdso: u64) -> io::Result<Option<u6
         let mut bytes = [0; size_of::<u64>()];
         memory.read_exact_at(&mut bytes, address).map(|()| u64::from_le_bytes(bytes))
     };
-    let words = |address: u64| (0..WORDS_LIMIT).map(move |i| address + i * 8);
-    let mut environment = words(stack + 8 * (word(stack)? + 2));
-    for address in environment.by_ref() {
-        if word(address)? == 0 {
-            break;
-        }
+    let mut address = stack + 8 * (word(stack)? + 2);
+    while word(address)? != 0 {
+        address += 8;
     }
-    let Some(vector) = environment.next() else { return Ok(None) };
-    for entry in words(vector).step_by(2) {
+    for entry in (address + 8..).step_by(16).take(ENTRIES_LIMIT) {
         match word(entry)? {
             AT_SYSINFO_EHDR => return Ok((word(entry + 8)? == vdso).then_some(entry + 8)),
             AT_NULL => break,
@@ -119,4 +117,86 @@ fn auxiliary_entry(memory: &File, stack: u64, vdso: u64) -> io::Result<Option<u6
         }
     }
     Ok(None)
+}
+
+/// A stopped process with its registers, until it continues.
+struct Stopped {
+    pid: Pid,
+    registers: user_regs_struct,
+    /// The address of a system call instruction.
+    entry: u64,
+    /// Signals that arrived meanwhile.
+    held: Vec<c_int>,
+}
+
+impl Stopped {
+    /// Continues a process from [`Stop::Exec`] to the end of its `execve`: before that the kernel would write the
+    /// result of the call into the registers.
+    fn after_exec(pid: Pid) -> io::Result<Self> {
+        resume(libc::PTRACE_SYSCALL as _, pid, 0)?;
+        match next_stop(pid)? {
+            Stop::Syscall => {}
+            other => return Err(io::Error::other(format!("it stopped for {other:?} in its execve"))),
+        }
+        Ok(Self { pid, registers: registers(pid)?, entry: 0, held: Vec::new() })
+    }
+
+    /// Executes a system call in the process; returns its result.
+    fn call(&mut self, number: c_long, arguments: &[u64]) -> io::Result<u64> {
+        let argument = |i: usize| arguments.get(i).copied().unwrap_or(0);
+        let call = user_regs_struct {
+            rip: self.entry,
+            rax: number.cast_unsigned(),
+            // No system call may be restarted.
+            orig_rax: u64::MAX,
+            rdi: argument(0),
+            rsi: argument(1),
+            rdx: argument(2),
+            r10: argument(3),
+            r8: argument(4),
+            r9: argument(5),
+            ..self.registers
+        };
+        set_registers(self.pid, &call)?;
+        self.step()?;
+        let result = registers(self.pid)?.rax.cast_signed();
+        match i32::try_from(result) {
+            Ok(errno) if (-4095..0).contains(&errno) => Err(io::Error::from_raw_os_error(-errno)),
+            _ => Ok(result.cast_unsigned()),
+        }
+    }
+
+    /// Executes one instruction. Signals that arrive before it are held back.
+    fn step(&mut self) -> io::Result<()> {
+        loop {
+            resume(libc::PTRACE_SINGLESTEP as _, self.pid, 0)?;
+            match next_stop(self.pid)? {
+                Stop::Signal(libc::SIGTRAP) => return Ok(()),
+                Stop::Signal(signal) => self.held.push(signal),
+                Stop::Exec | Stop::Group | Stop::Syscall | Stop::Passing => {}
+            }
+        }
+    }
+
+    /// Lets the process run its program, and stops following it.
+    fn detach(self) -> io::Result<()> {
+        set_registers(self.pid, &self.registers)?;
+        detach(self.pid)?;
+        for signal in self.held {
+            // SAFETY: it sends a signal to a child that was not waited for.
+            let _ = unsafe { libc::kill(self.pid.as_raw_pid(), signal) };
+        }
+        Ok(())
+    }
+}
+
+fn registers(pid: Pid) -> io::Result<user_regs_struct> {
+    let mut registers = std::mem::MaybeUninit::<user_regs_struct>::uninit();
+    request(libc::PTRACE_GETREGS as _, pid, registers.as_mut_ptr().cast())?;
+    // SAFETY: the kernel has filled it.
+    Ok(unsafe { registers.assume_init() })
+}
+
+fn set_registers(pid: Pid, registers: &user_regs_struct) -> io::Result<()> {
+    request(libc::PTRACE_SETREGS as _, pid, (&raw const *registers).cast_mut().cast())
 }

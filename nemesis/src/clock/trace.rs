@@ -53,14 +53,14 @@ impl Stop {
 
 /// Starts to follow a process, which continues to run.
 pub(crate) fn seize(pid: Pid) -> io::Result<()> {
-    request(libc::PTRACE_SEIZE as _, pid, ptr::null_mut(), ptr::without_provenance_mut(OPTIONS as usize))
+    request(libc::PTRACE_SEIZE as _, pid, ptr::without_provenance_mut(OPTIONS as usize))
 }
 
 /// Continues a process after a stop without consequences.
 pub(crate) fn pass(pid: Pid, stop: Stop) -> io::Result<()> {
     match stop {
         // The process stays stopped, which differs from a stop by the tracer.
-        Stop::Group => request(libc::PTRACE_LISTEN as _, pid, ptr::null_mut(), ptr::null_mut()),
+        Stop::Group => request(libc::PTRACE_LISTEN as _, pid, ptr::null_mut()),
         Stop::Signal(signal) => resume(libc::PTRACE_CONT as _, pid, signal),
         Stop::Exec | Stop::Syscall | Stop::Passing => resume(libc::PTRACE_CONT as _, pid, 0),
     }
@@ -73,28 +73,17 @@ pub(crate) fn detach(pid: Pid) -> io::Result<()> {
 
 /// Waits for the next stop of a process that was continued by one step.
 pub(crate) fn next_stop(pid: Pid) -> io::Result<Stop> {
-    let status = loop {
-        match waitpid(Some(pid), WaitOptions::empty()) {
-            Ok(Some((_, status))) => break status,
-            Ok(None) | Err(rustix::io::Errno::INTR) => {}
-            Err(error) => return Err(error.into()),
-        }
-    };
-    Stop::of(status).ok_or_else(|| io::Error::other("it ended"))
+    let waited = rustix::io::retry_on_intr(|| waitpid(Some(pid), WaitOptions::empty()))?;
+    waited.and_then(|(_, status)| Stop::of(status)).ok_or_else(|| io::Error::other("it ended"))
 }
 
 pub(super) fn resume(how: c_int, pid: Pid, signal: c_int) -> io::Result<()> {
-    request(how, pid, ptr::null_mut(), ptr::without_provenance_mut(signal as usize))
+    request(how, pid, ptr::without_provenance_mut(signal as usize))
 }
 
-pub(super) fn request(
-    request: c_int,
-    pid: Pid,
-    address: *mut libc::c_void,
-    data: *mut libc::c_void,
-) -> io::Result<()> {
+pub(super) fn request(request: c_int, pid: Pid, data: *mut libc::c_void) -> io::Result<()> {
     // SAFETY: `data` is a plain number, except where the caller passes registers, which have the size that the kernel
     // reads or writes; no request of this crate writes to this process in another way.
-    let done = unsafe { libc::ptrace(request as _, pid.as_raw_pid(), address, data) };
+    let done = unsafe { libc::ptrace(request as _, pid.as_raw_pid(), ptr::null_mut::<libc::c_void>(), data) };
     if done == -1 { Err(io::Error::last_os_error()) } else { Ok(()) }
 }

@@ -9,12 +9,12 @@
 use super::stub::Stub;
 
 /// Entries of the dynamic section.
-const DT_NULL: u64 = 0;
-const DT_HASH: u64 = 4;
-const DT_STRTAB: u64 = 5;
-const DT_SYMTAB: u64 = 6;
+const DT_NULL: usize = 0;
+const DT_HASH: usize = 4;
+const DT_STRTAB: usize = 5;
+const DT_SYMTAB: usize = 6;
 /// A program header that names the dynamic section.
-const PT_DYNAMIC: u32 = 2;
+const PT_DYNAMIC: usize = 2;
 const PROGRAM_HEADER_BYTES: usize = 56;
 const DYNAMIC_ENTRY_BYTES: usize = 16;
 const SYMBOL_BYTES: usize = 24;
@@ -22,8 +22,8 @@ const SYMBOL_BYTES: usize = 24;
 const SYMBOL_SECTION: usize = 6;
 const SYMBOL_VALUE: usize = 8;
 /// Sections of symbols without an address: undefined symbols and constants.
-const SHN_UNDEF: u16 = 0;
-const SHN_ABS: u16 = 0xfff1;
+const SHN_UNDEF: usize = 0;
+const SHN_ABS: usize = 0xfff1;
 /// The system call instruction of x86-64.
 const SYSCALL: [u8; 2] = [0x0f, 0x05];
 
@@ -31,7 +31,8 @@ const SYSCALL: [u8; 2] = [0x0f, 0x05];
 pub(super) struct Vdso {
     /// Its address in the process.
     address: u64,
-    bytes: Vec<u8>,
+    /// The image, in whole pages.
+    pub(super) bytes: Vec<u8>,
     symbols: Vec<Symbol>,
 }
 
@@ -45,8 +46,7 @@ struct Symbol {
 impl Vdso {
     /// Parses the image of a vDSO that is mapped at `address`; `None` when it does not follow the ABI.
     pub(super) fn parse(address: u64, bytes: Vec<u8>) -> Option<Self> {
-        let symbols = symbols(&bytes)?;
-        Some(Self { address, bytes, symbols })
+        Some(Self { address, symbols: symbols(&bytes)?, bytes })
     }
 
     /// The address of a system call instruction in the process.
@@ -61,14 +61,9 @@ impl Vdso {
         Some(self.address + symbol.value)
     }
 
-    /// The length of the image, in whole pages.
-    pub(super) fn length(&self) -> usize {
-        self.bytes.len()
-    }
-
     /// A copy to be mapped at `base`, followed directly by `stub`.
     pub(super) fn redirected(&self, base: u64, stub: &Stub) -> Vec<u8> {
-        let behind = self.length() as u64;
+        let behind = self.bytes.len() as u64;
         let mut copy = self.bytes.clone();
         for symbol in &self.symbols {
             let value = match symbol.name.trim_start_matches("__vdso_") {
@@ -92,46 +87,33 @@ fn symbols(image: &[u8]) -> Option<Vec<Symbol>> {
     let (names, table) = (dynamic(image, DT_STRTAB)?, dynamic(image, DT_SYMTAB)?);
     // Without the old hash table, which has the number of symbols, the names follow directly after them.
     let count = match dynamic(image, DT_HASH) {
-        Some(hash) => u32_at(image, hash + 4)? as usize,
+        Some(hash) => number(image, hash + 4, 4)?,
         None => names.checked_sub(table)? / SYMBOL_BYTES,
     };
     let offsets = (0..count).map(|i| table + i * SYMBOL_BYTES);
-    let addressed = offsets.filter(|&offset| {
-        u16_at(image, offset + SYMBOL_SECTION).is_some_and(|section| ![SHN_UNDEF, SHN_ABS].contains(&section))
-    });
-    addressed.map(|offset| symbol(image, names, offset)).collect()
+    let has_address =
+        |at: &usize| !matches!(number(image, at + SYMBOL_SECTION, 2), None | Some(SHN_UNDEF | SHN_ABS));
+    offsets.filter(has_address).map(|offset| symbol(image, names, offset)).collect()
 }
 
 fn symbol(image: &[u8], names: usize, offset: usize) -> Option<Symbol> {
-    let name = image.get(names + u32_at(image, offset)? as usize..)?;
+    let name = image.get(names + number(image, offset, 4)?..)?;
     let name = String::from_utf8_lossy(name.split(|&byte| byte == 0).next()?).into_owned();
-    Some(Symbol { offset, name, value: u64_at(image, offset + SYMBOL_VALUE)? })
+    Some(Symbol { offset, name, value: number(image, offset + SYMBOL_VALUE, 8)? as u64 })
 }
 
 /// An entry of the dynamic section. The vDSO is linked at address 0, so addresses are offsets.
-fn dynamic(image: &[u8], tag: u64) -> Option<usize> {
-    let headers = usize::try_from(u64_at(image, 32)?).ok()?;
-    let header = (0..usize::from(u16_at(image, 56)?))
-        .map(|i| headers + i * PROGRAM_HEADER_BYTES)
-        .find(|&header| u32_at(image, header) == Some(PT_DYNAMIC))?;
-    let section = usize::try_from(u64_at(image, header + 16)?).ok()?;
-    let entries = (0..).map(|i| section + i * DYNAMIC_ENTRY_BYTES);
-    let mut found = entries.map_while(|entry| Some((u64_at(image, entry)?, u64_at(image, entry + 8)?)));
-    let (_, value) =
-        found.find(|(found, _)| [tag, DT_NULL].contains(found)).filter(|(found, _)| *found == tag)?;
-    usize::try_from(value).ok()
+fn dynamic(image: &[u8], tag: usize) -> Option<usize> {
+    let mut headers = (number(image, 32, 8)?..).step_by(PROGRAM_HEADER_BYTES).take(number(image, 56, 2)?);
+    let header = headers.find(|&header| number(image, header, 4) == Some(PT_DYNAMIC))?;
+    let entries = (number(image, header + 16, 8)?..).step_by(DYNAMIC_ENTRY_BYTES);
+    let entries = entries.map_while(|entry| number(image, entry, 8).zip(number(image, entry + 8, 8)));
+    entries.take_while(|(found, _)| *found != DT_NULL).find(|(found, _)| *found == tag).map(|entry| entry.1)
 }
 
-fn u16_at(image: &[u8], offset: usize) -> Option<u16> {
-    Some(u16::from_le_bytes(image.get(offset..offset + 2)?.try_into().ok()?))
-}
-
-fn u32_at(image: &[u8], offset: usize) -> Option<u32> {
-    Some(u32::from_le_bytes(image.get(offset..offset + 4)?.try_into().ok()?))
-}
-
-fn u64_at(image: &[u8], offset: usize) -> Option<u64> {
-    Some(u64::from_le_bytes(image.get(offset..offset + 8)?.try_into().ok()?))
+/// A little-endian number of so many bytes.
+fn number(image: &[u8], offset: usize, bytes: usize) -> Option<usize> {
+    Some(image.get(offset..)?.get(..bytes)?.iter().rfold(0, |high, low| high << 8 | usize::from(*low)))
 }
 
 #[cfg(test)]
@@ -161,8 +143,8 @@ mod tests {
             let is_clock = ["clock_gettime", "gettimeofday", "time"].map(|name| real.name.ends_with(name));
             if is_clock.contains(&true) {
                 clocks += 1;
-                assert!(leads_to >= base + vdso.length() as u64, "{}", real.name);
-                assert!(leads_to < base + (vdso.length() + stub.code.len()) as u64, "{}", real.name);
+                assert!(leads_to >= base + vdso.bytes.len() as u64, "{}", real.name);
+                assert!(leads_to < base + (vdso.bytes.len() + stub.code.len()) as u64, "{}", real.name);
             } else {
                 assert_eq!(leads_to, vdso.address + real.value, "{}", real.name);
             }
