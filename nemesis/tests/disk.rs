@@ -12,7 +12,7 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use cluster::{TestHost, guardian_command, has_role};
+use cluster::{TestHost, guardian_command, has_role, own_program};
 use common::{eventually, n, within};
 use nemesis::guardian::{ExitStatus, SpawnCommand};
 use nemesis::{Disk, Promises, doctor};
@@ -23,7 +23,7 @@ fn writer_process() {
     if !has_role("writer") {
         return;
     }
-    let directory = PathBuf::from(std::env::var("DIRECTORY").unwrap());
+    let directory = Path::new("data");
     let lines = |name: &str| -> String { (0..2000).map(|i| format!("{name} {i}\n")).collect() };
     let open = || fs::OpenOptions::new().create(true).truncate(true).write(true).clone();
     let mut saved = open().open(directory.join("saved")).unwrap();
@@ -71,13 +71,12 @@ impl Scene {
 
     async fn with_writer() -> Option<Self> {
         let scene = Self::new().await?;
-        let own = std::env::current_exe().unwrap();
         let arguments = ["writer", "writer_process", "--exact", "--nocapture"];
-        let variables = [
-            (cluster::ROLE, "writer".to_owned()),
-            ("DIRECTORY", scene.mount_point.to_str().unwrap().to_owned()),
-        ];
-        scene.host.add_with(&n(1), own.to_str().unwrap(), &arguments, &variables).await.unwrap();
+        scene
+            .host
+            .add_with(&n(1), &own_program(), &arguments, &[(cluster::ROLE, "writer".into())])
+            .await
+            .unwrap();
         scene.add_disk(Promises::Ordered);
         Some(scene)
     }
@@ -91,7 +90,7 @@ impl Scene {
     }
 
     fn log(&self) -> String {
-        fs::read_to_string(self.host.log(&n(1))).unwrap_or_default()
+        self.host.output(&n(1))
     }
 
     /// Starts the node and waits until it reports its writes.
@@ -160,9 +159,7 @@ async fn disk_saves_again_after_a_power_failure() {
 async fn killed_process_loses_nothing() {
     let Some(scene) = Scene::with_writer().await else { return };
     scene.start_until("written").await;
-    let processes = &scene.host.processes;
-    let identity = processes.kill(&n(1)).await.unwrap();
-    within(processes.ended(&n(1), identity)).await.unwrap();
+    scene.host.kill(&n(1)).await;
     assert!(scene.read("unsaved").ends_with("unsaved 1999\n"));
 }
 
@@ -259,11 +256,8 @@ async fn names_are_never_lost_in_ordered_mode() {
 
 #[tokio::test]
 async fn disk_is_invisible_to_other_processes() {
-    let Some(scene) =
-        Scene::with_shell(Promises::Ordered, "echo inside > file; echo ready; sleep 3600").await
-    else {
-        return;
-    };
+    let script = "echo inside > file; echo ready; sleep 3600";
+    let Some(scene) = Scene::with_shell(Promises::Ordered, script).await else { return };
     scene.start_until("ready").await;
     let mounts = |pid: &str| fs::read_to_string(Path::new("/proc").join(pid).join("mountinfo")).unwrap();
     let name = scene.mount_point.to_str().unwrap();
@@ -273,11 +267,8 @@ async fn disk_is_invisible_to_other_processes() {
     assert_eq!(fs::read_dir(&scene.mount_point).unwrap().count(), 0);
     assert_eq!(scene.read("file"), "inside\n");
     scene.host.processes.shutdown().await.unwrap();
-    assert_eq!(
-        fs::read_to_string(scene.mount_point.join("file")).unwrap(),
-        "inside\n",
-        "after the run it is there"
-    );
+    let left = fs::read_to_string(scene.mount_point.join("file")).unwrap();
+    assert_eq!(left, "inside\n", "after the run it is there");
     assert!(!scene.backing.exists());
 }
 
@@ -405,10 +396,6 @@ async fn helper_mounts_where_namespaces_are_forbidden() {
     command.args(arguments).arg(path).env(cluster::ROLE, "doctor").env("TMPDIR", path);
     let output = command.output().unwrap();
     let said = String::from_utf8_lossy(&output.stdout);
-    assert!(
-        said.contains("mounted a disk by fusermount3"),
-        "{said}{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+    assert!(said.contains("mounted a disk by fusermount3"), "{output:?}");
     assert!(!fs::read_to_string("/proc/self/mountinfo").unwrap().contains(path.to_str().unwrap()));
 }

@@ -15,7 +15,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use cluster::{ROLE, TestHost, guardian_command, has_role};
+use cluster::{ROLE, TestHost, guardian_command, has_role, own_program};
 use common::{eventually, holds, n};
 use nemesis::guardian::{Account, SpawnCommand};
 use nemesis::procfs::TaskCount;
@@ -64,11 +64,23 @@ impl Watched {
     }
 
     async fn reader() -> Self {
-        Self::start(TestHost::new().await, &own(), &READER, "reader").await
+        Self::start(TestHost::new().await, &own_program(), &READER, "reader").await
+    }
+
+    /// A shell script, which may start a reader.
+    async fn shell(script: &str) -> Self {
+        Self::start(TestHost::new().await, "/bin/sh", &["sh", "-c", script], "reader").await
+    }
+
+    /// The readings must agree with the wall clock before and after a change.
+    async fn follows(&self, movement: Movement) {
+        self.reads(Area::Wall).await;
+        self.clock.change(Area::Wall, movement);
+        self.reads(Area::Wall).await;
     }
 
     fn log(&self) -> String {
-        fs::read_to_string(self.host.log(&n(1))).unwrap_or_default()
+        self.host.output(&n(1))
     }
 
     fn rounds(&self) -> Option<u64> {
@@ -122,10 +134,6 @@ impl Watched {
     }
 }
 
-fn own() -> String {
-    std::env::current_exe().unwrap().to_str().unwrap().to_owned()
-}
-
 fn now() -> i64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_nanos() as i64
 }
@@ -150,10 +158,8 @@ async fn every_clock_function_returns_the_configured_time() {
         assert!(watched.clock.make_right(area));
         watched.reads(area).await;
     }
-    watched.clock.change(Area::Wall, Movement::Jump { by_ns: -400 * DAY });
-    watched.reads(Area::Wall).await;
-    watched.clock.change(Area::Wall, Movement::Drift { rate: -0.3 });
-    watched.reads(Area::Wall).await;
+    watched.follows(Movement::Jump { by_ns: -400 * DAY }).await;
+    watched.follows(Movement::Drift { rate: -0.3 }).await;
 }
 
 #[tokio::test]
@@ -164,12 +170,8 @@ async fn strobe_shows_both_times() {
     let mut sides = [false; 2];
     while sides != [true; 2] {
         watched.reads(Area::Wall).await;
-        let log = watched.log();
-        let line =
-            log.lines().rev().find(|line| line.starts_with("round ") && line.ends_with(" end")).unwrap();
-        let times: Vec<i64> =
-            line.split(' ').nth(2).unwrap().split(',').map(|time| time.parse().unwrap()).collect();
-        sides[usize::from(times[1] - times[0] >= skew.delta_ns)] = true;
+        let [before, shown, _] = Round::last(&watched.log()).unwrap().readings[0];
+        sides[usize::from(shown - before >= skew.delta_ns)] = true;
     }
 }
 
@@ -177,7 +179,7 @@ async fn strobe_shows_both_times() {
 /// jump. A mixture of the base of one drift and the rate of another would be wrong by half an hour.
 #[tokio::test]
 async fn clock_changes_are_atomic() {
-    let watched = Watched::start(TestHost::new().await, &own(), &READER, "watcher").await;
+    let watched = Watched::start(TestHost::new().await, &own_program(), &READER, "watcher").await;
     eventually("it reads", || watched.log().contains("batch")).await;
     let clock = watched.clock.clone();
     let flips = tokio::task::spawn_blocking(move || {
@@ -219,27 +221,19 @@ async fn java_behind_a_launch_script_has_the_clock_of_its_node() {
     let Some(source) = programs::java(host.directory.path()) else { return };
     let script =
         format!("cd $(dirname $0)\nOPTIONS=$(echo -Xint | cat)\nexec java $OPTIONS {}", source.display());
-    let script = script_in(host.directory.path(), "launch.sh", &script);
+    let script = host.script("launch.sh", &script);
     Watched::start(host, &script, &["launch.sh"], "").await.is_moved().await;
-}
-
-/// An executable shell script.
-fn script_in(directory: &Path, name: &str, text: &str) -> String {
-    let script = directory.join(name);
-    fs::write(&script, format!("#!/bin/sh\n{text}\n")).unwrap();
-    fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).unwrap();
-    script.to_str().unwrap().to_owned()
 }
 
 /// The command by which a shell becomes a reader.
 fn reader_command() -> String {
-    format!("{} reader_process --exact --nocapture", own())
+    format!("{} reader_process --exact --nocapture", own_program())
 }
 
 #[tokio::test]
 async fn launch_scripts_are_followed_to_the_server() {
     let host = TestHost::new().await;
-    let inner = script_in(host.directory.path(), "inner.sh", &format!("date; exec {}", reader_command()));
+    let inner = host.script("inner.sh", &format!("date; exec {}", reader_command()));
     for launch in [
         format!("exec {inner}"),
         format!("exec env -u NOTHING nice setsid --wait {inner}"),
@@ -247,24 +241,15 @@ async fn launch_scripts_are_followed_to_the_server() {
         format!("(sh -c '(exec {inner})'); true"),
         format!("sh -c '{inner} & true'; while :; do sleep 0.01; done"),
     ] {
-        let watched =
-            Watched::start(TestHost::new().await, "/bin/sh", &["sh", "-c", &launch], "reader").await;
-        watched.reads(Area::Wall).await;
-        watched.clock.change(Area::Wall, Movement::Jump { by_ns: DAY });
-        watched.reads(Area::Wall).await;
+        let watched = Watched::shell(&launch).await;
+        watched.follows(Movement::Jump { by_ns: DAY }).await;
         watched.host.processes.kill(&n(1)).await.unwrap();
     }
 }
 
 #[tokio::test]
 async fn script_without_a_server_is_a_normal_node() {
-    let watched = Watched::start(
-        TestHost::new().await,
-        "/bin/sh",
-        &["sh", "-c", "trap 'exit 0' TERM; while :; do sleep 0.01; done"],
-        "",
-    )
-    .await;
+    let watched = Watched::shell("trap 'exit 0' TERM; while :; do sleep 0.01; done").await;
     let identity = watched.host.processes.identity(&n(1)).unwrap();
     eventually("it has a child", || watched.host.processes.tree(&n(1)).len() == 2).await;
     watched.host.processes.terminate(&n(1)).await.unwrap();
@@ -275,7 +260,7 @@ async fn script_without_a_server_is_a_normal_node() {
 #[tokio::test]
 async fn process_tree_with_a_traced_shell_can_be_paused() {
     let launch = format!("sleep 7711 & {} & wait", reader_command());
-    let watched = Watched::start(TestHost::new().await, "/bin/sh", &["sh", "-c", &launch], "reader").await;
+    let watched = Watched::shell(&launch).await;
     let processes = watched.host.processes.clone();
     let count = || TaskCount::of(&processes.tree(&n(1)));
     watched.reads(Area::Wall).await;
@@ -296,15 +281,11 @@ async fn process_tree_with_a_traced_shell_can_be_paused() {
 #[tokio::test]
 async fn restarted_node_has_the_same_clock() {
     let watched = Watched::reader().await;
-    watched.reads(Area::Wall).await;
-    watched.clock.change(Area::Wall, Movement::Jump { by_ns: -DAY });
-    watched.reads(Area::Wall).await;
-    let processes = &watched.host.processes;
-    let identity = processes.kill(&n(1)).await.unwrap();
-    processes.ended(&n(1), identity).await.unwrap();
+    watched.follows(Movement::Jump { by_ns: -DAY }).await;
+    watched.host.kill(&n(1)).await;
     fs::remove_file(watched.host.log(&n(1))).unwrap();
     assert!(watched.clock.is_seen(Area::Wall));
-    processes.launch(&n(1)).await.unwrap();
+    watched.host.processes.launch(&n(1)).await.unwrap();
     eventually("the new process asks for the time", || watched.rounds().is_some()).await;
     watched.reads(Area::Wall).await;
 }
@@ -314,11 +295,9 @@ async fn restarted_node_has_the_same_clock() {
 async fn restarted_node_must_read_its_clock_again() {
     let watched = Watched::reader().await;
     watched.reads(Area::Wall).await;
-    let processes = &watched.host.processes;
-    let identity = processes.kill(&n(1)).await.unwrap();
-    processes.ended(&n(1), identity).await.unwrap();
+    watched.host.kill(&n(1)).await;
     fs::write(watched.host.directory.path().join(QUIET), "").unwrap();
-    processes.launch(&n(1)).await.unwrap();
+    watched.host.processes.launch(&n(1)).await.unwrap();
     eventually("it has begun", || watched.log().ends_with(QUIET)).await;
     assert!(!watched.clock.is_seen(Area::Wall));
 }
@@ -336,7 +315,7 @@ async fn node_without_a_simulated_clock_keeps_the_vdso() {
 #[tokio::test]
 async fn unusable_clock_file_is_a_start_error() {
     let host = TestHost::new().await;
-    host.add(&n(1), &own(), &["x"]).await.unwrap();
+    host.add(&n(1), &own_program(), &["x"]).await.unwrap();
     let path = host.directory.path().join("clock");
     host.processes.give_clock(&n(1), &path).unwrap();
     fs::remove_file(&path).unwrap();
@@ -378,9 +357,7 @@ async fn clocks_work_without_privileges() {
         status.contains("Uid:\t65534\t65534") && status.contains("CapEff:\t0000000000000000"),
         "{status}"
     );
-    watched.reads(Area::Wall).await;
-    watched.clock.change(Area::Wall, Movement::Jump { by_ns: DAY });
-    watched.reads(Area::Wall).await;
+    watched.follows(Movement::Jump { by_ns: DAY }).await;
 }
 
 #[tokio::test]
@@ -405,6 +382,5 @@ async fn node_of_another_account_can_have_a_wrong_clock() {
     let clock = host.processes.give_clock(&n(1), &host.directory.path().join("clock")).unwrap();
     host.processes.launch(&n(1)).await.unwrap();
     let watched = Watched { host, clock };
-    watched.clock.change(Area::Wall, Movement::Jump { by_ns: DAY });
-    watched.reads(Area::Wall).await;
+    watched.follows(Movement::Jump { by_ns: DAY }).await;
 }

@@ -88,7 +88,7 @@ pub(crate) fn read_for_ever() {
 /// The readings of one round.
 pub(crate) struct Round {
     pub(crate) number: u64,
-    readings: Vec<[i64; 3]>,
+    pub(crate) readings: Vec<[i64; 3]>,
 }
 
 impl Round {

@@ -3,6 +3,7 @@
 #![allow(dead_code, reason = "every test binary uses its own part")]
 #![allow(unsafe_code, reason = "a guardian begins before the test harness starts threads")]
 
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
@@ -19,6 +20,11 @@ pub(crate) const ROLE: &str = "SHAKEDOWN_TEST_ROLE";
 const GUARDIAN: &str = "guardian";
 /// The variable that identifies the processes of one test.
 pub(crate) const MARK: &str = "SHAKEDOWN_TEST_MARK";
+
+/// The path of this test binary.
+pub(crate) fn own_program() -> String {
+    std::env::current_exe().unwrap().display().to_string()
+}
 
 /// Runs one test of this binary in another role.
 pub(crate) fn role_command(test: &str, role: &str) -> Command {
@@ -84,6 +90,24 @@ impl TestHost {
 
     pub(crate) fn log(&self, node: &NodeId) -> PathBuf {
         self.directory.path().join(format!("{node}.log"))
+    }
+
+    /// What a node has printed so far.
+    pub(crate) fn output(&self, node: &NodeId) -> String {
+        std::fs::read_to_string(self.log(node)).unwrap_or_default()
+    }
+
+    /// Writes an executable shell script; returns its path.
+    pub(crate) fn script(&self, name: &str, text: &str) -> String {
+        let file = self.directory.path().join(name);
+        std::fs::write(&file, format!("#!/bin/sh\n{text}\n")).unwrap();
+        std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o755)).unwrap();
+        file.display().to_string()
+    }
+
+    /// Kills a node, and waits until it has ended.
+    pub(crate) async fn kill(&self, node: &NodeId) {
+        self.processes.ended(node, self.processes.kill(node).await.unwrap()).await.unwrap();
     }
 
     /// Adds a node with a program and its arguments; the first argument is the name of the program.

@@ -5,9 +5,9 @@ use std::io::Read;
 use std::os::unix::fs::FileExt;
 use std::time::Duration;
 
-use history::{FaultPhase, RunEvent, ScheduledFault};
+use history::FaultPhase::*;
+use history::ScheduledFault;
 use nemesis::Kind;
-use nemesis::procfs::TaskCount;
 
 use crate::common::{n, within};
 use crate::scene::*;
@@ -32,9 +32,8 @@ pub(crate) fn write(directory: &str) {
     file.set_len((first * RECORD_BYTES) as u64).unwrap_or_else(failed);
     for number in first.. {
         // Like PostgreSQL, it takes a short write for a full disk.
-        if file.write_at(&record(number), (number * RECORD_BYTES) as u64).unwrap_or_else(failed)
-            < RECORD_BYTES
-        {
+        let written = file.write_at(&record(number), (number * RECORD_BYTES) as u64).unwrap_or_else(failed);
+        if written < RECORD_BYTES {
             std::process::exit(IO_ERROR);
         }
         file.sync_data().unwrap_or_else(failed::<()>);
@@ -64,16 +63,11 @@ fn records(mut file: &File) -> std::io::Result<usize> {
 
 #[tokio::test]
 async fn disk_faults_are_applied_verified_and_healed() {
-    for (kind, selector) in [
-        (Kind::Power, "leader"),
-        (Kind::Power, "all"),
-        (Kind::DiskError, "leader"),
-        (Kind::DiskFull, "minority"),
-        (Kind::SlowDisk, "all"),
-    ] {
+    for (kind, selector) in
+        [(Kind::Power, "leader"), (Kind::Power, "all"), (Kind::DiskFull, "minority"), (Kind::SlowDisk, "all")]
+    {
         let Some(mut scene) = Scene::with_disks().await else { return };
-        scene.run_one(fault(Duration::ZERO, A_LONG_WHILE, kind, selector)).await;
-        scene.flows().await;
+        scene.run_one(for_long(kind, selector)).await;
     }
 }
 
@@ -82,10 +76,10 @@ async fn disk_faults_are_applied_verified_and_healed() {
 async fn exit_because_of_a_disk_error_is_tolerated() {
     for kind in [Kind::DiskError, Kind::DiskFull] {
         let Some(mut scene) = Scene::with_disks().await else { return };
-        let (_, events) = scene.run_whole(&[fault(Duration::ZERO, A_LONG_WHILE, kind, "leader")]).await;
+        let events = scene.run_one(for_long(kind, "leader")).await;
         assert!(exits(&events).contains(&("n1", "exit status 74", true)), "{kind}: {events:#?}");
         let log = scene.host.log(&n(1));
-        assert!(!scene.cluster.processes.tolerated_log_parts(&log).is_empty());
+        assert!(!scene.processes.tolerated_log_parts(&log).is_empty());
     }
 }
 
@@ -97,10 +91,7 @@ async fn exit_because_of_a_corrupt_page_is_tolerated() {
     {
         let Some(mut scene) = Scene::with_disks().await else { return };
         let events = scene.run_one(fault(SOME_RECORDS, A_LONG_WHILE, kind, selector)).await;
-        let is_tolerated =
-            |(_, status, expected): &(&str, &str, bool)| *status == "exit status 65" && *expected;
-        assert!(exits(&events).iter().any(is_tolerated), "{selector}: {events:#?}");
-        scene.flows().await;
+        assert!(exits(&events).iter().any(|exit| exit.1 == "exit status 65"), "{selector}: {events:#?}");
     }
 }
 
@@ -108,9 +99,9 @@ async fn exit_because_of_a_corrupt_page_is_tolerated() {
 async fn page_is_corrupted_only_when_all_nodes_have_caught_up() {
     for (lagging_answers, skipped) in [(1, 0), (usize::MAX, 1)] {
         let Some(mut scene) = Scene::with_disks().await else { return };
-        scene.cluster.system().lagging_answers = lagging_answers;
+        scene.system().lagging_answers = lagging_answers;
         let (_, events) = scene.run_whole(&[fault(SOME_RECORDS, A_WHILE, Kind::BitFlip, "read one")]).await;
-        assert_eq!(details(&events, FaultPhase::Skipped).len(), skipped, "{events:#?}");
+        assert_eq!(details(&events, Skipped).len(), skipped, "{events:#?}");
     }
 }
 
@@ -118,12 +109,8 @@ async fn page_is_corrupted_only_when_all_nodes_have_caught_up() {
 #[tokio::test]
 async fn unselected_files_are_left_alone() {
     let Some(mut scene) = Scene::with_disks().await else { return };
-    let elsewhere = ScheduledFault {
-        kind: "bit-flip:^other$".to_owned(),
-        ..fault(SOME_RECORDS, A_WHILE, Kind::BitFlip, "stored one")
-    };
-    let (_, events) = scene.run_whole(&[elsewhere]).await;
-    assert_eq!(phases(&events, 0), [FaultPhase::Skipped]);
+    let events = scene.run_well(&[fault(SOME_RECORDS, A_WHILE, "bit-flip:^other$", "stored one")]).await;
+    assert_eq!(phases(&events, 0), [Skipped]);
 }
 
 /// The server does not detect truncated or old data, and continues with it.
@@ -132,7 +119,6 @@ async fn node_starts_with_damaged_data() {
     for selector in ["truncate leader", "old-copy one"] {
         let Some(mut scene) = Scene::with_disks().await else { return };
         scene.run_one(fault(SOME_RECORDS, A_WHILE, Kind::Damage, selector)).await;
-        scene.flows().await;
         let left = std::fs::read_dir(scene.host.directory.path()).unwrap();
         let names = left.map(|entry| entry.unwrap().file_name().into_string().unwrap());
         let copies: Vec<String> =
@@ -146,16 +132,14 @@ async fn node_starts_with_damaged_data() {
 async fn data_is_restored_when_a_node_cannot_start_with_the_damage() {
     let Some(mut scene) = Scene::with_disks().await else { return };
     let handle = scene.run(&[fault(SOME_RECORDS, FOR_EVER, Kind::Damage, "truncate nodes n1")]);
-    scene.phase(0, FaultPhase::Verified).await;
-    let victim = scene.cluster.processes.identity(&n(1)).unwrap();
-    assert!(victim.signal(rustix::process::Signal::KILL));
-    within(scene.cluster.processes.ended(&n(1), victim)).await.unwrap();
-    let kept = scene.host.directory.path().join("n1.kept/file");
+    scene.phase(0, Verified).await;
+    scene.crash(&n(1)).await;
+    let kept = scene.directory.join("n1.kept/file");
     let kept = std::fs::metadata(kept).unwrap().len();
     scene.end(handle).await;
-    let healed = scene.phase(0, FaultPhase::Healed).await;
+    let healed = scene.phase(0, Healed).await;
     assert!(healed.starts_with("its data was restored; "), "{healed}");
-    let file = std::fs::metadata(scene.host.directory.path().join("1.disk/file")).unwrap();
+    let file = std::fs::metadata(scene.directory.join("1.disk/file")).unwrap();
     assert!(file.len() >= kept / RECORD_BYTES as u64 * RECORD_BYTES as u64);
 }
 
@@ -167,62 +151,49 @@ async fn errors_of_other_files_have_no_effect_and_an_exit_at_a_short_write_is_to
         ("disk-error:^file$", SHORT_WRITES_SEED, "writes of files like ^file$ is short"),
     ] {
         let Some(mut scene) = Scene::with_disks().await else { return };
-        let planned = ScheduledFault {
-            kind: kind.to_owned(),
-            seed,
-            ..fault(SOME_RECORDS, A_LONG_WHILE, Kind::DiskError, "one")
-        };
-        let (_, events) = scene.run_whole(&[planned]).await;
+        let planned = ScheduledFault { seed, ..fault(SOME_RECORDS, A_LONG_WHILE, kind, "one") };
+        let events = scene.run_well(&[planned]).await;
         let is_affected = !kind.ends_with("other$");
-        let counts = [FaultPhase::Verified, FaultPhase::Effect, FaultPhase::Healed]
-            .map(|phase| details(&events, phase).len());
+        let counts = [Verified, Effect, Healed].map(|phase| details(&events, phase).len());
         assert_eq!(counts, [1, usize::from(is_affected), 1], "{kind}: {events:#?}");
-        let injected = |event: &RunEvent| matches!(event, RunEvent::Fault { phase: FaultPhase::Injected, detail, .. } if detail.contains(words));
-        assert!(events.iter().any(injected), "{kind}: {events:#?}");
+        assert!(details(&events, Injected)[0].contains(words), "{kind}: {events:#?}");
         if words.ends_with("is short") {
             // Thousands of calls take too long on a busy machine.
-            let evidence = details(&events, FaultPhase::Verified).concat();
+            let evidence = details(&events, Verified).concat();
             let calls: u32 = evidence.rsplit(' ').nth(1).unwrap().parse().unwrap();
             assert!(calls < 1000, "{evidence}");
         }
-        let exits = exits(&events);
-        assert_eq!(!exits.is_empty(), is_affected, "{kind}: {events:#?}");
-        assert!(exits.iter().all(|(_, _, is_tolerated)| *is_tolerated), "{kind}: {events:#?}");
-        scene.flows().await;
+        assert_eq!(!exits(&events).is_empty(), is_affected, "{kind}: {events:#?}");
     }
 }
 
 #[tokio::test]
 async fn node_that_waits_for_its_disk_can_be_paused_and_killed() {
     let Some(mut scene) = Scene::with_disks().await else { return };
-    let faults = [
-        fault(Duration::ZERO, FOR_EVER, Kind::SlowDisk, "all"),
-        fault(Duration::ZERO, A_WHILE, Kind::Pause, "one"),
+    let handle = scene.run(&[
+        for_ever(Kind::SlowDisk, "all"),
+        at_once(Kind::Pause, "one"),
         fault(A_LONG_WHILE, A_WHILE, Kind::Kill, "all"),
-    ];
-    let handle = scene.run(&faults);
+    ]);
     for fault in [0, 1] {
-        scene.phase(fault, FaultPhase::Verified).await;
+        scene.phase(fault, Verified).await;
     }
-    scene.phase(2, FaultPhase::Healed).await;
+    scene.phase(2, Healed).await;
     scene.end(handle).await;
-    assert!((1..=NODES).all(|i| TaskCount::of(&scene.cluster.processes.tree(&n(i))).none_stopped()));
-    let events = scene.host.unread();
-    assert_eq!(first_failure(&events), None);
+    assert!((1..=NODES).all(|i| scene.tasks(i).none_stopped()));
+    assert_eq!(first_failure(scene.host.all_events()), None);
 }
 
 /// A fault that waits for a node to answer holds its lock, without which the node cannot be resumed.
 #[tokio::test]
 async fn slow_disk_heals_while_its_node_is_paused() {
     let Some(mut scene) = Scene::with_disks().await else { return };
-    let faults = [
-        fault(Duration::ZERO, A_LONG_WHILE, Kind::SlowDisk, "leader"),
+    let handle = scene.run(&[
+        for_long(Kind::SlowDisk, "leader"),
         fault(Duration::ZERO, 2 * A_LONG_WHILE, Kind::Pause, "leader"),
-    ];
-    let handle = scene.run(&faults);
-    let healed = scene.phase(0, FaultPhase::Healed).await;
-    assert!(healed.contains("paused by another fault"), "{healed}");
-    scene.phase(1, FaultPhase::Healed).await;
+    ]);
+    scene.reports(0, Healed, "paused by another fault").await;
+    scene.phase(1, Healed).await;
     assert_eq!(within(handle).await.unwrap().unhealed, [""; 0]);
     scene.flows().await;
 }
@@ -232,13 +203,9 @@ async fn slow_disk_heals_while_its_node_is_paused() {
 async fn two_faults_of_the_same_nodes_heal_at_the_same_time() {
     for _ in 0..5 {
         let Some(mut scene) = Scene::with_disks().await else { return };
-        let faults = [
-            fault(Duration::ZERO, FOR_EVER, Kind::SlowDisk, "all"),
-            fault(Duration::ZERO, FOR_EVER, Kind::Kill, "all"),
-        ];
-        let handle = scene.run(&faults);
-        scene.phase(0, FaultPhase::Verified).await;
-        scene.phase(1, FaultPhase::Verified).await;
+        let handle = scene.run(&[for_ever(Kind::SlowDisk, "all"), for_ever(Kind::Kill, "all")]);
+        scene.phase(0, Verified).await;
+        scene.phase(1, Verified).await;
         scene.end(handle).await;
         scene.flows().await;
     }

@@ -1,7 +1,6 @@
 //! Limits of memory and descriptors, with nodes that start a thread for each connection.
 
 use std::fs;
-use std::time::Duration;
 
 use nemesis::Kind;
 
@@ -10,7 +9,7 @@ use crate::scene::*;
 
 /// The soft descriptor limit of a node, and the number of its open descriptors.
 fn descriptors(scene: &Scene, node: usize) -> (String, usize) {
-    let pid = scene.cluster.processes.identity(&n(node)).unwrap().pid;
+    let pid = scene.process(node).pid;
     let limits = fs::read_to_string(format!("/proc/{pid}/limits")).unwrap();
     let line = limits.lines().find(|line| line.starts_with("Max open files")).unwrap();
     let soft = line.split_whitespace().nth(3).unwrap().to_owned();
@@ -20,7 +19,7 @@ fn descriptors(scene: &Scene, node: usize) -> (String, usize) {
 #[tokio::test]
 async fn node_recovers_from_a_descriptor_limit() {
     let mut scene = Scene::new().await;
-    let (before, main) = (descriptors(&scene, 1).0, scene.cluster.processes.identity(&n(1)));
+    let (before, main) = (descriptors(&scene, 1).0, scene.processes.identity(&n(1)));
     let (handle, _) = scene.begin(Kind::DescriptorLimit, "leader").await;
     let has_all_it_may = || {
         let (limit, open) = descriptors(&scene, 1);
@@ -30,7 +29,7 @@ async fn node_recovers_from_a_descriptor_limit() {
     assert_eq!(descriptors(&scene, 2).0, before, "the others are not limited");
     scene.end(handle).await;
     assert_eq!(descriptors(&scene, 1).0, before);
-    assert_eq!(scene.cluster.processes.identity(&n(1)), main, "it has not ended");
+    assert_eq!(scene.processes.identity(&n(1)), main, "it has not ended");
     eventually("it has accepted what waited", || descriptors(&scene, 1).1 < 64).await;
     scene.flows().await;
 }
@@ -39,21 +38,19 @@ async fn node_recovers_from_a_descriptor_limit() {
 #[tokio::test]
 async fn exit_under_a_memory_limit_is_tolerated_and_the_node_restarted() {
     let mut scene = Scene::new().await;
-    let main = scene.cluster.processes.identity(&n(1));
-    let events = scene.run_one(fault(Duration::ZERO, A_LONG_WHILE, Kind::MemoryLimit, "leader")).await;
+    let main = scene.processes.identity(&n(1));
+    let events = scene.run_one(for_long(Kind::MemoryLimit, "leader")).await;
     assert!(matches!(exits(&events)[..], [("n1", _, true)]), "{events:#?}");
-    assert_ne!(scene.cluster.processes.identity(&n(1)), main);
+    assert_ne!(scene.processes.identity(&n(1)), main);
     let log = scene.host.log(&n(1));
-    assert!(!scene.cluster.processes.tolerated_log_parts(&log).is_empty());
-    scene.flows().await;
+    assert!(!scene.processes.tolerated_log_parts(&log).is_empty());
 }
 
 /// The exit of a process takes time, and may come after the end of the fault, while the harness waits for the node.
 #[tokio::test]
 async fn late_exit_under_a_limit_is_tolerated_and_the_node_restarted() {
     let mut scene = Scene::new().await;
-    scene.cluster.system().ends_late = true;
+    scene.system().ends_late = true;
     let events = scene.run_one(at_once(Kind::DescriptorLimit, "leader")).await;
     assert!(matches!(exits(&events)[..], [("n1", _, true)]), "{events:#?}");
-    scene.flows().await;
 }

@@ -3,18 +3,12 @@
 use std::io::Write;
 use std::time::Duration;
 
-use history::{FaultPhase, ScheduledFault};
+use history::FaultPhase::*;
 use nemesis::Kind;
 use nemesis::schedule::{Quorum, resolved};
 
-use crate::common::n;
+use crate::common::{eventually, n};
 use crate::scene::*;
-
-/// A kill of the first node whose output matches `pattern`.
-fn kill_at(pattern: &str, selector: &str, duration: Duration) -> ScheduledFault {
-    let kind = format!("kill:{pattern}");
-    ScheduledFault { kind, ..fault(Duration::ZERO, duration, Kind::Kill, selector) }
-}
 
 /// Writes lines to the output of a node repeatedly, until it is aborted.
 fn chatter(scene: &Scene, node: usize, line: &'static str) -> tokio::task::JoinHandle<()> {
@@ -31,67 +25,59 @@ fn chatter(scene: &Scene, node: usize, line: &'static str) -> tokio::task::JoinH
 #[tokio::test]
 async fn node_is_killed_at_the_matching_line_and_restarted() {
     let mut scene = Scene::new().await;
-    let before = scene.cluster.processes.identity(&n(2)).unwrap();
-    let planned = [kill_at(r"elected in term \d+$", "any", FOR_EVER)];
+    let before = scene.process(2);
+    let planned = [for_ever(r"kill:elected in term \d+$", "any")];
     let handle = scene.run(&planned);
     let lines = [chatter(&scene, 2, "elected in term 7"), chatter(&scene, 1, "elected in term seven")];
-    let injected = scene.phase(0, FaultPhase::Injected).await;
-    assert_eq!(injected, "any: nodes n2");
-    let evidence = scene.phase(0, FaultPhase::Verified).await;
+    assert_eq!(scene.phase(0, Injected).await, "any: nodes n2");
+    let evidence = scene.phase(0, Verified).await;
     let ended = format!("ended: n2 (pid {}) by signal 9 at the line \"elected in term 7\"", before.pid);
     assert_eq!(evidence, ended);
     lines.iter().for_each(tokio::task::JoinHandle::abort);
     assert_eq!(scene.end(handle).await.kinds[&Kind::Kill].healed, 1);
     assert_eq!(first_failure(scene.host.all_events()), None);
-    assert!(scene.cluster.processes.is_active(&n(2)));
-    assert_ne!(scene.cluster.processes.identity(&n(2)), Some(before));
+    assert!(scene.processes.is_active(&n(2)));
+    assert_ne!(scene.processes.identity(&n(2)), Some(before));
 }
 
 #[tokio::test]
 async fn earlier_lines_and_lines_of_other_nodes_do_not_match() {
     let mut scene = Scene::new().await;
     let early = chatter(&scene, 1, "ready early");
-    let log = scene.host.log(&n(1));
-    crate::common::eventually("the early line is there", || {
-        std::fs::read_to_string(&log).unwrap().contains("early")
-    })
-    .await;
+    eventually("the early line is there", || scene.host.output(&n(1)).contains("early")).await;
     early.abort();
     assert!(early.await.unwrap_err().is_cancelled());
     let other = chatter(&scene, 3, "ready early");
-    let (_, events) = scene.run_whole(&[kill_at("^ready", "leader", A_WHILE)]).await;
+    let (_, events) = scene.run_whole(&[at_once("kill:^ready", "leader")]).await;
     other.abort();
-    assert_eq!(phases(&events, 0), [FaultPhase::Skipped]);
+    assert_eq!(phases(&events, 0), [Skipped]);
     assert_eq!(first_failure(&events), None);
 }
 
 #[tokio::test]
 async fn other_faults_run_while_a_kill_waits_for_its_line() {
     let mut scene = Scene::new().await;
-    let faults = [
-        kill_at("never", "one", FOR_EVER),
-        kill_at("now", "nodes n1", FOR_EVER),
-        fault(Duration::ZERO, A_WHILE, Kind::Kill, "all"),
-    ];
-    let handle = scene.run(&faults);
-    scene.phase(2, FaultPhase::Healed).await;
+    let handle = scene.run(&[
+        for_ever("kill:never", "one"),
+        for_ever("kill:now", "nodes n1"),
+        at_once(Kind::Kill, "all"),
+    ]);
+    scene.phase(2, Healed).await;
     let line = chatter(&scene, 1, "now");
-    scene.phase(1, FaultPhase::Verified).await;
+    scene.phase(1, Verified).await;
     line.abort();
     scene.end(handle).await;
-    let skipped = scene.phase(0, FaultPhase::Skipped).await;
-    assert_eq!(skipped, "kill:never: no line that matches never came in time");
+    assert_eq!(scene.phase(0, Skipped).await, "kill:never: no line that matches never came in time");
 }
 
 #[tokio::test]
 async fn kill_at_a_line_is_skipped_when_it_would_break_the_quorum() {
     let mut scene = Scene::new().await;
-    let faults = [kill_at("now", "any", FOR_EVER), fault(A_WHILE, FOR_EVER, Kind::Pause, "nodes n1")];
+    let faults = [for_ever("kill:now", "any"), fault(A_WHILE, FOR_EVER, Kind::Pause, "nodes n1")];
     let handle = scene.run_with(&faults, Quorum::Never);
-    scene.phase(1, FaultPhase::Verified).await;
+    scene.phase(1, Verified).await;
     let line = chatter(&scene, 2, "now");
-    let skipped = scene.phase(0, FaultPhase::Skipped).await;
-    assert!(skipped.contains("no majority would be left beside any: nodes n2"), "{skipped}");
+    scene.reports(0, Skipped, "no majority would be left beside any: nodes n2").await;
     line.abort();
     scene.end(handle).await;
 }
@@ -99,10 +85,10 @@ async fn kill_at_a_line_is_skipped_when_it_would_break_the_quorum() {
 #[tokio::test]
 async fn kill_at_a_line_can_be_repeated_on_the_same_node() {
     let mut scene = Scene::new().await;
-    let planned = [kill_at("now", "any", Duration::from_secs(20))];
+    let planned = [fault(Duration::ZERO, Duration::from_secs(20), "kill:now", "any")];
     let handle = scene.run(&planned);
     let line = chatter(&scene, 3, "now");
-    scene.phase(0, FaultPhase::Verified).await;
+    scene.phase(0, Verified).await;
     line.abort();
     scene.end(handle).await;
     let events = scene.host.all_events();

@@ -25,8 +25,9 @@ use std::time::{Duration, Instant, SystemTime};
 
 use cluster::has_role;
 use common::{n, within};
-use history::{FaultPhase, RunEvent, ScheduledFault};
-use nemesis::procfs::TaskCount;
+use history::FaultPhase::*;
+use history::RunEvent;
+use nemesis::procfs::NODE_VARIABLE;
 use nemesis::schedule::{self, Quorum, Timing};
 use nemesis::{Kind, Nemesis, heal_everything};
 use scene::*;
@@ -49,12 +50,12 @@ fn node_process() {
     }
     // The executable of an upgrade ignores the poison.
     let is_other = std::env::current_exe().unwrap().ends_with("other");
-    if let Some(last_words) = std::fs::read_to_string(variable("POISON")).ok().filter(|_| !is_other) {
+    if let Some(last_words) = std::fs::read_to_string("poison").ok().filter(|_| !is_other) {
         eprintln!("{last_words}");
         std::process::exit(7);
     }
-    std::thread::spawn(|| disks::write(&variable("DATA")));
-    std::thread::spawn(|| members::end_when_removed(&variable("FAREWELL")));
+    std::thread::spawn(|| disks::write(&(variable(NODE_VARIABLE) + ".data")));
+    std::thread::spawn(|| members::end_when_removed(&(variable(NODE_VARIABLE) + ".farewell")));
     for peer in variable("PEERS").split(',').filter(|peer| !peer.is_empty()) {
         let peer: SocketAddr = peer.parse().unwrap();
         std::thread::spawn(move || beat(peer));
@@ -98,15 +99,12 @@ fn listen(mut stream: TcpStream) {
 #[tokio::test]
 async fn every_fault_is_applied_verified_and_healed() {
     for (kind, selector, duration) in [
-        (Kind::Kill, "leader", A_WHILE),
         (Kind::Kill, "all", A_WHILE),
         (Kind::Pause, "minority", A_WHILE),
         (Kind::Partition, "isolate-leader", A_WHILE),
         (Kind::Partition, "mute-one", A_WHILE),
         (Kind::Latency, "all", A_WHILE),
         (Kind::Term, "all", A_WHILE),
-        (Kind::CrashLoop, "leader", A_LONG_WHILE),
-        (Kind::RollingRestart, "all", A_LONG_WHILE),
         (Kind::Starve, "majority", A_LONG_WHILE),
         (Kind::Reset, "all", A_LONG_WHILE),
         (Kind::BlackHole, "isolate-leader", A_WHILE),
@@ -124,22 +122,20 @@ async fn every_fault_is_applied_verified_and_healed() {
     ] {
         let mut scene = Scene::new().await;
         scene.run_one(fault(Duration::ZERO, duration, kind, selector)).await;
-        scene.flows().await;
     }
 }
 
 #[tokio::test]
 async fn operation_runs_on_a_node() {
     let mut scene = Scene::new().await;
-    let compact = ScheduledFault { kind: "operation:compact".to_owned(), ..at_once(Kind::Command, "leader") };
-    let events = scene.run_one(compact).await;
-    assert_eq!(details(&events, FaultPhase::Effect), ["n1 did compact"]);
+    let events = scene.run_one(at_once("operation:compact", "leader")).await;
+    assert_eq!(details(&events, Effect), ["n1 did compact"]);
 }
 
 #[tokio::test]
 async fn resolved_schedule_can_be_repeated() {
     let mut scene = Scene::new().await;
-    let injected = |events: &[RunEvent]| details(events, FaultPhase::Injected).remove(0);
+    let injected = |events: &[RunEvent]| details(events, Injected).remove(0);
     for (kind, selector) in [(Kind::Kill, "one"), (Kind::Partition, "random-halves"), (Kind::Latency, "some")]
     {
         let planned = [at_once(kind, selector)];
@@ -169,7 +165,7 @@ async fn quorum_is_checked_when_a_fault_is_injected() {
         let mut scene = Scene::new().await;
         let (_, events) = scene.run_whole(std::slice::from_ref(&fault)).await;
         let judged = events.iter().find_map(|event| match event {
-            RunEvent::Fault { leaves_quorum, phase: FaultPhase::Injected, .. } => *leaves_quorum,
+            RunEvent::Fault { leaves_quorum, phase: Injected, .. } => *leaves_quorum,
             _ => None,
         });
         assert_eq!(judged, Some(left), "{fault:?}");
@@ -180,42 +176,38 @@ async fn quorum_is_checked_when_a_fault_is_injected() {
 async fn change_of_leader_is_an_effect() {
     let mut scene = Scene::new().await;
     let (handle, _) = scene.begin(Kind::Pause, "leader").await;
-    scene.cluster.system().leader = Some(n(2));
-    assert_eq!(scene.phase(0, FaultPhase::Effect).await, "n2 leads after n1");
+    scene.system().leader = Some(n(2));
+    assert_eq!(scene.phase(0, Effect).await, "n2 leads after n1");
     scene.end(handle).await;
 }
 
 #[tokio::test]
 async fn stopping_the_run_heals_and_skips_the_rest() {
     let mut scene = Scene::new().await;
-    let faults = [
-        fault(Duration::ZERO, FOR_EVER, Kind::Pause, "one"),
-        fault(Duration::ZERO, FOR_EVER, Kind::Partition, "random-halves"),
+    let handle = scene.run(&[
+        for_ever(Kind::Pause, "one"),
+        for_ever(Kind::Partition, "random-halves"),
         fault(FOR_EVER, FOR_EVER, Kind::Kill, "all"),
-    ];
-    let handle = scene.run(&faults);
-    scene.phase(1, FaultPhase::Verified).await;
+    ]);
+    scene.phase(1, Verified).await;
     let summary = scene.end(handle).await;
-    let skipped = scene.phase(2, FaultPhase::Skipped).await;
-    assert!(skipped.contains("the load was over"), "{skipped}");
+    scene.reports(2, Skipped, "the load was over").await;
     assert_eq!((summary.kinds[&Kind::Pause].healed, summary.kinds[&Kind::Partition].healed), (1, 1));
-    let tasks = |i| TaskCount::of(&scene.cluster.processes.tree(&n(i)));
-    assert!((1..=NODES).all(|i| tasks(i).none_stopped()));
+    assert!((1..=NODES).all(|i| scene.tasks(i).none_stopped()));
 }
 
 #[tokio::test]
 async fn overlapping_fault_that_breaks_the_quorum_is_skipped_with_quorum_never() {
     let mut scene = Scene::new().await;
     let faults = [
-        fault(Duration::ZERO, FOR_EVER, Kind::Pause, "nodes n1"),
-        fault(Duration::ZERO, FOR_EVER, Kind::Kill, "nodes n2"),
-        fault(Duration::ZERO, FOR_EVER, Kind::Kill, "nodes n1"),
+        for_ever(Kind::Pause, "nodes n1"),
+        for_ever(Kind::Kill, "nodes n2"),
+        for_ever(Kind::Kill, "nodes n1"),
     ];
     let handle = scene.run_with(&faults, Quorum::Never);
-    let skipped = scene.phase(1, FaultPhase::Skipped).await;
-    assert!(skipped.contains("no majority would be left beside nodes n2"), "{skipped}");
-    scene.phase(2, FaultPhase::Verified).await;
-    assert!(scene.cluster.processes.is_active(&n(2)));
+    scene.reports(1, Skipped, "no majority would be left beside nodes n2").await;
+    scene.phase(2, Verified).await;
+    assert!(scene.processes.is_active(&n(2)));
     scene.end(handle).await;
 }
 
@@ -223,21 +215,17 @@ async fn overlapping_fault_that_breaks_the_quorum_is_skipped_with_quorum_never()
 async fn restarted_node_is_part_of_the_quorum_only_when_it_has_answered() {
     let mut scene = Scene::new().await;
     let meeting = std::sync::Arc::new(tokio::sync::Barrier::new(2));
-    scene.cluster.system().meeting = Some(meeting.clone());
-    let faults = [
-        fault(Duration::ZERO, A_WHILE, Kind::Kill, "nodes n2"),
-        fault(Duration::from_secs(1), FOR_EVER, Kind::Pause, "nodes n1"),
-    ];
+    scene.system().meeting = Some(meeting.clone());
+    let faults =
+        [at_once(Kind::Kill, "nodes n2"), fault(Duration::from_secs(1), FOR_EVER, Kind::Pause, "nodes n1")];
     let handle = scene.run_with(&faults, Quorum::Never);
-    let skipped = scene.phase(1, FaultPhase::Skipped).await;
-    assert!(skipped.contains("no majority would be left beside nodes n1"), "{skipped}");
-    scene.cluster.system().meeting = None;
+    scene.reports(1, Skipped, "no majority would be left beside nodes n1").await;
+    scene.system().meeting = None;
     within(meeting.wait()).await;
-    scene.phase(0, FaultPhase::Healed).await;
+    scene.phase(0, Healed).await;
     scene.end(handle).await;
-    scene.stop.send_replace(false);
-    let handle = scene.run_with(&[fault(Duration::ZERO, FOR_EVER, Kind::Pause, "nodes n1")], Quorum::Never);
-    scene.phase(0, FaultPhase::Verified).await;
+    let handle = scene.run_with(&[for_ever(Kind::Pause, "nodes n1")], Quorum::Never);
+    scene.phase(0, Verified).await;
     scene.end(handle).await;
 }
 
@@ -248,11 +236,8 @@ async fn paused_node_can_be_killed_and_restarted() {
         fault(Duration::ZERO, Duration::from_secs(1), Kind::Pause, "leader"),
         fault(A_WHILE, A_WHILE, Kind::Kill, "leader"),
     ];
-    let (summary, events) = scene.run_whole(&faults).await;
-    assert_eq!(first_failure(&events), None);
-    assert_eq!((summary.kinds[&Kind::Pause].healed, summary.kinds[&Kind::Kill].healed), (1, 1));
-    assert!(scene.cluster.processes.is_active(&n(1)));
-    scene.flows().await;
+    assert_eq!(details(&scene.run_well(&faults).await, Healed).len(), 2);
+    assert!(scene.processes.is_active(&n(1)));
 }
 
 #[tokio::test]
@@ -262,16 +247,14 @@ async fn half_open_links_heal_while_the_reverse_direction_is_cut() {
         fault(Duration::ZERO, 2 * A_WHILE, Kind::HalfOpen, "links n1→n2 n1→n3"),
         fault(A_WHILE, 2 * A_WHILE, Kind::Partition, "links n2→n1 n3→n1"),
     ];
-    let (summary, events) = scene.run_whole(&faults).await;
+    let events = scene.run_well(&faults).await;
     assert_eq!(phases(&events, 0), WHOLE_LIFE, "{events:#?}");
-    assert_eq!(summary.unhealed, [""; 0]);
-    scene.flows().await;
 }
 
 #[tokio::test]
 async fn failed_restart_is_reported() {
     let mut scene = Scene::new().await;
-    std::fs::write(scene.poison(), "").unwrap();
+    std::fs::write(scene.directory.join("poison"), "").unwrap();
     let (summary, events) = scene.run_whole(&[at_once(Kind::Kill, "leader")]).await;
     let failed = |event: &RunEvent| matches!(event, RunEvent::RestartFailed { detail, .. } if detail.contains("exit status 7"));
     assert!(events.iter().any(failed), "{events:#?}");
@@ -282,18 +265,17 @@ async fn failed_restart_is_reported() {
 #[tokio::test]
 async fn crash_is_unexpected_and_healed_at_the_end() {
     let mut scene = Scene::new().await;
-    let victim = scene.cluster.processes.identity(&n(2)).unwrap();
-    assert!(victim.signal(rustix::process::Signal::KILL));
+    scene.crash(&n(2)).await;
     assert_eq!(scene.host.exit().await, ("signal 9".to_owned(), false));
     assert_eq!(heal_everything(&*scene.cluster, &scene.host.sink).await, [""; 0]);
     assert_eq!(heal_everything(&*scene.cluster, &scene.host.sink).await, [""; 0]);
-    assert!(scene.cluster.processes.is_active(&n(2)));
+    assert!(scene.processes.is_active(&n(2)));
 }
 
 #[tokio::test]
 async fn last_heal_waits_for_all_nodes_at_the_same_time() {
     let scene = Scene::new().await;
-    scene.cluster.system().meeting = Some(tokio::sync::Barrier::new(NODES).into());
+    scene.system().meeting = Some(tokio::sync::Barrier::new(NODES).into());
     assert_eq!(within(heal_everything(&*scene.cluster, &scene.host.sink)).await, [""; 0]);
 }
 
@@ -301,7 +283,7 @@ async fn last_heal_waits_for_all_nodes_at_the_same_time() {
 async fn lost_guardian_is_not_reported_as_a_node_failure() {
     let mut scene = Scene::new().await;
     let (handle, _) = scene.begin(Kind::Kill, "leader").await;
-    let guardian = nemesis::procfs::identity(scene.cluster.processes.guardian_pid()).unwrap();
+    let guardian = nemesis::procfs::identity(scene.processes.guardian_pid()).unwrap();
     assert!(guardian.signal(rustix::process::Signal::KILL));
     scene.host.next_event(|event| matches!(event, RunEvent::Infrastructure { .. })).await;
     scene.stop.send_replace(true);
@@ -319,19 +301,13 @@ async fn planned_schedule_ends_with_a_whole_cluster() {
         |kind: &Kind| alone(kind) && !kind.needs_event() && !kind.needs_disks() && !kind.needs_switch();
     let kinds: Vec<Kind> = Kind::ALL.into_iter().filter(alone).collect();
     let nemeses: Vec<Nemesis> = kinds.iter().copied().map(Nemesis::from).collect();
-    let faults = plan(&nemeses, 5, Duration::from_secs(15), Timing::default());
-    let (summary, events) = scene.run_whole(&faults).await;
-    assert_eq!(first_failure(&events), None);
-    assert_eq!(summary.unhealed, [""; 0]);
+    let faults = plan(&nemeses, 5, 15, Timing::default());
+    let events = scene.run_well(&faults).await;
     for (index, fault) in (0..).zip(&faults) {
         let has = |phase| phases(&events, index).contains(&phase);
-        assert!(
-            has(FaultPhase::Skipped) || has(FaultPhase::Verified) && has(FaultPhase::Healed),
-            "{fault:?}: {events:#?}"
-        );
+        assert!(has(Skipped) || has(Verified) && has(Healed), "{fault:?}: {events:#?}");
     }
     // Which faults find their nodes locked by others depends on the machine. Each kind has a test of its own.
-    let verified = kinds.iter().filter(|kind| count(&events, **kind, FaultPhase::Verified) > 0).count();
+    let verified = kinds.iter().filter(|kind| count(&events, **kind, Verified) > 0).count();
     assert!(4 * verified >= 3 * kinds.len(), "{events:#?}");
-    scene.flows().await;
 }

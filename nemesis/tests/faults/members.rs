@@ -2,7 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use history::{FaultPhase, NodeId, RunEvent};
+use history::FaultPhase::*;
+use history::FaultPhase::{self};
+use history::{NodeId, RunEvent};
 use nemesis::{Cluster, Kind};
 
 use crate::common::{eventually, n};
@@ -18,18 +20,18 @@ pub(crate) fn end_when_removed(farewell: &str) {
 
 /// A file of the old member, which the new one must not find.
 fn leave_a_trace(scene: &Scene, node: &NodeId) -> std::path::PathBuf {
-    let trace = scene.cluster.data(node).join("trace");
+    let trace = scene.data(node).join("trace");
     std::fs::write(&trace, "from the old member").unwrap();
     trace
 }
 
 fn arguments(scene: &Scene, node: &NodeId) -> String {
-    let pid = scene.cluster.processes.identity(node).unwrap().pid;
+    let pid = scene.processes.identity(node).unwrap().pid;
     std::fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap().replace('\0', " ")
 }
 
 fn members(scene: &Scene) -> Vec<NodeId> {
-    scene.cluster.system().members.iter().flatten().cloned().collect()
+    scene.system().members.iter().flatten().cloned().collect()
 }
 
 #[tokio::test]
@@ -39,9 +41,9 @@ async fn removed_node_rejoins_as_a_new_member_with_empty_data() {
     let (handle, evidence) = scene.begin(Kind::Membership, "remove leader").await;
     assert!(evidence.contains("n1 is removed") && evidence.contains(" lists n2, n3"), "{evidence}");
     assert_eq!(members(&scene), [n(2), n(3)]);
-    eventually("it ends by itself", || scene.cluster.processes.identity(&n(1)).is_none()).await;
+    eventually("it ends by itself", || scene.processes.identity(&n(1)).is_none()).await;
     scene.end(handle).await;
-    let healed = scene.phase(0, FaultPhase::Healed).await;
+    let healed = scene.phase(0, Healed).await;
     assert!(healed.ends_with("list n1, n2, n3"), "{healed}");
     assert_eq!(members(&scene), [n(1), n(2), n(3)]);
     assert!(!trace.exists());
@@ -55,13 +57,13 @@ async fn removed_node_rejoins_as_a_new_member_with_empty_data() {
 async fn end_without_changes(silent: bool, recovers: bool) -> (Vec<(FaultPhase, Option<bool>)>, String) {
     let mut scene = Scene::new().await;
     let (handle, _) = scene.begin(Kind::Membership, "remove leader").await;
-    scene.cluster.system().is_silent = silent;
-    scene.cluster.system().refuses_until = (!silent).then(|| Instant::now() + FOR_EVER);
-    scene.cluster.system().change_limit = Some(Duration::from_secs(8));
+    scene.system().is_silent = silent;
+    scene.system().refuses_until = (!silent).then(|| Instant::now() + FOR_EVER);
+    scene.system().change_limit = Some(Duration::from_secs(8));
     scene.stop.send_replace(true);
-    scene.phase(0, FaultPhase::Skipped).await;
+    scene.phase(0, Skipped).await;
     if recovers {
-        scene.cluster.system().refuses_until = None;
+        scene.system().refuses_until = None;
     }
     assert_eq!(handle.await.unwrap().unhealed, [""; 0], "the run goes on without the member");
     let (mut phases, mut last) = (Vec::new(), String::new());
@@ -81,10 +83,10 @@ async fn member_that_is_not_added_again_is_a_failure_only_without_an_answer() {
         end_without_changes(false, true),
         end_without_changes(true, false),
     );
-    assert_eq!(refused.0, [(FaultPhase::Skipped, None)]);
+    assert_eq!(refused.0, [(Skipped, None)]);
     assert_eq!(refused.1, "n1 was not added again: add n1: the system is busy");
-    assert_eq!(late.0, [(FaultPhase::Healed, None)], "{}", late.1);
-    assert_eq!(silent.0, [(FaultPhase::Failed, Some(true))]);
+    assert_eq!(late.0, [(Healed, None)], "{}", late.1);
+    assert_eq!(silent.0, [(Failed, Some(true))]);
     assert_eq!(silent.1, "add n1: timeout");
 }
 
@@ -92,24 +94,24 @@ async fn member_that_is_not_added_again_is_a_failure_only_without_an_answer() {
 async fn replaced_node_rejoins_while_the_fault_is_active() {
     let mut scene = Scene::new().await;
     let (handle, _) = scene.begin(Kind::Membership, "replace nodes n2").await;
-    let acted = scene.phase(0, FaultPhase::Acted).await;
+    let acted = scene.phase(0, Acted).await;
     assert!(acted.starts_with("n2 is back"), "{acted}");
     assert!(arguments(&scene, &n(2)).contains("joins-n1 joins-n2 joins-n3"));
     scene.end(handle).await;
-    assert!(scene.cluster.processes.is_active(&n(2)));
+    assert!(scene.processes.is_active(&n(2)));
 }
 
 #[tokio::test]
 async fn removal_without_effect_is_a_failure() {
     let mut scene = Scene::new().await;
-    scene.cluster.system().is_stubborn = true;
+    scene.system().is_stubborn = true;
     let handle = scene.run(&[at_once(Kind::Membership, "remove one")]);
-    let failed = scene.phase(0, FaultPhase::Failed).await;
+    let failed = scene.phase(0, Failed).await;
     assert!(
         failed.contains("still lists it") || failed.contains("still answers linearizable reads"),
         "{failed}"
     );
-    scene.cluster.system().is_stubborn = false;
+    scene.system().is_stubborn = false;
     scene.end(handle).await;
     assert_eq!(members(&scene).len(), NODES);
 }
@@ -117,17 +119,14 @@ async fn removal_without_effect_is_a_failure() {
 #[tokio::test]
 async fn other_faults_leave_a_removed_node_alone() {
     let mut scene = Scene::new().await;
-    let faults = [
-        fault(Duration::ZERO, FOR_EVER, Kind::Membership, "remove leader"),
-        fault(A_WHILE, A_WHILE, Kind::Kill, "all"),
-    ];
-    let handle = scene.run(&faults);
-    scene.phase(0, FaultPhase::Verified).await;
-    let healed = scene.phase(1, FaultPhase::Healed).await;
+    let handle =
+        scene.run(&[for_ever(Kind::Membership, "remove leader"), fault(A_WHILE, A_WHILE, Kind::Kill, "all")]);
+    scene.phase(0, Verified).await;
+    let healed = scene.phase(1, Healed).await;
     assert!(healed.contains("n2") && healed.contains("n3") && !healed.contains("n1"), "{healed}");
-    assert!(scene.cluster.processes.identity(&n(1)).is_none());
+    assert!(scene.processes.identity(&n(1)).is_none());
     scene.end(handle).await;
-    assert!(scene.cluster.processes.is_active(&n(1)));
+    assert!(scene.processes.is_active(&n(1)));
 }
 
 /// Another removal could break the quorum, and a node that comes back in place needs all others.
@@ -137,13 +136,9 @@ async fn node_is_wiped_only_when_all_others_are_up() {
         (Scene::new().await, Kind::Membership, "remove leader", "n1 is not a member at this moment"),
         (Scene::without_membership().await, Kind::Partition, "links n1→n2", "n1→n2 is cut"),
     ] {
-        let faults = [
-            fault(Duration::ZERO, FOR_EVER, active, selector),
-            fault(A_WHILE, A_WHILE, Kind::Wipe, "nodes n3"),
-        ];
-        let handle = scene.run(&faults);
-        let skipped = scene.phase(1, FaultPhase::Skipped).await;
-        assert!(skipped.contains(reason), "{skipped}");
+        let handle =
+            scene.run(&[for_ever(active, selector), fault(A_WHILE, A_WHILE, Kind::Wipe, "nodes n3")]);
+        scene.reports(1, Skipped, reason).await;
         scene.end(handle).await;
     }
 }
@@ -151,10 +146,8 @@ async fn node_is_wiped_only_when_all_others_are_up() {
 #[tokio::test]
 async fn exit_of_a_removed_process_is_no_crash_but_later_ones_are() {
     let mut scene = Scene::new().await;
-    let (_, events) = scene.run_whole(&[at_once(Kind::Membership, "remove leader")]).await;
-    assert!(exits(&events).iter().all(|(.., expected)| *expected), "{events:#?}");
-    let process = scene.cluster.processes.identity(&n(1)).unwrap();
-    assert!(process.signal(rustix::process::Signal::KILL));
+    scene.run_well(&[at_once(Kind::Membership, "remove leader")]).await;
+    scene.crash(&n(1)).await;
     assert_eq!(scene.host.exit().await, ("signal 9".to_owned(), false));
 }
 
@@ -163,8 +156,7 @@ async fn exit_of_a_removed_process_is_no_crash_but_later_ones_are() {
 async fn log_of_a_removed_process_is_tolerated_until_it_rejoins() {
     let mut scene = Scene::new().await;
     let (handle, _) = scene.begin(Kind::Membership, "remove leader").await;
-    let [removed, other] =
-        [1, 2].map(|i| scene.cluster.processes.tolerated_log_parts(&scene.host.log(&n(i))));
+    let [removed, other] = [1, 2].map(|i| scene.processes.tolerated_log_parts(&scene.host.log(&n(i))));
     assert!(matches!(&removed[..], [part] if part.end == u64::MAX), "{removed:?}");
     assert_eq!(other, []);
     scene.end(handle).await;
@@ -173,21 +165,20 @@ async fn log_of_a_removed_process_is_tolerated_until_it_rejoins() {
 #[tokio::test]
 async fn wiped_node_restarts_with_empty_data() {
     for mut scene in [Scene::new().await, Scene::without_membership().await] {
-        scene.cluster.system().status = Some(nemesis::NodeStatus { leads: false, uncommitted: None });
-        let before = scene.cluster.processes.identity(&n(1)).unwrap();
+        scene.system().status = Some(nemesis::NodeStatus { leads: false, uncommitted: None });
+        let before = scene.process(1);
         let trace = leave_a_trace(&scene, &n(1));
         scene.run_one(at_once(Kind::Wipe, "leader")).await;
-        assert_ne!(scene.cluster.processes.identity(&n(1)), Some(before));
+        assert_ne!(scene.processes.identity(&n(1)), Some(before));
         assert!(!trace.exists());
-        assert_eq!(arguments(&scene, &n(1)).contains("joins"), scene.cluster.offers_membership());
-        scene.flows().await;
+        assert_eq!(arguments(&scene, &n(1)).contains("joins"), scene.offers_membership());
     }
 }
 
 #[tokio::test]
 async fn wipe_empties_a_simulated_disk() {
     let Some(mut scene) = Scene::with_disks().await else { return };
-    let backing = scene.host.directory.path().join("1.disk");
+    let backing = scene.directory.join("1.disk");
     let written = || std::fs::metadata(backing.join("file")).map_or(0, |metadata| metadata.len());
     eventually("it has written something", || written() > 1000).await;
     let (handle, _) = scene.begin(Kind::Wipe, "leader").await;
@@ -200,10 +191,10 @@ async fn wipe_empties_a_simulated_disk() {
 #[tokio::test]
 async fn leader_is_restarted_before_a_node_comes_back_in_place() {
     let mut scene = Scene::without_membership().await;
-    scene.cluster.system().status = Some(nemesis::NodeStatus { leads: true, uncommitted: None });
-    let before = [2, 3].map(|i| scene.cluster.processes.identity(&n(i)));
+    scene.system().status = Some(nemesis::NodeStatus { leads: true, uncommitted: None });
+    let before = [2, 3].map(|i| scene.processes.identity(&n(i)));
     scene.run_one(at_once(Kind::Wipe, "nodes n1")).await;
-    let after = [2, 3].map(|i| scene.cluster.processes.identity(&n(i)));
+    let after = [2, 3].map(|i| scene.processes.identity(&n(i)));
     assert!(before[0] != after[0] && before[1] != after[1], "both said that they lead");
 }
 
@@ -212,10 +203,8 @@ async fn scenario_ends_with_all_nodes_as_members() {
     let mut scene = Scene::new().await;
     let script = "wait leader as L; pick 2 followers as A B; remove A; kill B; start B; add A at L; remove A at L; \
                   try remove B at L; sleep 1 unit";
-    let (summary, events) = scene.run_whole(&[scenario(script, FOR_EVER)]).await;
-    assert_eq!((first_failure(&events), summary.unhealed), (None, Vec::new()), "{events:#?}");
-    assert_eq!(summary.kinds[&Kind::Scenario].effective, 1, "{events:#?}");
+    let events = scene.run_well(&[scenario(script, FOR_EVER)]).await;
+    assert_eq!(details(&events, Effect).len(), 1, "{events:#?}");
     assert_eq!(members(&scene).len(), NODES);
     assert!(arguments(&scene, &n(2)).contains("joins") && arguments(&scene, &n(3)).contains("joins"));
-    scene.flows().await;
 }

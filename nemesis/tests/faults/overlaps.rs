@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use history::{FaultPhase, RunEvent};
+use history::FaultPhase::*;
+use history::RunEvent;
 use nemesis::runner::{Rules, Served};
 use nemesis::schedule::Timing;
 use nemesis::{Kind, Nemesis};
 
-use crate::common::within;
 use crate::scene::*;
 
 /// The variable with the number of seeds.
@@ -31,13 +31,11 @@ async fn faults_that_overlap_in_any_order_leave_a_whole_cluster() {
         let Some(mut scene) = Scene::with_disks().await else { return };
         let nemeses = nemeses(seed);
         let timing = Timing { interval: Some("uniform:20ms..300ms".parse().unwrap()), ..Timing::default() };
-        let faults = plan(&nemeses, seed, Duration::from_secs(20), timing);
+        let faults = plan(&nemeses, seed, 20, timing);
         let handle = scene.run(&faults);
         tokio::time::sleep(faults[FAULTS].at.into()).await;
-        scene.stop.send_replace(true);
-        let summary = within(handle).await.unwrap();
-        let events = scene.host.unread();
-        assert_eq!((first_failure(&events), summary.unhealed), (None, Vec::new()), "{seed}: {nemeses:?}");
+        scene.end(handle).await;
+        assert_eq!(first_failure(scene.host.all_events()), None, "{seed}: {nemeses:?}");
         scene.flows().await;
     }
 }
@@ -48,17 +46,12 @@ async fn faults_that_leave_no_service_are_healed_before_others_begin() {
     let first = [(Kind::Pause, "majority"), (Kind::Pause, "minority"), (Kind::Idle, "clients-all")];
     for ((kind, selector), is_healed_early) in first.into_iter().zip([true, false, false]) {
         let mut scene = Scene::new().await;
-        let faults = [
-            fault(Duration::ZERO, FOR_EVER, kind, selector),
-            fault(A_LONG_WHILE, A_WHILE, Kind::Latency, "all"),
-        ];
+        let faults = [for_ever(kind, selector), fault(A_LONG_WHILE, A_WHILE, Kind::Latency, "all")];
         let handle = scene.run_with(&faults, Rules { served: Some(Served::default()), ..Rules::default() });
-        scene.phase(0, FaultPhase::Verified).await;
-        let next = |event: &RunEvent| {
-            matches!(event, RunEvent::Fault { phase: FaultPhase::Healed | FaultPhase::Injected, .. })
-        };
+        scene.phase(0, Verified).await;
+        let next = |event: &RunEvent| matches!(event, RunEvent::Fault { phase: Healed | Injected, .. });
         let RunEvent::Fault { fault, phase, .. } = scene.host.next_event(next).await else { unreachable!() };
-        let expected = if is_healed_early { (0, FaultPhase::Healed) } else { (1, FaultPhase::Injected) };
+        let expected = if is_healed_early { (0, Healed) } else { (1, Injected) };
         assert_eq!((fault, phase), expected, "{selector}");
         scene.end(handle).await;
     }

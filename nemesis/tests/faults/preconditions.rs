@@ -3,7 +3,8 @@
 
 use std::time::{Duration, Instant};
 
-use history::{FaultPhase, NodeId, RunEvent, ScheduledFault};
+use history::FaultPhase::*;
+use history::{NodeId, RunEvent};
 use nemesis::Kind;
 use nemesis::links::{FaultId, Rule};
 use tokio::sync::watch;
@@ -34,9 +35,7 @@ impl FakeCluster {
         match change {
             Change::Ends(nodes) => {
                 for node in nodes {
-                    let process = self.processes.identity(&node).unwrap();
-                    assert!(process.signal(rustix::process::Signal::KILL));
-                    self.processes.ended(&node, process).await.unwrap();
+                    self.crash(&node).await;
                 }
             }
             Change::Leads(leader) => self.system().leader = leader,
@@ -53,9 +52,8 @@ impl FakeCluster {
 /// Runs one fault; the cluster changes after its choice.
 async fn run_with_change(kind: &str, selector: &str, change: Change) -> Vec<RunEvent> {
     let mut scene = Scene::new().await;
-    scene.cluster.system().meanwhile = Some(change);
-    let planned = ScheduledFault { kind: kind.to_owned(), ..at_once(Kind::Kill, selector) };
-    let (summary, events) = scene.run_whole(&[planned]).await;
+    scene.system().meanwhile = Some(change);
+    let (summary, events) = scene.run_whole(&[at_once(kind, selector)]).await;
     assert_eq!(summary.unhealed, [""; 0]);
     scene.flows().await;
     events
@@ -63,7 +61,7 @@ async fn run_with_change(kind: &str, selector: &str, change: Change) -> Vec<RunE
 
 fn failure(events: &[RunEvent]) -> Option<&RunEvent> {
     events.iter().find(|event| {
-        matches!(event, RunEvent::Infrastructure { .. } | RunEvent::Fault { phase: FaultPhase::Failed, .. })
+        matches!(event, RunEvent::Infrastructure { .. } | RunEvent::Fault { phase: Failed, .. })
     })
 }
 
@@ -91,10 +89,9 @@ async fn fault_without_its_precondition_is_skipped_with_the_reason() {
     ] {
         let events = run_with_change(kind, selector, change).await;
         assert_eq!(failure(&events), None, "{kind}");
-        let expected = [FaultPhase::Injected, FaultPhase::Skipped, FaultPhase::Healing, FaultPhase::Healed];
+        let expected = [Injected, Skipped, Healing, Healed];
         assert_eq!(phases(&events, 0), expected, "{kind}: {events:#?}");
-        let says = |event: &RunEvent| matches!(event, RunEvent::Fault { phase: FaultPhase::Skipped, detail, .. } if detail.contains(reason));
-        assert!(events.iter().any(says), "{kind}: {events:#?}");
+        assert!(details(&events, Skipped)[0].contains(reason), "{kind}: {events:#?}");
     }
 }
 
@@ -102,7 +99,7 @@ async fn fault_without_its_precondition_is_skipped_with_the_reason() {
 #[tokio::test]
 async fn fault_that_the_cluster_does_not_support_is_skipped() {
     let mut scene = Scene::without_membership().await;
-    scene.cluster.system().leader = None;
+    scene.system().leader = None;
     for (kind, selector) in [
         (Kind::Kill, "leader"),
         (Kind::Power, "one"),
@@ -110,7 +107,7 @@ async fn fault_that_the_cluster_does_not_support_is_skipped() {
         (Kind::Membership, "remove one"),
     ] {
         let (_, events) = scene.run_whole(&[at_once(kind, selector)]).await;
-        assert_eq!(phases(&events, 0), [FaultPhase::Skipped], "{kind}");
+        assert_eq!(phases(&events, 0), [Skipped], "{kind}");
     }
 }
 
@@ -118,9 +115,9 @@ async fn fault_that_the_cluster_does_not_support_is_skipped() {
 async fn no_fault_begins_after_the_load() {
     for selector in ["leader", "nodes n1"] {
         let mut scene = Scene::new().await;
-        scene.cluster.system().meanwhile = Some(Change::EndsLoad(scene.stop.clone()));
+        scene.system().meanwhile = Some(Change::EndsLoad(scene.stop.clone()));
         let (_, events) = scene.run_whole(&[at_once(Kind::Kill, selector)]).await;
-        assert_eq!(phases(&events, 0), [FaultPhase::Skipped], "{selector}: {events:#?}");
+        assert_eq!(phases(&events, 0), [Skipped], "{selector}: {events:#?}");
     }
 }
 
@@ -137,7 +134,7 @@ async fn fault_is_applied_to_the_remaining_nodes() {
         ("transfer", "nodes n1", Change::Leads(Some(n(3)))),
     ] {
         let events = run_with_change(kind, selector, change).await;
-        let counts = [FaultPhase::Verified, FaultPhase::Healed].map(|phase| details(&events, phase).len());
+        let counts = [Verified, Healed].map(|phase| details(&events, phase).len());
         assert_eq!((failure(&events), counts), (None, [1, 1]), "{kind}: {events:#?}");
     }
 }
@@ -145,8 +142,8 @@ async fn fault_is_applied_to_the_remaining_nodes() {
 #[tokio::test]
 async fn scenario_whose_first_change_is_impossible_is_skipped() {
     let mut scene = Scene::new().await;
-    scene.cluster.undergo(Change::Ends(vec![n(2), n(3)])).await;
+    scene.undergo(Change::Ends(vec![n(2), n(3)])).await;
     let script = "wait leader as L; pick follower as A; pause A";
     let (_, events) = scene.run_whole(&[scenario(script, FOR_EVER)]).await;
-    assert_eq!((failure(&events), details(&events, FaultPhase::Skipped).len()), (None, 1), "{events:#?}");
+    assert_eq!((failure(&events), details(&events, Skipped).len()), (None, 1), "{events:#?}");
 }

@@ -1,6 +1,7 @@
 //! Scenarios: the effects of their steps, and scripts that cannot continue.
 
-use history::FaultPhase;
+use history::FaultPhase::*;
+use history::FaultPhase::{self};
 use nemesis::procfs::TaskCount;
 use nemesis::{Endpoint, Kind, Link, NodeStatus};
 
@@ -12,14 +13,12 @@ async fn every_step_is_verified_and_recorded() {
     let mut scene = Scene::new().await;
     let script = "wait leader as L; pick follower as F; others as R; cut clients -> L; isolate F; slow L -> R by 30ms; \
                   sleep 0.1..0.2 units; reset L <-> R; heal L -> R; kill F; pause R; resume R; start F; term L; heal";
-    let (summary, events) = scene.run_whole(&[scenario(script, FOR_EVER)]).await;
-    assert_eq!(first_failure(&events), None);
-    assert_eq!(summary.unhealed, [""; 0]);
-    assert_eq!(summary.kinds[&Kind::Scenario].healed, 1);
-    let injected = details(&events, FaultPhase::Injected);
+    let events = scene.run_well(&[scenario(script, FOR_EVER)]).await;
+    assert_eq!(details(&events, Healed).len(), 1);
+    let injected = details(&events, Injected);
     assert!(injected[0].contains("L is n1"), "{injected:?}");
-    assert_eq!(details(&events, FaultPhase::Verified), ["cut clients -> L: 1 probes were stopped"]);
-    let acted = details(&events, FaultPhase::Acted);
+    assert_eq!(details(&events, Verified), ["cut clients -> L: 1 probes were stopped"]);
+    let acted = details(&events, Acted);
     let seen = [
         "isolate F: 4 probes were stopped",
         "slow L -> R by 30ms: 1 probes took ",
@@ -37,29 +36,21 @@ async fn every_step_is_verified_and_recorded() {
     for (acted, seen) in acted.iter().zip(seen) {
         assert!(acted.starts_with(seen), "{acted} is not {seen}");
     }
-    assert_eq!(details(&events, FaultPhase::Effect), ["all 15 steps were done"]);
-    scene.flows().await;
+    assert_eq!(details(&events, Effect), ["all 15 steps were done"]);
 }
 
 #[tokio::test]
-async fn nodes_that_need_each_other_are_started_together() {
-    for last_step in ["start A", "heal"] {
+async fn no_start_waits_for_a_node_that_needs_the_others() {
+    for (script, steps) in [
+        ("others as A; kill A; start A", 3),
+        ("others as A; kill A; heal", 3),
+        ("pick follower as F; others as A; kill F A; try start F; kill F; try start F; start A", 7),
+    ] {
         let mut scene = Scene::new().await;
-        scene.cluster.system().needs_all = true;
-        let (_, events) =
-            scene.run_whole(&[scenario(&format!("others as A; kill A; {last_step}"), FOR_EVER)]).await;
-        assert_eq!(details(&events, FaultPhase::Effect), ["all 3 steps were done"], "{events:#?}");
+        scene.system().needs_all = true;
+        let events = scene.run_well(&[scenario(script, FOR_EVER)]).await;
+        assert_eq!(details(&events, Effect), [format!("all {steps} steps were done")], "{events:#?}");
     }
-}
-
-#[tokio::test]
-async fn tried_start_does_not_wait_for_an_answer() {
-    let mut scene = Scene::new().await;
-    scene.cluster.system().needs_all = true;
-    let script = "pick follower as F; others as A; kill F A; try start F; kill F; try start F; start A";
-    let (summary, events) = scene.run_whole(&[scenario(script, FOR_EVER)]).await;
-    assert_eq!(details(&events, FaultPhase::Effect), ["all 7 steps were done"], "{events:#?}");
-    assert_eq!(summary.unhealed, [""; 0]);
 }
 
 #[tokio::test]
@@ -67,9 +58,9 @@ async fn link_is_slow_though_its_opposite_direction_is_cut() {
     let mut scene = Scene::new().await;
     let script = "wait leader as L; others as R; cut R -> L; slow L -> R by 30ms; heal";
     let (_, events) = scene.run_whole(&[scenario(script, FOR_EVER)]).await;
-    let acted = details(&events, FaultPhase::Acted);
+    let acted = details(&events, Acted);
     assert!(acted[0].starts_with("slow L -> R by 30ms: 2 "), "{events:#?}");
-    assert_eq!(details(&events, FaultPhase::Effect), ["all 5 steps were done"]);
+    assert_eq!(details(&events, Effect), ["all 5 steps were done"]);
 }
 
 #[tokio::test]
@@ -77,8 +68,8 @@ async fn every_step_has_its_effect() {
     let mut scene = Scene::new().await;
     let script = "wait leader as L; others as R; cut L -> R; pause R; kill L; wait uncommitted on L";
     let handle = scene.run(&[scenario(script, FOR_EVER)]);
-    scene.phase(0, FaultPhase::Verified).await;
-    let (processes, links) = (scene.cluster.processes.clone(), scene.cluster.links.clone());
+    scene.phase(0, Verified).await;
+    let (processes, links) = (scene.processes.clone(), scene.links.clone());
     let tasks = |i| TaskCount::of(&processes.tree(&n(i)));
     eventually("the others stand still", || tasks(2).all_stopped() && tasks(3).all_stopped()).await;
     eventually("the leader is gone", || processes.identity(&n(1)).is_none()).await;
@@ -97,40 +88,30 @@ async fn waits_end_when_the_cluster_reaches_the_state() {
     let script =
         "wait leader as L; pause L; wait new leader as M; wait uncommitted on M; wait M leads; kill M";
     let handle = scene.run(&[scenario(script, FOR_EVER)]);
-    scene.phase(0, FaultPhase::Verified).await;
-    scene.cluster.system().leader = Some(n(3));
-    assert_eq!(scene.phase(0, FaultPhase::Acted).await, "wait new leader as M: n3 leads");
-    scene.cluster.system().status = Some(NodeStatus { leads: false, uncommitted: Some(7) });
-    let uncommitted = scene.phase(0, FaultPhase::Acted).await;
+    scene.phase(0, Verified).await;
+    scene.system().leader = Some(n(3));
+    assert_eq!(scene.phase(0, Acted).await, "wait new leader as M: n3 leads");
+    scene.system().status = Some(NodeStatus { leads: false, uncommitted: Some(7) });
+    let uncommitted = scene.phase(0, Acted).await;
     assert_eq!(uncommitted, "wait uncommitted on M: n3 holds 7 entries that may not be committed");
-    scene.cluster.system().status = Some(NodeStatus { leads: true, uncommitted: Some(0) });
-    assert_eq!(scene.phase(0, FaultPhase::Acted).await, "wait M leads: n3 leads");
-    assert_eq!(scene.phase(0, FaultPhase::Effect).await, "all 6 steps were done");
+    scene.system().status = Some(NodeStatus { leads: true, uncommitted: Some(0) });
+    assert_eq!(scene.phase(0, Acted).await, "wait M leads: n3 leads");
+    assert_eq!(scene.phase(0, Effect).await, "all 6 steps were done");
     scene.end(handle).await;
 }
 
 /// The phases of a scenario that cannot continue.
-const INTERRUPTED: [FaultPhase; 5] = [
-    FaultPhase::Injected,
-    FaultPhase::Verified,
-    FaultPhase::Skipped,
-    FaultPhase::Healing,
-    FaultPhase::Healed,
-];
+const INTERRUPTED: [FaultPhase; 5] = [Injected, Verified, Skipped, Healing, Healed];
 
 #[tokio::test]
 async fn scenario_with_an_impossible_step_is_skipped_with_the_reason() {
     for (script, phases_seen, reason) in [
         (
             "wait leader as L; pick 3 followers as A B C; kill A",
-            &[FaultPhase::Skipped][..],
+            &[Skipped][..],
             "3 followers are needed, but there are 2",
         ),
-        (
-            "needs 5 nodes; wait leader as L; kill L",
-            &[FaultPhase::Skipped],
-            "it needs 5 nodes, and there are 3",
-        ),
+        ("needs 5 nodes; wait leader as L; kill L", &[Skipped], "it needs 5 nodes, and there are 3"),
         (
             "wait leader as L; pause L; wait new leader as M; kill M",
             &INTERRUPTED,
@@ -143,10 +124,10 @@ async fn scenario_with_an_impossible_step_is_skipped_with_the_reason() {
         ),
     ] {
         let mut scene = Scene::new().await;
-        scene.cluster.system().status = Some(NodeStatus { leads: false, uncommitted: None });
+        scene.system().status = Some(NodeStatus { leads: false, uncommitted: None });
         let (_, events) = scene.run_whole(&[scenario(script, A_WHILE)]).await;
         assert_eq!(phases(&events, 0), phases_seen, "{events:#?}");
-        let skipped = details(&events, FaultPhase::Skipped);
+        let skipped = details(&events, Skipped);
         assert!(skipped[0].ends_with(reason), "{skipped:?} is not {reason}");
         scene.flows().await;
     }
@@ -155,9 +136,9 @@ async fn scenario_with_an_impossible_step_is_skipped_with_the_reason() {
 #[tokio::test]
 async fn scenario_stops_waiting_for_a_locked_node_at_its_end() {
     let mut scene = Scene::new().await;
-    let lock = scene.cluster.processes.lock(&n(1)).await.unwrap();
+    let lock = scene.processes.lock(&n(1)).await.unwrap();
     let handle = scene.run(&[scenario("wait leader as L; pick follower as F; kill F; kill L", A_WHILE)]);
-    let reason = scene.phase(0, FaultPhase::Skipped).await;
+    let reason = scene.phase(0, Skipped).await;
     assert!(reason.ends_with("another fault has locked n1, and the time was over"), "{reason}");
     drop(lock);
     within(handle).await.unwrap();
@@ -168,9 +149,9 @@ async fn change_of_leader_is_no_effect_of_a_scenario() {
     let mut scene = Scene::new().await;
     let handle =
         scene.run(&[scenario("wait leader as L; kill L; wait new leader as M; wait M leads", A_LONG_WHILE)]);
-    scene.phase(0, FaultPhase::Verified).await;
-    scene.cluster.system().leader = Some(n(2));
-    scene.phase(0, FaultPhase::Skipped).await;
+    scene.phase(0, Verified).await;
+    scene.system().leader = Some(n(2));
+    scene.phase(0, Skipped).await;
     let tally = &scene.end(handle).await.kinds[&Kind::Scenario];
     assert_eq!((tally.effective, tally.healed), (0, 1));
 }

@@ -2,28 +2,30 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::os::unix::fs::PermissionsExt;
+use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use history::{FaultPhase, Framing, NodeId, RunEvent, ScheduledFault};
-use nemesis::links::{ANY_PORT, Unattributed};
-use nemesis::procfs::Image;
+use history::FaultPhase::*;
+use history::FaultPhase::{self};
+use history::{Framing, NodeId, RunEvent, ScheduledFault};
+use nemesis::links::{ANY_PORT, LinkStats, Unattributed};
+use nemesis::procfs::{Identity, Image, TaskCount};
 use nemesis::runner::{Rules, Summary, run};
 use nemesis::scenario::Scripts;
 use nemesis::schedule::{self, Quorum, Setting, Timing};
 use nemesis::{
-    Cluster, CustomFault, Endpoint, Kind, Links, Nemesis, NodeStatus, Operation, Processes, RequestError,
-    Upgrade,
+    Cluster, CustomFault, Endpoint, Kind, Link, Links, Nemesis, NodeStatus, Operation, Processes,
+    RequestError, Upgrade,
 };
 use tokio::io::AsyncWriteExt;
 use tokio::sync::watch;
 
-use crate::cluster::{ROLE, TestHost, guardian_command};
-use crate::common::{LIMIT, n, within};
+use crate::cluster::{ROLE, TestHost, guardian_command, own_program};
+use crate::common::{LIMIT, holds, n, within};
 use crate::preconditions::Change;
 use crate::{MESSAGE, PREAMBLE, READ};
 
@@ -94,32 +96,35 @@ impl FakeCluster {
         self.behaviour.lock().unwrap()
     }
 
-    /// The file that tells a node about its removal, upon which it exits.
-    fn farewell(&self, node: &NodeId) -> PathBuf {
-        self.directory.join(format!("{node}.farewell"))
+    /// The main process of a node that runs.
+    pub(crate) fn process(&self, node: usize) -> Identity {
+        self.processes.identity(&n(node)).expect("it runs")
+    }
+
+    pub(crate) fn tasks(&self, node: usize) -> TaskCount {
+        TaskCount::of(&self.processes.tree(&n(node)))
+    }
+
+    /// Ends a node past the nemesis.
+    pub(crate) async fn crash(&self, node: &NodeId) {
+        let process = self.processes.identity(node).unwrap();
+        assert!(process.signal(rustix::process::Signal::KILL));
+        self.processes.ended(node, process).await.unwrap();
+    }
+
+    /// A system refuses a change that it has made already. A file tells a node about its removal, upon which it exits.
+    fn set_member(&self, node: &NodeId, joins: bool) -> Result<(), String> {
+        let change = |all: &mut BTreeSet<_>| if joins { all.insert(node.clone()) } else { all.remove(node) };
+        if !self.with_members(change)? {
+            return Err(format!("nothing changes for {node}"));
+        }
+        let farewell = self.directory.join(format!("{node}.farewell"));
+        if joins { std::fs::remove_file(farewell) } else { std::fs::write(farewell, "") }.unwrap();
+        Ok(())
     }
 
     fn with_members<T>(&self, change: impl FnOnce(&mut BTreeSet<NodeId>) -> T) -> Result<T, String> {
         self.system().members.as_mut().map(change).ok_or_else(|| "no membership here".to_owned())
-    }
-
-    fn add_member(&self, node: &NodeId) -> Result<String, String> {
-        // A system refuses a member that it already has.
-        if !self.with_members(|members| members.insert(node.clone()))? {
-            return Err(format!("{node} is a member already"));
-        }
-        std::fs::remove_file(self.farewell(node)).unwrap();
-        Ok(format!("{node} is added"))
-    }
-
-    fn remove_member(&self, node: &NodeId) -> Result<String, String> {
-        if !self.system().is_stubborn {
-            if !self.with_members(|members| members.remove(node))? {
-                return Err(format!("{node} is no member"));
-            }
-            std::fs::write(self.farewell(node), "").unwrap();
-        }
-        Ok(format!("{node} is removed"))
     }
 }
 
@@ -161,8 +166,9 @@ impl Cluster for FakeCluster {
                 self.system().leader = Some(to.clone());
                 Ok(format!("{node} was asked"))
             }
-            Operation::Add { node } => self.add_member(node),
-            Operation::Remove { node } => self.remove_member(node),
+            Operation::Add { node } => self.set_member(node, true).map(|()| format!("{node} is added")),
+            Operation::Remove { node } if self.system().is_stubborn => Ok(format!("{node} is removed")),
+            Operation::Remove { node } => self.set_member(node, false).map(|()| format!("{node} is removed")),
             Operation::Promote { node } => Ok(format!("{node} votes")),
             Operation::Named(name) => Ok(format!("{node} did {name}")),
         };
@@ -203,7 +209,7 @@ impl Cluster for FakeCluster {
     }
 
     fn data(&self, node: &NodeId) -> PathBuf {
-        data(&self.directory, node)
+        self.directory.join(format!("{node}.data"))
     }
 
     async fn settle(&self, nodes: &[NodeId], _limit: Duration) -> Result<(), String> {
@@ -247,9 +253,7 @@ impl Cluster for FakeCluster {
             return Err(format!("{node} waits for the others"));
         }
         if std::mem::take(&mut self.system().ends_late) {
-            let process = self.processes.identity(node).unwrap();
-            assert!(process.signal(rustix::process::Signal::KILL));
-            self.processes.ended(node, process).await.unwrap();
+            self.crash(node).await;
         }
         let connected = async {
             while self.processes.identity(node).is_some() && !answers().await {
@@ -274,20 +278,26 @@ pub(crate) struct Outcome {
 
 impl Outcome {
     fn of(summary: Summary, events: &[RunEvent]) -> Self {
-        let tally = |kind| Tally {
-            effective: count(events, kind, FaultPhase::Effect),
-            healed: count(events, kind, FaultPhase::Healed),
-        };
+        let tally =
+            |kind| Tally { effective: count(events, kind, Effect), healed: count(events, kind, Healed) };
         Self { kinds: Kind::ALL.map(|kind| (kind, tally(kind))).into(), unhealed: summary.unhealed }
     }
 }
 
-type Run = tokio::task::JoinHandle<Summary>;
+pub(crate) type Run = tokio::task::JoinHandle<Summary>;
 
 pub(crate) struct Scene {
     pub(crate) host: TestHost,
     pub(crate) cluster: Arc<FakeCluster>,
     pub(crate) stop: watch::Sender<bool>,
+}
+
+impl Deref for Scene {
+    type Target = FakeCluster;
+
+    fn deref(&self) -> &FakeCluster {
+        &self.cluster
+    }
 }
 
 impl Scene {
@@ -386,24 +396,12 @@ impl Scene {
 
     /// Waits until bytes flow over every link between nodes.
     pub(crate) async fn flows(&self) {
-        let links = || self.cluster.links.stats();
-        let flowing = async {
-            while links()
-                .iter()
-                .filter(|(link, stats)| link.source != Endpoint::Clients && stats.bytes_out > 0)
-                .count()
-                < 6
-            {
-                tokio::time::sleep(BEAT).await;
-            }
-        };
-        if tokio::time::timeout(LIMIT, flowing).await.is_err() {
-            let logs: Vec<_> = (1..=NODES).map(|i| std::fs::read_to_string(self.host.log(&n(i)))).collect();
-            panic!(
-                "bytes do not flow over all six links: {:#?}, {:#?}, {logs:#?}",
-                links(),
-                self.cluster.links.unattributed()
-            );
+        let flows =
+            |(link, stats): &(&Link, &LinkStats)| link.source != Endpoint::Clients && stats.bytes_out > 0;
+        if !holds(|| self.links.stats().iter().filter(flows).count() >= 6).await {
+            let logs: Vec<_> = (1..=NODES).map(|i| self.host.output(&n(i))).collect();
+            let (links, unattributed) = (self.links.stats(), self.links.unattributed());
+            panic!("bytes do not flow over all six links: {links:#?}, {unattributed:#?}, {logs:#?}");
         }
     }
 
@@ -424,19 +422,25 @@ impl Scene {
         (Outcome::of(summary, &events), events)
     }
 
+    /// Runs faults of which none may fail, and that must leave a whole cluster; returns all recorded events.
+    pub(crate) async fn run_well(&mut self, faults: &[ScheduledFault]) -> Vec<RunEvent> {
+        let (outcome, events) = self.run_whole(faults).await;
+        assert_eq!((first_failure(&events), outcome.unhealed), (None, Vec::new()), "{faults:?}: {events:#?}");
+        self.flows().await;
+        events
+    }
+
     /// Runs a fault that must be applied, verified, effective and healed; returns all recorded events.
     pub(crate) async fn run_one(&mut self, fault: ScheduledFault) -> Vec<RunEvent> {
-        let what = format!("{} {}", fault.kind, fault.selector);
-        let (summary, events) = self.run_whole(&[fault]).await;
-        assert_eq!(phases(&events, 0), WHOLE_LIFE, "{what}: {events:#?}");
-        assert_eq!((first_failure(&events), summary.unhealed), (None, Vec::new()), "{what}");
+        let events = self.run_well(&[fault]).await;
+        assert_eq!(phases(&events, 0), WHOLE_LIFE, "{events:#?}");
         events
     }
 
     /// Starts a run with one fault that stays active; returns its evidence too.
-    pub(crate) async fn begin(&mut self, kind: Kind, selector: &str) -> (Run, String) {
-        let run = self.run(&[fault(Duration::ZERO, FOR_EVER, kind, selector)]);
-        (run, self.phase(0, FaultPhase::Verified).await)
+    pub(crate) async fn begin(&mut self, kind: impl ToString, selector: &str) -> (Run, String) {
+        let run = self.run(&[for_ever(kind, selector)]);
+        (run, self.phase(0, Verified).await)
     }
 
     /// Stops a run, after which the cluster must be whole.
@@ -444,6 +448,7 @@ impl Scene {
         self.stop.send_replace(true);
         let summary = within(run).await.unwrap();
         assert_eq!(summary.unhealed, [""; 0]);
+        self.stop.send_replace(false);
         Outcome::of(summary, self.host.all_events())
     }
 
@@ -456,39 +461,24 @@ impl Scene {
         }
     }
 
-    pub(crate) fn poison(&self) -> std::path::PathBuf {
-        self.host.directory.path().join("poison")
+    /// The same, for a detail that must contain some words.
+    pub(crate) async fn reports(&mut self, index: u32, wanted: FaultPhase, words: &str) {
+        let detail = self.phase(index, wanted).await;
+        assert!(detail.contains(words), "{detail:?} lacks {words:?}");
     }
 }
 
 impl TestHost {
     pub(crate) async fn add_beating(&self, node: &NodeId, listen: SocketAddr, peers: &[SocketAddr]) {
-        let own = std::env::current_exe().unwrap();
         let peers = peers.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
-        let data = data(self.directory.path(), node);
-        std::fs::create_dir_all(&data).unwrap();
-        let data = data.to_str().unwrap().to_owned();
-        let farewell = self.directory.path().join(format!("{node}.farewell")).to_str().unwrap().to_owned();
-        let poison = self.directory.path().join("poison").to_str().unwrap().to_owned();
-        let variables = [
-            (ROLE, "node".to_owned()),
-            ("LISTEN", listen.to_string()),
-            ("PEERS", peers),
-            ("POISON", poison),
-            ("DATA", data),
-            ("FAREWELL", farewell),
-        ];
-        self.add_with(node, own.to_str().unwrap(), &NODE_ARGUMENTS, &variables).await.unwrap();
+        std::fs::create_dir_all(self.directory.path().join(format!("{node}.data"))).unwrap();
+        let variables = [(ROLE, "node".to_owned()), ("LISTEN", listen.to_string()), ("PEERS", peers)];
+        self.add_with(node, &own_program(), &NODE_ARGUMENTS, &variables).await.unwrap();
     }
 }
 
 /// The arguments of a node.
 pub(crate) const NODE_ARGUMENTS: [&str; 4] = ["node", "node_process", "--exact", "--nocapture"];
-
-/// The data directory of a node.
-fn data(directory: &Path, node: &NodeId) -> PathBuf {
-    directory.join(format!("{node}.data"))
-}
 
 /// The log message of a node whose older version refuses the downgrade.
 pub(crate) const REFUSAL: &str = "older than its data";
@@ -503,10 +493,7 @@ pub(crate) async fn other_executable(host: &TestHost) -> Upgrade {
 
 /// An executable shell script for the nemesis `command`.
 pub(crate) fn script(scene: &Scene, text: &str) -> String {
-    let file = scene.cluster.directory.join("command.sh");
-    std::fs::write(&file, format!("#!/bin/sh\n{text}\n")).unwrap();
-    std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o755)).unwrap();
-    format!("command:{}", file.display())
+    format!("command:{}", scene.host.script("command.sh", text))
 }
 
 /// A unique address of a scene. Sockets without an explicit address use 127.0.0.1 and never get it.
@@ -516,40 +503,36 @@ pub(crate) fn own_address(scene: u8, node: usize) -> SocketAddr {
     SocketAddr::from(([127, 128 | (high >> 1), low, 1 + (high & 1)], port))
 }
 
-pub(crate) fn fault(at: Duration, duration: Duration, kind: Kind, selector: &str) -> ScheduledFault {
-    let (kind, selector) = (kind.name().to_owned(), selector.to_owned());
+pub(crate) fn fault(at: Duration, duration: Duration, kind: impl ToString, selector: &str) -> ScheduledFault {
+    let (kind, selector) = (kind.to_string(), selector.to_owned());
     ScheduledFault { at: at.into(), duration: duration.into(), kind, selector, seed: 11 }
 }
 
-pub(crate) fn at_once(kind: Kind, selector: &str) -> ScheduledFault {
+pub(crate) fn at_once(kind: impl ToString, selector: &str) -> ScheduledFault {
     fault(Duration::ZERO, A_WHILE, kind, selector)
 }
 
+pub(crate) fn for_long(kind: impl ToString, selector: &str) -> ScheduledFault {
+    fault(Duration::ZERO, A_LONG_WHILE, kind, selector)
+}
+
+pub(crate) fn for_ever(kind: impl ToString, selector: &str) -> ScheduledFault {
+    fault(Duration::ZERO, FOR_EVER, kind, selector)
+}
+
 /// The schedule of some faults for a scene.
-pub(crate) fn plan(
-    nemeses: &[Nemesis],
-    seed: u64,
-    time_limit: Duration,
-    timing: Timing,
-) -> Vec<ScheduledFault> {
-    let (election_timeout, scripts) = (ELECTION_TIMEOUT, Scripts::default());
-    let setting = Setting {
-        seed,
-        time_limit,
-        election_timeout,
-        nodes: NODES,
-        has_leader: true,
-        cuts_clients: true,
-        timing,
-        scripts,
-    };
-    schedule::plan(nemeses, &setting)
+pub(crate) fn plan(nemeses: &[Nemesis], seed: u64, seconds: u64, timing: Timing) -> Vec<ScheduledFault> {
+    let (time_limit, election_timeout) = (Duration::from_secs(seconds), ELECTION_TIMEOUT);
+    let (nodes, has_leader, cuts_clients, scripts) = (NODES, true, true, Scripts::default());
+    schedule::plan(
+        nemeses,
+        &Setting { seed, time_limit, election_timeout, nodes, has_leader, cuts_clients, timing, scripts },
+    )
 }
 
 /// A scenario with this script.
 pub(crate) fn scenario(script: &str, duration: Duration) -> ScheduledFault {
-    let kind = "scenario:a".to_owned();
-    ScheduledFault { kind, ..fault(Duration::ZERO, duration, Kind::Scenario, script) }
+    fault(Duration::ZERO, duration, "scenario:a", script)
 }
 
 /// The recorded details of all faults in a phase.
@@ -598,11 +581,10 @@ pub(crate) fn first_failure(events: &[RunEvent]) -> Option<&RunEvent> {
                 | RunEvent::Bypass { .. }
                 | RunEvent::RestartFailed { .. }
                 | RunEvent::Exited { licensed: false, .. }
-                | RunEvent::Fault { phase: FaultPhase::Failed, .. }
+                | RunEvent::Fault { phase: Failed, .. }
         )
     })
 }
 
 /// The expected phases of a successful fault.
-pub(crate) const WHOLE_LIFE: [FaultPhase; 5] =
-    [FaultPhase::Injected, FaultPhase::Verified, FaultPhase::Effect, FaultPhase::Healing, FaultPhase::Healed];
+pub(crate) const WHOLE_LIFE: [FaultPhase; 5] = [Injected, Verified, Effect, Healing, Healed];

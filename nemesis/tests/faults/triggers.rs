@@ -1,12 +1,12 @@
 //! Faults that wait for the answer to a client's write.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
-use history::{FaultPhase, NodeId, Process, RunEvent, ScheduledFault};
+use history::FaultPhase::*;
+use history::{NodeId, Process, RunEvent};
+use nemesis::OpenOperations;
 use nemesis::links::ANY_PORT;
 use nemesis::schedule::Quorum;
-use nemesis::{Kind, OpenOperations};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -23,9 +23,9 @@ struct Client {
 
 impl Client {
     async fn of(scene: &Scene, node: usize) -> Self {
-        let upstream = scene.cluster.upstreams[&n(node)];
-        let address = scene.cluster.links.listen_clients(ANY_PORT, &n(node), upstream).await.unwrap();
-        Self { home: n(node), node: address, operations: scene.cluster.links.operations().clone() }
+        let upstream = scene.upstreams[&n(node)];
+        let address = scene.links.listen_clients(ANY_PORT, &n(node), upstream).await.unwrap();
+        Self { home: n(node), node: address, operations: scene.links.operations().clone() }
     }
 
     /// Performs an operation; returns whether it was answered.
@@ -40,10 +40,21 @@ impl Client {
         operation.end(answered);
         answered
     }
+
+    /// Performs operations until a run is over. All must be answered.
+    async fn perform_during(&self, run: &Run, process: u32, writes: bool) {
+        while !run.is_finished() {
+            assert!(self.perform(process, writes).await);
+        }
+    }
 }
 
-fn at_event(kind: &str, selector: &str) -> ScheduledFault {
-    ScheduledFault { kind: kind.to_owned(), ..fault(Duration::ZERO, A_LONG_WHILE, Kind::Kill, selector) }
+/// The events of a run whose fault must go through all phases.
+async fn whole_life(scene: &mut Scene, run: Run) -> Vec<RunEvent> {
+    assert_eq!(within(run).await.unwrap().unhealed, [""; 0]);
+    let events = scene.host.unread();
+    assert_eq!(phases(&events, 0), WHOLE_LIFE, "{events:#?}");
+    events
 }
 
 /// The event that was held, with its node, its number and the processes whose writes it acknowledged.
@@ -62,22 +73,20 @@ fn held(events: &[RunEvent]) -> Vec<(String, u32, Vec<Process>)> {
 async fn answer_arrives_after_its_node_was_killed() {
     let mut scene = Scene::new().await;
     let client = Client::of(&scene, 1).await;
-    let run = scene.run(&[at_event("kill@acked:2", "leader")]);
-    let before = scene.cluster.processes.identity(&n(1));
+    let run = scene.run(&[for_long("kill@acked:2", "leader")]);
+    let before = scene.processes.identity(&n(1));
     let mut answered = 0;
-    while scene.cluster.processes.identity(&n(1)) == before {
+    while scene.processes.identity(&n(1)) == before {
         answered += u32::from(client.perform(7, true).await);
     }
     assert!(
         answered >= 3,
         "the first shows that the node accepts writes, and the third was held and arrived"
     );
-    assert_eq!(within(run).await.unwrap().unhealed, [""; 0]);
-    let events = scene.host.unread();
-    assert_eq!(phases(&events, 0), WHOLE_LIFE, "{events:#?}");
-    assert_eq!(details(&events, FaultPhase::Injected), ["leader: nodes n1"]);
+    let events = whole_life(&mut scene, run).await;
+    assert_eq!(details(&events, Injected), ["leader: nodes n1"]);
     assert_eq!(held(&events), [("n1".to_owned(), 2, vec![Process(7)])]);
-    let effect = details(&events, FaultPhase::Effect).remove(0);
+    let effect = details(&events, Effect).remove(0);
     assert!(effect.starts_with("1 write ended ok after it; "), "{effect}");
 }
 
@@ -85,26 +94,20 @@ async fn answer_arrives_after_its_node_was_killed() {
 async fn reads_are_no_acknowledgements() {
     let mut scene = Scene::new().await;
     let client = Client::of(&scene, 1).await;
-    let run = scene.run(&[at_event("kill@acked", "all")]);
-    while !run.is_finished() {
-        assert!(client.perform(1, false).await);
-    }
-    let skipped = scene.phase(0, FaultPhase::Skipped).await;
-    assert_eq!(skipped, "kill@acked all: the event did not come in time");
+    let run = scene.run(&[for_long("kill@acked", "all")]);
+    client.perform_during(&run, 1, false).await;
+    assert_eq!(scene.phase(0, Skipped).await, "kill@acked all: the event did not come in time");
 }
 
 #[tokio::test]
 async fn control_only_holds_the_answer() {
     let mut scene = Scene::new().await;
     let client = Client::of(&scene, 2).await;
-    let before = scene.cluster.processes.identity(&n(2));
-    let run = scene.run(&[at_event("hold@acked", "all")]);
-    while !run.is_finished() {
-        assert!(client.perform(3, true).await);
-    }
-    assert_eq!(scene.cluster.processes.identity(&n(2)), before);
-    let events = scene.host.unread();
-    assert_eq!(phases(&events, 0), WHOLE_LIFE, "{events:#?}");
+    let before = scene.processes.identity(&n(2));
+    let run = scene.run(&[for_long("hold@acked", "all")]);
+    client.perform_during(&run, 3, true).await;
+    assert_eq!(scene.processes.identity(&n(2)), before);
+    let events = whole_life(&mut scene, run).await;
     assert_eq!(held(&events), [("n2".to_owned(), 1, vec![Process(3)])]);
 }
 
@@ -112,14 +115,12 @@ async fn control_only_holds_the_answer() {
 async fn majority_loses_power_before_the_answer_arrives() {
     let Some(mut scene) = Scene::with_disks().await else { return };
     let client = Client::of(&scene, 3).await;
-    let run = scene.run(&[at_event("power@acked", "all")]);
-    let has_power = |scene: &Scene| (1..=NODES).all(|i| scene.cluster.processes.identity(&n(i)).is_some());
+    let run = scene.run(&[for_long("power@acked", "all")]);
+    let has_power = |scene: &Scene| (1..=NODES).all(|i| scene.processes.identity(&n(i)).is_some());
     while has_power(&scene) {
         client.perform(5, true).await;
     }
-    assert_eq!(within(run).await.unwrap().unhealed, [""; 0]);
-    let events = scene.host.unread();
-    assert_eq!(phases(&events, 0), WHOLE_LIFE, "{events:#?}");
+    let events = whole_life(&mut scene, run).await;
     assert_eq!(held(&events), [("n3".to_owned(), 1, vec![Process(5)])]);
 }
 
@@ -128,21 +129,19 @@ async fn power_fails_after_the_only_write_that_succeeds_without_fsyncs() {
     let Some(mut scene) = Scene::with_disks().await else { return };
     let client = Client::of(&scene, 3).await;
     // The search begins as soon as the leader is known, and lasts half an election timeout.
-    scene.cluster.system().election_timeout = Some(3 * A_LONG_WHILE);
-    let election = scene.cluster.election.lock().await;
-    let run = scene.run(&[at_event("power@acked", "all")]);
-    while scene.cluster.system().asked == 0 {
+    scene.system().election_timeout = Some(3 * A_LONG_WHILE);
+    let election = scene.election.lock().await;
+    let run = scene.run(&[for_long("power@acked", "all")]);
+    while scene.system().asked == 0 {
         assert!(client.perform(5, true).await);
     }
     drop(election);
-    drop(scene.cluster.election.lock().await);
+    drop(scene.election.lock().await);
     assert!(client.perform(5, true).await);
-    scene.cluster.system().election_timeout = None;
-    assert_eq!(within(run).await.unwrap().unhealed, [""; 0]);
-    let events = scene.host.unread();
-    assert_eq!(phases(&events, 0), WHOLE_LIFE, "{events:#?}");
+    scene.system().election_timeout = None;
+    let events = whole_life(&mut scene, run).await;
     assert_eq!(held(&events), [("n3".to_owned(), 1, Vec::new())]);
-    let effect = details(&events, FaultPhase::Effect).remove(0);
+    let effect = details(&events, Effect).remove(0);
     assert!(effect.starts_with("1 write ended ok while fsyncs were held"), "{effect}");
 }
 
@@ -150,12 +149,9 @@ async fn power_fails_after_the_only_write_that_succeeds_without_fsyncs() {
 async fn quorum_option_applies_to_faults_at_events() {
     let mut scene = Scene::new().await;
     let client = Client::of(&scene, 1).await;
-    let run = scene.run_with(&[at_event("kill@acked", "majority")], Quorum::Never);
-    while !run.is_finished() {
-        assert!(client.perform(1, true).await);
-    }
-    let skipped = scene.phase(0, FaultPhase::Skipped).await;
-    assert!(skipped.contains("no majority would be left beside majority: nodes n"), "{skipped}");
+    let run = scene.run_with(&[for_long("kill@acked", "majority")], Quorum::Never);
+    client.perform_during(&run, 1, true).await;
+    scene.reports(0, Skipped, "no majority would be left beside majority: nodes n").await;
 }
 
 #[tokio::test]
@@ -163,9 +159,7 @@ async fn step_of_a_scenario_tells_what_was_held() {
     let mut scene = Scene::new().await;
     let client = Client::of(&scene, 1).await;
     let run = scene.run(&[scenario("wait leader as L; isolate L; wait acked as M; isolate M", FOR_EVER)]);
-    while !run.is_finished() {
-        assert!(client.perform(1, true).await);
-    }
-    let step = details(&scene.host.unread(), FaultPhase::Acted).remove(1);
+    client.perform_during(&run, 1, true).await;
+    let step = details(&scene.host.unread(), Acted).remove(1);
     assert!(step.contains("; the answer of n1 to a client was held for "), "{step}");
 }
