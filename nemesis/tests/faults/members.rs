@@ -1,6 +1,6 @@
 //! Nodes that are removed from the cluster and rejoin with empty data.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use history::FaultPhase::*;
 use history::FaultPhase::{self};
@@ -59,11 +59,12 @@ async fn end_without_changes(silent: bool, recovers: bool) -> (Vec<(FaultPhase, 
     let (handle, _) = scene.begin(Kind::Membership, "remove leader").await;
     scene.system().is_silent = silent;
     scene.system().refuses_until = (!silent).then(|| Instant::now() + FOR_EVER);
-    scene.system().change_limit = Some(Duration::from_secs(8));
+    scene.system().change_limit = Some(A_LONG_WHILE);
     scene.stop.send_replace(true);
     scene.phase(0, Skipped).await;
     if recovers {
         scene.system().refuses_until = None;
+        scene.system().change_limit = None;
     }
     assert_eq!(handle.await.unwrap().unhealed, [""; 0], "the run goes on without the member");
     let (mut phases, mut last) = (Vec::new(), String::new());

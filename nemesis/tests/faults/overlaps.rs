@@ -29,6 +29,7 @@ async fn faults_that_overlap_in_any_order_leave_a_whole_cluster() {
     let seeds = std::env::var(SEEDS).map_or(SEEDS_BY_DEFAULT, |seeds| seeds.parse().unwrap());
     for seed in 0..seeds {
         let Some(mut scene) = Scene::with_disks().await else { return };
+        scene.offer_upgrade().await;
         let nemeses = nemeses(seed);
         let timing = Timing { interval: Some("uniform:20ms..300ms".parse().unwrap()), ..Timing::default() };
         let faults = plan(&nemeses, seed, 20, timing);

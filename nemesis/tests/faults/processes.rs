@@ -86,7 +86,7 @@ fn all_execute(scene: &Scene, image: Image) -> bool {
 /// A scene in which every node is upgraded, the run of that fault, and the new executable.
 async fn upgraded() -> (Scene, Run, Image) {
     let mut scene = Scene::new().await;
-    let other = scene.upgrade.clone().unwrap().image;
+    let other = scene.offer_upgrade().await;
     let (run, _) = scene.begin(Kind::Upgrade, "all").await;
     eventually("every node is upgraded", || all_execute(&scene, other)).await;
     (scene, run, other)

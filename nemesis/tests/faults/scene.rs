@@ -50,7 +50,6 @@ pub(crate) struct FakeCluster {
     pub(crate) links: Links,
     pub(crate) upstreams: BTreeMap<NodeId, SocketAddr>,
     pub(crate) directory: PathBuf,
-    pub(crate) upgrade: Option<Upgrade>,
     /// Requests for the leader wait for this lock.
     pub(crate) election: tokio::sync::Mutex<()>,
     behaviour: Mutex<Behaviour>,
@@ -60,6 +59,7 @@ pub(crate) struct FakeCluster {
 #[derive(Default)]
 pub(crate) struct Behaviour {
     pub(crate) leader: Option<NodeId>,
+    upgrade: Option<Upgrade>,
     /// The reported status of every node.
     pub(crate) status: Option<NodeStatus>,
     /// The members; `None` for a system without changes of members.
@@ -147,7 +147,7 @@ impl Cluster for FakeCluster {
     }
 
     fn upgrade(&self) -> Option<Upgrade> {
-        self.upgrade.clone()
+        self.system().upgrade.clone()
     }
 
     fn custom_fault(&self, _name: &str, _node: &NodeId) -> Option<CustomFault> {
@@ -353,7 +353,7 @@ impl Scene {
             host.add_beating(node, real(node), &peers).await;
             upstreams.insert(node.clone(), links.listen_past(ANY_PORT, real(node)).await.unwrap());
         }
-        Some(Self::of(host, links, upstreams).await.start().await)
+        Some(Self::of(host, links, upstreams).start().await)
     }
 
     pub(crate) async fn not_started() -> Self {
@@ -377,21 +377,30 @@ impl Scene {
             let clock = host.directory.path().join(format!("{node}.clock"));
             host.processes.give_clock(node, &clock).unwrap();
         }
-        Self::of(host, links, upstreams).await
+        Self::of(host, links, upstreams)
     }
 
-    async fn of(host: TestHost, links: Links, upstreams: BTreeMap<NodeId, SocketAddr>) -> Self {
+    fn of(host: TestHost, links: Links, upstreams: BTreeMap<NodeId, SocketAddr>) -> Self {
         let members = Some(upstreams.keys().cloned().collect());
         let cluster = FakeCluster {
             processes: host.processes.clone(),
             links,
             upstreams,
             directory: host.directory.path().to_owned(),
-            upgrade: Some(other_executable(&host).await),
             election: tokio::sync::Mutex::default(),
             behaviour: Mutex::new(Behaviour { leader: Some(n(1)), members, ..Behaviour::default() }),
         };
         Self { host, cluster: Arc::new(cluster), stop: watch::Sender::new(false) }
+    }
+
+    /// Makes a copy of the executable of the nodes the target of upgrades.
+    pub(crate) async fn offer_upgrade(&self) -> Image {
+        let (own, path) = (std::env::current_exe().unwrap(), self.directory.join("other"));
+        std::fs::copy(&own, &path).unwrap();
+        let (from, image) = (self.processes.open(&own).await.unwrap(), Image::of_file(&path).unwrap());
+        let to = self.processes.open(&path).await.unwrap();
+        self.system().upgrade = Some(Upgrade { from, to, image, path, refusals: &[REFUSAL] });
+        image
     }
 
     /// Waits until bytes flow over every link between nodes.
@@ -482,14 +491,6 @@ pub(crate) const NODE_ARGUMENTS: [&str; 4] = ["node", "node_process", "--exact",
 
 /// The log message of a node whose older version refuses the downgrade.
 pub(crate) const REFUSAL: &str = "older than its data";
-
-/// A copy of the executable of the nodes.
-pub(crate) async fn other_executable(host: &TestHost) -> Upgrade {
-    let (own, path) = (std::env::current_exe().unwrap(), host.directory.path().join("other"));
-    std::fs::copy(&own, &path).unwrap();
-    let (from, to) = (host.processes.open(&own).await.unwrap(), host.processes.open(&path).await.unwrap());
-    Upgrade { from, to, image: Image::of_file(&path).unwrap(), path, refusals: &[REFUSAL] }
-}
 
 /// An executable shell script for the nemesis `command`.
 pub(crate) fn script(scene: &Scene, text: &str) -> String {
