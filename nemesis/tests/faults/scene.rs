@@ -403,10 +403,13 @@ impl Scene {
         image
     }
 
-    /// Waits until bytes flow over every link between nodes.
+    /// Waits until further bytes flow over every link between nodes.
     pub(crate) async fn flows(&self) {
-        let flows =
-            |(link, stats): &(&Link, &LinkStats)| link.source != Endpoint::Clients && stats.bytes_out > 0;
+        let before = self.links.stats();
+        let flows = |(link, stats): &(&Link, &LinkStats)| {
+            link.source != Endpoint::Clients
+                && stats.bytes_out > before.get(link).map_or(0, |old| old.bytes_out)
+        };
         if !holds(|| self.links.stats().iter().filter(flows).count() >= 6).await {
             let logs: Vec<_> = (1..=NODES).map(|i| self.host.output(&n(i))).collect();
             let (links, unattributed) = (self.links.stats(), self.links.unattributed());
