@@ -6,8 +6,8 @@ use history::{FaultPhase, NodeId, RunEvent};
 use crate::fault::{FaultError, READY_LIMIT};
 use crate::members::reconfiguration::Member;
 use crate::network::link_probes;
-use crate::process::place::Removal;
 use crate::process::restart::{bring_up, resume, start};
+use crate::process::state::Removal;
 use crate::{Cluster, EventSink, Link, RequestError};
 
 /// Opens every link, resumes every node and restarts those that do not run, whether a fault or a crash ended them, and

@@ -18,8 +18,8 @@ use crate::disk::blocking;
 use crate::fault::FaultError::{self, NotApplicable, NotVerified};
 use crate::fault::{Deadline, EVIDENCE_LIMIT, READY_LIMIT, list, retry};
 use crate::members::data_directory::{self, Contents};
-use crate::process::place::Place;
 use crate::process::restart::bring_up;
+use crate::process::state::Place;
 use crate::selection::quorum;
 use crate::{Cluster, Operation, ProcessError, RequestError};
 

@@ -31,8 +31,8 @@ use crate::members::data_directory::Contents;
 use crate::members::membership::{PATIENCE_UNITS, all_are_settled};
 use crate::members::reconfiguration::Member;
 use crate::process::kill::End;
-use crate::process::place::Place;
 use crate::process::restart::bring_up;
+use crate::process::state::Place;
 use crate::selection::victims::Victims;
 use crate::{Cluster, Link};
 

@@ -11,13 +11,12 @@ pub(crate) mod kill;
 pub(crate) mod limit;
 pub mod output;
 pub(crate) mod pause;
-pub(crate) mod place;
 pub mod procfs;
 pub(crate) mod registry;
 pub(crate) mod restart;
 pub(crate) mod rolling_restart;
 pub(crate) mod starve;
-mod state;
+pub(crate) mod state;
 mod tolerated;
 
 use std::collections::BTreeSet;
@@ -477,7 +476,9 @@ impl Processes {
     }
 
     fn modify(&self, node: &NodeId, change: impl FnOnce(&mut NodeState)) {
-        self.state.send_modify(|state| _ = state.nodes.get_mut(node).map(change));
+        // With the box, the notification is compiled once.
+        let change = |state: &mut State| _ = state.nodes.get_mut(node).map(change);
+        self.state.send_modify(Box::new(change) as Box<dyn FnOnce(&mut State)>);
     }
 
     /// The guardian refuses a signal only when the node has no process any more.

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::Runner;
 use crate::fault::{Activity, Fault, FaultError, Request, Scope, Skip};
 use crate::links::FaultId;
-use crate::process::place::Removal;
+use crate::process::state::Removal;
 use crate::schedule::{Quorum, waits_for_a_line};
 use crate::selection::quorum::is_undisturbed;
 use crate::trigger::Trap;

@@ -9,7 +9,7 @@
 //! fault is a promise that was made before it. The wait ends within the time that a client waits for an answer.
 //!
 //! [`Event`] has the events. Links and disks show what happens to the `tap`, `detector` and `traffic` recognize the event,
-//! `trap` holds it, `operations` knows what the clients do meanwhile, and `unsaved` finds writes that are acknowledged too early.
+//! `trap` holds it, and `operations` knows what the clients do meanwhile.
 //! The runner lets a fault wait (`runner/catch.rs`).
 
 mod detector;
@@ -18,7 +18,6 @@ mod operations;
 pub(crate) mod tap;
 mod traffic;
 mod trap;
-mod unsaved;
 
 use std::fmt;
 use std::str::FromStr;

@@ -14,10 +14,9 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::detector::{Detector, Setting};
+use super::detector::{Detector, Setting, Unsaved};
 use super::operations::{Operation, ended_ok};
 use super::tap::{Burst, Observation};
-use super::unsaved::Unsaved;
 use super::{Event, Trigger};
 use crate::disk::Failures;
 use crate::links::{FaultId, Rule};
