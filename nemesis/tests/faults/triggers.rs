@@ -115,11 +115,14 @@ async fn control_only_holds_the_answer() {
 async fn majority_loses_power_before_the_answer_arrives() {
     let Some(mut scene) = Scene::with_disks().await else { return };
     let client = Client::of(&scene, 3).await;
+    // Two writes must be answered within the search, which lasts half an election timeout.
+    scene.system().election_timeout = Some(3 * A_LONG_WHILE);
     let run = scene.run(&[for_long("power@acked", "all")]);
     let has_power = |scene: &Scene| (1..=NODES).all(|i| scene.processes.identity(&n(i)).is_some());
     while has_power(&scene) {
         client.perform(5, true).await;
     }
+    scene.system().election_timeout = None;
     let events = whole_life(&mut scene, run).await;
     assert_eq!(held(&events), [("n3".to_owned(), 1, vec![Process(5)])]);
 }
