@@ -5,6 +5,7 @@
 //! A switch between processes takes longer than an operation. So operations that are ready are written together, everything that has
 //! arrived is read at once, and only half of the answers are passed on before the next write: the program works while shakedown does.
 
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::io::Cursor;
 use std::mem;
@@ -18,10 +19,9 @@ use tokio::io::AsyncWriteExt;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{sleep_until, timeout};
 
-use super::answer::Answer;
-use super::in_flight::InFlight;
-use super::pool::{ClientNumber, Problems};
+use super::pool::Problems;
 use super::process::{Program, START_LIMIT, arrived_line, parse, read_line};
+use super::protocol::Answer;
 use super::{ProgramCommand, ProgramError};
 
 /// An operation on its way to the program.
@@ -43,23 +43,16 @@ pub(super) enum Unanswered {
     Unknown(String),
 }
 
-impl Unanswered {
-    /// The task has ended, with the run.
-    pub(super) fn ended() -> Self {
-        Self::Unknown("the client program has ended".to_owned())
-    }
-}
-
 /// The client that waits for an answer.
 pub(super) struct Waiting {
     /// `None` when it has got one, or does not wait any longer.
     client: Option<oneshot::Sender<Answered>>,
     /// No other client has this number before the operation is answered.
-    _number: Arc<ClientNumber>,
+    _number: Arc<usize>,
 }
 
 impl Waiting {
-    pub(super) fn new(number: Arc<ClientNumber>) -> (Self, oneshot::Receiver<Answered>) {
+    pub(super) fn new(number: Arc<usize>) -> (Self, oneshot::Receiver<Answered>) {
         let (client, answer) = oneshot::channel();
         (Self { client: Some(client), _number: number }, answer)
     }
@@ -106,7 +99,7 @@ impl Exchange {
     }
 
     /// Starts a program. Meanwhile operations wait, but not longer than their time limit.
-    async fn start(&mut self) -> Result<Box<Program>, ProgramError> {
+    async fn start(&mut self) -> Result<Program, ProgramError> {
         let mut starting = pin!(Program::start(&self.command, self.timeout, START_LIMIT));
         loop {
             if let Ok(started) = timeout(self.timeout, &mut starting).await {
@@ -120,7 +113,7 @@ impl Exchange {
     }
 
     /// Passes operations and answers on until the program fails. Returns true when all clients were dropped instead.
-    async fn serve(&mut self, mut program: Box<Program>) -> bool {
+    async fn serve(&mut self, mut program: Program) -> bool {
         let mut in_flight = InFlight::new(2 * self.timeout);
         let Err(error) = self.exchange(&mut program, &mut in_flight).await else {
             program.end().await;
@@ -140,9 +133,7 @@ impl Exchange {
         program: &mut Program,
         in_flight: &mut InFlight<Waiting>,
     ) -> Result<(), ProgramError> {
-        // It still has the greeting.
-        program.line.clear();
-        let mut lines = Cursor::new(Vec::new());
+        let (mut lines, mut received) = (Cursor::new(Vec::new()), Vec::new());
         let mut deadline = pin!(sleep_until(in_flight.deadline(Instant::now()).into()));
         loop {
             let is_written = lines.position() == lines.get_ref().len() as u64;
@@ -161,10 +152,10 @@ impl Exchange {
                     }
                     None => return Ok(()),
                 },
-                is_line = read_line(&mut program.output, &mut program.line) => match is_line? {
+                is_line = read_line(&mut program.output, &mut received) => match is_line? {
                     true => {
-                        deliver(mem::take(&mut program.line), in_flight)?;
-                        for _ in 1..in_flight.most().div_ceil(2) {
+                        deliver(mem::take(&mut received), in_flight)?;
+                        for _ in 1..in_flight.most.div_ceil(2) {
                             let Some(line) = arrived_line(&mut program.output) else { break };
                             deliver(line, in_flight)?;
                         }
@@ -225,4 +216,106 @@ fn deliver(line: Vec<u8>, in_flight: &mut InFlight<Waiting>) -> Result<(), Progr
         None => return Err(unexpected("its `id` is not that of an operation without an answer".to_owned())),
     }
     Ok(())
+}
+
+/// The operations that a program has to answer, by their ids, and their time limit. `T` is what waits for the answer. No I/O and no
+/// clock.
+struct InFlight<T> {
+    limit: Duration,
+    operations: BTreeMap<u64, Sent<T>>,
+    /// The number of answers so far.
+    answers: u64,
+    /// The greatest number of operations at a time.
+    most: usize,
+}
+
+struct Sent<T> {
+    at: Instant,
+    /// The number of answers before.
+    answers: u64,
+    /// Whether its time is over. It stays here, because its answer may still arrive.
+    is_late: bool,
+    waiting: T,
+}
+
+impl<T> InFlight<T> {
+    /// Every operation has to be answered within `limit`.
+    fn new(limit: Duration) -> Self {
+        Self { limit, operations: BTreeMap::new(), answers: 0, most: 0 }
+    }
+
+    /// Adds an operation that is sent now.
+    fn add(&mut self, id: u64, waiting: T, now: Instant) {
+        self.operations.insert(id, Sent { at: now, answers: self.answers, is_late: false, waiting });
+        self.most = self.most.max(self.operations.len());
+    }
+
+    /// Removes the operation of an answer. `None` if there is no such operation, or if it was answered before.
+    fn answer(&mut self, id: u64) -> Option<T> {
+        let sent = self.operations.remove(&id)?;
+        self.answers += 1;
+        Some(sent.waiting)
+    }
+
+    /// The operations whose time has just ended. `None` if the program hangs: it has answered nothing since one of them was sent.
+    fn overdue(&mut self, now: Instant) -> Option<Vec<&mut T>> {
+        let mut overdue = Vec::new();
+        for sent in self.operations.values_mut().filter(|sent| !sent.is_late && sent.at + self.limit <= now) {
+            if sent.answers == self.answers {
+                return None;
+            }
+            sent.is_late = true;
+            overdue.push(&mut sent.waiting);
+        }
+        Some(overdue)
+    }
+
+    /// When the time of the next operation ends. None that is sent after `now` ends earlier.
+    fn deadline(&self, now: Instant) -> Instant {
+        let waiting = self.operations.values().filter(|sent| !sent.is_late);
+        waiting.map(|sent| sent.at).min().unwrap_or(now) + self.limit
+    }
+
+    /// Everything that has no answer.
+    fn into_waiting(self) -> impl Iterator<Item = T> {
+        self.operations.into_values().map(|sent| sent.waiting)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LIMIT: Duration = Duration::from_secs(2);
+
+    #[test]
+    fn operation_is_late_alone_if_others_are_answered() {
+        let (start, mut in_flight) = (Instant::now(), InFlight::new(LIMIT));
+        let after = |seconds| start + Duration::from_secs(seconds);
+        in_flight.add(1, "hangs", start);
+        in_flight.add(2, "quick", start);
+        assert_eq!(in_flight.answer(2), Some("quick"));
+        in_flight.add(3, "slow", after(1));
+        assert_eq!(in_flight.deadline(after(1)), after(2));
+        assert_eq!(in_flight.overdue(after(2)), Some(vec![&mut "hangs"]));
+        assert_eq!(in_flight.overdue(after(2)), Some(vec![]));
+        assert_eq!(in_flight.deadline(after(2)), after(3));
+        assert_eq!(in_flight.answer(1), Some("hangs"), "a late answer is no error");
+        assert_eq!(in_flight.answer(1), None, "a repeated answer is one");
+        assert_eq!(in_flight.answer(3), Some("slow"));
+        assert_eq!(in_flight.deadline(after(2)), after(4));
+    }
+
+    #[test]
+    fn program_hangs_if_it_answers_nothing() {
+        let (start, mut in_flight) = (Instant::now(), InFlight::new(LIMIT));
+        in_flight.add(1, "quick", start);
+        in_flight.answer(1);
+        let later = start + Duration::from_secs(1);
+        in_flight.add(2, "first", later);
+        in_flight.add(3, "second", later);
+        assert_eq!(in_flight.overdue(start + LIMIT), Some(vec![]));
+        assert_eq!(in_flight.overdue(later + LIMIT), None);
+        assert_eq!(in_flight.into_waiting().collect::<Vec<_>>(), ["first", "second"]);
+    }
 }

@@ -1,6 +1,6 @@
 //! The client programs of a run, and the clients whose operations go through them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -11,9 +11,8 @@ use tokio::sync::{mpsc, watch};
 use workloads::client::Pending;
 use workloads::{Client, Completion, Request, Transcript};
 
-use super::answer::{Answer, unknown};
-use super::call::{Call, line};
 use super::exchange::{Exchange, Operation, Unanswered, Waiting};
+use super::protocol::{Answer, Call, TEXT, line, unknown};
 use super::{Offer, ProgramCommand, ProgramError};
 
 /// The running client programs of a run, started before the load and kept between clients: one for each worker, or one for each
@@ -26,7 +25,7 @@ struct Shared {
     offer: Offer,
     command: Box<dyn Fn(&NodeId) -> ProgramCommand + Send + Sync>,
     /// The programs that a client can take: those without a client, or the one for all clients of a node.
-    free: Mutex<BTreeMap<NodeId, Vec<RunningProgram>>>,
+    free: Mutex<BTreeMap<NodeId, Vec<Arc<RunningProgram>>>>,
     problems: Arc<Problems>,
 }
 
@@ -38,13 +37,8 @@ impl ClientPrograms {
         offer: Offer,
         command: impl Fn(&NodeId) -> ProgramCommand + Send + Sync + 'static,
     ) -> Self {
-        Self(Arc::new(Shared {
-            timeout,
-            offer,
-            command: Box::new(command),
-            free: Mutex::default(),
-            problems: Arc::default(),
-        }))
+        let command = Box::new(command);
+        Self(Arc::new(Shared { timeout, offer, command, free: Mutex::default(), problems: Arc::default() }))
     }
 
     /// Starts the programs for that many clients of a node, and waits for their greetings.
@@ -65,19 +59,14 @@ impl ClientPrograms {
         self.0.offer.is_concurrent
     }
 
-    /// Whether the values of registers are texts.
-    pub(super) fn have_texts(&self) -> bool {
-        self.0.offer.functions.have_texts()
-    }
-
     /// A client of a node. If no program is free, one is started at the first request.
     pub fn client(&self, home: &NodeId) -> Box<dyn Client> {
-        Box::new(ProgramClient::new(self.clone(), home.clone()))
+        Box::new(ProgramClient::new(self, home))
     }
 
     /// Whether a node leads, by the function `leader`; `None` when it did not answer.
     pub async fn leads(&self, home: &NodeId) -> Option<bool> {
-        ProgramClient::new(self.clone(), home.clone()).leads().await
+        ProgramClient::new(self, home).call(Call::LEADER).await.ok()?.value?.as_bool()
     }
 
     /// What was wrong with the programs themselves, not with the system: one message for each kind of error.
@@ -90,12 +79,8 @@ impl ClientPrograms {
         self.0.problems.messages(ProgramError::breaks_protocol)
     }
 
-    pub(super) fn remember(&self, error: ProgramError) {
-        self.0.problems.remember(error);
-    }
-
     /// A program for a client of a node.
-    pub(super) fn take(&self, home: &NodeId) -> RunningProgram {
+    fn take(&self, home: &NodeId) -> Arc<RunningProgram> {
         let mut free = locked(&self.0.free);
         let free = free.entry(home.clone()).or_default();
         let program = free.pop().unwrap_or_else(|| self.start(home));
@@ -106,30 +91,30 @@ impl ClientPrograms {
     }
 
     /// Keeps the program of a client for the next one.
-    pub(super) fn put_back(&self, home: &NodeId, program: RunningProgram) {
+    fn put_back(&self, home: &NodeId, program: Arc<RunningProgram>) {
         if !self.are_concurrent() {
             locked(&self.0.free).entry(home.clone()).or_default().push(program);
         }
     }
 
-    fn start(&self, home: &NodeId) -> RunningProgram {
+    fn start(&self, home: &NodeId) -> Arc<RunningProgram> {
         let (sender, operations) = mpsc::unbounded_channel();
         let (started, receiver) = watch::channel(None);
         let (command, timeout, problems) = ((self.0.command)(home), self.0.timeout, self.0.problems.clone());
         tokio::spawn(Exchange { command, timeout, operations, started, problems }.run());
-        let (numbers, last_id) = (Arc::default(), Arc::default());
-        RunningProgram { operations: sender, started: receiver, numbers, last_id }
+        let (numbers, last_id) = Default::default();
+        Arc::new(RunningProgram { operations: sender, started: receiver, numbers, last_id })
     }
 }
 
-/// A program that is started again whenever it fails. It ends when the last clone is dropped.
-#[derive(Clone)]
-pub(super) struct RunningProgram {
+/// A program that is started again whenever it fails. It ends when it is dropped.
+struct RunningProgram {
     operations: mpsc::UnboundedSender<Operation>,
     /// The result of the present start; `None` while the program is starting.
     started: watch::Receiver<Option<Result<(), ProgramError>>>,
-    numbers: Arc<Numbers>,
-    last_id: Arc<AtomicU64>,
+    /// The numbers by which it tells its clients apart. One is taken while a client or an operation refers to it.
+    numbers: Mutex<Vec<Arc<usize>>>,
+    last_id: AtomicU64,
 }
 
 impl RunningProgram {
@@ -143,92 +128,47 @@ impl RunningProgram {
         result.ok().flatten().expect("invariant: the task runs while there is a sender of operations")
     }
 
-    /// A number for another client.
-    pub(super) fn number(&self) -> Arc<ClientNumber> {
-        self.numbers.take()
-    }
-
-    pub(super) fn next_id(&self) -> u64 {
-        self.last_id.fetch_add(1, Ordering::Relaxed) + 1
-    }
-
-    /// Sends an operation. If the program has ended, the operation is dropped, which its client notices.
-    pub(super) fn send(&self, operation: Operation) {
-        let _ = self.operations.send(operation);
-    }
-}
-
-/// The numbers by which a program tells its clients apart.
-#[derive(Default)]
-pub(super) struct Numbers(Mutex<Free>);
-
-#[derive(Default)]
-struct Free {
-    returned: BTreeSet<u32>,
-    /// The greatest number that was ever taken.
-    greatest: u32,
-}
-
-/// A number that no other client has until this is dropped.
-pub(super) struct ClientNumber {
-    pub(super) number: u32,
-    numbers: Arc<Numbers>,
-}
-
-impl Numbers {
-    /// The smallest free number, so that a program keeps few connections.
-    pub(super) fn take(self: &Arc<Self>) -> Arc<ClientNumber> {
-        let mut free = locked(&self.0);
-        let number = free.returned.pop_first().unwrap_or_else(|| {
-            free.greatest += 1;
-            free.greatest
-        });
-        Arc::new(ClientNumber { number, numbers: self.clone() })
-    }
-}
-
-impl Drop for ClientNumber {
-    fn drop(&mut self) {
-        locked(&self.numbers.0).returned.insert(self.number);
+    /// A number for another client: the smallest free one, so that a program keeps few connections.
+    fn number(&self) -> Arc<usize> {
+        let mut numbers = locked(&self.numbers);
+        let free = numbers.iter().position(|number| Arc::strong_count(number) == 1).unwrap_or(numbers.len());
+        if free == numbers.len() {
+            numbers.push(Arc::new(free + 1));
+        }
+        Arc::clone(&numbers[free])
     }
 }
 
 /// The maximum number of different problems that are remembered.
 const LIMIT: usize = 10;
 
-/// The errors of client programs: one for each reason.
+/// The errors of client programs: one for each reason, and how often it occurred.
 #[derive(Default)]
-pub(super) struct Problems(Mutex<Vec<Problem>>);
-
-/// An error, and how often there was one with the same reason.
-struct Problem {
-    error: ProgramError,
-    times: u64,
-}
+pub(super) struct Problems(Mutex<Vec<(ProgramError, u64)>>);
 
 impl Problems {
     pub(super) fn remember(&self, error: ProgramError) {
         let mut problems = locked(&self.0);
         let is_full = problems.len() == LIMIT;
-        match problems.iter_mut().find(|problem| problem.error.is_like(&error)) {
-            Some(problem) => problem.times += 1,
+        match problems.iter_mut().find(|(known, _)| known.is_like(&error)) {
+            Some((_, times)) => *times += 1,
             None if is_full => {}
-            None => problems.push(Problem { error, times: 1 }),
+            None => problems.push((error, 1)),
         }
     }
 
     /// A message for each error that is wanted.
-    pub(super) fn messages(&self, are_wanted: impl Fn(&ProgramError) -> bool) -> Vec<String> {
-        let message = |Problem { error, times }: &Problem| match times {
+    fn messages(&self, are_wanted: fn(&ProgramError) -> bool) -> Vec<String> {
+        let message = |(error, times): &(ProgramError, u64)| match times {
             1 => error.to_string(),
             _ => format!("{error} ({times} times)"),
         };
-        locked(&self.0).iter().filter(|problem| are_wanted(&problem.error)).map(message).collect()
+        locked(&self.0).iter().filter(|(error, _)| are_wanted(error)).map(message).collect()
     }
 }
 
 /// Every change is a single step, so a panic elsewhere leaves the value consistent.
-pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -237,7 +177,7 @@ struct ProgramClient {
     home: NodeId,
     /// The program, and the number of this client. `None` before the first operation, while one is in progress, and after one that
     /// was given up: its answer may still come.
-    program: Option<(RunningProgram, Arc<ClientNumber>)>,
+    program: Option<(Arc<RunningProgram>, Arc<usize>)>,
     /// The last line that was sent.
     sent: Vec<u8>,
     /// The answer to it.
@@ -245,13 +185,9 @@ struct ProgramClient {
 }
 
 impl ProgramClient {
-    fn new(programs: ClientPrograms, home: NodeId) -> Self {
+    fn new(programs: &ClientPrograms, home: &NodeId) -> Self {
+        let (programs, home) = (programs.clone(), home.clone());
         Self { programs, home, program: None, sent: Vec::new(), received: Vec::new() }
-    }
-
-    /// Whether the node leads; `None` when the program did not answer.
-    async fn leads(&mut self) -> Option<bool> {
-        self.call(Call::LEADER).await.ok()?.leads()
     }
 
     /// Sends a call and waits for its answer.
@@ -261,29 +197,30 @@ impl ProgramClient {
             let number = program.number();
             (program, number)
         });
-        let id = program.next_id();
-        let client = self.programs.are_concurrent().then_some(number.number);
+        let id = program.last_id.fetch_add(1, Ordering::Relaxed) + 1;
+        let client = self.programs.are_concurrent().then_some(*number);
         self.received.clear();
         self.sent = line(&Call { id, client, ..call });
         let (waiting, answer) = Waiting::new(number.clone());
-        program.send(Operation { id, line: self.sent.clone(), waiting });
-        // Without a task the channel for the answer is closed too.
-        let answered = answer.await.unwrap_or_else(|_| Err(Unanswered::ended()));
+        // If the task has ended with the run, the operation is dropped, which closes the channel for its answer.
+        let _ = program.operations.send(Operation { id, line: self.sent.clone(), waiting });
+        let answered = answer.await;
         self.program = Some((program, number));
-        let (answer, line) = answered?;
+        let (answer, line) =
+            answered.map_err(|_| Unanswered::Unknown("the client program has ended".to_owned()))??;
         self.received = line;
         Ok(answer)
     }
 
     async fn perform(&mut self, request: &Request) -> Completion {
-        let texts = self.programs.have_texts();
+        let texts = self.programs.0.offer.functions.has(TEXT);
         let call = Call::new(request, texts);
         let function = call.function;
         match self.call(call).await {
             Ok(answer) => answer.completion(request, texts).unwrap_or_else(|reason| {
                 let error = ProgramError::Invalid { function, line: quoted(&self.received), reason };
                 let reason = error.to_string();
-                self.programs.remember(error);
+                self.programs.0.problems.remember(error);
                 unknown(request, reason)
             }),
             Err(Unanswered::NotSent(reason)) => Completion::Fail(reason),

@@ -12,18 +12,18 @@ use std::time::Duration;
 use history::text::{last_message, quoted};
 use serde::de::DeserializeOwned;
 use serde_json::error::Category;
+use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::time::timeout;
 
-use super::answer::Greeted;
-use super::call::{Greeting, VERSION, line};
+use super::protocol::{Greeted, VERSION, line};
 use super::{Offer, ProgramError};
 
 /// The time limit for a start: many interpreters start at once on a busy machine.
 pub(super) const START_LIMIT: Duration = Duration::from_secs(60);
 /// The longest line. The longest answer is a read of the whole set at the end of a long run.
-const LINE_LIMIT_MIB: usize = if cfg!(test) { 1 } else { 64 };
+pub(super) const LINE_LIMIT_MIB: usize = if cfg!(test) { 1 } else { 64 };
 /// How long a program may take to exit after its standard input was closed.
 const EXIT_LIMIT: Duration = Duration::from_secs(2);
 
@@ -57,14 +57,10 @@ impl ProgramCommand {
         let log = OpenOptions::new().create(true).append(true).open(&self.log).map_err(|error| {
             io::Error::new(error.kind(), format!("its log {}: {error}", self.log.display()))
         })?;
-        let mut command = match &self.supervisor {
-            Some(supervisor) => {
-                let mut command = Command::new(supervisor);
-                command.arg0("shakedown").arg(Self::SUPERVISE).arg(&self.program);
-                command
-            }
-            None => Command::new(&self.program),
-        };
+        let mut command = Command::new(self.supervisor.as_ref().unwrap_or(&self.program));
+        if self.supervisor.is_some() {
+            command.arg0("shakedown").arg(Self::SUPERVISE).arg(&self.program);
+        }
         command
             .args(&self.args)
             .envs(&self.env)
@@ -84,8 +80,7 @@ pub(super) struct Program {
     pub(super) input: ChildStdin,
     pub(super) output: BufReader<ChildStdout>,
     pub(super) offer: Offer,
-    /// The last line that was read.
-    pub(super) line: Vec<u8>,
+
     log: PathBuf,
 }
 
@@ -95,42 +90,31 @@ impl Program {
         command: &ProgramCommand,
         answer_timeout: Duration,
         limit: Duration,
-    ) -> Result<Box<Self>, ProgramError> {
+    ) -> Result<Self, ProgramError> {
         let mut child = command
             .spawn()
             .map_err(|error| ProgramError::Start(format!("`{}`: {error}", command.program.display())))?;
         let input = child.stdin.take().expect("invariant: it is a pipe");
         let output = BufReader::new(child.stdout.take().expect("invariant: it is a pipe"));
-        let mut program = Box::new(Self {
-            child,
-            input,
-            output,
-            offer: Offer::default(),
-            line: Vec::new(),
-            log: command.log.clone(),
-        });
-        timeout(limit, program.greet(answer_timeout))
-            .await
-            .map_err(|_| ProgramError::NoGreeting(limit))??;
-        Ok(program)
+        let mut program = Self { child, input, output, offer: Offer::default(), log: command.log.clone() };
+        let greeted = timeout(limit, program.greet(answer_timeout)).await;
+        greeted.map_err(|_| ProgramError::NoGreeting(limit))?.map(|()| program)
     }
 
     async fn greet(&mut self, answer_timeout: Duration) -> Result<(), ProgramError> {
-        let greeting = line(&Greeting::new(answer_timeout));
-        if self.input.write_all(&greeting).await.is_err()
-            || !read_line(&mut self.output, &mut self.line).await?
-        {
+        let timeout_ms = u64::try_from(answer_timeout.as_millis()).unwrap_or(u64::MAX);
+        let written =
+            self.input.write_all(&line(&json!({ "shakedown": VERSION, "timeout_ms": timeout_ms }))).await;
+        let mut answer = Vec::new();
+        if written.is_err() || !read_line(&mut self.output, &mut answer).await? {
             return Err(self.exited().await);
         }
-        let greeted: Greeted = parse(&self.line, |reason| ProgramError::Invalid {
-            function: "shakedown",
-            line: quoted(&self.line),
-            reason,
-        })?;
+        let invalid = |reason| ProgramError::Invalid { function: "shakedown", line: quoted(&answer), reason };
+        let greeted: Greeted = parse(&answer, invalid)?;
         if greeted.shakedown != VERSION {
             return Err(ProgramError::Version(greeted.shakedown));
         }
-        self.offer = Offer { functions: greeted.functions.into(), is_concurrent: greeted.concurrent };
+        self.offer = Offer { functions: greeted.functions, is_concurrent: greeted.concurrent };
         Ok(())
     }
 
@@ -145,11 +129,10 @@ impl Program {
     }
 
     /// Closes its standard input and waits until it has exited.
-    pub(super) async fn end(self: Box<Self>) {
-        let Self { mut child, input, .. } = *self;
-        drop(input);
+    pub(super) async fn end(mut self) {
+        drop(self.input);
         // One that does not exit is killed when it is dropped.
-        let _ = timeout(EXIT_LIMIT, child.wait()).await;
+        let _ = timeout(EXIT_LIMIT, self.child.wait()).await;
     }
 }
 
@@ -163,7 +146,7 @@ pub(super) async fn read_line(
     let _ = output.read_until(b'\n', line).await;
     match (line.ends_with(b"\n"), output.limit()) {
         (true, _) => Ok(true),
-        (false, 0) => Err(ProgramError::LongLine { limit_mib: LINE_LIMIT_MIB, line: quoted(line) }),
+        (false, 0) => Err(ProgramError::LongLine(quoted(line))),
         (false, _) => Ok(false),
     }
 }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-use workloads::{Client, Completion, Feature, Request};
+use workloads::{Completion, Feature, Request};
 
 use super::process::START_LIMIT;
 use super::*;
@@ -76,10 +76,18 @@ fn new_programs(command: ProgramCommand, is_concurrent: bool) -> ClientPrograms 
     ClientPrograms::new(TIMEOUT, offer, move |_| command.clone())
 }
 
-async fn programs(dir: &TempDir, is_concurrent: bool) -> ClientPrograms {
-    let programs = new_programs(python(dir, CLIENT), is_concurrent);
+/// Programs that have started, and the pid of the first.
+async fn started(is_concurrent: bool) -> (TempDir, ClientPrograms, Value) {
+    let dir = tempfile::tempdir().unwrap();
+    let programs = new_programs(python(&dir, CLIENT), is_concurrent);
     programs.prepare(&home(), 1).await.unwrap();
-    programs
+    let first = pid(&programs).await;
+    (dir, programs, first)
+}
+
+/// The outcome of a request of a new client.
+async fn invoke(programs: &ClientPrograms, request: Request) -> Completion {
+    programs.client(&home()).invoke(&request).await
 }
 
 fn read(key: &str) -> Request {
@@ -93,7 +101,7 @@ fn write(key: &str) -> Request {
 /// The pid of the program that answers the next client. While a program is replaced, operations fail.
 async fn pid(programs: &ClientPrograms) -> Value {
     for _ in 0..30 {
-        if let Completion::Ok(pid) = programs.client(&home()).invoke(&read("pid")).await {
+        if let Completion::Ok(pid) = invoke(programs, read("pid")).await {
             return pid;
         }
     }
@@ -102,16 +110,12 @@ async fn pid(programs: &ClientPrograms) -> Value {
 
 #[tokio::test]
 async fn program_is_kept_when_its_client_is_replaced() {
-    let dir = tempfile::tempdir().unwrap();
-    let programs = programs(&dir, false).await;
-    let first = pid(&programs).await;
+    let (_dir, programs, first) = started(false).await;
     let mut client = programs.client(&home());
     assert_eq!(client.invoke(&write("pid")).await, Completion::Ok(Value::Null));
     assert_eq!(client.invoke(&write("fail")).await, Completion::Fail("refused".to_owned()));
     drop(client);
-    let mut client = programs.client(&home());
-    assert_eq!(client.invoke(&write("info")).await, Completion::Info("connection reset".to_owned()));
-    drop(client);
+    assert_eq!(invoke(&programs, write("info")).await, Completion::Info("connection reset".to_owned()));
     assert_eq!(pid(&programs).await, first);
     assert_eq!(programs.problems(), [""; 0]);
 }
@@ -119,23 +123,17 @@ async fn program_is_kept_when_its_client_is_replaced() {
 /// Checks that an operation with this key ends with a reason that contains `expected`, and that the program is replaced.
 async fn breaks(programs: &ClientPrograms, key: &str, expected: &str) {
     let before = pid(programs).await;
-    let mut client = programs.client(&home());
     // The line that a chatty program writes first is already the answer.
-    let Completion::Info(reason) = client.invoke(&write(key)).await else { panic!("`{key}` is no error") };
-    assert!(reason.contains(expected), "{key}: {reason}");
-    drop(client);
+    let completion = invoke(programs, write(key)).await;
+    assert!(is_unknown(&completion, expected), "{key}: {completion:?}");
     assert_ne!(pid(programs).await, before, "{key}");
-    assert!(
-        programs.problems().iter().any(|problem| problem.contains(expected)),
-        "{:?}",
-        programs.problems()
-    );
+    let problems = programs.problems();
+    assert!(problems.iter().any(|problem| problem.contains(expected)), "{problems:?}");
 }
 
 #[tokio::test]
 async fn program_that_breaks_the_protocol_is_replaced() {
-    let dir = tempfile::tempdir().unwrap();
-    let programs = programs(&dir, false).await;
+    let (_dir, programs, _) = started(false).await;
     breaks(&programs, "exits", "its last message is `no route to the node`").await;
     breaks(&programs, "other-type", "unknown variant `okay`").await;
     breaks(&programs, "chatty", "`connected`, which is no JSON").await;
@@ -144,8 +142,7 @@ async fn program_that_breaks_the_protocol_is_replaced() {
 
 #[tokio::test]
 async fn problem_is_reported_once() {
-    let dir = tempfile::tempdir().unwrap();
-    let programs = programs(&dir, false).await;
+    let (_dir, programs, _) = started(false).await;
     for _ in 0..2 {
         breaks(&programs, "other-id", "its `id` is not that of an operation without an answer").await;
     }
@@ -184,12 +181,9 @@ fn program_without_a_valid_greeting_is_an_error() {
 }
 
 /// Writes of `held` by several clients at a time.
-fn held(programs: &ClientPrograms, clients: u32) -> JoinSet<Completion> {
-    let client = |_| programs.client(&home());
-    (0..clients)
-        .map(client)
-        .map(|mut client: Box<dyn Client>| async move { client.invoke(&write("held")).await })
-        .collect()
+fn held(programs: &ClientPrograms, clients: usize) -> JoinSet<Completion> {
+    let hold = |programs| async move { invoke(&programs, write("held")).await };
+    std::iter::repeat_n(programs.clone(), clients).map(hold).collect()
 }
 
 fn is_unknown(completion: &Completion, expected: &str) -> bool {
@@ -198,8 +192,7 @@ fn is_unknown(completion: &Completion, expected: &str) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn answers_in_any_order_reach_their_clients() {
-    let dir = tempfile::tempdir().unwrap();
-    let programs = programs(&dir, true).await;
+    let (_dir, programs, _) = started(true).await;
     let work = |worker: u32| {
         let programs = programs.clone();
         async move {
@@ -218,9 +211,7 @@ async fn answers_in_any_order_reach_their_clients() {
 
 #[tokio::test]
 async fn operations_in_flight_are_unknown_after_an_exit() {
-    let dir = tempfile::tempdir().unwrap();
-    let programs = programs(&dir, true).await;
-    let first = pid(&programs).await;
+    let (_dir, programs, first) = started(true).await;
     for completion in held(&programs, 3).join_all().await {
         assert!(is_unknown(&completion, "its last message is `no memory`"), "{completion:?}");
     }
@@ -231,9 +222,7 @@ async fn operations_in_flight_are_unknown_after_an_exit() {
 
 #[tokio::test]
 async fn one_late_operation_does_not_end_the_program() {
-    let dir = tempfile::tempdir().unwrap();
-    let programs = programs(&dir, true).await;
-    let first = pid(&programs).await;
+    let (_dir, programs, first) = started(true).await;
     let mut late = held(&programs, 1);
     let completion = loop {
         assert_eq!(pid(&programs).await, first);
@@ -243,7 +232,7 @@ async fn one_late_operation_does_not_end_the_program() {
     };
     assert!(is_unknown(&completion, "did not answer within 4 s"), "{completion:?}");
     // The late answer is no error.
-    let released = programs.client(&home()).invoke(&write("release")).await;
+    let released = invoke(&programs, write("release")).await;
     assert_eq!(released, Completion::Ok(Value::Null));
     assert_eq!(pid(&programs).await, first);
     assert_eq!(programs.protocol_errors(), [""; 0]);
@@ -251,9 +240,7 @@ async fn one_late_operation_does_not_end_the_program() {
 
 #[tokio::test]
 async fn program_that_answers_no_client_is_replaced() {
-    let dir = tempfile::tempdir().unwrap();
-    let programs = programs(&dir, true).await;
-    let first = pid(&programs).await;
+    let (_dir, programs, first) = started(true).await;
     for completion in held(&programs, 2).join_all().await {
         assert!(is_unknown(&completion, "did not answer within 4 s"), "{completion:?}");
     }
@@ -262,11 +249,9 @@ async fn program_that_answers_no_client_is_replaced() {
 
 #[tokio::test]
 async fn second_answer_to_an_operation_is_a_protocol_error() {
-    let dir = tempfile::tempdir().unwrap();
-    let programs = programs(&dir, true).await;
-    let first = pid(&programs).await;
+    let (_dir, programs, first) = started(true).await;
     // The first of two answers counts.
-    let completion = programs.client(&home()).invoke(&read("repeated")).await;
+    let completion = invoke(&programs, read("repeated")).await;
     assert_eq!(completion, Completion::Ok(1.into()));
     let replaced = async { while pid(&programs).await == first {} };
     timeout(START_LIMIT, replaced).await.expect("the second one ends the program");
@@ -274,10 +259,8 @@ async fn second_answer_to_an_operation_is_a_protocol_error() {
 
 #[tokio::test]
 async fn value_of_the_wrong_shape_concerns_one_client() {
-    let dir = tempfile::tempdir().unwrap();
-    let programs = programs(&dir, true).await;
-    let first = pid(&programs).await;
-    let Completion::Fail(reason) = programs.client(&home()).invoke(&read("other-shape")).await else {
+    let (_dir, programs, first) = started(true).await;
+    let Completion::Fail(reason) = invoke(&programs, read("other-shape")).await else {
         panic!("it is no value")
     };
     assert!(reason.contains(r#""five"}`: its `value` must be an integer, or null"#), "{reason}");
@@ -291,7 +274,5 @@ async fn program_that_does_not_start_is_an_error() {
     let programs = new_programs(python(&dir, "import no_such_driver"), true);
     let error = programs.prepare(&home(), 1).await.unwrap_err().to_string();
     assert!(error.contains("its last message is `ModuleNotFoundError"), "{error}");
-    let Completion::Fail(_) = programs.client(&home()).invoke(&write("pid")).await else {
-        panic!("nothing was sent")
-    };
+    let Completion::Fail(_) = invoke(&programs, write("pid")).await else { panic!("nothing was sent") };
 }

@@ -1,18 +1,151 @@
-//! What client programs write, and whether it answers the request.
+//! The protocol of client programs: the functions that they offer, what shakedown writes to them, and whether what they write
+//! answers the request.
 
-use serde::{Deserialize, Deserializer};
-use serde_json::Value;
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::{Value, json};
 use workloads::log::Positions;
-use workloads::{Completion, Request, Step};
+use workloads::{Completion, Feature, Guard, Request, Step};
 
 use crate::sized;
+
+/// The functions that a client program must offer for a feature. It cannot offer other features.
+const FEATURES: [(Feature, &[&str]); 12] = [
+    (Feature::Registers, &["read", "write"]),
+    (Feature::CompareAndSet, &["cas"]),
+    (Feature::Deletes, &["delete"]),
+    (Feature::Creates, &["cas", "cas-null"]),
+    (Feature::Set, &["add"]),
+    (Feature::Transactions, &["txn"]),
+    (Feature::Lists, &["txn", "append"]),
+    (Feature::Guards, &["txn", "guards"]),
+    (Feature::Leases, &["grant-lease", "renew-lease"]),
+    (Feature::Queues, &["enqueue", "dequeue"]),
+    (Feature::MessageQueues, &["publish", "receive", "requeue"]),
+    (Feature::Logs, &["send", "poll"]),
+];
+/// Asks whether the node of the client leads. No workload needs it.
+const LEADER: &str = "leader";
+/// The length of most lines.
+const USUAL_BYTES: usize = 96;
+/// Makes the values of registers texts of different lengths.
+pub(super) const TEXT: &str = "text";
+
+/// What a client program says in its greeting.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Offer {
+    /// The functions that it has.
+    pub functions: Functions,
+    /// Whether one program serves all clients of a node at a time.
+    pub is_concurrent: bool,
+}
+
+/// The functions that a client program offers.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Deserialize)]
+#[serde(transparent)]
+pub struct Functions(BTreeSet<String>);
+
+impl Functions {
+    /// The first one that is neither part of the protocol nor among those that a user has defined.
+    pub(crate) fn unknown(&self, own: &[&str]) -> Option<&str> {
+        let known = Self::all();
+        self.0.iter().map(String::as_str).find(|name| !known.contains(name) && !own.contains(name))
+    }
+
+    /// Every function of the protocol.
+    pub fn all() -> BTreeSet<&'static str> {
+        FEATURES.iter().flat_map(|(_, names)| *names).copied().chain([LEADER, TEXT]).collect()
+    }
+
+    /// The functions that a client program must offer for a feature; empty if client programs cannot offer it.
+    pub fn of(feature: Feature) -> Vec<&'static str> {
+        if let Feature::Function(name) = feature {
+            return vec![name];
+        }
+        FEATURES.iter().find(|(known, _)| *known == feature).map_or(Vec::new(), |(_, names)| names.to_vec())
+    }
+
+    /// The features for which it offers all functions.
+    pub fn features(&self) -> Vec<Feature> {
+        let offered = |names: &&[&str]| names.iter().all(|name| self.has(name));
+        FEATURES.iter().filter(|(_, names)| offered(names)).map(|(feature, _)| *feature).collect()
+    }
+
+    /// Whether it offers a function.
+    pub fn has(&self, name: &str) -> bool {
+        self.0.contains(name)
+    }
+}
+
+/// The version of the protocol.
+pub(super) const VERSION: u64 = 1;
+
+/// An operation.
+#[derive(Debug, Serialize)]
+pub(super) struct Call<'a> {
+    pub(super) id: u64,
+    /// The number of the client, for programs that serve several.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) client: Option<usize>,
+    #[serde(rename = "f")]
+    pub(super) function: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) key: Option<&'a str>,
+    #[serde(skip_serializing_if = "Value::is_null")]
+    pub(super) value: Value,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) guards: Vec<(&'a str, Option<i64>)>,
+}
+
+impl<'a> Call<'a> {
+    /// Asks whether the node of the client leads.
+    pub(super) const LEADER: Self =
+        Self { id: 0, client: None, function: "leader", key: None, value: Value::Null, guards: Vec::new() };
+
+    /// A request, not numbered yet. Functions, keys and arguments are those of the history, except for logs, whose partitions are
+    /// keys, and for registers with `texts` as values.
+    pub(super) fn new(request: &'a Request, texts: bool) -> Self {
+        let (key, value) = match request {
+            Request::Write { .. } | Request::Cas { .. } | Request::Create { .. } if texts => {
+                (request.key(), in_texts(&request.argument()))
+            }
+            Request::Send { partition, value } => (Some(partition.as_str()), json!(value)),
+            Request::Poll { positions } => (None, json!(positions)),
+            other => (other.key(), other.argument()),
+        };
+        let guards = match request {
+            Request::Transaction { guards, .. } => &guards[..],
+            _ => &[],
+        };
+        let guard = |Guard { key, expected }: &'a Guard| (key.as_str(), *expected);
+        let guards = guards.iter().map(guard).collect();
+        Self { id: 0, client: None, function: request.function(), key, value, guards }
+    }
+}
+
+/// An argument with texts instead of its numbers.
+fn in_texts(argument: &Value) -> Value {
+    match argument {
+        Value::Array(values) => values.iter().map(in_texts).collect(),
+        other => other.as_i64().map_or(Value::Null, |number| sized::text(number).into()),
+    }
+}
+
+/// A message as a line.
+pub(super) fn line(message: &impl Serialize) -> Vec<u8> {
+    let mut line = Vec::with_capacity(USUAL_BYTES);
+    serde_json::to_writer(&mut line, message).expect("invariant: it can be written as JSON");
+    line.push(b'\n');
+    line
+}
 
 /// The greeting of a client program.
 #[derive(Debug, Deserialize)]
 pub(super) struct Greeted {
     pub(super) shakedown: u64,
-    pub(super) functions: Vec<String>,
-    /// See [`Offer::is_concurrent`](super::Offer::is_concurrent).
+    pub(super) functions: Functions,
+    /// See [`Offer::is_concurrent`].
     #[serde(default)]
     pub(super) concurrent: bool,
 }
@@ -25,7 +158,7 @@ pub(super) struct Answer {
     kind: Kind,
     /// A missing value differs from `null`, so that a read without a result is not taken for one of an absent key.
     #[serde(default, deserialize_with = "present")]
-    value: Option<Value>,
+    pub(super) value: Option<Value>,
     #[serde(default)]
     error: Value,
 }
@@ -62,11 +195,6 @@ impl Answer {
             Kind::Fail => Ok(Completion::Fail(self.reason())),
             Kind::Info => Ok(unknown(request, self.reason())),
         }
-    }
-
-    /// Whether the node of the client leads; `None` when it is unknown.
-    pub(super) fn leads(&self) -> Option<bool> {
-        self.value.as_ref()?.as_bool()
     }
 
     fn reason(&self) -> String {
@@ -119,11 +247,7 @@ pub(crate) fn result(request: &Request, value: Option<Value>) -> Result<Value, S
     }
 }
 
-fn expect(
-    value: Option<Value>,
-    is_valid: impl FnOnce(&Value) -> bool,
-    expected: &str,
-) -> Result<Value, String> {
+fn expect(value: Option<Value>, is_valid: impl Fn(&Value) -> bool, expected: &str) -> Result<Value, String> {
     match value {
         Some(value) if is_valid(&value) => Ok(value),
         Some(_) => Err(format!("its `value` must be {expected}")),
@@ -164,10 +288,79 @@ fn are_done(steps: &[Step], done: &Value) -> bool {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use workloads::Invocation;
     use workloads::template::Observed;
-    use workloads::{Guard, Invocation};
 
     use super::*;
+
+    fn features(names: &[&str]) -> Vec<Feature> {
+        Functions(names.iter().map(|name| (*name).to_owned()).collect()).features()
+    }
+
+    #[test]
+    fn feature_needs_all_its_functions() {
+        assert_eq!(features(&["read", "write"]), [Feature::Registers]);
+        assert_eq!(features(&["read", "append", "guards", "enqueue", "poll", "leader"]), []);
+        assert_eq!(features(&["txn", "append"]), [Feature::Transactions, Feature::Lists]);
+    }
+
+    #[test]
+    fn unknown_function_is_neither_of_the_protocol_nor_of_the_user() {
+        let offered = Functions(["read", "reserve", "wirte"].map(str::to_owned).into());
+        assert_eq!(offered.unknown(&["reserve"]), Some("wirte"));
+        assert_eq!(offered.unknown(&["reserve", "wirte"]), None);
+    }
+
+    fn written(request: &Request) -> Value {
+        let mut written = serde_json::to_value(Call::new(request, false)).unwrap();
+        written.as_object_mut().unwrap().remove("id");
+        written
+    }
+
+    #[test]
+    fn requests_are_written_as_the_protocol_says() {
+        let key = || String::from("k3");
+        let table = [
+            (Request::Read { key: key() }, json!({"f": "read", "key": "k3"})),
+            (Request::Write { key: key(), value: 5 }, json!({"f": "write", "key": "k3", "value": 5})),
+            (
+                Request::Cas { key: key(), expected: 4, new: 6 },
+                json!({"f": "cas", "key": "k3", "value": [4, 6]}),
+            ),
+            (Request::Add { element: 7 }, json!({"f": "add", "value": 7})),
+            (Request::ReadAll, json!({"f": "read"})),
+            (Request::Enqueue { key: key(), value: 5 }, json!({"f": "enqueue", "key": "k3", "value": 5})),
+            (Request::Dequeue { key: key() }, json!({"f": "dequeue", "key": "k3"})),
+            (Request::Send { partition: key(), value: 5 }, json!({"f": "send", "key": "k3", "value": 5})),
+            (Request::Poll { positions: [(key(), 2)].into() }, json!({"f": "poll", "value": {"k3": 2}})),
+            (
+                Request::Own { function: "reserve", key: Some(key()), value: json!({"seats": [7]}) },
+                json!({"f": "reserve", "key": "k3", "value": {"seats": [7]}}),
+            ),
+        ];
+        for (request, line) in table {
+            assert_eq!(written(&request), line);
+        }
+    }
+
+    #[test]
+    fn registers_can_have_texts() {
+        let create = Request::Create { key: "k3".into(), value: 5 };
+        let call = serde_json::to_value(Call::new(&create, true)).unwrap();
+        assert_eq!(call["value"], json!([null, format!("5{}", ".".repeat(63))]));
+        assert_eq!(Call::new(&Request::Enqueue { key: "k3".into(), value: 5 }, true).value, 5);
+    }
+
+    #[test]
+    fn transaction_has_guards_only_if_it_is_guarded() {
+        let steps = vec![Step::Read { key: "a".into() }, Step::Append { key: "b".into(), element: 1 }];
+        let value = json!([["r", "a", null], ["append", "b", 1]]);
+        let unguarded = Request::transaction(steps.clone());
+        assert_eq!(written(&unguarded), json!({"f": "txn", "value": value}));
+        let guards = vec![Guard { key: "a".into(), expected: None }];
+        let guarded = Request::Transaction { guards, steps };
+        assert_eq!(written(&guarded), json!({"f": "txn", "value": value, "guards": [["a", null]]}));
+    }
 
     fn completion(request: &Request, answer: &str) -> Result<Completion, String> {
         serde_json::from_str::<Answer>(answer).unwrap().completion(request, false)
