@@ -1,4 +1,7 @@
 //! A client of one node: it sends a request as a line, and waits for the answer.
+//!
+//! The keys of registers and transactions are numbers in Maelstrom's protocol, and many programs rely on it: `k12` becomes 12. Those of logs are
+//! text.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,23 +14,24 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use workloads::client::Pending;
 use workloads::outcome::{Exchange, completion};
-use workloads::{Client, Completion, Request, Transcript};
+use workloads::{Call, Client, Completion, Request, Shape, Step, Transcript};
 
-use super::calls;
 use crate::ClientOptions;
+use crate::program::validated;
 
 /// The codes of errors after which a request certainly had no effect: no such node, not supported, unavailable, malformed, aborted,
 /// key missing, key exists, condition not met, conflict of transactions.
 const WITHOUT_EFFECT: [i64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
+/// Error codes that are results.
+const ABSENT: i64 = 20;
+const MISMATCH: i64 = 22;
 
 /// The number of the next client. Every connection has a name of its own.
 static NEXT_CLIENT: AtomicU64 = AtomicU64::new(1);
 
-type Body = Map<String, Value>;
-
 #[derive(Deserialize)]
 struct Message {
-    body: Body,
+    body: Map<String, Value>,
 }
 
 pub(super) struct MaelstromClient {
@@ -55,26 +59,20 @@ impl MaelstromClient {
     }
 
     async fn perform(&mut self, request: &Request) -> Completion {
-        let Some(message) = calls::message(request) else {
+        let Some(message) = message(request) else {
             return Completion::Fail(format!("the protocol has no `{}`", request.function()));
         };
         let answered = tokio::time::timeout(self.timeout, self.exchange(message)).await;
         let answer = answered.unwrap_or_else(|_| Err(Exchange::NoAnswer("timeout".to_owned())));
-        let result = answer.and_then(|answer| result(request, answer).map_err(Exchange::Unreadable));
-        match result {
-            Ok(Answer::Result(value)) => Completion::Ok(value),
-            Ok(Answer::Refusal(reason)) => Completion::Fail(reason),
-            Ok(Answer::Error(reason)) if request.is_read() => Completion::Fail(reason),
-            Ok(Answer::Error(reason)) => Completion::Info(reason),
-            Err(exchange) => completion(request.is_read(), exchange),
-        }
+        let outcome = answer.and_then(|answer| outcome(request, &answer).map_err(Exchange::Unreadable));
+        outcome.unwrap_or_else(|exchange| completion(request.is_read(), exchange))
     }
 
     /// Sends the body of a request, and returns that of its answer.
-    async fn exchange(&mut self, mut body: Body) -> Result<Body, Exchange> {
+    async fn exchange(&mut self, mut body: Value) -> Result<Value, Exchange> {
         let broken = |error: std::io::Error| Exchange::NoAnswer(error.to_string());
         self.number += 1;
-        body.insert("msg_id".to_owned(), self.number.into());
+        body["msg_id"] = self.number.into();
         let line = json!({ "src": self.name, "dest": self.node, "body": body }).to_string();
         self.transcript = Transcript { sent: line.clone(), received: String::new() };
         let connection = match &mut self.connection {
@@ -97,7 +95,7 @@ impl MaelstromClient {
             // Without a number it was reported as a mistake.
             let Some(answered) = body.get("in_reply_to") else { continue };
             match answered.as_u64() {
-                Some(number) if number == self.number => return Ok(body),
+                Some(number) if number == self.number => return Ok(body.into()),
                 // An answer to an earlier request may come late.
                 Some(number) if number < self.number => {}
                 _ => {
@@ -109,38 +107,23 @@ impl MaelstromClient {
     }
 }
 
-/// What an answer says.
-#[derive(Debug, PartialEq)]
-enum Answer {
-    /// The result of the request.
-    Result(Value),
-    /// An error after which the request had no effect.
-    Refusal(String),
-    /// Another error.
-    Error(String),
-}
-
 /// The meaning of an answer; an error if it has none.
-fn result(request: &Request, answer: Body) -> Result<Answer, String> {
-    let expected = format!("{}_ok", request.function());
-    match answer.get("type").and_then(Value::as_str) {
-        Some("error") => {
-            let text = answer.get("text").and_then(Value::as_str).unwrap_or("without a text");
-            let code = answer.get("code").and_then(Value::as_i64);
-            let code = code.ok_or("the error has no `code`, which must be a number")?;
-            if let Some(result) = calls::result_of_error(request, code) {
-                return Ok(Answer::Result(result));
-            }
-            let reason = format!("error {code}: {text}");
-            let has_no_effect = WITHOUT_EFFECT.contains(&code);
-            return Ok(if has_no_effect { Answer::Refusal(reason) } else { Answer::Error(reason) });
-        }
-        Some(kind) if kind == expected => {}
-        kind => {
-            return Err(format!("the answer has the type `{}`, not `{expected}`", kind.unwrap_or("null")));
-        }
+fn outcome(request: &Request, answer: &Value) -> Result<Completion, String> {
+    let (kind, expected) = (answer["type"].as_str().unwrap_or("null"), format!("{}_ok", request.function()));
+    if kind == expected {
+        return result(request, answer).map(Completion::Ok).map_err(|reason| format!("`{kind}`: {reason}"));
     }
-    calls::result(request, &answer).map(Answer::Result).map_err(|reason| format!("`{expected}`: {reason}"))
+    if kind != "error" {
+        return Err(format!("the answer has the type `{kind}`, not `{expected}`"));
+    }
+    let code = answer["code"].as_i64().ok_or("the error has no `code`, which must be a number")?;
+    let reason = || format!("error {code}: {}", answer["text"].as_str().unwrap_or("without a text"));
+    Ok(match (request, code) {
+        (Request::Read { .. }, ABSENT) => Completion::Ok(Value::Null),
+        (Request::Cas { .. }, ABSENT | MISMATCH) => Completion::Ok(false.into()),
+        _ if WITHOUT_EFFECT.contains(&code) || request.is_read() => Completion::Fail(reason()),
+        _ => Completion::Info(reason()),
+    })
 }
 
 impl Client for MaelstromClient {
@@ -153,31 +136,214 @@ impl Client for MaelstromClient {
     }
 }
 
+/// The message of a request, without `msg_id`; `None` if the protocol has none.
+fn message(request: &Request) -> Option<Value> {
+    Some(match request {
+        Request::Call(Call { function, field: None, .. }) => json!({"type": function}),
+        Request::Call(Call { function, field: Some(field), argument, .. }) => {
+            json!({"type": function, *field: argument})
+        }
+        Request::Read { key } => json!({"type": "read", "key": number(key)}),
+        Request::Write { key, value } => json!({"type": "write", "key": number(key), "value": value}),
+        Request::Cas { key, expected, new } => {
+            json!({"type": "cas", "key": number(key), "from": expected, "to": new})
+        }
+        Request::Send { partition, value } => json!({"type": "send", "key": partition, "msg": value}),
+        Request::Poll { positions } => json!({"type": "poll", "offsets": positions}),
+        Request::Transaction { guards, steps } if guards.is_empty() => {
+            json!({"type": "txn", "txn": steps.iter().map(step).collect::<Value>()})
+        }
+        _ => return None,
+    })
+}
+
+/// The number in the name of a key.
+fn number(key: &str) -> Value {
+    let digits = key.trim_start_matches(|c: char| !c.is_ascii_digit());
+    digits.parse::<u64>().map_or_else(|_| json!(key), Value::from)
+}
+
+fn step(step: &Step) -> Value {
+    let mut step = step.recorded(&Value::Null);
+    step[1] = number(step[1].as_str().expect("invariant: keys are texts"));
+    step
+}
+
+/// The result of a successful answer, as a history records it.
+///
+/// # Errors
+/// What is wrong with the answer.
+fn result(request: &Request, answer: &Value) -> Result<Value, String> {
+    let field = |name: &str| answer.get(name).cloned().ok_or_else(|| format!("it has no field `{name}`"));
+    let result = match request {
+        Request::Call(Call { result: None, .. }) => return Ok(Value::Null),
+        Request::Call(Call { result: Some(name), shape, .. }) => return shaped(name, *shape, field(name)?),
+        Request::Read { .. } => field("value")?,
+        Request::Cas { .. } => Value::Bool(true),
+        Request::Send { .. } => field("offset")?,
+        Request::Poll { .. } => polled(&field("msgs")?).ok_or("`msgs` must be {key: [[offset, msg], …]}")?,
+        Request::Transaction { steps, .. } => done(steps, field("txn")?),
+        _ => Value::Null,
+    };
+    validated(request, Some(result)).map_err(|reason| reason.replace("`value`", "result"))
+}
+
+/// The value of a field, if it has the right shape.
+fn shaped(name: &str, shape: Shape, value: Value) -> Result<Value, String> {
+    match (shape, value) {
+        (Shape::List, Value::Null) => Ok(json!([])),
+        (Shape::List, value) if !value.is_array() => Err(format!("`{name}` must be a list, not {value}")),
+        (Shape::Integer, value) if !value.is_i64() => {
+            Err(format!("`{name}` must be an integer, not {value}"))
+        }
+        (_, value) => Ok(value),
+    }
+}
+
+/// The messages of all keys as `[key, offset, message]`.
+fn polled(messages: &Value) -> Option<Value> {
+    let mut polled = Vec::new();
+    for (key, messages) in messages.as_object()? {
+        for message in messages.as_array()? {
+            polled.push(json!([key, message.get(0)?, message.get(1)?]));
+        }
+    }
+    Some(polled.into())
+}
+
+/// The steps of a transaction with their own keys again, where the answer has the same.
+fn done(steps: &[Step], mut answered: Value) -> Value {
+    for (own, answered) in steps.iter().zip(answered.as_array_mut().into_iter().flatten()) {
+        if answered.get(1) == Some(&step(own)[1]) {
+            answered[1] = own.key().into();
+        }
+    }
+    answered
+}
+
 #[cfg(test)]
 mod tests {
-    use workloads::{Call, Shape};
+    use expect_test::expect;
 
     use super::*;
 
-    fn body(value: Value) -> Body {
-        value.as_object().unwrap().clone()
+    fn key() -> String {
+        "k12".to_owned()
+    }
+
+    fn steps() -> Vec<Step> {
+        let (read, append) = (Step::Read { key: key() }, Step::Append { key: "l3".into(), element: 6 });
+        vec![read, append]
+    }
+
+    /// Requests, their messages, answers and results.
+    #[test]
+    fn requests_are_translated_to_messages_and_back() {
+        let table = [
+            (
+                Request::Call(Call::writing("broadcast", "message", json!(7))),
+                json!({"type": "broadcast", "message": 7}),
+                json!({"type": "broadcast_ok"}),
+                Value::Null,
+            ),
+            (
+                Request::Call(Call::reading("read", "messages", Shape::List)),
+                json!({"type": "read"}),
+                json!({"type": "read_ok", "messages": [7]}),
+                json!([7]),
+            ),
+            (
+                Request::Read { key: key() },
+                json!({"type": "read", "key": 12}),
+                json!({"type": "read_ok", "value": 5}),
+                json!(5),
+            ),
+            (
+                Request::Write { key: key(), value: 5 },
+                json!({"type": "write", "key": 12, "value": 5}),
+                json!({"type": "write_ok"}),
+                Value::Null,
+            ),
+            (
+                Request::Cas { key: key(), expected: 5, new: 6 },
+                json!({"type": "cas", "key": 12, "from": 5, "to": 6}),
+                json!({"type": "cas_ok"}),
+                json!(true),
+            ),
+            (
+                Request::Send { partition: "p1".into(), value: 7 },
+                json!({"type": "send", "key": "p1", "msg": 7}),
+                json!({"type": "send_ok", "offset": 1000}),
+                json!(1000),
+            ),
+            (
+                Request::Poll { positions: [("p1".into(), 2), ("p2".into(), 0)].into() },
+                json!({"type": "poll", "offsets": {"p1": 2, "p2": 0}}),
+                json!({"type": "poll_ok", "msgs": {"p1": [[2, 9], [4, 5]]}}),
+                json!([["p1", 2, 9], ["p1", 4, 5]]),
+            ),
+            (
+                Request::transaction(steps()),
+                json!({"type": "txn", "txn": [["r", 12, null], ["append", 3, 6]]}),
+                json!({"type": "txn_ok", "txn": [["r", 12, [1]], ["append", 3, 6]]}),
+                json!([["r", "k12", [1]], ["append", "l3", 6]]),
+            ),
+        ];
+        for (request, sent, answer, expected) in table {
+            assert_eq!(message(&request), Some(sent));
+            assert_eq!(outcome(&request, &answer), Ok(Completion::Ok(expected)), "{request:?}");
+        }
     }
 
     #[test]
-    fn answer_has_the_result_an_error_or_no_meaning() {
-        let read = Request::Call(Call::reading("read", "messages", Shape::List));
-        let of = |answer| result(&read, body(answer));
-        assert_eq!(of(json!({"type": "read_ok", "messages": [1]})), Ok(Answer::Result(json!([1]))));
-        let busy = of(json!({"type": "error", "code": 11, "text": "busy"}));
-        assert_eq!(busy, Ok(Answer::Refusal("error 11: busy".to_owned())));
-        assert!(matches!(of(json!({"type": "error", "code": 13})), Ok(Answer::Error(_))));
-        for (wrong, named) in [
-            (json!({"type": "read_ok", "value": [1]}), "no field `messages`"),
-            (json!({"type": "read"}), "not `read_ok`"),
-            (json!({}), "`null`"),
-            (json!({"type": "error"}), "`code`"),
+    fn wrong_answer_is_an_error_that_says_what_is_missing() {
+        let wrong = |request: Request, answer: Value| result(&request, &answer).unwrap_err();
+        assert_eq!(wrong(Request::Read { key: key() }, json!({"val": 5})), "it has no field `value`");
+        let read = |shape| Request::Call(Call::reading("read", "value", shape));
+        assert_eq!(wrong(read(Shape::List), json!({"value": 5})), "`value` must be a list, not 5");
+        assert_eq!(
+            wrong(read(Shape::Integer), json!({"value": null})),
+            "`value` must be an integer, not null"
+        );
+        let empty = json!({"value": null});
+        assert_eq!(result(&read(Shape::List), &empty), Ok(json!([])));
+        let positions = [("p1".to_owned(), 2)].into();
+        expect!["`msgs` must be {key: [[offset, msg], …]}"]
+            .assert_eq(&wrong(Request::Poll { positions }, json!({"msgs": {"p1": [2, 9]}})));
+        // A program that executes other steps than it was asked for.
+        for other in [json!([["r", 12, [1]]]), json!([["r", 11, [1]], ["append", 3, 6]]), json!(5)] {
+            wrong(Request::transaction(steps()), json!({"txn": other}));
+        }
+    }
+
+    #[test]
+    fn errors_are_results_refusals_or_unknown_outcomes() {
+        let (read, write) = (Request::Read { key: key() }, Request::Write { key: key(), value: 1 });
+        let cas = Request::Cas { key: key(), expected: 5, new: 6 };
+        for (request, code, expected) in [
+            (&cas, 20, Completion::Ok(json!(false))),
+            (&cas, 22, Completion::Ok(json!(false))),
+            (&cas, 14, Completion::Fail("error 14: no".into())),
+            (&read, 20, Completion::Ok(Value::Null)),
+            (&read, 13, Completion::Fail("error 13: no".into())),
+            (&write, 11, Completion::Fail("error 11: no".into())),
+            (&write, 20, Completion::Fail("error 20: no".into())),
+            (&write, 13, Completion::Info("error 13: no".into())),
         ] {
-            assert!(of(wrong).unwrap_err().contains(named), "{named}");
+            assert_eq!(outcome(request, &json!({"type": "error", "code": code, "text": "no"})), Ok(expected));
+        }
+    }
+
+    #[test]
+    fn answer_without_a_meaning_is_an_error() {
+        let read = Request::Call(Call::reading("read", "messages", Shape::List));
+        for (wrong, expected) in [
+            (json!({"type": "read_ok", "value": [1]}), "`read_ok`: it has no field `messages`"),
+            (json!({"type": "read"}), "the answer has the type `read`, not `read_ok`"),
+            (json!({}), "the answer has the type `null`, not `read_ok`"),
+            (json!({"type": "error"}), "the error has no `code`, which must be a number"),
+        ] {
+            assert_eq!(outcome(&read, &wrong).unwrap_err(), expected);
         }
     }
 }

@@ -4,7 +4,6 @@
 //! The user names the program in place of a target. A router passes on the messages between the nodes, and serves
 //! [`services`](mod@services). A program answers the requests of one workload.
 
-mod calls;
 mod client;
 pub mod services;
 pub mod topology;

@@ -36,7 +36,9 @@ const COPIES: usize = 2;
 /// All services by name.
 pub fn services(seed: u64) -> BTreeMap<String, Service> {
     let mut linearizable = Store::new();
-    let (mut sequential, mut eventual) = (Sequential::new(seed), Eventual::new(seed));
+    let draws = |stream| Draws { seed, stream, drawn: 0 };
+    let mut sequential = Sequential { draws: draws(0), ..Sequential::default() };
+    let mut eventual = Eventual { draws: draws(1), copies: Default::default() };
     let mut next = 0_u64;
     let timestamps = move |_: &NodeId, request: &Body| {
         let answer = (request.get("type")? == "ts").then(|| body(json!({"type": "ts_ok", "ts": next})));
@@ -59,54 +61,35 @@ fn body(value: Value) -> Body {
     }
 }
 
-fn error(code: u32, text: &str) -> Body {
-    body(json!({"type": "error", "code": code, "text": text}))
-}
-
-/// What a request does to a key.
-enum Effect {
-    /// Nothing.
-    Answer(Body),
-    /// The key holds this value from then on.
-    Change(Value, Body),
-}
-
 /// The key of a request as JSON, because `1` and `"1"` are different keys.
 fn key(request: &Body) -> String {
     request.get("key").unwrap_or(&Value::Null).to_string()
 }
 
-/// The fields that a request needs; `None` if it is unknown.
-fn fields(kind: &str) -> Option<&'static [&'static str]> {
-    match kind {
-        "read" => Some(&["key"]),
-        "write" => Some(&["key", "value"]),
-        "cas" => Some(&["key", "from", "to"]),
-        _ => None,
-    }
-}
-
-/// The effect of a request on a key that holds a value. `None` for unknown requests, which are not answered.
-fn effect(held: Option<&Value>, request: &Body) -> Option<Effect> {
+/// The answer to a request about a key that holds a value, and the new value if it changes. `None` for unknown requests, which are
+/// not answered.
+fn effect(held: Option<&Value>, request: &Body) -> Option<(Body, Option<Value>)> {
     let kind = request.get("type")?.as_str()?;
-    if let Some(missing) = fields(kind)?.iter().find(|field| !request.contains_key(**field)) {
-        return Some(Effect::Answer(error(MALFORMED, &format!("`{kind}` needs the field `{missing}`"))));
+    let fields: &[&str] = match kind {
+        "read" => &["key"],
+        "write" => &["key", "value"],
+        "cas" => &["key", "from", "to"],
+        _ => return None,
+    };
+    let error = |code, text: &str| Some((body(json!({"type": "error", "code": code, "text": text})), None));
+    if let Some(missing) = fields.iter().find(|field| !request.contains_key(**field)) {
+        return error(MALFORMED, &format!("`{kind}` needs the field `{missing}`"));
     }
     let creates = request.get("create_if_not_exists") == Some(&Value::Bool(true));
     let written = match (kind, held) {
         ("write", _) => &request["value"],
         ("cas", Some(held)) if *held == request["from"] => &request["to"],
         ("cas", None) if creates => &request["to"],
-        ("read", Some(held)) => return Some(Effect::Answer(body(json!({"type": "read_ok", "value": held})))),
-        (_, None) => return Some(Effect::Answer(error(ABSENT, "the key does not exist"))),
-        (_, Some(held)) => {
-            let text = format!("the key holds {held}, not {}", request["from"]);
-            return Some(Effect::Answer(error(MISMATCH, &text)));
-        }
+        ("read", Some(held)) => return Some((body(json!({"type": "read_ok", "value": held})), None)),
+        (_, None) => return error(ABSENT, "the key does not exist"),
+        (_, Some(held)) => return error(MISMATCH, &format!("the key holds {held}, not {}", request["from"])),
     };
-    let answer = body(json!({"type": format!("{kind}_ok")}));
-    let is_changed = held != Some(written);
-    Some(if is_changed { Effect::Change(written.clone(), answer) } else { Effect::Answer(answer) })
+    Some((body(json!({"type": format!("{kind}_ok")})), (held != Some(written)).then(|| written.clone())))
 }
 
 /// The linearizable store: its keys as JSON, and their values.
@@ -114,17 +97,14 @@ type Store = BTreeMap<String, Value>;
 
 fn execute(request: &Body, store: &mut Store) -> Option<Body> {
     let key = key(request);
-    Some(match effect(store.get(&key), request)? {
-        Effect::Answer(answer) => answer,
-        Effect::Change(value, answer) => {
-            store.insert(key, value);
-            answer
-        }
-    })
+    let (answer, changed) = effect(store.get(&key), request)?;
+    store.extend(changed.map(|value| (key, value)));
+    Some(answer)
 }
 
 /// The sequentially consistent store. A request that changes nothing may be executed on an old state, unless its node has seen a
 /// newer one. All others are executed on the newest state, which their node has then seen.
+#[derive(Default)]
 struct Sequential {
     newest: Store,
     /// The latest changes, the oldest first: the key, and what it held before.
@@ -137,41 +117,23 @@ struct Sequential {
 }
 
 impl Sequential {
-    fn new(seed: u64) -> Self {
-        Self {
-            newest: Store::new(),
-            changes: VecDeque::new(),
-            changed: 0,
-            seen: BTreeMap::new(),
-            draws: Draws { seed, stream: 0, drawn: 0 },
-        }
-    }
-
     fn answer(&mut self, node: &NodeId, request: &Body) -> Option<Body> {
         let key = key(request);
         let state = self.choose(node);
-        if let Effect::Answer(answer) = effect(self.held(&key, state), request)? {
+        if let (answer, None) = effect(self.held(&key, state), request)? {
             self.seen.insert(node.clone(), state);
             return Some(answer);
         }
-        let answer = match effect(self.newest.get(&key), request)? {
-            Effect::Answer(answer) => answer,
-            Effect::Change(value, answer) => {
-                self.change(key, value);
-                answer
+        let (answer, changed) = effect(self.newest.get(&key), request)?;
+        if let Some(value) = changed {
+            self.changes.push_back((key.clone(), self.newest.insert(key, value)));
+            if self.changes.len() > OLD_STATES {
+                self.changes.pop_front();
             }
-        };
+            self.changed += 1;
+        }
         self.seen.insert(node.clone(), self.changed);
         Some(answer)
-    }
-
-    fn change(&mut self, key: String, value: Value) {
-        let before = self.newest.insert(key.clone(), value);
-        self.changes.push_back((key, before));
-        if self.changes.len() > OLD_STATES {
-            self.changes.pop_front();
-        }
-        self.changed += 1;
     }
 
     /// Half of the time the oldest state that the node may see, else any.
@@ -208,10 +170,6 @@ struct Replica {
 }
 
 impl Eventual {
-    fn new(seed: u64) -> Self {
-        Self { copies: Default::default(), draws: Draws { seed, stream: 1, drawn: 0 } }
-    }
-
     fn answer(&mut self, request: &Body) -> Option<Body> {
         let [from, to, asked] = [(); 3].map(|()| self.draws.below(COPIES as u64) as usize);
         if let Ok([from, to]) = self.copies.get_disjoint_mut([from, to]) {
@@ -238,18 +196,17 @@ impl Replica {
     fn answer(&mut self, request: &Body) -> Option<Body> {
         let (key, mut request) = (key(request), request.clone());
         request.remove("create_if_not_exists");
-        Some(match effect(self.values.get(&key).map(|(_, value)| value), &request)? {
-            Effect::Answer(answer) => answer,
-            Effect::Change(value, answer) => {
-                self.clock += 1;
-                self.values.insert(key, (self.clock, value));
-                answer
-            }
-        })
+        let (answer, changed) = effect(self.values.get(&key).map(|(_, value)| value), &request)?;
+        if let Some(value) = changed {
+            self.clock += 1;
+            self.values.insert(key, (self.clock, value));
+        }
+        Some(answer)
     }
 }
 
 /// The random numbers of a store.
+#[derive(Default)]
 struct Draws {
     seed: u64,
     stream: u32,
