@@ -12,3 +12,11 @@ pub fn closest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
         .max_by(|one, other| one.0.total_cmp(&other.0))
         .map(|best| best.1)
 }
+
+/// The message about an unknown name of some kind, with the closest known one, or else all of them.
+pub(crate) fn unknown(kind: &str, name: &str, known: &[&str]) -> String {
+    match closest(name, known) {
+        Some(closest) => format!("unknown {kind} `{name}`; did you mean `{closest}`?"),
+        None => format!("unknown {kind} `{name}`; there are {}", known.join(", ")),
+    }
+}

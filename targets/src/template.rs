@@ -91,6 +91,14 @@ pub(crate) fn own_value(name: &str) -> Option<&str> {
     name.strip_prefix("value.")
 }
 
+/// The message about `{env.NAME}` or `{value.NAME}` without a value.
+pub(crate) fn missing(name: &str) -> String {
+    match variable(name) {
+        Some(variable) => format!("the environment variable {variable} is not set"),
+        None => format!("`{{{name}}}` needs the key `{}` in [values]", own_value(name).unwrap_or(name)),
+    }
+}
+
 /// Values of environment variables and others, by the names of their placeholders. They are never shown.
 #[derive(Clone, Default)]
 pub(crate) struct Secrets(pub(crate) BTreeMap<String, String>);

@@ -4,13 +4,11 @@ use serde_json::Value;
 use workloads::own::interned;
 use workloads::{Feature, Request};
 
-use super::values;
 use crate::sized;
-use crate::template::Template;
 
 /// A function of a client.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Function {
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Function {
     Read,
     Write,
     Cas,
@@ -48,14 +46,25 @@ const FUNCTIONS: [(Function, &str, &[&str]); 11] = [
     (Function::Renew, "renew-lease", &["key", "seconds"]),
 ];
 
+/// The functions that a table needs for a feature.
+pub(super) const FEATURES: [(Feature, &[Function]); 7] = [
+    (Feature::Registers, &[Function::Read, Function::Write]),
+    (Feature::CompareAndSet, &[Function::Cas]),
+    (Feature::Deletes, &[Function::Delete]),
+    (Feature::Creates, &[Function::Create]),
+    (Feature::Set, &[Function::Add, Function::Elements]),
+    (Feature::Queues, &[Function::Enqueue, Function::Dequeue]),
+    (Feature::Leases, &[Function::Grant, Function::Renew]),
+];
+
 impl Function {
     /// The names of those that are no user's.
-    pub(super) fn names() -> impl Iterator<Item = &'static str> {
+    pub(crate) fn names() -> impl Iterator<Item = &'static str> {
         FUNCTIONS.iter().map(|(_, name, _)| *name)
     }
 
     /// The function with this key in the table.
-    pub(super) fn named(name: &str) -> Self {
+    pub(crate) fn named(name: &str) -> Self {
         let known = FUNCTIONS.iter().find(|(_, known, _)| *known == name);
         known.map_or_else(|| Self::Own(interned(name)), |(function, ..)| *function)
     }
@@ -63,39 +72,43 @@ impl Function {
     /// The function that answers a request, and the values of its placeholders; `None` for requests that no function answers.
     /// `texts` makes the values of registers texts of different lengths.
     pub(super) fn of(request: &Request, texts: bool) -> Option<(Self, Vec<(&'static str, String)>)> {
+        let mut arguments = Vec::with_capacity(4);
+        arguments.extend(request.key().map(|key| ("key", key.to_owned())));
         let register = |value: &i64| if texts { sized::text(*value) } else { value.to_string() };
-        Some(match request {
-            Request::Read { key } => (Self::Read, vec![("key", key.clone())]),
-            Request::Write { key, value } => {
-                (Self::Write, vec![("key", key.clone()), ("value", register(value))])
+        match request {
+            Request::Read { .. } | Request::Delete { .. } | Request::ReadAll | Request::Dequeue { .. } => {}
+            Request::Write { value, .. } | Request::Create { value, .. } => {
+                arguments.push(("value", register(value)));
             }
-            Request::Cas { key, expected, new } => {
-                let values = [("expected", register(expected)), ("new", register(new))];
-                (Self::Cas, [("key", key.clone())].into_iter().chain(values).collect())
+            Request::Cas { expected, new, .. } => {
+                arguments.extend([("expected", register(expected)), ("new", register(new))]);
             }
-            Request::Delete { key } => (Self::Delete, vec![("key", key.clone())]),
-            Request::Create { key, value } => {
-                (Self::Create, vec![("key", key.clone()), ("value", register(value))])
+            Request::Add { element: value } | Request::Enqueue { value, .. } => {
+                arguments.push(("value", value.to_string()));
             }
-            Request::Add { element } => (Self::Add, vec![("value", element.to_string())]),
-            Request::ReadAll => (Self::Elements, Vec::new()),
-            Request::Enqueue { key, value } => {
-                (Self::Enqueue, vec![("key", key.clone()), ("value", value.to_string())])
+            Request::Grant { seconds, .. } | Request::Renew { seconds, .. } => {
+                arguments.push(("seconds", seconds.to_string()));
             }
-            Request::Dequeue { key } => (Self::Dequeue, vec![("key", key.clone())]),
-            Request::Grant { key, seconds } | Request::Renew { key, seconds } => (
-                Self::named(request.function()),
-                vec![("key", key.clone()), ("seconds", seconds.to_string())],
-            ),
-            Request::Own { function, key, value } => {
-                (Self::named(function), own_arguments(key.as_ref(), value))
+            Request::Own { value, .. } => {
+                let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+                arguments.push(("value", text(value)));
+                // A pair is also the argument of a compare-and-set.
+                if let Some([expected, new]) = value.as_array().map(Vec::as_slice) {
+                    arguments.extend([("expected", text(expected)), ("new", text(new))]);
+                }
             }
             _ => return None,
-        })
+        }
+        let function = match request {
+            Request::Create { .. } => Self::Create,
+            Request::ReadAll => Self::Elements,
+            _ => Self::named(request.function()),
+        };
+        Some((function, arguments))
     }
 
     /// The key in the table.
-    pub(super) fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         self.described().0
     }
 
@@ -122,11 +135,10 @@ impl Function {
         matches!(self, Self::Cas | Self::Create | Self::Renew)
     }
 
-    /// Checks that the parts of a request have all placeholders of the function, and no others. Those of a user's function depend on its
+    /// Checks that a request uses all placeholders of the function, and no others. Those of a user's function depend on its
     /// workload.
-    pub(super) fn check<'a>(self, request: impl IntoIterator<Item = &'a Template>) -> Result<(), String> {
+    pub(super) fn check(self, used: &[&str]) -> Result<(), String> {
         let (name, needed) = self.described();
-        let used: Vec<&str> = request.into_iter().flat_map(values::arguments).collect();
         if let Some(unknown) = used.iter().find(|used| !needed.contains(used)) {
             let known: String = needed.iter().map(|name| format!("{{{name}}}, ")).collect();
             return Err(format!(
@@ -142,32 +154,4 @@ impl Function {
             _ => Ok(()),
         }
     }
-}
-
-/// The values of placeholders for a function that a workload of the user calls. A pair is also that of a compare-and-set.
-fn own_arguments(key: Option<&String>, value: &Value) -> Vec<(&'static str, String)> {
-    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    let pair = match value.as_array().map(Vec::as_slice) {
-        Some([expected, new]) => vec![("expected", text(expected)), ("new", text(new))],
-        _ => Vec::new(),
-    };
-    let key = key.map(|key| ("key", key.clone()));
-    key.into_iter().chain([("value", text(value))]).chain(pair).collect()
-}
-
-/// The features of a client that has some of the functions.
-pub(super) fn features(has: impl Fn(Function) -> bool) -> Vec<Feature> {
-    let all = [
-        (Feature::Registers, [Function::Read, Function::Write].as_slice()),
-        (Feature::CompareAndSet, &[Function::Cas]),
-        (Feature::Deletes, &[Function::Delete]),
-        (Feature::Creates, &[Function::Create]),
-        (Feature::Set, &[Function::Add, Function::Elements]),
-        (Feature::Queues, &[Function::Enqueue, Function::Dequeue]),
-        (Feature::Leases, &[Function::Grant, Function::Renew]),
-    ];
-    all.into_iter()
-        .filter(|(_, needed)| needed.iter().all(|needed| has(*needed)))
-        .map(|(feature, _)| feature)
-        .collect()
 }

@@ -3,117 +3,37 @@
 //! A request is sent at most once; a redirect is not followed, because that would send the operation again. What the table does
 //! not say about an answer is decided by [`workloads::outcome`].
 
-mod call;
-
 use std::collections::BTreeMap;
+use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
-use serde::Deserialize;
-use serde::de::MapAccess;
-use workloads::{Client, Feature, Request, Transcript};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use percent_encoding::utf8_percent_encode;
+use reqwest::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, TRANSFER_ENCODING};
+use reqwest::{Method, RequestBuilder};
+use serde::de::{Error, SeqAccess, Unexpected, Visitor};
+use serde::{Deserialize, Deserializer};
+use serde_json::Value;
+use workloads::outcome::{Exchange, completion};
+use workloads::{Client, Completion, Request, Transcript};
 
-use self::call::HttpCall;
-use super::function::{self, Function};
-use super::table::{Calls, Offered, Settings, Table};
-use super::values::{self, Environment, Values};
-use crate::http::{self, Answer};
-use crate::template::{RUN, Secrets, Template};
-
-/// The table `[client.http]`.
-#[derive(Debug, Clone, Deserialize)]
-#[serde(from = "Table<HttpSettings, HttpCall>")]
-pub struct HttpCalls {
-    settings: HttpSettings,
-    calls: Calls<HttpCall>,
-    /// The values that are the same for all requests.
-    constants: Secrets,
-}
-
-impl From<Table<HttpSettings, HttpCall>> for HttpCalls {
-    fn from(table: Table<HttpSettings, HttpCall>) -> Self {
-        Self { settings: table.settings, calls: table.calls, constants: Secrets::default() }
-    }
-}
-
-#[derive(Debug, Clone, Default)]
-struct HttpSettings {
-    /// Whether registers hold texts of up to 4 KiB instead of integers.
-    texts: bool,
-    headers: Headers,
-}
-
-impl Settings for HttpSettings {
-    const KEYS: &'static [&'static str] = &["texts", "headers"];
-
-    fn read<'de, A: MapAccess<'de>>(&mut self, key: &str, table: &mut A) -> Result<(), A::Error> {
-        match key {
-            "texts" => self.texts = table.next_value()?,
-            _ => self.headers = table.next_value()?,
-        }
-        Ok(())
-    }
-}
-
-impl HttpCalls {
-    /// The features that its functions make up.
-    pub fn features(&self) -> Vec<Feature> {
-        function::features(|function| self.calls.get(function).is_some())
-    }
-
-    /// Its functions by name.
-    pub fn offered(&self) -> BTreeMap<&'static str, Offered> {
-        self.calls.offered()
-    }
-
-    /// Inserts the values of `{env.NAME}` and `{value.NAME}`.
-    ///
-    /// # Errors
-    /// When one is missing, or cannot be sent in a header.
-    pub fn set_variables(&mut self, environment: Environment<'_>) -> Result<(), String> {
-        let templates = self.settings.headers.0.values().chain(self.calls.templates());
-        let constants = values::constants(templates, environment)?;
-        self.settings.headers.map(&constants)?;
-        self.constants = constants;
-        Ok(())
-    }
-
-    /// Sets the name of the run.
-    pub fn set_run(&mut self, run: &str) {
-        self.constants.0.insert(RUN.to_owned(), run.to_owned());
-    }
-
-    /// The functions that would use data of other runs.
-    pub fn shared(&self) -> impl Iterator<Item = &'static str> {
-        self.calls.shared()
-    }
-
-    /// The client of a process, which sends its requests to one address. It does not connect yet.
-    ///
-    /// # Errors
-    /// When the client cannot be created.
-    pub fn client(&self, address: SocketAddr, timeout: Duration) -> Result<Box<dyn Client>, reqwest::Error> {
-        let http = http::client(timeout)?;
-        let headers = self.settings.headers.map(&self.constants).expect("invariant: they were checked");
-        Ok(Box::new(HttpClient { http, address, headers, calls: self.clone(), answer: None }))
-    }
-
-    fn values<'a>(&'a self, arguments: &'a [(&'static str, String)]) -> Values<'a> {
-        Values { constants: &self.constants, arguments }
-    }
-}
+use super::{Call, Function, Table, Values, is_constant, names};
+use crate::http::{self, Answer, RESERVED, unreadable};
+use crate::sized;
+use crate::template::{Secrets, Template};
 
 /// The headers of all requests.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(try_from = "BTreeMap<String, Template>")]
-struct Headers(BTreeMap<String, Template>);
+pub(super) struct Headers(pub(super) BTreeMap<String, Template>);
 
 impl TryFrom<BTreeMap<String, Template>> for Headers {
     type Error = String;
 
     fn try_from(headers: BTreeMap<String, Template>) -> Result<Self, String> {
-        if let Some(name) = headers.values().flat_map(values::arguments).next() {
+        if let Some(name) = headers.values().flat_map(names).find(|name| !is_constant(name)) {
             return Err(format!(
                 "unknown placeholder {{{name}}}: headers have only {{env.NAME}}, {{value.NAME}} and {{run}}"
             ));
@@ -124,8 +44,8 @@ impl TryFrom<BTreeMap<String, Template>> for Headers {
 }
 
 impl Headers {
-    fn map(&self, constants: &Secrets) -> Result<HeaderMap, String> {
-        let values = Values { constants, arguments: &[] };
+    pub(super) fn map(&self, constants: &Secrets) -> Result<HeaderMap, String> {
+        let values = Values { constants, arguments: Vec::new() };
         let header = |(name, value): (&String, &Template)| {
             let known =
                 HeaderName::try_from(name).map_err(|_| format!("`{name}` is not the name of a header"))?;
@@ -139,44 +59,457 @@ impl Headers {
     }
 }
 
-struct HttpClient {
+pub(super) struct HttpClient {
     http: reqwest::Client,
     address: SocketAddr,
     headers: HeaderMap,
-    calls: HttpCalls,
+    table: Table,
     /// That to the last request.
     answer: Option<Answer>,
+}
+
+impl HttpClient {
+    pub(super) fn new(table: Table, address: SocketAddr, timeout: Duration) -> Result<Self, reqwest::Error> {
+        let headers = table.headers.map(&table.constants).expect("invariant: they were checked");
+        Ok(Self { http: http::client(timeout)?, address, headers, table, answer: None })
+    }
 }
 
 impl Client for HttpClient {
     fn invoke<'a>(&'a mut self, request: &'a Request) -> workloads::client::Pending<'a> {
         Box::pin(async move {
-            let (function, arguments) =
-                Function::of(request, self.calls.settings.texts).expect("invariant: the feature is offered");
-            let call = self.calls.calls.get(function).expect("invariant: the feature is offered");
-            let values = self.calls.values(&arguments);
-            let sent = call.build(&self.http, self.address, values).headers(self.headers.clone());
+            let Some((function, Call::Http(call), values)) = self.table.call(request) else {
+                unreachable!("invariant: the feature is offered")
+            };
+            let sent = call.build(&self.http, self.address, &values).headers(self.headers.clone());
             self.answer = None;
             match http::exchange(sent).await {
                 Ok(answer) => call.completion(function, self.answer.insert(answer)),
-                Err(exchange) => workloads::outcome::completion(request.is_read(), exchange),
+                Err(exchange) => completion(request.is_read(), exchange),
             }
         })
     }
 
     fn transcript(&self, request: &Request) -> Transcript {
-        let call = Function::of(request, self.calls.settings.texts).and_then(|(function, arguments)| {
-            let values = self.calls.values(&arguments);
-            self.calls.calls.get(function).map(|call| call.text(values))
-        });
-        let answer = |answer: &Answer| {
-            format!("{} {}", answer.status, String::from_utf8_lossy(&answer.body).trim())
-                .trim_end()
-                .to_owned()
-        };
-        Transcript {
-            sent: call.unwrap_or_default(),
-            received: self.answer.as_ref().map(answer).unwrap_or_default(),
+        let mut transcript = Transcript::default();
+        if let Some((_, Call::Http(call), values)) = self.table.call(request) {
+            transcript.sent = call.text(&values);
         }
+        if let Some(Answer { status, body, .. }) = &self.answer {
+            let text = format!("{status} {}", String::from_utf8_lossy(body).trim());
+            text.trim_end().clone_into(&mut transcript.received);
+        }
+        transcript
+    }
+}
+
+/// The statuses of success unless the table names others. 202 is none of them: the operation may not have taken effect yet.
+const SUCCESS: [u16; 3] = [200, 201, 204];
+
+/// The request of one function, and what its answers mean.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct HttpCall {
+    send: RequestLine,
+    body: Option<Template>,
+    /// `None` for [`SUCCESS`].
+    ok: Option<Answers>,
+    #[serde(default)]
+    fail: Answers,
+    #[serde(default)]
+    info: Answers,
+    /// Where the answer has the value, or the elements.
+    value: Option<Place>,
+    /// The answers that mean an absent key, or an empty queue.
+    #[serde(default)]
+    absent: Answers,
+    /// The answers of a compare-and-set that did not match.
+    #[serde(default)]
+    mismatch: Answers,
+}
+
+/// A method and a path.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(try_from = "String")]
+struct RequestLine {
+    method: Method,
+    path: Template,
+}
+
+impl TryFrom<String> for RequestLine {
+    type Error = String;
+
+    fn try_from(line: String) -> Result<Self, String> {
+        let parts = line.split_once(' ').filter(|(method, path)| {
+            method.bytes().all(|byte| byte.is_ascii_uppercase())
+                && path.starts_with('/')
+                && !path.contains(|char: char| char.is_whitespace() || char == '#')
+        });
+        let request = parts.and_then(|(method, path)| {
+            Some(Self { method: method.parse().ok()?, path: Template::from(path.to_owned()) })
+        });
+        request.ok_or_else(|| format!("`{line}` is not a method and a path, such as `GET /kv/{{key}}`"))
+    }
+}
+
+/// What the table says about an answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Meaning {
+    /// The key is absent, or the queue is empty.
+    Absent,
+    /// The condition did not hold.
+    Mismatch,
+    Fail,
+    Info,
+    Ok,
+    Unlisted,
+}
+
+impl HttpCall {
+    /// Checks the meanings of answers, for a request of this function.
+    pub(super) fn check(&self, function: Function) -> Result<(), String> {
+        let is_own = matches!(function, Function::Own(_));
+        let may_be_absent =
+            is_own || matches!(function, Function::Read | Function::Delete | Function::Dequeue);
+        let misplaced = [
+            ("value", self.value.is_some() && !function.has_value()),
+            ("absent", !self.absent.is_empty() && !may_be_absent),
+            ("mismatch", !self.mismatch.is_empty() && !is_own && !function.is_conditional()),
+        ];
+        let name = function.name();
+        if let Some((key, _)) = misplaced.iter().find(|(_, misplaced)| *misplaced) {
+            return Err(format!("`{key}` has no meaning in `{name}`"));
+        }
+        if function.is_conditional() && self.mismatch.is_empty() {
+            return Err(format!(
+                "`{name}` needs `mismatch`: the answer when the key has another value, such as 409"
+            ));
+        }
+        let statuses = || self.answers().flat_map(|(_, answers)| &answers.statuses);
+        match statuses().filter(|status| statuses().filter(|other| other == status).count() > 1).min() {
+            Some(twice) => Err(format!("the status {twice} has two meanings in `{name}`")),
+            None => Ok(()),
+        }
+    }
+
+    /// Its texts with placeholders.
+    pub(super) fn templates(&self) -> impl Iterator<Item = &Template> {
+        [&self.send.path].into_iter().chain(&self.body)
+    }
+
+    fn build(&self, http: &reqwest::Client, address: SocketAddr, values: &Values<'_>) -> RequestBuilder {
+        let url = format!("http://{address}{}", self.path(values));
+        let request = http.request(self.send.method.clone(), url);
+        let Some(template) = &self.body else { return request };
+        let request = request.body(values.fill(template, str::to_owned));
+        let is_json = template.starts_with(&['{', '[']);
+        if is_json { request.header(CONTENT_TYPE, "application/json") } else { request }
+    }
+
+    fn path(&self, values: &Values<'_>) -> String {
+        values.fill(&self.send.path, |text| utf8_percent_encode(text, RESERVED).to_string())
+    }
+
+    /// The request as text, without headers.
+    fn text(&self, values: &Values<'_>) -> String {
+        let body = self.body.as_ref().map(|body| values.fill(body, str::to_owned)).unwrap_or_default();
+        format!("{} {} {body}", self.send.method, self.path(values)).trim_end().to_owned()
+    }
+
+    /// The outcome that an answer means.
+    fn completion(&self, function: Function, answer: &Answer) -> Completion {
+        let is_read = function.is_read();
+        let failed = completion(true, answer.rejected());
+        match (self.meaning(answer), failed) {
+            (Meaning::Mismatch, _) => Completion::Ok(false.into()),
+            (Meaning::Absent, _) => Completion::Ok(Value::Null),
+            (Meaning::Info, Completion::Fail(why)) if !is_read => Completion::Info(why),
+            (Meaning::Fail | Meaning::Info, failed) => failed,
+            (Meaning::Unlisted, _) => completion(is_read, answer.rejected()),
+            (Meaning::Ok, _) => {
+                let observed = self.observed(function, answer).map(Completion::Ok);
+                observed.unwrap_or_else(|exchange| completion(is_read, exchange))
+            }
+        }
+    }
+
+    /// A text in the body says more than a status: some servers answer 200 to everything.
+    fn meaning(&self, answer: &Answer) -> Meaning {
+        let body = String::from_utf8_lossy(&answer.body);
+        let by_text =
+            self.answers().find(|(_, answers)| answers.texts.iter().any(|text| body.contains(text)));
+        let by_status = || self.answers().find(|(_, answers)| answers.statuses.contains(&answer.status));
+        match by_text.or_else(by_status) {
+            Some((meaning, _)) => meaning,
+            None if self.ok.is_none() && SUCCESS.contains(&answer.status) => Meaning::Ok,
+            None => Meaning::Unlisted,
+        }
+    }
+
+    fn answers(&self) -> impl Iterator<Item = (Meaning, &Answers)> {
+        let negative = [(Meaning::Absent, &self.absent), (Meaning::Mismatch, &self.mismatch)];
+        let others = [(Meaning::Fail, &self.fail), (Meaning::Info, &self.info)];
+        negative.into_iter().chain(others).chain(self.ok.iter().map(|ok| (Meaning::Ok, ok)))
+    }
+
+    /// The result in an answer that means success.
+    fn observed(&self, function: Function, answer: &Answer) -> Result<Value, Exchange> {
+        let place = || self.value.clone().unwrap_or_default();
+        let has_no_value = matches!(function, Function::Own(_)) && self.value.is_none();
+        let found = match function {
+            _ if function.is_conditional() || has_no_value && !self.mismatch.is_empty() => {
+                return Ok(true.into());
+            }
+            _ if has_no_value || !function.has_value() => return Ok(Value::Null),
+            _ if answer.body.is_empty() && !has_known_end(answer) => {
+                return Err(Exchange::Unreadable("empty without Content-Length, perhaps cut off".into()));
+            }
+            Function::Elements => place().elements(&answer.body),
+            Function::Own(_) => place().find(&answer.body),
+            _ => place().find(&answer.body).as_ref().and_then(integer),
+        };
+        found.ok_or_else(|| unreadable(&answer.body))
+    }
+}
+
+/// Whether an answer that was cut off would have been noticed. Without a length, the end of the connection ends the body.
+fn has_known_end(answer: &Answer) -> bool {
+    answer.status == 204
+        || [CONTENT_LENGTH, TRANSFER_ENCODING].iter().any(|name| answer.headers.contains_key(name))
+}
+
+/// Where an answer has its value: `body`, or a JSON pointer such as `/data/value`.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(try_from = "String")]
+struct Place {
+    /// `None` for the whole body.
+    pointer: Option<String>,
+    /// The place within each item of a list, after `/*`.
+    item: String,
+    /// Whether a missing place means an absent key. Written as `?` at the end.
+    is_optional: bool,
+}
+
+impl TryFrom<String> for Place {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        if text == "body" {
+            return Ok(Self::default());
+        }
+        if !text.starts_with('/') {
+            return Err(format!(
+                "`{text}` is neither `body` nor a place in a JSON answer, such as `/data/value`"
+            ));
+        }
+        let (path, is_optional) = text.strip_suffix('?').map_or((text.as_str(), false), |path| (path, true));
+        let (pointer, item) = path.split_once("/*").unwrap_or((path, ""));
+        Ok(Self { pointer: Some(pointer.to_owned()), item: item.to_owned(), is_optional })
+    }
+}
+
+impl Place {
+    /// The elements of a set; `None` if they are not integers.
+    fn elements(&self, body: &[u8]) -> Option<Value> {
+        match self.find(body)? {
+            Value::Array(items) => {
+                let element = |item: &Value| integer(item.pointer(&self.item)?).filter(Value::is_i64);
+                items.iter().map(element).collect()
+            }
+            // An empty list in Go.
+            Value::Null => Some(Value::Array(Vec::new())),
+            _ => None,
+        }
+    }
+
+    /// What is there: any JSON, or a text.
+    fn find(&self, body: &[u8]) -> Option<Value> {
+        let text = std::str::from_utf8(body).ok()?.trim();
+        let json = serde_json::from_str::<Value>(text);
+        let Some(pointer) = &self.pointer else {
+            return Some(json.unwrap_or_else(|_| text.into()));
+        };
+        let json = json.ok()?;
+        json.pointer(pointer).cloned().or(self.is_optional.then_some(Value::Null))
+    }
+}
+
+/// An integer, also as a text and in base64. Base64 of digits begins with a letter, so that no text has two meanings.
+fn integer(value: &Value) -> Option<Value> {
+    match value {
+        Value::Null => Some(Value::Null),
+        Value::Number(_) => value.as_i64().map(Value::from),
+        Value::String(text) if text.is_empty() => Some(Value::Null),
+        Value::String(text) => {
+            let decoded = || sized::number(&String::from_utf8(BASE64.decode(text).ok()?).ok()?);
+            sized::number(text).or_else(decoded).map(Value::from)
+        }
+        _ => None,
+    }
+}
+
+/// Answers that a table names by their status, or by a text in their body. In the file one of them, or a list.
+#[derive(Debug, Clone, Default)]
+struct Answers {
+    statuses: Vec<u16>,
+    texts: Vec<String>,
+}
+
+impl Answers {
+    fn is_empty(&self) -> bool {
+        self.statuses.is_empty() && self.texts.is_empty()
+    }
+}
+
+impl<'de> Deserialize<'de> for Answers {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+        input.deserialize_any(AnswersVisitor)
+    }
+}
+
+struct AnswersVisitor;
+
+impl<'de> Visitor<'de> for AnswersVisitor {
+    type Value = Answers;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a status such as 404, a text in the answer such as \"not found\", or a list of them")
+    }
+
+    fn visit_i64<E: Error>(self, status: i64) -> Result<Answers, E> {
+        let known = u16::try_from(status).ok().filter(|status| (200..600).contains(status));
+        let status = known.ok_or_else(|| E::invalid_value(Unexpected::Signed(status), &self))?;
+        Ok(Answers { statuses: vec![status], texts: Vec::new() })
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<Answers, E> {
+        // `404` as a text would also be found in the value 1404.
+        if text.is_empty() || text.parse::<i64>().is_ok() {
+            return Err(E::invalid_value(Unexpected::Str(text), &self));
+        }
+        Ok(Answers { statuses: Vec::new(), texts: vec![text.to_owned()] })
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Answers, A::Error> {
+        let mut all = Answers::default();
+        while let Some(more) = list.next_element::<Answers>()? {
+            all.statuses.extend(more.statuses);
+            all.texts.extend(more.texts);
+        }
+        Ok(all)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn answer(status: u16, body: &str) -> Answer {
+        let headers = [(CONTENT_LENGTH, body.len().into())].into_iter().collect();
+        Answer { status, headers, body: body.as_bytes().to_vec() }
+    }
+
+    /// What a table makes of an answer: `ok` with the result, `fail` or `info`.
+    fn outcome(table: &str, function: Function, answer: &Answer) -> String {
+        let call: HttpCall = toml::from_str(&format!("send = 'POST /'\n{table}")).expect(table);
+        match call.completion(function, answer) {
+            Completion::Ok(value) => format!("ok {value}"),
+            Completion::Fail(_) => "fail".to_owned(),
+            Completion::Info(_) => "info".to_owned(),
+        }
+    }
+
+    #[test]
+    fn statuses_and_texts_decide_the_outcome() {
+        let (reserve, owner) = (Function::Own("reserve"), Function::Own("owner"));
+        let cas = "mismatch = [409, '\"swapped\": false']";
+        let table = [
+            // table, function, status, body, outcome
+            ("", Function::Write, 200, "", "ok null"),
+            ("", Function::Write, 204, "", "ok null"),
+            ("", Function::Write, 202, "", "info"),
+            ("", Function::Write, 307, "", "info"),
+            ("", Function::Write, 400, "", "fail"),
+            ("", Function::Write, 408, "", "info"),
+            ("", Function::Write, 503, "", "info"),
+            ("ok = 202", Function::Write, 202, "", "ok null"),
+            ("ok = 202", Function::Write, 200, "", "info"),
+            ("ok = 'stored'", Function::Write, 200, "failed", "info"),
+            ("fail = [307, 503]", Function::Write, 503, "", "fail"),
+            ("info = 429", Function::Write, 429, "", "info"),
+            ("info = 429", Function::Read, 429, "", "fail"),
+            ("fail = 503\ninfo = 'timeout'", Function::Write, 503, "timeout", "info"),
+            ("info = 'error'", Function::Write, 200, r#"{"error": "timeout"}"#, "info"),
+            ("info = 'error'", Function::Read, 200, r#"{"error": "timeout"}"#, "fail"),
+            (cas, Function::Cas, 200, r#"{"swapped": true}"#, "ok true"),
+            (cas, Function::Cas, 200, r#"{"swapped": false}"#, "ok false"),
+            (cas, Function::Cas, 409, "", "ok false"),
+            (cas, Function::Cas, 412, "", "fail"),
+            ("absent = 404", Function::Read, 404, "no such key", "ok null"),
+            ("absent = 'no such key'", Function::Read, 200, "no such key", "ok null"),
+            ("", Function::Read, 404, "", "fail"),
+            ("", Function::Read, 500, "5", "fail"),
+            ("", reserve, 200, "5", "ok null"),
+            ("mismatch = 409", reserve, 200, "", "ok true"),
+            ("mismatch = 409", reserve, 409, "sold", "ok false"),
+            ("mismatch = 409", reserve, 503, "", "info"),
+            ("value = '/lease'\nmismatch = 409", reserve, 200, r#"{"lease": [7]}"#, "ok [7]"),
+            ("value = 'body'\nabsent = 404", owner, 200, "Ann", r#"ok "Ann""#),
+            ("value = 'body'\nabsent = 404", owner, 404, "", "ok null"),
+            ("value = '/owner'", owner, 200, "{}", "info"),
+        ];
+        for (table, function, status, body, expected) in table {
+            assert_eq!(outcome(table, function, &answer(status, body)), expected, "{table} {status} {body}");
+        }
+    }
+
+    #[test]
+    fn integers_are_found_in_texts_and_json() {
+        let table = [
+            // value, body, result of `read`
+            ("body", "5\n", "ok 5"),
+            ("body", "\"-5\"", "ok -5"),
+            ("body", "NQ==", "ok 5"),
+            ("body", "null", "ok null"),
+            ("body", "", "ok null"),
+            ("body", "five", "fail"),
+            ("body", r#"{"value": 5}"#, "fail"),
+            ("/data/value", r#"{"data": {"value": "5"}}"#, "ok 5"),
+            ("/0/Value", r#"[{"Value": "LTEyMw=="}]"#, "ok -123"),
+            ("/value", r#"{"value": null}"#, "ok null"),
+            ("/value", r#"{"value": 5.5}"#, "fail"),
+            ("/value", r#"{"error": "timeout"}"#, "fail"),
+            ("/value?", "{}", "ok null"),
+            ("/value?", "Bad Gateway", "fail"),
+        ];
+        for (place, body, expected) in table {
+            let value = format!("value = '{place}'");
+            assert_eq!(outcome(&value, Function::Read, &answer(200, body)), expected, "{place} {body}");
+        }
+    }
+
+    #[test]
+    fn elements_are_found_in_lists() {
+        let table = [
+            // value, body, result of `elements`
+            ("body", "[3, \"1\"]", "ok [3,1]"),
+            ("body", "null", "ok []"),
+            ("body", "[null]", "fail"),
+            ("body", "{}", "fail"),
+            ("/kvs/*/value?", r#"{"kvs": [{"value": "MTI="}, {"value": "Mw=="}]}"#, "ok [12,3]"),
+            ("/kvs/*/value?", "{}", "ok []"),
+            ("/*/Value", r#"[{"Key": "k"}]"#, "fail"),
+        ];
+        for (place, body, expected) in table {
+            let value = format!("value = '{place}'");
+            assert_eq!(outcome(&value, Function::Elements, &answer(200, body)), expected, "{place} {body}");
+        }
+    }
+
+    #[test]
+    fn empty_answer_that_may_have_been_cut_off_is_no_absent_key() {
+        let cut_off = Answer { status: 200, ..Answer::default() };
+        assert_eq!(outcome("", Function::Read, &cut_off), "fail");
+        assert_eq!(outcome("", Function::Read, &Answer { status: 204, ..Answer::default() }), "ok null");
     }
 }

@@ -14,9 +14,9 @@ use toml::Spanned;
 use workloads::own::Operation;
 
 use super::running::{FaultTable, Nodes};
-use super::spelling;
 use super::template::Template;
-use crate::declared::{HttpCalls, RedisCalls};
+use crate::declared::{Protocol, Table};
+use crate::spelling;
 
 /// The words of a command.
 pub(super) type Words = Vec<Spanned<Template>>;
@@ -249,8 +249,7 @@ pub(super) struct OwnWorkload {
 #[derive(Debug, Clone)]
 pub(super) enum Client {
     Program(Words),
-    Http(HttpCalls),
-    Redis(RedisCalls),
+    Table(Table),
 }
 
 fn three() -> Nodes {
@@ -331,13 +330,12 @@ impl<'de> Deserialize<'de> for Client {
             }
 
             fn visit_map<A: MapAccess<'de>>(self, mut table: A) -> Result<Client, A::Error> {
-                let client = match table.next_key::<String>()?.as_deref() {
-                    Some("http") => Client::Http(table.next_value()?),
-                    Some("redis") => Client::Redis(table.next_value()?),
-                    other => {
-                        return Err(A::Error::unknown_field(other.unwrap_or_default(), &["http", "redis"]));
-                    }
+                let protocol = match table.next_key::<String>()?.unwrap_or_default().as_str() {
+                    "http" => Protocol::Http,
+                    "redis" => Protocol::Redis,
+                    other => return Err(A::Error::unknown_field(other, &["http", "redis"])),
                 };
+                let client = Client::Table(table.next_value_seed(protocol)?);
                 match table.next_key::<String>()? {
                     None => Ok(client),
                     Some(_) => Err(A::Error::custom("name one kind of client")),
@@ -380,17 +378,10 @@ pub(super) fn parse(text: &str) -> Result<Description, TextError> {
 }
 
 /// An error of serde about an unknown key, with the closest known one instead of all of them.
-pub(super) fn suggested(message: &str) -> String {
+fn suggested(message: &str) -> String {
     let mut quoted = message.split('`').skip(1).step_by(2);
     match (message.strip_prefix("unknown field "), quoted.next()) {
-        (Some(_), Some(unknown)) => {
-            let known: Vec<&str> = quoted.collect();
-            let instead = match spelling::closest(unknown, &known) {
-                Some(closest) => format!("did you mean `{closest}`?"),
-                None => format!("there are {}", known.join(", ")),
-            };
-            format!("unknown key `{unknown}`; {instead}")
-        }
+        (Some(_), Some(key)) => spelling::unknown("key", key, &quoted.collect::<Vec<_>>()),
         _ => match message.strip_prefix("missing field ") {
             Some(key) => format!("the key {key} is missing"),
             None => message.lines().next().unwrap_or_default().to_owned(),

@@ -24,7 +24,6 @@ pub use self::installed::{Missing, installer, packages};
 pub use self::running::FaultCommands;
 pub use self::setting::{Choice, over};
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -35,9 +34,9 @@ use workloads::Feature;
 use self::file::{Client, Description, Question, TextError};
 use self::running::NO_RUN;
 use self::template::{Template, Values};
+use crate::IsolationLevel;
 use crate::program::Offer;
 use crate::template::{RUN, Secrets, own_value, variable};
-use crate::{IsolationLevel, spelling};
 
 /// The most bytes of the file, and of each template.
 const FILE_LIMIT_BYTES: u64 = 1 << 20;
@@ -77,32 +76,6 @@ pub struct System {
     choice: Choice,
     /// The name of the run that clients work for. No other run has it.
     run: String,
-}
-
-impl Secrets {
-    /// Gives a client without code the values that it names: environment variables, and `own`.
-    fn fill_client(&mut self, client: &mut Client, own: &BTreeMap<String, String>) -> Result<(), TextError> {
-        let found = RefCell::new(Vec::new());
-        let environment = |name: &str| {
-            if name == RUN {
-                return Some(NO_RUN.to_owned());
-            }
-            if let Some(key) = own_value(name) {
-                return own.get(key).cloned();
-            }
-            let value = std::env::var(variable(name)?).ok()?;
-            found.borrow_mut().push((name.to_owned(), value.clone()));
-            Some(value)
-        };
-        match client {
-            Client::Http(calls) => calls.set_variables(&environment),
-            Client::Redis(calls) => calls.set_variables(&environment),
-            Client::Program(_) => Ok(()),
-        }
-        .map_err(|reason| TextError { at: None, reason: format!("client: {reason}") })?;
-        self.0.extend(found.into_inner());
-        Ok(())
-    }
 }
 
 impl System {
@@ -182,11 +155,9 @@ impl System {
             run: NO_RUN.to_owned(),
         };
         system.check_settings().map_err(|reason| TextError { at: None, reason })?;
-        let values = system.values();
-        system.secrets.fill_client(&mut system.description.client, &values)?;
+        system.fill_table().map_err(|reason| TextError { at: None, reason: format!("client: {reason}") })?;
         match &system.description.client {
-            Client::Http(calls) => system.features = calls.features(),
-            Client::Redis(calls) => system.features = calls.features(),
+            Client::Table(table) => system.features = table.features(),
             Client::Program(words) => match system.installed_offer(words)? {
                 Some(offer) => (system.features, system.offer) = (offer.functions.features(), offer),
                 None => system.is_client_missing = true,
@@ -196,6 +167,20 @@ impl System {
         let shared = system.shared_features();
         system.features.retain(|feature| !shared.contains(feature));
         Ok(system)
+    }
+
+    /// Gives a client without code the values that it names.
+    fn fill_table(&mut self) -> Result<(), String> {
+        let own = self.values();
+        let Client::Table(table) = &mut self.description.client else { return Ok(()) };
+        table.set_variables(&|name| match own_value(name) {
+            Some(key) => own.get(key).cloned(),
+            None if name == RUN => Some(NO_RUN.to_owned()),
+            None => std::env::var(variable(name)?).ok(),
+        })?;
+        let constants = table.constants.0.clone().into_iter();
+        self.secrets.0.extend(constants.filter(|(name, _)| variable(name).is_some()));
+        Ok(())
     }
 
     /// The words of a command with these values. A word that is the path of a file beside the description becomes its absolute

@@ -203,10 +203,8 @@ impl System {
     pub fn for_run(&self, run: &str) -> Self {
         let mut system = self.clone();
         run.clone_into(&mut system.run);
-        match &mut system.description.client {
-            Client::Http(calls) => calls.set_run(run),
-            Client::Redis(calls) => calls.set_run(run),
-            Client::Program(_) => {}
+        if let Client::Table(table) = &mut system.description.client {
+            table.constants.0.insert(RUN.to_owned(), run.to_owned());
         }
         system
     }
@@ -231,8 +229,11 @@ impl System {
             return Vec::new();
         }
         let shared: Vec<&str> = match &self.description.client {
-            Client::Http(calls) => calls.shared().collect(),
-            Client::Redis(calls) => calls.shared().collect(),
+            Client::Table(table) => {
+                let is_shared = |names: &[&str]| !names.contains(&RUN) && !names.contains(&"key");
+                let shared = table.entries.iter().filter(|entry| is_shared(&entry.call.names()));
+                shared.map(|entry| entry.function.name()).collect()
+            }
             Client::Program(words)
                 if words.iter().any(|word| word.get_ref().names().any(|name| name == RUN)) =>
             {
@@ -253,8 +254,7 @@ impl System {
     /// Whether the client has a set, but that of all runs.
     pub fn shares_set(&self) -> bool {
         let has_set = match &self.description.client {
-            Client::Http(calls) => calls.features().contains(&Feature::Set),
-            Client::Redis(calls) => calls.features().contains(&Feature::Set),
+            Client::Table(table) => table.features().contains(&Feature::Set),
             Client::Program(_) => self.offer.functions.features().contains(&Feature::Set),
         };
         has_set && self.shared_features().contains(&Feature::Set)

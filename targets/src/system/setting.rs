@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::System;
 use super::file::{Setting, Words};
-use crate::spelling::closest;
+use crate::spelling;
 
 /// What a run chooses of a system.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -35,11 +35,10 @@ impl System {
             return Ok(());
         };
         let known: Vec<&str> = settings.keys().map(String::as_str).collect();
-        Err(match closest(name, &known) {
-            _ if known.is_empty() => format!("it has no settings, and so no `{name}`"),
-            Some(closest) => format!("unknown setting `{name}`; did you mean `{closest}`?"),
-            None => format!("unknown setting `{name}`; there are {}", known.join(", ")),
-        })
+        if known.is_empty() {
+            return Err(format!("it has no settings, and so no `{name}`"));
+        }
+        Err(spelling::unknown("setting", name, &known))
     }
 
     /// The name of the chosen setting.

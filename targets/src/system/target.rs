@@ -268,8 +268,7 @@ impl Target for System {
     fn client(&self, options: &ClientOptions) -> Result<Box<dyn workloads::Client>, reqwest::Error> {
         let (address, timeout) = (options.endpoints[&options.home], self.request_timeout());
         match &self.description.client {
-            Client::Http(calls) => calls.client(address, timeout),
-            Client::Redis(calls) => calls.client(address, timeout),
+            Client::Table(table) => table.client(address, timeout),
             Client::Program(_) => unreachable!("invariant: the run keeps the client programs"),
         }
     }

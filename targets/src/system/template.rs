@@ -35,7 +35,7 @@ impl TryFrom<String> for Template {
     fn try_from(text: String) -> Result<Self, String> {
         let template = Self::of_file(text);
         let Some(name) = template.names().find(|name| !is_known(name)) else { return Ok(template) };
-        Err(match super::spelling::closest(name, &PLACES.concat()) {
+        Err(match crate::spelling::closest(name, &PLACES.concat()) {
             Some(closest) => format!("unknown placeholder `{{{name}}}`; did you mean `{{{closest}}}`?"),
             None => format!(
                 "unknown placeholder `{{{name}}}`; there are {}; write `{{{{{name}}}}}` for this text itself",

@@ -1,6 +1,6 @@
 //! The workloads that a description defines: `docs/own-workloads.md`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use toml::Spanned;
 use workloads::Feature;
@@ -8,10 +8,11 @@ use workloads::own::{Definition, JudgedBy};
 
 use super::System;
 use super::check::check_characters;
-use super::file::{Client, Description, OwnWorkload, TextError, Words, suggested};
+use super::file::{Client, Description, OwnWorkload, TextError, Words};
 use super::template::Template;
-use crate::declared::Offered;
+use crate::declared::{Function, Table};
 use crate::program::ProgramError;
+use crate::spelling::unknown;
 use crate::template::variable;
 
 impl System {
@@ -50,62 +51,53 @@ impl System {
             let definition = self.definition(name.get_ref(), workload);
             definition.check().map_err(|reason| TextError::at(name.span(), reason))?;
         }
-        let functions: Vec<&'static str> =
-            self.own_workloads().iter().flat_map(Definition::functions).collect();
-        let offered: Vec<&'static str> = match &self.description.client {
+        let workloads = self.own_workloads();
+        let mut functions: Vec<&'static str> = workloads.iter().flat_map(Definition::functions).collect();
+        match &self.description.client {
             Client::Program(words) => {
-                let offered = &self.offer.functions;
-                if let Some(unknown) = offered.unknown(&functions) {
+                if let Some(unknown) = self.offer.functions.unknown(&functions) {
                     let error = ProgramError::UnknownFunction(unknown.to_owned());
                     return Err(TextError::at(words[0].span(), error.to_string()));
                 }
-                functions.into_iter().filter(|name| offered.has(name)).collect()
+                functions.retain(|name| self.offer.functions.has(name));
             }
-            Client::Http(calls) => self.in_table(&calls.offered(), &functions)?,
-            Client::Redis(calls) => self.in_table(&calls.offered(), &functions)?,
-        };
-        let offered: BTreeSet<&str> = offered.into_iter().collect();
-        self.features.extend(offered.into_iter().map(Feature::Function));
+            Client::Table(table) => {
+                check_table(table, &workloads, &functions)?;
+                functions.retain(|name| table.entry(Function::named(name)).is_some());
+            }
+        }
+        self.features.extend(BTreeSet::from_iter(functions).into_iter().map(Feature::Function));
         Ok(())
     }
+}
 
-    /// The functions of workloads that a table has.
-    fn in_table(
-        &self,
-        table: &BTreeMap<&'static str, Offered>,
-        functions: &[&'static str],
-    ) -> Result<Vec<&'static str>, TextError> {
-        let known = crate::declared::function_names();
-        if let Some((name, offered)) =
-            table.iter().find(|(name, _)| !known.contains(name) && !functions.contains(name))
-        {
-            let all: String = known.iter().chain(functions).map(|name| format!(" `{name}`")).collect();
-            let message = format!("unknown field `{name}`, expected one of{all}");
-            return Err(TextError::at(offered.place.clone(), suggested(&message)));
-        }
-        for workload in self.own_workloads() {
-            for operation in &workload.operations {
-                let Some(offered) = table.get(operation.function()) else { continue };
-                let uses = [
-                    ("key", offered.has_key, workload.keys.is_some()),
-                    ("value", offered.has_argument, operation.has_argument()),
-                ];
-                if let Some((placeholder, is_used, _)) = uses.iter().find(|(_, is_used, has)| is_used != has)
-                {
-                    let (request, operation) =
-                        if *is_used { ("uses", "has none") } else { ("does not use", "has one") };
-                    let name = &workload.name;
-                    return Err(TextError::at(
-                        offered.place.clone(),
-                        format!(
-                            "the request {request} {{{placeholder}}}, but the operation of the workload `{name}` {operation}"
-                        ),
-                    ));
-                }
+/// Checks that a table has only known functions, and that their requests use what the operations of the workloads have.
+fn check_table(table: &Table, workloads: &[Definition], own: &[&'static str]) -> Result<(), TextError> {
+    let known: Vec<&str> = Function::names().chain(own.iter().copied()).collect();
+    if let Some(entry) = table.entries.iter().find(|entry| !known.contains(&entry.function.name())) {
+        return Err(TextError::at(entry.place.clone(), unknown("key", entry.function.name(), &known)));
+    }
+    for Definition { name, keys, operations, .. } in workloads {
+        for operation in operations {
+            let Some(entry) = table.entry(Function::named(operation.function())) else { continue };
+            let used = entry.call.arguments();
+            for (placeholder, is_used, has) in [
+                ("key", used.contains(&"key"), keys.is_some()),
+                ("value", used.iter().any(|name| *name != "key"), operation.has_argument()),
+            ] {
+                let (uses, has) = match (is_used, has) {
+                    (true, false) => ("uses", "has none"),
+                    (false, true) => ("does not use", "has one"),
+                    _ => continue,
+                };
+                let reason = format!(
+                    "the request {uses} {{{placeholder}}}, but the operation of the workload `{name}` {has}"
+                );
+                return Err(TextError::at(entry.place.clone(), reason));
             }
         }
-        Ok(functions.iter().copied().filter(|name| table.contains_key(name)).collect())
     }
+    Ok(())
 }
 
 /// Checks the names of workloads, and the commands of their programs.

@@ -5,18 +5,14 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::Mutex;
 
 use serde_json::Value;
-use targets::declared::HttpCalls;
+use targets::declared::Protocol;
 use workloads::{Client, Completion};
 
 use crate::servers::{self, answer, serve};
-use crate::{
-    LONG, SHORT, assert_keys_come_and_go, assert_queues_work, assert_registers_work, assert_set_works,
-    documented, read, write,
-};
+use crate::{LONG, SHORT, assert_all_functions_work, assert_registers_work, documented, read, table, write};
 
-fn client(table: &str, address: SocketAddr) -> Box<dyn Client> {
-    let calls: HttpCalls = toml::from_str(table).expect(table);
-    calls.client(address, SHORT).expect("a client")
+fn client(text: &str, address: SocketAddr) -> Box<dyn Client> {
+    table(Protocol::Http, text).expect(text).client(address, SHORT).expect("a client")
 }
 
 const WRITE: &str = "write = { send = 'PUT /{key}', body = '{value}' }";
@@ -61,17 +57,14 @@ fn store() -> SocketAddr {
 
 #[tokio::test]
 async fn documented_functions_work_with_a_store() {
-    let calls = documented("GET /elements").remove(0).http.expect("it is for HTTP");
+    let calls = documented("GET /elements").remove(0);
     let mut client = calls.client(store(), LONG).expect("a client");
-    assert_registers_work(&mut *client).await;
-    assert_keys_come_and_go(&mut *client).await;
-    assert_set_works(&mut *client).await;
-    assert_queues_work(&mut *client).await;
+    assert_all_functions_work(&mut *client).await;
 }
 
 #[tokio::test]
 async fn documented_functions_work_with_etcd() {
-    let calls = documented("/v3/kv/txn").remove(0).http.expect("it is for HTTP");
+    let calls = documented("/v3/kv/txn").remove(0);
     let Some(server) = servers::etcd(&[]) else { return };
     let mut client = calls.client(server.address, LONG).expect("a client");
     assert_registers_work(&mut *client).await;
@@ -80,7 +73,8 @@ async fn documented_functions_work_with_etcd() {
 #[tokio::test]
 async fn request_is_sent_as_the_table_describes_it() {
     let (address, requests) = serve(|_| answer(200, ""));
-    let mut calls: HttpCalls = toml::from_str(
+    let mut calls = table(
+        Protocol::Http,
         r#"
         headers = { Authorization = "Bearer {env.TOKEN}", X-Consistency = "{value.level}" }
         write = { send = "PUT /kv/{key}?value={value}&token={env.TOKEN}&level={value.level}", body = '{"set": {"{key}": {value}}, "safe": {value.safe}}' }
@@ -110,8 +104,7 @@ async fn request_is_sent_as_the_table_describes_it() {
 
 #[test]
 fn variable_that_a_header_cannot_have_is_an_error() {
-    let mut calls: HttpCalls =
-        toml::from_str("headers = { Authorization = '{env.TOKEN}' }").expect("a table");
+    let mut calls = table(Protocol::Http, "headers = { Authorization = '{env.TOKEN}' }").expect("a table");
     let error = calls.set_variables(&|_| Some("secret\n".to_owned())).expect_err("it has a line break");
     assert!(error.contains("`Authorization` has a line break") && !error.contains("secret"), "{error}");
 }

@@ -10,9 +10,9 @@ mod tables;
 
 use std::time::Duration;
 
-use serde::Deserialize;
+use serde::de::DeserializeSeed;
 use serde_json::{Value, json};
-use targets::declared::{HttpCalls, RedisCalls};
+use targets::declared::{Protocol, Table};
 use workloads::{Client, Completion, Request};
 
 /// How long a client waits for an answer that never comes.
@@ -20,25 +20,22 @@ const SHORT: Duration = Duration::from_millis(300);
 /// Timeout for answers on a busy machine.
 const LONG: Duration = Duration::from_secs(60);
 
-/// A system's file, as far as clients are concerned.
-#[derive(Deserialize)]
-struct File {
-    client: Calls,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Calls {
-    http: Option<HttpCalls>,
-    redis: Option<RedisCalls>,
+fn table(protocol: Protocol, text: &str) -> Result<Table, toml::de::Error> {
+    protocol.deserialize(toml::Deserializer::parse(text)?)
 }
 
 /// The examples of the documentation that have this text.
-fn documented(text: &str) -> Vec<Calls> {
+fn documented(text: &str) -> Vec<Table> {
     let page = include_str!("../../../docs/clients.md");
     let blocks = page.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next());
-    let read = |block: &str| toml::from_str::<File>(block).unwrap_or_else(|error| panic!("{block}\n{error}"));
-    blocks.filter(|block| block.contains(text)).map(|block| read(block).client).collect()
+    let read = |block: &str| {
+        let (name, keys) =
+            block.split_once("[client.").and_then(|(_, rest)| rest.split_once(']')).expect(block);
+        let protocol = if name == "redis" { Protocol::Redis } else { Protocol::Http };
+        let keys = keys.split_once("[settings.").map_or(keys, |(keys, _)| keys);
+        table(protocol, &keys.replace("[client.http.", "["))
+    };
+    blocks.filter(|block| block.contains(text)).map(|block| read(block).expect(block)).collect()
 }
 
 fn read(key: &str) -> Request {
@@ -71,40 +68,34 @@ async fn assert_registers_work(client: &mut dyn Client) {
     }
 }
 
-/// A key can be created if it is absent, and deleted whether it is or not.
-async fn assert_keys_come_and_go(client: &mut dyn Client) {
-    let (create, delete) =
-        (|value| Request::Create { key: "k9".into(), value }, || Request::Delete { key: "k9".into() });
+/// So has every other operation of a table.
+async fn assert_all_functions_work(client: &mut dyn Client) {
+    assert_registers_work(client).await;
+    let create = |value| Request::Create { key: "k9".into(), value };
+    let delete = || Request::Delete { key: "k9".into() };
+    let enqueue = |value| Request::Enqueue { key: "q1".into(), value };
+    let dequeue = || Request::Dequeue { key: "q1".into() };
     let operations = [
+        // A key can be created if it is absent, and deleted whether it is or not.
         (delete(), Value::Null),
         (create(16), json!(true)),
         (create(5), json!(false)),
         (read("k9"), json!(16)),
         (delete(), Value::Null),
         (read("k9"), Value::Null),
+        // Elements can be added to an empty set, and are read.
+        (Request::ReadAll, json!([])),
+        (Request::Add { element: 3 }, Value::Null),
+        (Request::Add { element: 14 }, Value::Null),
+        (Request::ReadAll, json!([3, 14])),
+        // A queue returns its elements once, in order.
+        (enqueue(5), Value::Null),
+        (enqueue(4), Value::Null),
+        (dequeue(), json!(5)),
+        (dequeue(), json!(4)),
+        (dequeue(), Value::Null),
     ];
     for (request, expected) in operations {
         assert_eq!(client.invoke(&request).await, Completion::Ok(expected), "{request:?}");
     }
-}
-
-/// A queue returns its elements once, in order.
-async fn assert_queues_work(client: &mut dyn Client) {
-    for value in [5, 4] {
-        let enqueue = Request::Enqueue { key: "q1".into(), value };
-        assert_eq!(client.invoke(&enqueue).await, Completion::Ok(Value::Null));
-    }
-    for expected in [json!(5), json!(4), Value::Null] {
-        let dequeue = Request::Dequeue { key: "q1".into() };
-        assert_eq!(client.invoke(&dequeue).await, Completion::Ok(expected));
-    }
-}
-
-/// Elements can be added to an empty set, and are read.
-async fn assert_set_works(client: &mut dyn Client) {
-    assert_eq!(client.invoke(&Request::ReadAll).await, Completion::Ok(json!([])));
-    for element in [3, 14] {
-        assert_eq!(client.invoke(&Request::Add { element }).await, Completion::Ok(Value::Null));
-    }
-    assert_eq!(client.invoke(&Request::ReadAll).await, Completion::Ok(json!([3, 14])));
 }

@@ -4,16 +4,13 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener};
 
 use serde_json::{Value, json};
-use targets::declared::RedisCalls;
+use targets::declared::{Protocol, Table};
 use workloads::{Client, Completion};
 
-use crate::{
-    LONG, SHORT, assert_keys_come_and_go, assert_queues_work, assert_registers_work, assert_set_works, cas,
-    documented, read, servers, write,
-};
+use crate::{LONG, SHORT, assert_all_functions_work, cas, documented, read, servers, table, write};
 
-fn calls(table: &str) -> RedisCalls {
-    toml::from_str(table).expect(table)
+fn calls(text: &str) -> Table {
+    table(Protocol::Redis, text).expect(text)
 }
 
 fn client(table: &str, address: SocketAddr) -> Box<dyn Client> {
@@ -23,12 +20,9 @@ fn client(table: &str, address: SocketAddr) -> Box<dyn Client> {
 #[tokio::test]
 async fn documented_functions_work_with_a_real_server() {
     let Some(server) = servers::redis(&[]) else { return };
-    let calls = documented("[client.redis]").remove(0).redis.expect("it is for Redis");
+    let calls = documented("[client.redis]").remove(0);
     let mut client = calls.client(server.address, LONG).expect("a client");
-    assert_registers_work(&mut *client).await;
-    assert_keys_come_and_go(&mut *client).await;
-    assert_set_works(&mut *client).await;
-    assert_queues_work(&mut *client).await;
+    assert_all_functions_work(&mut *client).await;
 }
 
 #[tokio::test]
@@ -82,7 +76,7 @@ async fn refusal_of_a_replica_means_no_effect() {
     let Some(primary) = servers::redis(&[]) else { return };
     let (ip, port) = (primary.address.ip().to_string(), primary.address.port().to_string());
     let Some(replica) = servers::redis(&["--replicaof", &ip, &port]) else { return };
-    let calls = documented("[client.redis]").remove(0).redis.expect("it is for Redis");
+    let calls = documented("[client.redis]").remove(0);
     let mut client = calls.client(replica.address, LONG).expect("a client");
     for request in [write("k", 1), cas("k", 1, 2)] {
         let completion = client.invoke(&request).await;
@@ -106,10 +100,7 @@ async fn late_reply_is_not_taken_for_the_next_one() {
             connections.push(stream);
             if let [first, second] = &mut connections[..] {
                 // Its client may have closed it already.
-                _ = first.write_all(
-                    b":1
-",
-                );
+                _ = first.write_all(b":1\r\n");
                 second.write_all(b":2\r\n").expect("a reply");
             }
         }
@@ -117,4 +108,16 @@ async fn late_reply_is_not_taken_for_the_next_one() {
     let mut client = calls("read = 'GET {key}'").client(address, SHORT).expect("a client");
     assert!(matches!(client.invoke(&read("k")).await, Completion::Fail(why) if why.contains("timeout")));
     assert_eq!(client.invoke(&read("k")).await, Completion::Ok(json!(2)));
+}
+
+#[test]
+fn placeholders_stand_for_constants_and_arguments() {
+    let mut calls =
+        calls("write = '{key}={value.base64} {env.TOKEN} {env.TOKEN.base64} {value.level.base64}'");
+    assert_eq!(calls.set_variables(&|_| None).unwrap_err(), "the environment variable TOKEN is not set");
+    let error = calls.set_variables(&|name| (name == "env.TOKEN").then(String::new)).unwrap_err();
+    assert_eq!(error, "`{value.level}` needs the key `level` in [values]");
+    calls.set_variables(&|_| Some("{key}".to_owned())).expect("they are set");
+    let client = calls.client(servers::free(), LONG).expect("a client");
+    assert_eq!(client.transcript(&write("k1", -5)).sent, "k1=LTU= {key} e2tleX0= e2tleX0=");
 }

@@ -1,19 +1,13 @@
 //! What is wrong with a table is found when it is read, and the message names the place.
 
+use targets::declared::{Protocol, Table};
 use workloads::Feature;
 
-use crate::{File, documented};
+use crate::{documented, table};
 
 #[test]
 fn examples_of_the_documentation_are_valid() {
-    let features: Vec<_> = documented("[client.")
-        .iter()
-        .map(|calls| match (&calls.http, &calls.redis) {
-            (Some(http), None) => http.features(),
-            (None, Some(redis)) => redis.features(),
-            _ => panic!("an example describes one client"),
-        })
-        .collect();
+    let features: Vec<_> = documented("[client.").iter().map(Table::features).collect();
     assert!(features.len() >= 5 && features.iter().all(|features| features.contains(&Feature::Registers)));
     let registers = [Feature::Registers, Feature::CompareAndSet, Feature::Deletes, Feature::Creates];
     let all = [&registers[..], &[Feature::Set, Feature::Queues]].concat();
@@ -44,11 +38,9 @@ fn error_in_a_table_names_the_line_and_the_cause() {
         "cas = 'EVAL \"return {ok}\" 1 {key} {expected} {new}'",
         "read = ''",
     ];
-    let message = |kind, line| {
-        let read = toml::from_str::<File>(&format!("\n[client.{kind}]\n{line}\n"));
-        format!("{}\n", read.map(drop).expect_err(line))
-    };
-    let messages =
-        http.map(|line| message("http", line)).concat() + &redis.map(|line| message("redis", line)).concat();
+    let message =
+        |protocol, line| format!("{}\n", table(protocol, &format!("\n\n{line}\n")).expect_err(line));
+    let messages = http.map(|line| message(Protocol::Http, line)).concat()
+        + &redis.map(|line| message(Protocol::Redis, line)).concat();
     expect_test::expect_file!["snapshots/tables.txt"].assert_eq(&messages);
 }
