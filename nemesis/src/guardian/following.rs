@@ -31,13 +31,6 @@ pub(super) struct Following {
     pub(super) log: PathBuf,
 }
 
-/// Whether a process is still followed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Followed {
-    Yes,
-    No,
-}
-
 impl Following {
     /// Clears the readings of earlier processes, and lets another account use the file.
     pub(super) fn prepare(&self, account: Option<Account>) -> Result<(), String> {
@@ -52,8 +45,8 @@ impl Following {
         prepare().map_err(|error| format!("cannot use {}: {error}", self.clock.path.display()))
     }
 
-    /// Waits until a new process has executed its program, and continues from there.
-    pub(super) fn started(&self, pid: Pid) -> Result<Followed, String> {
+    /// Waits until a new process has executed its program, and continues as [`Self::began`] does.
+    pub(super) fn started(&self, pid: Pid) -> Result<bool, String> {
         loop {
             match trace::next_stop(pid) {
                 Ok(Stop::Exec) => break,
@@ -61,20 +54,16 @@ impl Following {
                 Err(error) => return Err(format!("it has not started its program: {error}")),
             }
         }
-        let began = self.began(pid);
-        if began.is_err() {
-            sys::give_up(pid);
-        }
-        began
+        self.began(pid).inspect_err(|_| sys::give_up(pid))
     }
 
-    /// Handles a process that has just executed a program.
-    pub(super) fn began(&self, pid: Pid) -> Result<Followed, String> {
+    /// Handles a process that has just executed a program; returns whether it is still followed.
+    pub(super) fn began(&self, pid: Pid) -> Result<bool, String> {
         if is_launcher(pid) {
             trace::pass(pid, Stop::Exec).map_err(|error| error.to_string())?;
-            return Ok(Followed::Yes);
+            return Ok(true);
         }
-        substitute(pid, &self.clock).map(|()| Followed::No)
+        substitute(pid, &self.clock).map(|()| false)
     }
 
     /// Writes an error to the log of the node.

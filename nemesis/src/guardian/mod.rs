@@ -16,43 +16,36 @@
 //! has processes outside its tree. It does not restart nodes, and applies no faults except signals. It uses no pid
 //! namespace, so nodes and orchestrator see the same pids.
 
-mod descriptors;
 mod following;
-mod helper;
 mod mounts;
-mod namespaces;
 mod networks;
-mod orphans;
 mod server;
 mod session;
 mod supervisor;
 mod sys;
-mod tree;
 mod wire;
 
+use std::fmt::Display;
 use std::io;
 use std::net::Ipv4Addr;
 use std::os::fd::OwnedFd;
-use std::os::unix::net::UnixStream as StdUnixStream;
 use std::path::Path;
 use std::process::Command;
-use std::sync::Arc;
 use std::time::Duration;
 
 use history::NodeId;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tokio::net::UnixStream;
-use tokio::sync::{Mutex, mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
+
+use crate::process::procfs::Identity;
+use session::{Order, Session};
+use wire::{Answer, Request};
 
 pub use server::serve;
 pub use supervisor::supervise;
 pub(crate) use wire::Transport;
 pub use wire::{Account, ExitStatus, Mounter, NodeSignal, OpenExecutable, SpawnCommand};
-
-use crate::process::procfs::Identity;
-use session::{Order, Session};
-use wire::Request;
 
 /// The capacity for requests that wait for the control socket.
 const ORDERS_LIMIT: usize = 64;
@@ -121,8 +114,6 @@ pub struct Guardian {
     orders: mpsc::Sender<Order>,
     ended: watch::Receiver<bool>,
     pid: i32,
-    /// The socket for descriptors; locked from the request to their arrival.
-    descriptors: Arc<Mutex<StdUnixStream>>,
 }
 
 impl Guardian {
@@ -137,23 +128,17 @@ impl Guardian {
     ///
     /// # Panics
     /// Outside of a tokio runtime.
-    pub fn start(mut command: Command) -> Result<(Self, mpsc::Receiver<GuardianEvent>), GuardianError> {
-        orphans::inherit_orphans().map_err(GuardianError::Start)?;
-        let (ours, theirs) = StdUnixStream::pair().map_err(GuardianError::Start)?;
-        let (descriptors, their_descriptors) = StdUnixStream::pair().map_err(GuardianError::Start)?;
-        command.stdin(OwnedFd::from(theirs)).stdout(OwnedFd::from(their_descriptors));
-        let (child, registration) = orphans::start_registered(command).map_err(GuardianError::Start)?;
-        let pid = registration.pid();
-        let socket = nonblocking(ours).map_err(GuardianError::Start)?;
+    pub fn start(command: Command) -> Result<(Self, mpsc::Receiver<GuardianEvent>), GuardianError> {
         let (orders, incoming) = mpsc::channel(ORDERS_LIMIT);
         let (events, reported) = mpsc::channel(EVENTS_LIMIT);
         let (end, ended) = watch::channel(false);
+        let session = Session::start(command, events).map_err(GuardianError::Start)?;
+        let pid = session.registration.pid;
         tokio::spawn(async move {
-            Session::new(socket, incoming, events).run(child, registration).await;
+            session.run(incoming).await;
             end.send_replace(true);
         });
-        let descriptors = Arc::new(Mutex::new(descriptors));
-        Ok((Self { orders, ended, pid, descriptors }, reported))
+        Ok((Self { orders, ended, pid }, reported))
     }
 
     /// The pid of the guardian.
@@ -166,7 +151,7 @@ impl Guardian {
     /// # Errors
     /// When it cannot be opened.
     pub async fn open(&self, path: &Path) -> Result<OpenExecutable, GuardianError> {
-        self.ask(Request::Open { path: path.to_owned() }).await
+        self.ask(Request::Open { path: path.to_owned() }).await.map(|(answer, [])| answer)
     }
 
     /// Starts the process of a node and returns once it runs the program.
@@ -174,11 +159,10 @@ impl Guardian {
     /// # Errors
     /// When the node is already running, or the program cannot be executed; the reason names the step.
     pub async fn spawn(&self, node: &NodeId, command: SpawnCommand) -> Result<Identity, GuardianError> {
-        self.ask(Request::Spawn { node: node.clone(), command }).await
+        self.ask(Request::Spawn { node: node.clone(), command }).await.map(|(answer, [])| answer)
     }
 
-    /// The same for a command with `is_piped`; also returns the other ends of its standard input and output. The caller must await
-    /// the answer, because descriptors are matched to requests by their order.
+    /// The same for a command with `is_piped`; also returns the other ends of its standard input and output.
     ///
     /// # Errors
     /// Those of [`Self::spawn`].
@@ -187,10 +171,7 @@ impl Guardian {
         node: &NodeId,
         command: SpawnCommand,
     ) -> Result<(Identity, Pipes), GuardianError> {
-        let request = Request::Spawn { node: node.clone(), command };
-        let (mut ends, identity) = self.ask_for_descriptors(request, 2).await?;
-        let mut last = || ends.pop().expect("invariant: there are two");
-        let (output, input) = (last(), last());
+        let (identity, [input, output]) = self.ask(Request::Spawn { node: node.clone(), command }).await?;
         Ok((identity, Pipes { input, output }))
     }
 
@@ -200,7 +181,7 @@ impl Guardian {
     /// # Errors
     /// When the node is not running.
     pub async fn signal(&self, node: &NodeId, signal: NodeSignal) -> Result<usize, GuardianError> {
-        self.ask(Request::Signal { node: node.clone(), signal }).await
+        self.ask(Request::Signal { node: node.clone(), signal }).await.map(|(answer, [])| answer)
     }
 
     /// Mounts a file system, and returns the device that serves it, and which program mounted it: the guardian, so that
@@ -209,7 +190,8 @@ impl Guardian {
     /// # Errors
     /// When the machine does not allow it.
     pub async fn mount(&self, target: &Path, by_helper: bool) -> Result<(OwnedFd, Mounter), GuardianError> {
-        self.ask_for_descriptor(Request::Mount { target: target.to_owned(), by_helper }).await
+        let (mounter, [device]) = self.ask(Request::Mount { target: target.to_owned(), by_helper }).await?;
+        Ok((device, mounter))
     }
 
     /// Unmounts a file system.
@@ -217,7 +199,7 @@ impl Guardian {
     /// # Errors
     /// When it is in use.
     pub async fn unmount(&self, target: &Path) -> Result<(), GuardianError> {
-        self.ask(Request::Unmount { target: target.to_owned() }).await
+        self.ask(Request::Unmount { target: target.to_owned() }).await.map(|(answer, [])| answer)
     }
 
     /// Gives a host a network namespace, in which the node of this name is started. Returns a packet socket at the
@@ -227,23 +209,20 @@ impl Guardian {
     /// # Errors
     /// When the machine does not allow it.
     pub(crate) async fn attach(&self, host: &NodeId, address: Ipv4Addr) -> Result<OwnedFd, GuardianError> {
-        let (cable, ()) = self.ask_for_descriptor(Request::Attach { host: host.clone(), address }).await?;
+        let ((), [cable]) = self.ask(Request::Attach { host: host.clone(), address }).await?;
         Ok(cable)
     }
 
-    /// Opens sockets in the network namespace of a host. Each call costs a process, and each socket little. The caller
-    /// must await the answer, because descriptors are matched to requests by their order.
+    /// Opens sockets in the network namespace of a host. Each call costs a process, and each socket little.
     ///
     /// # Errors
     /// When the host was never attached.
-    pub(crate) async fn sockets(
+    pub(crate) async fn sockets<const N: usize>(
         &self,
         host: &NodeId,
         transport: Transport,
-        count: usize,
-    ) -> Result<Vec<OwnedFd>, GuardianError> {
-        let request = Request::Sockets { host: host.clone(), transport, count };
-        let (sockets, ()) = self.ask_for_descriptors(request, count).await?;
+    ) -> Result<[OwnedFd; N], GuardianError> {
+        let ((), sockets) = self.ask(Request::Sockets { host: host.clone(), transport, count: N }).await?;
         Ok(sockets)
     }
 
@@ -259,40 +238,34 @@ impl Guardian {
         waited.map(|_| ()).map_err(|_| GuardianError::Silent)
     }
 
-    async fn ask_for_descriptor<T: DeserializeOwned>(
+    /// Sends a request; [`Request`] names the type of its answer, and the descriptors that come with it.
+    async fn ask<T: DeserializeOwned, const N: usize>(
         &self,
         request: Request,
-    ) -> Result<(OwnedFd, T), GuardianError> {
-        let (mut received, answer) = self.ask_for_descriptors(request, 1).await?;
-        Ok((received.pop().expect("invariant: there is one"), answer))
+    ) -> Result<(T, [OwnedFd; N]), GuardianError> {
+        let (answer, descriptors) = self.exchange(request).await?;
+        let answer = serde_json::from_value(answer).ok().zip(descriptors.try_into().ok());
+        Ok(answer.expect("invariant: the guardian answers what was asked"))
     }
 
-    async fn ask_for_descriptors<T: DeserializeOwned>(
-        &self,
-        request: Request,
-        count: usize,
-    ) -> Result<(Vec<OwnedFd>, T), GuardianError> {
-        let descriptors = self.descriptors.lock().await;
-        let answer = self.ask(request).await?;
-        // They were sent before the answer, so this does not block.
-        let received = descriptors::receive(&descriptors, count);
-        received.map(|received| (received, answer)).map_err(|error| GuardianError::Refused(error.to_string()))
-    }
-
-    /// Sends a request; [`Request`] names the type of its answer.
-    async fn ask<T: DeserializeOwned>(&self, request: Request) -> Result<T, GuardianError> {
-        let (reply, answer) = oneshot::channel();
-        self.orders
-            .send(Order::Ask { request: Box::new(request), reply })
-            .await
-            .map_err(|_| GuardianError::Gone)?;
+    async fn exchange(&self, request: Request) -> Result<Answer, GuardianError> {
+        // A path may contain any bytes.
+        let line = serde_json::to_string(&request).context("cannot write to the guardian");
+        let (line, (reply, answer)) = (line.map_err(GuardianError::Refused)? + "\n", oneshot::channel());
+        self.orders.send(Order::Ask { line, reply }).await.map_err(|_| GuardianError::Gone)?;
         let answered = tokio::time::timeout(ANSWER_LIMIT, answer).await.map_err(|_| GuardianError::Silent)?;
-        let answer = answered.map_err(|_| GuardianError::Gone)?.map_err(GuardianError::Refused)?;
-        Ok(serde_json::from_value(answer).expect("invariant: the guardian answers what was asked"))
+        answered.map_err(|_| GuardianError::Gone)?.map_err(GuardianError::Refused)
     }
 }
 
-fn nonblocking(socket: StdUnixStream) -> io::Result<UnixStream> {
-    socket.set_nonblocking(true)?;
-    UnixStream::from_std(socket)
+/// Errors of the guardian are texts, because they cross pipes and sockets.
+trait Context<T> {
+    /// Names the step that failed.
+    fn context(self, step: &str) -> Result<T, String>;
+}
+
+impl<T, E: Display> Context<T> for Result<T, E> {
+    fn context(self, step: &str) -> Result<T, String> {
+        self.map_err(|error| format!("{step}: {error}"))
+    }
 }

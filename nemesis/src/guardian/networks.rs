@@ -8,7 +8,6 @@
 
 #![allow(unsafe_code, reason = "packet sockets and ethtool have no safe wrapper")]
 
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::mem;
@@ -19,9 +18,8 @@ use history::NodeId;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, netlink, socket_with, sockopt};
 use rustix::thread::{LinkNameSpaceType, UnshareFlags, move_into_link_name_space};
 
-use super::namespaces;
-use super::sys;
 use super::wire::Transport;
+use super::{Context, sys};
 use crate::links::netlink::{Interfaces, Mac};
 
 /// The interface of a host.
@@ -34,39 +32,39 @@ const PREFIX: u8 = 24;
 /// The receive buffer for frames of a host, in bytes; an ordinary user gets less (`net.core.rmem_max`).
 const BACKLOG_BYTES: usize = 8 << 20;
 
-/// The guardian's end of the descriptor socket.
+/// The network namespaces of a guardian.
 #[derive(Default)]
 pub(super) struct Networks {
     /// The namespace of the far ends of the cables, once it exists.
     hub: Option<OwnedFd>,
-    hosts: BTreeMap<NodeId, OwnedFd>,
+    hosts: Vec<(NodeId, OwnedFd)>,
 }
 
 impl Networks {
     /// Creates the namespace of a host; returns the packet socket at the far end of its cable.
     pub(super) fn attach(&mut self, host: NodeId, address: Ipv4Addr) -> Result<OwnedFd, String> {
-        if self.hosts.contains_key(&host) {
+        if self.of(&host).is_some() {
             return Err(format!("{host} is attached already"));
         }
-        if self.hub.is_none() {
-            self.hub = Some(new_namespace()?);
-        }
-        let hub = self.hub.as_ref().expect("invariant: made above");
+        let hub = match &mut self.hub {
+            Some(hub) => hub,
+            none => none.insert(new_namespace()?),
+        };
         let far_name = format!("host{}", self.hosts.len() + 1);
         let namespace = new_namespace()?;
         let cable = open_in_child(|| {
             enter(&namespace)?;
             furnish(address, &far_name, hub)?;
             enter(hub)?;
-            far_end(&far_name).map_err(|error| format!("cannot open a packet socket: {error}"))
+            far_end(&far_name).context("cannot open a packet socket")
         })?;
-        self.hosts.insert(host, namespace);
+        self.hosts.push((host, namespace));
         Ok(cable)
     }
 
     /// The namespace of a host, if it has one.
     pub(super) fn of(&self, host: &NodeId) -> Option<&OwnedFd> {
-        self.hosts.get(host)
+        self.hosts.iter().find(|(name, _)| name == host).map(|(_, namespace)| namespace)
     }
 
     /// Opens sockets in the namespace of a host.
@@ -83,61 +81,53 @@ impl Networks {
             Transport::SockDiag => (AddressFamily::NETLINK, SocketType::RAW, Some(netlink::SOCK_DIAG)),
         };
         let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-        sys::open_in_child(count, || {
+        sys::open_in_child(count, &|| {
             enter(namespace)?;
-            let open = |_| socket_with(family, kind, flags, protocol);
-            let opened: Result<_, rustix::io::Errno> = (0..count).map(open).collect();
-            opened.map_err(|error| format!("cannot open a socket: {}", io::Error::from(error)))
+            let open = |_| socket_with(family, kind, flags, protocol).context("cannot open a socket");
+            (0..count).map(open).collect()
         })
     }
 }
 
-/// The same for a single descriptor.
-fn open_in_child(open: impl FnOnce() -> Result<OwnedFd, String>) -> Result<OwnedFd, String> {
-    let mut opened = sys::open_in_child(1, || open().map(|opened| vec![opened]))?;
-    Ok(opened.pop().expect("invariant: there is one"))
+/// [`sys::open_in_child`] for a single descriptor.
+fn open_in_child(open: impl Fn() -> Result<OwnedFd, String>) -> Result<OwnedFd, String> {
+    Ok(sys::open_in_child(1, &|| Ok(vec![open()?]))?.remove(0))
 }
 
 fn new_namespace() -> Result<OwnedFd, String> {
-    let say = |error: io::Error| format!("cannot create a network namespace: {error}");
-    namespaces::gain_privilege().map_err(say)?;
+    const STEP: &str = "cannot create a network namespace";
+    sys::gain_privilege().context(STEP)?;
     open_in_child(|| {
-        let left = namespaces::leave(UnshareFlags::NEWNET);
-        left.and_then(|()| File::open("/proc/self/ns/net")).map(OwnedFd::from).map_err(say)
+        sys::leave(UnshareFlags::NEWNET).context(STEP)?;
+        File::open("/proc/self/ns/net").map(OwnedFd::from).context(STEP)
     })
 }
 
 fn enter(namespace: &OwnedFd) -> Result<(), String> {
     move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))
-        .map_err(|error| format!("cannot enter a network namespace: {}", io::Error::from(error)))
+        .context("cannot enter a network namespace")
 }
 
 /// Configures the current namespace.
 fn furnish(address: Ipv4Addr, far_name: &str, hub: &OwnedFd) -> Result<(), String> {
-    let say = |step: &'static str| move |error: io::Error| format!("{step}: {error}");
-    let interfaces = Interfaces::open().map_err(say("cannot open NETLINK_ROUTE"))?;
+    let interfaces = Interfaces::open().context("cannot open NETLINK_ROUTE")?;
     let up = |name: &str, flags| interfaces.set_flags(interfaces.index(name)?, libc::IFF_UP | flags);
-    up("lo", 0).map_err(say("cannot bring up lo"))?;
+    up("lo", 0).context("cannot bring up lo")?;
     interfaces
         .lay_cable(INTERFACE, MAC, far_name, hub.as_fd())
-        .map_err(say("cannot create a pair of interfaces (kernel module veth)"))?;
-    leave_no_checksums_to_hardware().map_err(say("cannot turn off checksum offload"))?;
-    let index = interfaces.index(INTERFACE).map_err(say("cannot find the new interface"))?;
-    interfaces.add_address(index, address, PREFIX).map_err(say("cannot set an address"))?;
-    up(INTERFACE, libc::IFF_NOARP).map_err(say("cannot bring up the new interface"))
+        .context("cannot create a pair of interfaces (kernel module veth)")?;
+    leave_no_checksums_to_hardware().context("cannot turn off checksum offload")?;
+    let index = interfaces.index(INTERFACE).context("cannot find the new interface")?;
+    interfaces.add_address(index, address, PREFIX).context("cannot set an address")?;
+    up(INTERFACE, libc::IFF_NOARP).context("cannot bring up the new interface")
 }
 
 /// `ethtool -K eth0 tx off`, which also makes the kernel send frames of the usual size.
 fn leave_no_checksums_to_hardware() -> io::Result<()> {
     const ETHTOOL_STXCSUM: u32 = 0x17;
-    /// `ethtool_value`.
-    #[repr(C)]
-    struct Setting {
-        command: u32,
-        value: u32,
-    }
     let socket = socket_with(AddressFamily::INET, SocketType::DGRAM, SocketFlags::CLOEXEC, None)?;
-    let mut setting = Setting { command: ETHTOOL_STXCSUM, value: 0 };
+    // `ethtool_value`: the command and its value.
+    let mut setting = [ETHTOOL_STXCSUM, 0];
     // SAFETY: all zeroes is an `ifreq`.
     let mut request: libc::ifreq = unsafe { mem::zeroed() };
     for (place, byte) in request.ifr_name.iter_mut().zip(INTERFACE.bytes()) {

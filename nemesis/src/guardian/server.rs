@@ -6,14 +6,14 @@
 //!
 //! It restarts nothing, knows no faults, and trusts its orchestrator.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::CString;
+use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::FileExt;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
+use std::thread;
 use std::time::Duration;
 
 use history::NodeId;
@@ -21,22 +21,20 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{
     Pid, PidfdFlags, Signal, WaitOptions, WaitStatus, getpid, pidfd_open, set_child_subreaper, setsid, wait,
 };
-use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::GuardianEvent;
-use super::descriptors;
-use super::following::{Followed, Following};
-use super::mounts::Mounts;
+use super::following::Following;
+use super::mounts::{Mounts, detach};
 use super::networks::Networks;
-use super::sys::{self, Launch};
-use super::tree::{kill_descendants, own_pid, signal_until_stable};
+use super::sys::{self, Launch, Program};
 use super::wire::{
-    Call, ExitStatus, LINE_LIMIT_BYTES, Message, Mounter, NodeSignal, OpenExecutable, Request, SpawnCommand,
+    Answer, ExitStatus, LINE_LIMIT_BYTES, Message, Mounter, NodeSignal, OpenExecutable, Request,
+    SpawnCommand, send_descriptors,
 };
+use super::{Context, GuardianEvent};
 use crate::clock::probe;
 use crate::clock::trace::{self, Stop};
-use crate::process::procfs::{self, Identity, Image, NODE_VARIABLE};
+use crate::process::procfs::{self, Identity, Image, TaskCount};
 
 /// The interval at which exited orphans are reaped; exits of nodes are noticed at once.
 const ORPHAN_INTERVAL: Duration = Duration::from_millis(100);
@@ -46,6 +44,12 @@ const REMAINS_INTERVAL: Duration = Duration::from_millis(2);
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(1);
 /// How much is read from the control socket at once.
 const READ_BYTES: usize = 64 << 10;
+/// The maximum number of readings of a growing tree. A tree that is being paused or killed settles after a few.
+const READINGS_LIMIT: usize = 200;
+/// The pause between two readings, in which killed processes exit.
+const PAUSE: Duration = Duration::from_millis(2);
+/// The same for processes that are being paused, some of them many times a second.
+const STOP_PAUSE: Duration = Duration::from_micros(200);
 
 /// Runs the guardian on the control socket at its standard input, and exits when that is closed. Its standard output is
 /// the socket for descriptors to the orchestrator.
@@ -69,6 +73,7 @@ pub fn serve() -> ! {
 
 /// A node whose exit was not reported yet.
 struct Node {
+    name: NodeId,
     identity: Identity,
     /// Becomes readable when the main process exits.
     end: OwnedFd,
@@ -81,23 +86,18 @@ struct Node {
     is_outlived: bool,
 }
 
-struct Program {
-    image: Image,
-    file: OwnedFd,
-    is_script: bool,
-}
-
 struct Server {
     socket: UnixStream,
     inbox: Vec<u8>,
     programs: Vec<Program>,
-    nodes: BTreeMap<NodeId, Node>,
+    /// In the order of their names.
+    nodes: Vec<Node>,
     /// The socket for descriptors.
     descriptors: UnixStream,
     mounts: Mounts,
     networks: Networks,
     /// The followed processes, which stop at signals and new programs.
-    followed: BTreeSet<i32>,
+    followed: Vec<Pid>,
 }
 
 impl Server {
@@ -111,16 +111,8 @@ impl Server {
         rustix::stdio::dup2_stdin(File::open("/dev/null")?)?;
         let descriptors = UnixStream::from(io::stdout().as_fd().try_clone_to_owned()?);
         rustix::stdio::dup2_stdout(OpenOptions::new().write(true).open("/dev/null")?)?;
-        Ok(Self {
-            socket,
-            inbox: Vec::new(),
-            programs: Vec::new(),
-            nodes: BTreeMap::new(),
-            descriptors,
-            mounts: Mounts::default(),
-            networks: Networks::default(),
-            followed: BTreeSet::new(),
-        })
+        let (inbox, programs, nodes, mounts, networks, followed) = Default::default();
+        Ok(Self { socket, inbox, programs, nodes, descriptors, mounts, networks, followed })
     }
 
     fn run(&mut self) -> io::Result<()> {
@@ -134,14 +126,14 @@ impl Server {
 
     /// Waits for an event; returns whether the control socket is readable.
     fn wait(&self) -> io::Result<bool> {
-        let ended = self.nodes.values().any(|node| node.status.is_some());
+        let ended = self.nodes.iter().any(|node| node.status.is_some());
         let interval = match ended {
             _ if !self.followed.is_empty() => FOLLOW_INTERVAL,
             true => REMAINS_INTERVAL,
             false => ORPHAN_INTERVAL,
         };
         let timeout = Timespec::try_from(interval).map_err(io::Error::other)?;
-        let alive = self.nodes.values().filter(|node| node.status.is_none());
+        let alive = self.nodes.iter().filter(|node| node.status.is_none());
         let mut sources = vec![PollFd::new(&self.socket, PollFlags::IN)];
         sources.extend(alive.map(|node| PollFd::new(&node.end, PollFlags::IN)));
         match poll(&mut sources, Some(&timeout)) {
@@ -164,9 +156,11 @@ impl Server {
         self.inbox.extend_from_slice(&chunk[..count]);
         while let Some(end) = self.inbox.iter().position(|&byte| byte == b'\n') {
             let line: Vec<u8> = self.inbox.drain(..=end).collect();
-            let call: Call = serde_json::from_slice(&line)?;
-            let result = self.answer(call.request);
-            if !self.say(&Message::Reply { number: call.number, result }) {
+            let result = self.answer(serde_json::from_slice(&line)?).and_then(|(answer, opened)| {
+                // Descriptors are sent before the answer, so that its receiver does not have to wait for them.
+                send_descriptors(&self.descriptors, &opened).map(|()| (answer, opened.len()))
+            });
+            if !self.say(&Message::Reply(result)) {
                 return Ok(false);
             }
         }
@@ -180,38 +174,24 @@ impl Server {
         self.socket.write_all(&line).is_ok()
     }
 
-    fn answer(&mut self, request: Request) -> Result<Value, String> {
-        match request {
-            Request::Open { path } => self.open(&path).map(value),
-            Request::Spawn { node, command } => {
-                let (identity, pipes) = self.spawn(node, command)?;
-                self.hand_over(&pipes).map(|()| value(identity))
-            }
-            Request::Signal { node, signal } => self.signal(&node, signal).map(value),
+    fn answer(&mut self, request: Request) -> Result<Answer, String> {
+        Ok(match request {
+            Request::Open { path } => (json!(self.open(&path)?), Vec::new()),
+            Request::Spawn { node, command } => self.spawn(node, &command)?,
+            Request::Signal { node, signal } => (json!(self.signal(&node, signal)?), Vec::new()),
             Request::Mount { target, by_helper } => {
-                let (device, by) = self.mounts.mount(&target, by_helper)?;
-                if by == Mounter::Helper {
+                let (device, mounter) = self.mounts.mount(&target, by_helper)?;
+                if mounter == Mounter::Helper {
                     self.say(&Message::VisibleMount { target });
                 }
-                self.hand_over(&[device]).map(|()| value(by))
+                (json!(mounter), vec![device])
             }
-            Request::Unmount { target } => self.mounts.unmount(&target).map(value),
-            Request::Attach { host, address } => {
-                let cable = self.networks.attach(host, address)?;
-                self.hand_over(&[cable]).map(value)
-            }
+            Request::Unmount { target } => (self.mounts.unmount(&target)?.into(), Vec::new()),
+            Request::Attach { host, address } => (Value::Null, vec![self.networks.attach(host, address)?]),
             Request::Sockets { host, transport, count } => {
-                let sockets = self.networks.sockets(&host, transport, count)?;
-                self.hand_over(&sockets).map(value)
+                (Value::Null, self.networks.sockets(&host, transport, count)?)
             }
-        }
-    }
-
-    /// Descriptors are sent before the answer, so that its receiver does not have to wait for them.
-    fn hand_over(&self, opened: &[impl AsFd]) -> Result<(), String> {
-        let mut opened = opened.iter();
-        let sent = opened.try_for_each(|opened| descriptors::send(&self.descriptors, opened.as_fd()));
-        sent.map_err(|error| format!("cannot send a descriptor: {error}"))
+        })
     }
 
     fn open(&mut self, path: &Path) -> Result<OpenExecutable, String> {
@@ -223,77 +203,50 @@ impl Server {
         if known.is_none() {
             let mut head = [0; 2];
             let is_script = file.read_exact_at(&mut head, 0).is_ok() && &head == b"#!";
-            self.programs.push(Program { image, file: file.into(), is_script });
+            self.programs.push(Program { image, file, is_script });
         }
         let number = u32::try_from(known.unwrap_or(self.programs.len() - 1));
         Ok(OpenExecutable(number.expect("invariant: a process has few descriptors")))
     }
 
     /// Also returns the other ends of its input and output, if they are pipes.
-    fn spawn(&mut self, node: NodeId, command: SpawnCommand) -> Result<(Identity, Vec<OwnedFd>), String> {
-        if let Some(present) = self.nodes.get(&node) {
-            return Err(format!("{node} is running already: {}", present.identity));
-        }
-        let following = command.clock.clone().map(|clock| Following { clock, log: command.stderr.clone() });
-        let (account, is_outlived) = (command.account, command.is_outlived);
-        let (launch, pipes) = self.launch(&node, command)?;
-        following.as_ref().map_or(Ok(()), |following| following.prepare(account))?;
-        let pid = sys::spawn(&launch)?;
-        if let Some(following) = &following {
-            let began = following.started(pid).map_err(|e| format!("cannot get simulated clocks: {e}"))?;
-            if began == Followed::Yes {
-                self.followed.insert(pid.as_raw_pid());
+    fn spawn(&mut self, name: NodeId, command: &SpawnCommand) -> Result<Answer, String> {
+        let at = match self.nodes.binary_search_by(|node| node.name.cmp(&name)) {
+            Ok(present) => {
+                return Err(format!("{name} is running already: {}", self.nodes[present].identity));
             }
+            Err(at) => at,
+        };
+        let &SpawnCommand { executable, account, is_outlived, .. } = command;
+        let program = self.programs.get(executable.0 as usize).ok_or("the executable was never opened")?;
+        let (pipes, ends) = if command.is_piped {
+            let pipe = || io::pipe().context("cannot open a pipe");
+            let ((stdin, input), (output, stdout)) = (pipe()?, pipe()?);
+            (Some((stdin.into(), stdout.into())), vec![input.into(), output.into()])
+        } else {
+            (None, Vec::new())
+        };
+        let following = command.clock.clone().map(|clock| Following { clock, log: command.stderr.clone() });
+        following.as_ref().map_or(Ok(()), |following| following.prepare(account))?;
+        let network = self.networks.of(&name);
+        let pid = sys::spawn(Launch { node: &name, command, program, pipes, network })?;
+        if let Some(following) = &following {
+            let is_followed = following.started(pid).context("cannot get simulated clocks")?;
+            self.followed.extend(is_followed.then_some(pid));
         }
         // The child was not waited for, so its pid is not reused, even if it has exited.
         let identity = procfs::identity(pid.as_raw_pid()).ok_or("the new process is not in /proc")?;
-        let end =
-            pidfd_open(pid, PidfdFlags::empty()).map_err(|e| format!("cannot watch {identity}: {e}"))?;
+        let end = pidfd_open(pid, PidfdFlags::empty()).context(&format!("cannot watch {identity}"))?;
+        self.say(&Message::Event(GuardianEvent::Spawned { node: name.clone(), identity }));
         let dying = BTreeSet::new();
-        let status = None;
-        self.nodes.insert(node.clone(), Node { identity, end, status, dying, following, is_outlived });
-        self.say(&Message::Event(GuardianEvent::Spawned { node, identity }));
-        Ok((identity, pipes))
-    }
-
-    fn launch(&self, node: &NodeId, command: SpawnCommand) -> Result<(Launch<'_>, Vec<OwnedFd>), String> {
-        let program =
-            self.programs.get(command.executable.0 as usize).ok_or("the executable was never opened")?;
-        let append = |path: &Path| {
-            let file = OpenOptions::new().append(true).create(true).open(path);
-            file.map_err(|error| format!("cannot open the log {}: {error}", path.display()))
-        };
-        let marks = [(NODE_VARIABLE.to_owned(), node.to_string())];
-        let variables = command.environment.into_iter().chain(marks);
-        let (stdin, stdout, pipes) = if command.is_piped {
-            pipes().map_err(|error| format!("cannot open a pipe: {error}"))?
-        } else {
-            let nothing =
-                File::open("/dev/null").map_err(|error| format!("cannot open /dev/null: {error}"))?;
-            (nothing, append(&command.stdout)?, Vec::new())
-        };
-        let launch = Launch {
-            program: &program.file,
-            is_script: program.is_script,
-            arguments: command.arguments.into_iter().map(c_string).collect::<Result<_, _>>()?,
-            environment: variables
-                .map(|(name, value)| c_string(format!("{name}={value}")))
-                .collect::<Result<_, _>>()?,
-            mark: procfs::mark(node),
-            directory: command.directory,
-            stdin,
-            stdout,
-            stderr: append(&command.stderr)?,
-            account: command.account,
-            network: self.networks.of(node),
-            followed: command.clock.is_some(),
-        };
-        Ok((launch, pipes))
+        self.nodes.insert(at, Node { name, identity, end, status: None, dying, following, is_outlived });
+        Ok((json!(identity), ends))
     }
 
     fn signal(&mut self, id: &NodeId, signal: NodeSignal) -> Result<usize, String> {
-        let node = self.nodes.get_mut(id).ok_or_else(|| format!("{id} is not running"))?;
-        let reached = signal_until_stable(signal.into(), || procfs::tree(id, node.identity.pid, own_pid()));
+        let node = self.nodes.iter_mut().find(|node| node.name == *id);
+        let node = node.ok_or_else(|| format!("{id} is not running"))?;
+        let reached = signal_until_stable(node, signal.into());
         let processes = reached.len();
         if signal == NodeSignal::Kill {
             node.dying.extend(reached);
@@ -301,41 +254,32 @@ impl Server {
         Ok(processes)
     }
 
-    /// Lets a followed process continue.
-    fn follow(&mut self, pid: Pid, stop: Stop) {
-        let raw = pid.as_raw_pid();
-        self.followed.insert(raw);
+    /// Lets a followed process continue; returns whether it is still followed.
+    fn follow(&self, pid: Pid, stop: Stop) -> bool {
         if stop != Stop::Exec {
             // This fails only for killed processes.
             let _ = trace::pass(pid, stop);
-            return;
+            return true;
         }
-        let owner = self
-            .nodes
-            .iter()
-            .find(|(id, node)| node.identity.pid == raw || procfs::belongs(raw, id, node.identity.pid));
-        let following = owner.and_then(|(_, node)| node.following.as_ref());
-        let began = match following {
-            Some(following) => following.began(pid),
-            None => trace::detach(pid).map(|()| Followed::No).map_err(|error| error.to_string()),
+        let raw = pid.as_raw_pid();
+        let owns =
+            |node: &&Node| node.identity.pid == raw || procfs::belongs(raw, &node.name, node.identity.pid);
+        let Some(following) = self.nodes.iter().find(owns).and_then(|node| node.following.as_ref()) else {
+            let _ = trace::detach(pid);
+            return false;
         };
-        if began != Ok(Followed::Yes) {
-            self.followed.remove(&raw);
-        }
-        if let (Some(following), Err(reason)) = (following, began) {
-            following.complain(pid, &reason);
-        }
+        following.began(pid).inspect_err(|reason| following.complain(pid, reason)).unwrap_or(false)
     }
 
     /// Reaps all exited children: main processes of nodes, and orphans.
     fn reap(&mut self) {
         while let Ok(Some((pid, status))) = wait(WaitOptions::NOHANG) {
+            self.followed.retain(|followed| *followed != pid);
             if let Some(stop) = Stop::of(status) {
-                self.follow(pid, stop);
+                self.followed.extend(self.follow(pid, stop).then_some(pid));
                 continue;
             }
-            self.followed.remove(&pid.as_raw_pid());
-            let ended = self.nodes.values_mut().find(|node| node.identity.pid == pid.as_raw_pid());
+            let ended = self.nodes.iter_mut().find(|node| node.identity.pid == pid.as_raw_pid());
             if let Some(node) = ended {
                 node.status = Some(exit_status(status));
             }
@@ -345,61 +289,86 @@ impl Server {
     /// Kills the remaining processes of exited nodes, and reports the exit of a node once all are gone: its ports are
     /// free and its files closed by then.
     fn bury(&mut self) {
-        let mut gone = Vec::new();
-        for (id, node) in self.nodes.iter_mut().filter(|(_, node)| node.status.is_some()) {
+        for node in self.nodes.iter_mut().filter(|node| node.status.is_some()) {
             if !node.is_outlived {
-                let strays = procfs::strays(id, node.identity.pid, own_pid());
+                let strays = procfs::strays(&node.name, node.identity.pid, own_pid());
                 strays.iter().for_each(|process| _ = process.signal(Signal::KILL));
                 node.dying.extend(strays);
             }
             node.dying.retain(Identity::exists);
-            if node.dying.is_empty() {
-                gone.push(id.clone());
-            }
         }
-        gone.into_iter().for_each(|id| self.report_end(id));
+        self.report_exits(|node| node.status.is_some() && node.dying.is_empty());
     }
 
-    fn report_end(&mut self, id: NodeId) {
-        let Some(Node { identity, status: Some(status), .. }) = self.nodes.remove(&id) else { return };
-        // The next read notices a closed socket.
-        let _ = self.say(&Message::Event(GuardianEvent::Exited { node: id, identity, status }));
+    fn report_exits(&mut self, is_gone: fn(&Node) -> bool) {
+        while let Some(at) = self.nodes.iter().position(is_gone) {
+            if let Node { name: node, identity, status: Some(status), .. } = self.nodes.remove(at) {
+                // The next read notices a closed socket.
+                self.say(&Message::Event(GuardianEvent::Exited { node, identity, status }));
+            }
+        }
     }
 
     /// Kills everything, after an orderly request or a lost orchestrator.
     fn end_all(&mut self) {
-        for (id, node) in &self.nodes {
-            signal_until_stable(Signal::KILL, || procfs::tree(id, node.identity.pid, own_pid()));
+        for node in &self.nodes {
+            signal_until_stable(node, Signal::KILL);
         }
-        while self.nodes.values().any(|node| node.status.is_none()) {
+        while self.nodes.iter().any(|node| node.status.is_none()) {
             self.reap();
             std::thread::sleep(REMAINS_INTERVAL);
         }
         kill_descendants();
-        self.mounts.end();
-        for id in self.nodes.keys().cloned().collect::<Vec<_>>() {
-            self.report_end(id);
-        }
+        detach(&self.mounts.visible);
+        self.report_exits(|_| true);
     }
-}
-
-/// The input and the output of a node, and their other ends in the same order.
-fn pipes() -> io::Result<(File, File, Vec<OwnedFd>)> {
-    let ((stdin, input), (output, stdout)) = (io::pipe()?, io::pipe()?);
-    Ok((OwnedFd::from(stdin).into(), OwnedFd::from(stdout).into(), vec![input.into(), output.into()]))
-}
-
-fn value(answer: impl Serialize) -> Value {
-    serde_json::to_value(answer).expect("invariant: answers have string keys")
-}
-
-fn c_string(text: String) -> Result<CString, String> {
-    CString::new(text).map_err(|error| format!("arguments and environment cannot hold a zero byte: {error}"))
 }
 
 fn exit_status(status: WaitStatus) -> ExitStatus {
     match (status.terminating_signal(), status.exit_status()) {
         (Some(signal), _) => ExitStatus::Signal(signal),
         (None, code) => ExitStatus::Code(code.unwrap_or_default()),
+    }
+}
+
+/// The pid of the calling process.
+pub(super) fn own_pid() -> i32 {
+    std::process::id().cast_signed()
+}
+
+/// Signals every process of a tree repeatedly, until a reading shows no process without the signal, because a tree may
+/// fork while it is being read. Returns the signalled processes.
+///
+/// A process that is stopped during a fork stops after it, while its child runs. So the last reading must begin after
+/// all have stopped. `SIGKILL` cancels a fork in progress.
+fn signal_until_stable(node: &Node, signal: Signal) -> BTreeSet<Identity> {
+    let mut reached = BTreeSet::new();
+    for _ in 0..READINGS_LIMIT {
+        let may_fork = signal == Signal::STOP && TaskCount::of(&reached).running > 0;
+        let tree = procfs::tree(&node.name, node.identity.pid, own_pid());
+        let fresh: Vec<Identity> = tree.difference(&reached).copied().collect();
+        if fresh.is_empty() {
+            if !may_fork {
+                break;
+            }
+            thread::sleep(STOP_PAUSE);
+        }
+        fresh.iter().for_each(|process| _ = process.signal(signal));
+        reached.extend(fresh);
+    }
+    reached
+}
+
+/// Kills all descendants of the calling process, which must be a child subreaper without other children, until none is
+/// left. `SIGKILL` also ends stopped processes.
+pub(super) fn kill_descendants() {
+    loop {
+        while let Ok(Some(_)) = wait(WaitOptions::NOHANG) {}
+        let left = procfs::descendants(own_pid());
+        if left.is_empty() {
+            return;
+        }
+        left.iter().for_each(|process| _ = process.signal(Signal::KILL));
+        thread::sleep(PAUSE);
     }
 }

@@ -2,78 +2,78 @@
 //!
 //! Only this task reads and writes it, so answers and events arrive in the order in which the guardian sent them. It
 //! ends when the guardian has exited and nothing below it is left.
+//!
+//! The orchestrator is a child subreaper, so it inherits the children of a dead guardian. They are recognized by their
+//! session: every guardian starts one, and no process below it can return to the orchestrator's. Trees of living
+//! guardians (several runs in one process) are left alone.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, VecDeque};
+use std::io;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
+use std::process::Command;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
-use serde_json::Value;
+use rustix::process::{Pid, Signal, WaitOptions, getpid, set_child_subreaper, waitpid};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
-use tokio::net::UnixStream;
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::process::Child;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
 
-use super::orphans::{self, Registration};
-use super::wire::{Call, Message, Request};
-use super::{GuardianEvent, helper};
-
-type Answer = oneshot::Sender<Result<Value, String>>;
+use super::GuardianEvent;
+use super::mounts::detach;
+use super::server::own_pid;
+use super::wire::{Answer, Message, receive_descriptors};
+use crate::process::procfs::{self, Identity, stat};
 
 /// A request of the handle to the session.
 pub(super) enum Order {
-    Ask { request: Box<Request>, reply: Answer },
+    Ask { line: String, reply: oneshot::Sender<Result<Answer, String>> },
     End,
 }
 
 pub(super) struct Session {
+    child: Child,
+    pub(super) registration: Registration,
     from_guardian: Lines<BufReader<OwnedReadHalf>>,
     /// `None` after a shutdown was requested, which closes the guardian's input.
     to_guardian: Option<OwnedWriteHalf>,
-    orders: mpsc::Receiver<Order>,
+    /// The socket for descriptors.
+    descriptors: UnixStream,
     events: mpsc::Sender<GuardianEvent>,
-    waiting: BTreeMap<u64, Answer>,
-    next_number: u64,
     /// Visible mounts, which the guardian unmounts unless it is killed.
-    visible: BTreeSet<PathBuf>,
+    visible: Vec<PathBuf>,
 }
 
 impl Session {
-    pub(super) fn new(
-        socket: UnixStream,
-        orders: mpsc::Receiver<Order>,
-        events: mpsc::Sender<GuardianEvent>,
-    ) -> Self {
-        let (reader, writer) = socket.into_split();
-        let from_guardian = BufReader::new(reader).lines();
-        Self {
-            from_guardian,
-            to_guardian: Some(writer),
-            orders,
-            events,
-            waiting: BTreeMap::new(),
-            next_number: 0,
-            visible: BTreeSet::new(),
-        }
+    /// Makes this process a child subreaper, and starts the guardian.
+    pub(super) fn start(mut command: Command, events: mpsc::Sender<GuardianEvent>) -> io::Result<Self> {
+        set_child_subreaper(Some(getpid()))?;
+        let ((ours, theirs), (descriptors, their_descriptors)) = (UnixStream::pair()?, UnixStream::pair()?);
+        command.stdin(OwnedFd::from(theirs)).stdout(OwnedFd::from(their_descriptors));
+        let (child, registration) = start_registered(command)?;
+        ours.set_nonblocking(true)?;
+        let (reader, writer) = tokio::net::UnixStream::from_std(ours)?.into_split();
+        let (from_guardian, to_guardian) = (BufReader::new(reader).lines(), Some(writer));
+        Ok(Self { child, registration, from_guardian, to_guardian, descriptors, events, visible: Vec::new() })
     }
 
     /// Serves until the guardian has exited, then makes sure that nothing below it is left.
-    pub(super) async fn run(mut self, mut child: Child, registration: Registration) {
-        let complaint = self.talk().await;
+    pub(super) async fn run(mut self, orders: mpsc::Receiver<Order>) {
+        let why = self.talk(orders).await.err().map(|error| format!(", {error}")).unwrap_or_default();
         let asked_for = self.to_guardian.take().is_none();
-        self.waiting.clear();
-        self.orders.close();
         // The kernel closes the guardian's socket before it passes its children to this process, so the orphans are
         // complete only after the guardian was waited for.
-        let status = child.wait().await;
-        drop(registration);
-        let killed = orphans::kill_orphans().await;
-        let visible = self.visible;
+        let status = self.child.wait().await;
+        drop(self.registration);
+        let killed = kill_orphans().await;
         // A blocking function is not cancelled with its task.
-        let _ = spawn_blocking(move || visible.iter().for_each(|target| helper::detach(target))).await;
+        let _ = spawn_blocking(move || detach(&self.visible)).await;
         if !asked_for {
             let how = status.map_or_else(|error| error.to_string(), |status| status.to_string());
-            let why = complaint.map(|complaint| format!(", {complaint}")).unwrap_or_default();
             let detail =
                 format!("the guardian exited unexpectedly ({how}{why}); {killed} processes were cleaned up");
             // The receiver may be closed.
@@ -81,56 +81,110 @@ impl Session {
         }
     }
 
-    /// Passes requests and messages until the socket closes; returns its error, if there was one.
-    async fn talk(&mut self) -> Option<String> {
+    /// Passes requests and messages until the socket closes, which ends all pending requests.
+    async fn talk(&mut self, mut orders: mpsc::Receiver<Order>) -> Result<(), String> {
+        let mut waiting = VecDeque::new();
         loop {
-            tokio::select! {
-                order = self.orders.recv(), if self.to_guardian.is_some() => match order {
-                    Some(Order::Ask { request, reply }) => self.ask(*request, reply).await,
-                    Some(Order::End) | None => self.to_guardian = None,
-                },
-                line = self.from_guardian.next_line() => match line {
-                    Ok(Some(line)) => match serde_json::from_str(&line) {
-                        Ok(message) => self.handle(message).await,
-                        Err(error) => return Some(format!("invalid message {line:?}: {error}")),
-                    },
-                    Ok(None) => return None,
-                    Err(error) => return Some(error.to_string()),
-                },
-            }
-        }
-    }
-
-    /// Requests are far smaller than the socket's buffer, so a write cannot block until the guardian reads, while the
-    /// guardian waits for this task.
-    async fn ask(&mut self, request: Request, reply: Answer) {
-        let Some(writer) = &mut self.to_guardian else { return };
-        let number = self.next_number;
-        self.next_number += 1;
-        let mut line = match serde_json::to_vec(&Call { number, request }) {
-            Ok(line) => line,
-            // A path may contain any bytes.
-            Err(error) => {
-                let _ = reply.send(Err(format!("cannot write to the guardian: {error}")));
-                return;
-            }
-        };
-        line.push(b'\n');
-        self.waiting.insert(number, reply);
-        // The reading side notices an exited guardian, and ends all pending requests.
-        let _ = writer.write_all(&line).await;
-    }
-
-    async fn handle(&mut self, message: Message) {
-        match message {
-            Message::Reply { number, result } => {
-                if let Some(reply) = self.waiting.remove(&number) {
-                    // The caller may have given up.
-                    let _ = reply.send(result);
+            let line = tokio::select! {
+                order = orders.recv(), if self.to_guardian.is_some() => {
+                    if let (Some(Order::Ask { line, reply }), Some(writer)) = (order, &mut self.to_guardian) {
+                        waiting.push_back(reply);
+                        // Requests are far smaller than the socket's buffer, so a write cannot block while the guardian
+                        // waits for this task. The reading side notices an exited guardian.
+                        let _ = writer.write_all(line.as_bytes()).await;
+                    } else {
+                        self.to_guardian = None;
+                    }
+                    continue;
                 }
+                line = self.from_guardian.next_line() => line.map_err(|error| error.to_string())?,
+            };
+            let Some(line) = line else { return Ok(()) };
+            match serde_json::from_str(&line).map_err(|error| format!("invalid message {line:?}: {error}"))? {
+                Message::Reply(result) => {
+                    // The descriptors were sent before the answer, so this does not block.
+                    let receive =
+                        |count| receive_descriptors(&self.descriptors, count).map_err(|e| e.to_string());
+                    let answer = result.and_then(|(value, count)| Ok((value, receive(count)?)));
+                    // The caller may have given up.
+                    let _ = waiting.pop_front().map(|reply| reply.send(answer));
+                }
+                Message::Event(event) => _ = self.events.send(event).await,
+                Message::VisibleMount { target } if self.visible.contains(&target) => {}
+                Message::VisibleMount { target } => self.visible.push(target),
             }
-            Message::Event(event) => _ = self.events.send(event).await,
-            Message::VisibleMount { target } => _ = self.visible.insert(target),
         }
     }
+}
+
+/// The pause between two searches, in which killed processes exit.
+const PAUSE: Duration = Duration::from_millis(2);
+/// How long orphans are killed repeatedly before this gives up: a process in an uninterruptible system call exits only
+/// afterwards.
+const KILL_LIMIT: Duration = Duration::from_secs(15);
+
+/// The living guardians of this process.
+static ALIVE: Mutex<Vec<i32>> = Mutex::new(Vec::new());
+
+fn alive() -> MutexGuard<'static, Vec<i32>> {
+    // The list is consistent after every single operation on it.
+    ALIVE.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// A living guardian, until dropped.
+pub(super) struct Registration {
+    pub(super) pid: i32,
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        alive().retain(|pid| *pid != self.pid);
+    }
+}
+
+/// Starts a guardian and registers it in one step, so that no search for orphans finds it unregistered.
+fn start_registered(command: Command) -> io::Result<(Child, Registration)> {
+    let mut alive = alive();
+    let child = tokio::process::Command::from(command).spawn()?;
+    let pid = child.id().ok_or(io::ErrorKind::NotFound)?.cast_signed();
+    alive.push(pid);
+    Ok((child, Registration { pid }))
+}
+
+/// Kills everything that dead guardians left behind, until nothing is left or the time limit is over. Returns the
+/// number of killed processes.
+async fn kill_orphans() -> usize {
+    let mut killed = BTreeSet::new();
+    let begin = tokio::time::Instant::now();
+    while begin.elapsed() < KILL_LIMIT {
+        let left = orphans();
+        if left.is_empty() {
+            break;
+        }
+        left.iter().for_each(|process| _ = process.signal(Signal::KILL));
+        killed.extend(left);
+        tokio::time::sleep(PAUSE).await;
+    }
+    killed.len()
+}
+
+/// The orphans and their descendants. Exited ones are reaped on the way: an exited parent passes on its children before
+/// it can be reaped, so none is missed between two searches.
+fn orphans() -> BTreeSet<Identity> {
+    let alive = alive();
+    let own_session = stat(own_pid()).map(|stat| stat.session);
+    let mut found = BTreeSet::new();
+    for pid in procfs::children(own_pid()) {
+        let Some(stat) = stat(pid) else { continue };
+        if alive.contains(&pid) || Some(stat.session) == own_session {
+            continue;
+        }
+        found.insert(Identity { pid, start_time: stat.start_time });
+        found.extend(procfs::descendants(pid));
+        if let Some(pid) = Pid::from_raw(pid) {
+            // Only known orphans are waited for, never other children.
+            let _ = waitpid(Some(pid), WaitOptions::NOHANG);
+        }
+    }
+    found
 }

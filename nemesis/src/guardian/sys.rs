@@ -1,37 +1,47 @@
-//! The system calls of the guardian without a safe wrapper: fork, exec, and the steps between them.
+//! The system calls of the guardian without a safe wrapper: fork, exec, the steps between them, and namespaces.
 //!
 //! The guardian has one thread, so the child of its fork may allocate and open files like any other process. [`spawn`]
 //! returns when the child runs the program or has reported an error.
+//!
+//! An ordinary user needs a user namespace to create others. A namespace disappears with its last process, descriptor
+//! and socket, so no cleanup is needed.
 
-#![allow(unsafe_code, reason = "fork, exec, signal dispositions and credentials have no safe wrapper")]
+#![allow(
+    unsafe_code,
+    reason = "fork, exec, signal dispositions, credentials and namespaces have no safe wrapper"
+)]
 
 use std::ffi::{CStr, CString};
-use std::fs::File;
-use std::io::{self, Read, Write};
-use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
+use std::fs::{self, File};
+use std::io::{self, PipeReader, Read, Write};
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
+use std::path::Path;
 use std::ptr;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use history::NodeId;
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::process::{
-    Pid, Resource, Rlimit, Signal, WaitOptions, getpid, getppid, getrlimit, kill_process,
+    Pid, Resource, Rlimit, Signal, WaitOptions, getegid, geteuid, getpid, getppid, getrlimit, kill_process,
     set_parent_process_death_signal, setrlimit, waitpid,
 };
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+use rustix::thread::{
+    CapabilitySet, LinkNameSpaceType, UnshareFlags, capabilities, move_into_link_name_space, unshare_unsafe,
+};
 
-use super::wire::Account;
-use super::{descriptors, namespaces};
+use super::Context;
+use super::wire::{Account, SpawnCommand, receive_descriptors, send_descriptors};
 use crate::clock::trace;
+use crate::process::procfs::{Image, NODE_VARIABLE, mark};
 
 /// The highest signal number of Linux.
 const LAST_SIGNAL: i32 = 64;
 /// Handler, flags, restorer and mask; some architectures have no restorer and read less.
 const KERNEL_SIGACTION_WORDS: usize = 4;
-/// The exit code of a child that could not execute the program.
-const EXEC_FAILED: i32 = 127;
+/// The exit code of a child that reports an error.
+const CHILD_FAILED: i32 = 127;
 /// How long an executable may stay open for writing. A process that was forked while the file was written has a copy of
 /// the descriptor until it executes another program.
 const BUSY_LIMIT: Duration = Duration::from_secs(2);
@@ -39,25 +49,23 @@ const BUSY_PAUSE: Duration = Duration::from_millis(5);
 /// Descriptors 0, 1 and 2 belong to the node; all others are closed by the exec.
 const FIRST_PRIVATE_FD: u32 = 3;
 
-/// The input of a child, opened and converted before the fork.
+/// What a child needs to become a node.
 pub(super) struct Launch<'a> {
-    /// The executable.
-    pub(super) program: &'a OwnedFd,
-    /// The interpreter opens a script again through `/dev/fd`, so its descriptor must survive the exec.
-    pub(super) is_script: bool,
-    pub(super) arguments: Vec<CString>,
-    pub(super) environment: Vec<CString>,
-    /// See [`crate::process::procfs::mark`].
-    pub(super) mark: u64,
-    pub(super) directory: PathBuf,
-    pub(super) stdin: File,
-    pub(super) stdout: File,
-    pub(super) stderr: File,
-    pub(super) account: Option<Account>,
+    pub(super) node: &'a NodeId,
+    pub(super) command: &'a SpawnCommand,
+    pub(super) program: &'a Program,
+    /// Its standard input and output, if they are pipes.
+    pub(super) pipes: Option<(OwnedFd, OwnedFd)>,
     /// The network namespace, if it is not the guardian's.
     pub(super) network: Option<&'a OwnedFd>,
-    /// Whether the child is followed, and stops before it runs the program.
-    pub(super) followed: bool,
+}
+
+/// An executable that stays open.
+pub(super) struct Program {
+    pub(super) image: Image,
+    pub(super) file: File,
+    /// The interpreter opens a script again through `/dev/fd`, so its descriptor must survive the exec.
+    pub(super) is_script: bool,
 }
 
 /// Ignores the signals by which a user ends a foreground program: the guardian exits when its socket closes.
@@ -72,34 +80,22 @@ pub(super) fn ignore_terminal_signals() {
 ///
 /// # Errors
 /// The failed step, and its error.
-pub(super) fn spawn(launch: &Launch<'_>) -> Result<Pid, String> {
-    let say = |step: &str, error: io::Error| format!("{step}: {error}");
-    let (mut report, complaint) = io::pipe().map_err(|e| say("cannot open a pipe", e))?;
-    let (mut go, may_go) = io::pipe().map_err(|e| say("cannot open a pipe", e))?;
-    let guardian = getpid();
-    // SAFETY: the guardian has one thread, so the child starts with consistent memory; it leaves through exec or
-    // `_exit` only.
-    let forked = unsafe { libc::fork() };
-    if forked < 0 {
-        return Err(say("cannot fork", io::Error::last_os_error()));
-    }
-    let Some(child) = Pid::from_raw(forked) else {
-        drop((report, may_go));
+pub(super) fn spawn(launch: Launch<'_>) -> Result<Pid, String> {
+    let (mut go, may_go) = io::pipe().context("cannot open a pipe")?;
+    let (guardian, mut may_go, is_followed) = (getpid(), Some(may_go), launch.command.clock.is_some());
+    let (child, report) = fork(|| {
+        drop(may_go.take());
         // The read ends when the guardian is ready, or has exited.
         let _ = go.read(&mut [0]);
-        become_node(launch, guardian, complaint);
-    };
-    drop(complaint);
-    if launch.followed
-        && let Err(error) = trace::seize(child)
-    {
+        become_node(launch, guardian)
+    })?;
+    // A followed child stops before it runs the program.
+    if is_followed && let Err(error) = trace::seize(child) {
         give_up(child);
-        return Err(say("cannot trace the child; is kernel.yama.ptrace_scope above 1?", error));
+        return Err(format!("cannot trace the child; is kernel.yama.ptrace_scope above 1?: {error}"));
     }
     drop(may_go);
-    let mut reason = String::new();
-    report.read_to_string(&mut reason).map_err(|e| say("cannot read from the child", e))?;
-    if reason.is_empty() { Ok(child) } else { Err(reason) }
+    result(report).map(|()| child)
 }
 
 /// Opens descriptors in a child process, in namespaces from which the guardian could not return.
@@ -108,38 +104,38 @@ pub(super) fn spawn(launch: &Launch<'_>) -> Result<Pid, String> {
 /// The error of the child.
 pub(super) fn open_in_child(
     count: usize,
-    open: impl FnOnce() -> Result<Vec<OwnedFd>, String>,
+    open: &dyn Fn() -> Result<Vec<OwnedFd>, String>,
 ) -> Result<Vec<OwnedFd>, String> {
-    let say = |step: &str, error: io::Error| format!("{step}: {error}");
-    let (mut report, mut complaint) = io::pipe().map_err(|e| say("cannot open a pipe", e))?;
-    let (ours, theirs) = UnixStream::pair().map_err(|e| say("cannot open a socket", e))?;
-    // SAFETY: the guardian has one thread, so the child starts with consistent memory; it leaves through `_exit` only.
-    let forked = unsafe { libc::fork() };
-    if forked < 0 {
-        return Err(say("cannot fork", io::Error::last_os_error()));
-    }
-    let Some(child) = Pid::from_raw(forked) else {
-        let send = |opened: &OwnedFd| descriptors::send(&theirs, opened.as_fd());
-        let sent = open().and_then(|opened| {
-            opened.iter().try_for_each(send).map_err(|e| say("cannot send a descriptor", e))
-        });
-        if let Err(reason) = sent {
-            // An error of the pipe itself cannot be reported.
-            let _ = complaint.write_all(reason.as_bytes());
-        }
-        // SAFETY: `_exit` ends the child without running the guardian's exit handlers.
-        unsafe { libc::_exit(0) }
-    };
-    drop((complaint, theirs));
-    let mut reason = String::new();
-    let received = report.read_to_string(&mut reason);
+    let (ours, theirs) = UnixStream::pair().context("cannot open a socket")?;
+    let (child, report) = fork(move || send_descriptors(&theirs, &open()?))?;
+    let sent = result(report);
     // This fails only when the child does not exist any more.
     let _ = waitpid(Some(child), WaitOptions::empty());
-    received.map_err(|e| say("cannot read from the child", e))?;
-    if !reason.is_empty() {
-        return Err(reason);
+    sent.and_then(|()| receive_descriptors(&ours, count).context("the child opened too few descriptors"))
+}
+
+/// Does some work in a child process. Returns the child, and the pipe to which it writes its error.
+fn fork(work: impl FnOnce() -> Result<(), String>) -> Result<(Pid, PipeReader), String> {
+    let (report, mut complaint) = io::pipe().context("cannot open a pipe")?;
+    // SAFETY: the guardian has one thread, so the child starts with consistent memory; it leaves through exec or
+    // `_exit` only.
+    let forked = unsafe { libc::fork() };
+    if forked < 0 {
+        return Err(io::Error::last_os_error()).context("cannot fork");
     }
-    descriptors::receive(&ours, count).map_err(|e| say("the child opened too few descriptors", e))
+    if let Some(child) = Pid::from_raw(forked) {
+        return Ok((child, report));
+    }
+    // An error of the pipe itself cannot be reported.
+    let done = work().map_err(|reason| _ = complaint.write_all(reason.as_bytes()));
+    // SAFETY: `_exit` ends the child without running the guardian's exit handlers.
+    unsafe { libc::_exit(if done.is_ok() { 0 } else { CHILD_FAILED }) }
+}
+
+/// Waits until a child has exited or executed a program: both close its end of the pipe.
+fn result(report: PipeReader) -> Result<(), String> {
+    let reason = io::read_to_string(report).context("cannot read from the child")?;
+    if reason.is_empty() { Ok(()) } else { Err(reason) }
 }
 
 /// Kills a child that did not become a node.
@@ -151,90 +147,67 @@ pub(super) fn give_up(child: Pid) {
     {}
 }
 
-/// The part of the child. A successful exec closes the write end of the pipe, which tells the parent.
-fn become_node(launch: &Launch<'_>, guardian: Pid, mut complaint: impl Write) -> ! {
-    let (step, error) = prepare(launch, guardian).map_or_else(|failed| failed, |()| exec(launch));
-    // An error of the pipe itself cannot be reported.
-    let _ = write!(complaint, "{step}: {error}");
-    // SAFETY: `_exit` ends the child without running the guardian's exit handlers.
-    unsafe { libc::_exit(EXEC_FAILED) }
-}
-
 /// The remedy when root cannot be hidden from a program. Containers often forbid user namespaces.
 const NO_DISGUISE: &str = "the program refuses root, which can only be hidden from it in a user namespace; run shakedown as an \
                            ordinary user, or allow user namespaces (see `shakedown doctor`)";
 
-type Failure = (&'static str, io::Error);
-
-fn prepare(launch: &Launch<'_>, guardian: Pid) -> Result<(), Failure> {
-    let step = |what: &'static str| move |error: rustix::io::Errno| (what, io::Error::from(error));
-    rustix::process::setsid().map_err(step("cannot create a session"))?;
+/// The part of the child. Returns only if a step fails.
+fn become_node(launch: Launch<'_>, guardian: Pid) -> Result<(), String> {
+    let Launch { node, command, program, pipes, network } = launch;
+    let append = |path: &Path| {
+        let file = File::options().append(true).create(true).open(path);
+        file.map(OwnedFd::from).context(&format!("cannot open the log {}", path.display()))
+    };
+    let (stdin, stdout) = match pipes {
+        Some(pipes) => pipes,
+        None => (File::open("/dev/null").context("cannot open /dev/null")?.into(), append(&command.stdout)?),
+    };
+    rustix::stdio::dup2_stdin(stdin).context("cannot redirect standard input")?;
+    rustix::stdio::dup2_stdout(stdout).context("cannot redirect standard output")?;
+    rustix::stdio::dup2_stderr(append(&command.stderr)?).context("cannot redirect standard error")?;
+    rustix::process::setsid().context("cannot create a session")?;
     restore_signals();
     // This fails only below a hard limit; then the session and the environment identify the node's processes.
-    let _ = setrlimit(Resource::Locks, Rlimit { current: Some(launch.mark), ..getrlimit(Resource::Locks) });
-    rustix::process::chdir(&launch.directory).map_err(step("cannot enter the working directory"))?;
-    rustix::stdio::dup2_stdin(&launch.stdin).map_err(step("cannot redirect standard input"))?;
-    rustix::stdio::dup2_stdout(&launch.stdout).map_err(step("cannot redirect standard output"))?;
-    rustix::stdio::dup2_stderr(&launch.stderr).map_err(step("cannot redirect standard error"))?;
-    close_on_exec_from(FIRST_PRIVATE_FD)
-        .map_err(|e| ("cannot close descriptors (Linux 5.11 is needed)", e))?;
-    if launch.is_script {
-        fcntl_setfd(launch.program.as_fd(), FdFlags::empty()).map_err(step("cannot pass the script on"))?;
+    let _ = setrlimit(Resource::Locks, Rlimit { current: Some(mark(node)), ..getrlimit(Resource::Locks) });
+    rustix::process::chdir(&command.directory).context("cannot enter the working directory")?;
+    close_on_exec_from(FIRST_PRIVATE_FD).context("cannot close descriptors (Linux 5.11 is needed)")?;
+    if program.is_script {
+        fcntl_setfd(&program.file, FdFlags::empty()).context("cannot pass the script on")?;
     }
-    if let Some(network) = launch.network {
+    if let Some(network) = network {
         move_into_link_name_space(network.as_fd(), Some(LinkNameSpaceType::Network))
-            .map_err(step("cannot enter the network namespace"))?;
+            .context("cannot enter the network namespace")?;
     }
-    if let Some(account) = launch.account {
-        match account {
-            Account::Disguised => namespaces::disguise_root().map_err(|e| (NO_DISGUISE, e))?,
-            Account::Namespaced => {
-                namespaces::enter_as_ordinary_user().map_err(|e| ("cannot enter a user namespace", e))?;
-            }
-            Account::Other { uid, gid } => {
-                change_account(uid, gid).map_err(|e| ("cannot change the account", e))?;
-            }
-        }
+    match command.account {
+        Some(Account::Disguised) if geteuid().is_root() => enter_as_ordinary_user().context(NO_DISGUISE)?,
+        Some(Account::Namespaced) => enter_as_ordinary_user().context("cannot enter a user namespace")?,
+        Some(Account::Other { uid, gid }) => change_account(uid, gid).context("cannot change the account")?,
+        Some(Account::Disguised) | None => {}
     }
     // A change of account clears the parent-death signal, so it is set afterwards. A guardian that exited before this
     // line sends none, so the parent is checked again.
-    set_parent_process_death_signal(Some(Signal::KILL))
-        .map_err(step("cannot set the parent-death signal"))?;
-    if getppid() == Some(guardian) {
-        Ok(())
-    } else {
-        Err(("the guardian has exited", io::ErrorKind::NotFound.into()))
+    set_parent_process_death_signal(Some(Signal::KILL)).context("cannot set the parent-death signal")?;
+    if getppid() != Some(guardian) {
+        return Err("the guardian has exited".to_owned());
     }
+    let variables = command.environment.iter().map(|(name, value)| format!("{name}={value}"));
+    let environment: Vec<String> = variables.chain([format!("{NODE_VARIABLE}={node}")]).collect();
+    let error = exec(&program.file, &c_strings(&command.arguments)?, &c_strings(&environment)?);
+    Err(error).context("cannot execute the program")
 }
 
 /// Ignored and blocked signals survive an exec, so they are reset. The C library refuses to change the signals that it
 /// uses itself, so this calls the kernel directly.
 fn restore_signals() {
-    let default = [0_u64; KERNEL_SIGACTION_WORDS];
+    let (default, old, mask_bytes) = ([0_u64; KERNEL_SIGACTION_WORDS], ptr::null::<u64>(), size_of::<u64>());
     for signal in 1..=LAST_SIGNAL {
         // SAFETY: an all-zero `sigaction` is SIG_DFL without flags; the kernel reads no more than the array holds, and
         // fails harmlessly for signals that cannot be changed.
-        unsafe {
-            libc::syscall(
-                libc::SYS_rt_sigaction,
-                signal,
-                default.as_ptr(),
-                ptr::null::<u64>(),
-                size_of::<u64>(),
-            );
-        }
+        unsafe { libc::syscall(libc::SYS_rt_sigaction, signal, default.as_ptr(), old, mask_bytes) };
     }
     let none = 0_u64;
     // SAFETY: the mask has the size that is passed with it; a null pointer is allowed for the old mask.
-    unsafe {
-        libc::syscall(
-            libc::SYS_rt_sigprocmask,
-            libc::SIG_SETMASK,
-            &raw const none,
-            ptr::null::<u64>(),
-            size_of::<u64>(),
-        );
-    }
+    unsafe { libc::syscall(libc::SYS_rt_sigprocmask, libc::SIG_SETMASK, &raw const none, old, mask_bytes) };
 }
 
 fn close_on_exec_from(first: u32) -> io::Result<()> {
@@ -251,18 +224,16 @@ fn change_account(uid: u32, gid: u32) -> io::Result<()> {
     if failed { Err(io::Error::last_os_error()) } else { Ok(()) }
 }
 
-fn exec(launch: &Launch<'_>) -> Failure {
-    let arguments = pointers(&launch.arguments);
-    let environment = pointers(&launch.environment);
-    let program: RawFd = launch.program.as_raw_fd();
+fn exec(program: &File, arguments: &[CString], environment: &[CString]) -> io::Error {
+    let (arguments, environment) = (pointers(arguments), pointers(environment));
     let begin = Instant::now();
     loop {
         // SAFETY: both arrays end with a null pointer and, like the strings they point to, outlive the call, which
         // returns only if it failed.
-        unsafe { libc::fexecve(program, arguments.as_ptr(), environment.as_ptr()) };
+        unsafe { libc::fexecve(program.as_raw_fd(), arguments.as_ptr(), environment.as_ptr()) };
         let error = io::Error::last_os_error();
         if error.kind() != io::ErrorKind::ExecutableFileBusy || begin.elapsed() > BUSY_LIMIT {
-            return ("cannot execute the program", error);
+            return error;
         }
         thread::sleep(BUSY_PAUSE);
     }
@@ -270,4 +241,39 @@ fn exec(launch: &Launch<'_>) -> Failure {
 
 fn pointers(strings: &[CString]) -> Vec<*const libc::c_char> {
     strings.iter().map(|string| CStr::as_ptr(string)).chain([ptr::null()]).collect()
+}
+
+fn c_strings(texts: &[String]) -> Result<Vec<CString>, String> {
+    let strings: Result<_, _> = texts.iter().map(|text| CString::new(text.as_str())).collect();
+    strings.context("arguments and environment cannot hold a zero byte")
+}
+
+/// Creates the user namespace in which an ordinary user can create others; root needs none.
+pub(super) fn gain_privilege() -> io::Result<()> {
+    if capabilities(None)?.effective.contains(CapabilitySet::SYS_ADMIN) {
+        return Ok(());
+    }
+    leave_as(UnshareFlags::NEWUSER, geteuid().as_raw(), getegid().as_raw())
+}
+
+/// Moves the calling process into a user namespace, in which it is an ordinary user. System V shared memory that it and
+/// its children leave behind disappears with the last of them.
+fn enter_as_ordinary_user() -> io::Result<()> {
+    const ORDINARY_ID: u32 = 1000;
+    leave_as(UnshareFlags::NEWUSER | UnshareFlags::NEWIPC, ORDINARY_ID, ORDINARY_ID)
+}
+
+/// Enters new namespaces, including a user namespace with these ids.
+fn leave_as(namespaces: UnshareFlags, uid: u32, gid: u32) -> io::Result<()> {
+    let (outer_uid, outer_gid) = (geteuid().as_raw(), getegid().as_raw());
+    leave(namespaces)?;
+    fs::write("/proc/self/setgroups", "deny")?;
+    fs::write("/proc/self/uid_map", format!("{uid} {outer_uid} 1"))?;
+    fs::write("/proc/self/gid_map", format!("{gid} {outer_gid} 1"))
+}
+
+/// Enters new namespaces.
+pub(super) fn leave(namespaces: UnshareFlags) -> io::Result<()> {
+    // SAFETY: the guardian has one thread and holds no memory that depends on a namespace.
+    Ok(unsafe { unshare_unsafe(namespaces) }?)
 }

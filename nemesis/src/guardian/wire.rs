@@ -1,17 +1,28 @@
 //! The protocol between orchestrator and guardian: one JSON object per line.
 //!
-//! The orchestrator sends [`Call`]s; the guardian answers each with one [`Message::Reply`] of the same number, in
-//! order. It reports starts and exits of nodes as [`Message::Event`] when they happen.
+//! The orchestrator sends [`Request`]s; the guardian answers each with one [`Message::Reply`], in order.
+//! It reports starts and exits of nodes as [`Message::Event`] when they happen.
+//!
+//! Open files are passed to the orchestrator over a separate socket. The guardian keeps no copy, so the files of an
+//! orchestrator that dies are closed at once.
 
 use std::fmt;
+use std::io::{self, IoSlice, IoSliceMut};
+use std::mem::MaybeUninit;
 use std::net::Ipv4Addr;
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 
 use history::NodeId;
+use rustix::net::{
+    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage,
+    SendFlags, recvmsg, sendmsg,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::GuardianEvent;
+use super::{Context, GuardianEvent};
 use crate::clock::ClockFile;
 
 /// The maximum length of a line on the control socket, in bytes; environment and arguments of a node fit.
@@ -29,7 +40,6 @@ impl OpenExecutable {
 
 /// The account of a node, for servers that refuse root.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
 pub enum Account {
     /// The calling account; if that is root, the node sees an ordinary user. Its files belong to the calling account.
     Disguised,
@@ -90,7 +100,6 @@ impl SpawnCommand {
 
 /// A signal for all processes of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
 pub enum NodeSignal {
     /// `SIGSTOP`.
     Stop,
@@ -165,16 +174,8 @@ pub enum Mounter {
     Helper,
 }
 
-/// A numbered request.
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Call {
-    pub(super) number: u64,
-    pub(super) request: Request,
-}
-
 /// A request of the orchestrator, which is answered with nothing or with the named value.
 #[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
 pub(super) enum Request {
     /// Opens an executable and keeps it open: [`OpenExecutable`].
     Open { path: PathBuf },
@@ -192,9 +193,11 @@ pub(super) enum Request {
     Sockets { host: NodeId, transport: Transport, count: usize },
 }
 
+/// The answer to a request, and the descriptors that come with it.
+pub(super) type Answer = (Value, Vec<OwnedFd>);
+
 /// The protocol of a socket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
 pub(crate) enum Transport {
     /// Over IPv4.
     Tcp,
@@ -206,12 +209,49 @@ pub(crate) enum Transport {
 
 /// A message of the guardian.
 #[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
 pub(super) enum Message {
-    /// The answer to a call, or its error.
-    Reply { number: u64, result: Result<Value, String> },
+    /// The answer to a request and the number of descriptors that were sent before it, or its error.
+    Reply(Result<(Value, usize), String>),
     /// A node has started or exited.
     Event(GuardianEvent),
     /// A mount that all processes see, and that remains if the guardian is killed.
     VisibleMount { target: PathBuf },
+}
+
+/// Sends descriptors, each in a message of its own.
+pub(super) fn send_descriptors(socket: &UnixStream, all: &[OwnedFd]) -> Result<(), String> {
+    for descriptor in all {
+        let descriptors = [descriptor.as_fd()];
+        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+        let mut ancillary = SendAncillaryBuffer::new(&mut space);
+        ancillary.push(SendAncillaryMessage::ScmRights(&descriptors));
+        sendmsg(socket, &[IoSlice::new(&[0])], &mut ancillary, SendFlags::NOSIGNAL)
+            .context("cannot send a descriptor")?;
+    }
+    Ok(())
+}
+
+/// Receives descriptors that were already sent.
+pub(super) fn receive_descriptors(socket: &UnixStream, count: usize) -> io::Result<Vec<OwnedFd>> {
+    (0..count).map(|_| receive_descriptor(socket)).collect()
+}
+
+/// Receives one. Ignores output that the guardian's process printed before it began to serve.
+pub(super) fn receive_descriptor(socket: &UnixStream) -> io::Result<OwnedFd> {
+    loop {
+        let mut bytes = [0; 256];
+        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+        let mut ancillary = RecvAncillaryBuffer::new(&mut space);
+        let flags = RecvFlags::CMSG_CLOEXEC;
+        if recvmsg(socket, &mut [IoSliceMut::new(&mut bytes)], &mut ancillary, flags)?.bytes == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        for message in ancillary.drain() {
+            if let RecvAncillaryMessage::ScmRights(mut descriptors) = message
+                && let Some(descriptor) = descriptors.next()
+            {
+                return Ok(descriptor);
+            }
+        }
+    }
 }

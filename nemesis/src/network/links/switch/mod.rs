@@ -27,15 +27,14 @@ use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::task::JoinSet;
 
-use forward::{Forwarding, Port};
-use path::Path;
-
-use crate::guardian::{Guardian, GuardianError, Transport};
+use crate::guardian::{GuardianError, Transport};
 use crate::links::LinkView;
 use crate::links::netlink::SockDiag;
 use crate::links::series::OpenSeries;
 use crate::rng::SeededRng;
 use crate::{Endpoint, Link, Processes};
+use forward::{Forwarding, Port};
+use path::Path;
 
 /// The network of all hosts; it is invisible outside of their namespaces.
 const NETWORK: [u8; 3] = [10, 99, 0];
@@ -64,7 +63,7 @@ pub(crate) struct Switch {
     open_series: Arc<OpenSeries>,
     _receivers: JoinSet<()>,
     /// Open sockets of the clients' host that are not used yet.
-    unused: Arc<AsyncMutex<Vec<OwnedFd>>>,
+    unused: AsyncMutex<Vec<OwnedFd>>,
     _forwarding: Forwarding,
 }
 
@@ -97,9 +96,11 @@ impl Switch {
         let mut ports = Vec::new();
         for (node, &address) in &addresses {
             let cable = guardian.attach(node, address).await?;
-            let socket = packet_probe::prepare(open(guardian, node, Transport::Udp).await?, address)?;
+            let [socket] = guardian.sockets(node, Transport::Udp).await?;
+            let socket = packet_probe::prepare(socket, address)?;
             receivers.spawn(packet_probe::receive(Arc::clone(&socket), Arc::clone(&open_series)));
-            let diag = Arc::new(Mutex::new(open(guardian, node, Transport::SockDiag).await?.into()));
+            let [diag] = guardian.sockets(node, Transport::SockDiag).await?;
+            let diag = Arc::new(Mutex::new(diag.into()));
             hosts.insert(node.clone(), Host { address, diag, socket });
             let mut path = |other: &NodeId| Path::new(view(&Link::new(node, other)), rng.seed());
             let paths = addresses.keys().map(|other| (other != node).then(|| path(other)));
@@ -109,7 +110,7 @@ impl Switch {
         let no_paths = (0..=addresses.len()).map(|_| None).collect();
         ports.push(Port { address: address(CLIENTS), cable, paths: no_paths });
         let forwarding = Forwarding::start(ports)?;
-        let unused = Arc::default();
+        let unused = AsyncMutex::default();
         Ok(Self { processes, hosts, open_series, _receivers: receivers, unused, _forwarding: forwarding })
     }
 
@@ -125,30 +126,16 @@ impl Switch {
 
     /// Connects to a node like a client.
     pub(crate) async fn connect(&self, address: SocketAddr) -> io::Result<TcpStream> {
-        let socket = self.client_socket().await.map_err(io::Error::other)?;
+        let mut unused = self.unused.lock().await;
+        if unused.is_empty() {
+            let opened =
+                self.processes.guardian().sockets::<CLIENT_SOCKETS>(&clients(), Transport::Tcp).await;
+            unused.extend(opened.map_err(io::Error::other)?);
+        }
+        let socket = unused.pop().expect("invariant: some were opened");
+        drop(unused);
         TcpSocket::from_std_stream(StdTcpStream::from(socket)).connect(address).await
     }
-
-    /// The caller may cancel a connection at any time, but the answer of the guardian must be received; so a task does
-    /// that.
-    async fn client_socket(&self) -> Result<OwnedFd, GuardianError> {
-        let (processes, unused) = (Arc::clone(&self.processes), Arc::clone(&self.unused));
-        let opened = tokio::spawn(async move {
-            let mut unused = unused.lock().await;
-            if unused.is_empty() {
-                let guardian = processes.guardian();
-                unused.extend(guardian.sockets(&clients(), Transport::Tcp, CLIENT_SOCKETS).await?);
-            }
-            Ok(unused.pop().expect("invariant: some were opened"))
-        });
-        opened.await.unwrap_or(Err(GuardianError::Gone))
-    }
-}
-
-/// Opens a socket in the network namespace of a node.
-async fn open(guardian: &Guardian, node: &NodeId, transport: Transport) -> Result<OwnedFd, GuardianError> {
-    let opened = guardian.sockets(node, transport, 1).await?.pop();
-    Ok(opened.expect("invariant: one was opened"))
 }
 
 fn address(host: u8) -> Ipv4Addr {
