@@ -10,26 +10,25 @@
 //! 3.4.20 to 3.4.41 have a known rare stale read after a pause (etcd #20418). It is reported as a violation.
 
 mod client;
-mod lease;
-mod replica;
-mod watch;
 
+use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use history::NodeId;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use workloads::{Client, Feature, Reads};
 
 use self::client::{EtcdClient, encode};
-use crate::http;
-use crate::target::{
-    LeadershipFuture, MembersFuture, Membership, OperationFuture, Operator, Peer, Properties, ReplicaFuture,
-    StatusProbe,
-};
+use crate::target::{LeadershipFuture, Membership, Operator, Peer, Properties, StatusProbe};
 use crate::watch::Watcher;
-use crate::{ClientOptions, Executable, IsolationLevel, Launch, Leadership, NodeCommand, Promise, Target};
+use crate::{
+    ClientOptions, Executable, IsolationLevel, Launch, Leadership, NodeCommand, Promise, Replica, Target,
+    http,
+};
 
 /// With the default heartbeat interval of 100 ms, short runs would spend most of their time in elections.
 const HEARTBEAT_MS: u64 = 50;
@@ -44,6 +43,12 @@ const CATCH_UP_ENTRIES: [&str; 2] =
     ["ETCD_EXPERIMENTAL_SNAPSHOT_CATCHUP_ENTRIES", "ETCD_SNAPSHOT_CATCHUP_ENTRIES"];
 /// Timeout of a status request on loopback.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
+/// Keys per request for a digest. Workloads have short keys and values, so a response has a few hundred KiB at most.
+const PAGE_KEYS: usize = 1000;
+/// Timeout of such a request.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The smallest key. As `range_end` it means that the range is unbounded.
+const FIRST_KEY: &str = "\0";
 /// Timeout of an operation. A defragmentation blocks its node.
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(8);
 /// Timeout of a membership change or a linearizable read. A node without a quorum does not answer.
@@ -124,18 +129,15 @@ impl Target for Etcd {
     }
 
     fn status_probe(&self) -> Result<Box<dyn StatusProbe>, reqwest::Error> {
-        Ok(Box::new(EtcdStatus { http: http::client(STATUS_TIMEOUT)? }))
+        Ok(Box::new(Admin(http::client(PAGE_TIMEOUT)?)))
     }
 
     fn operator(&self) -> Option<Result<Box<dyn Operator>, reqwest::Error>> {
-        Some(http::client(OPERATION_TIMEOUT).map(|http| Box::new(EtcdOperator { http }) as Box<dyn Operator>))
+        Some(http::client(OPERATION_TIMEOUT).map(|http| Box::new(Admin(http)) as _))
     }
 
     fn membership(&self) -> Option<Result<Box<dyn Membership>, reqwest::Error>> {
-        Some(
-            http::client(MEMBERSHIP_TIMEOUT)
-                .map(|http| Box::new(EtcdOperator { http }) as Box<dyn Membership>),
-        )
+        Some(http::client(MEMBERSHIP_TIMEOUT).map(|http| Box::new(Admin(http)) as _))
     }
 
     fn promise(&self, _isolation: Option<IsolationLevel>) -> Option<Promise> {
@@ -149,111 +151,112 @@ impl Target for Etcd {
     }
 }
 
-struct EtcdStatus {
-    http: reqwest::Client,
-}
-
-#[derive(Deserialize)]
-struct Status {
-    header: StatusHeader,
-    #[serde(default)]
-    leader: String,
-    #[serde(default, rename = "raftTerm")]
-    raft_term: String,
-}
-
-#[derive(Deserialize)]
-struct StatusHeader {
-    #[serde(default)]
-    member_id: String,
-}
-
-impl StatusProbe for EtcdStatus {
-    fn leadership(&self, client: SocketAddr) -> LeadershipFuture {
-        let request = self.http.post(format!("http://{client}/v3/maintenance/status")).json(&json!({}));
-        Box::pin(async move {
-            let answer = http::exchange(request).await.ok()?;
-            let status: Status = serde_json::from_slice(&answer.body).ok()?;
-            let leads = !status.leader.is_empty() && status.leader == status.header.member_id;
-            Some(Leadership { leads, term: status.raft_term.parse().unwrap_or(0) })
-        })
-    }
-
-    fn replica(&self, client: SocketAddr) -> ReplicaFuture {
-        Box::pin(replica::read(self.http.clone(), client, None))
-    }
-
-    fn replica_at(&self, client: SocketAddr, applied: u64) -> ReplicaFuture {
-        Box::pin(replica::read(self.http.clone(), client, Some(applied)))
-    }
-}
-
+/// Asks members for their state, and administers them.
 #[derive(Clone)]
-struct EtcdOperator {
-    http: reqwest::Client,
-}
+struct Admin(reqwest::Client);
 
-impl Operator for EtcdOperator {
-    fn transfer(&self, leader: SocketAddr, to: &Peer) -> OperationFuture {
-        let (operator, to) = (self.clone(), to.client);
+#[async_trait]
+impl StatusProbe for Admin {
+    fn leadership(&self, client: SocketAddr) -> LeadershipFuture {
+        let request = self.at(client).post("maintenance/status", &json!({})).timeout(STATUS_TIMEOUT);
         Box::pin(async move {
-            let status = operator.request(to, "maintenance/status", &json!({})).await?;
-            let member = status["header"]["member_id"].as_str().ok_or("the status has no member_id")?;
-            operator.request(leader, "maintenance/transfer-leadership", &json!({"targetID": member})).await?;
-            Ok(format!("transferred leadership to member {member}"))
+            let status: Value = http::exchange(request).await.ok()?.json().ok()?;
+            let leads = status.get("header")?["member_id"].as_str().is_some_and(|id| status["leader"] == id);
+            let term = status["raftTerm"].as_str().and_then(|term| term.parse().ok());
+            Some(Leadership { leads, term: term.unwrap_or(0) })
         })
     }
 
-    fn operate(&self, operation: &str, node: SocketAddr) -> OperationFuture {
-        let (operator, operation) = (self.clone(), operation.to_owned());
-        Box::pin(async move {
-            match operation.as_str() {
-                "compact" => operator.compact(node).await,
-                "defragment" => {
-                    operator.request(node, "maintenance/defragment", &json!({})).await?;
-                    Ok("defragmented".to_owned())
-                }
-                "snapshot" => {
-                    let bytes = operator.send(node, "maintenance/snapshot", &json!({})).await?.len();
-                    Ok(format!("read a snapshot of {bytes} bytes (base64 in JSON)"))
-                }
-                other => Err(format!("etcd has no operation {other:?}")),
+    async fn replica(&self, client: SocketAddr) -> Option<Replica> {
+        self.replica_at(client, 0).await
+    }
+
+    /// A digest of a member's data: all keys at one revision, with their values, revisions and leases. Revision 0 is the latest.
+    /// `None` when the member does not answer, has not reached the revision, or has compacted it.
+    ///
+    /// A member answers serializable ranges from its own store, and keeps old revisions until they are compacted. So members are
+    /// compared at a revision that all of them have reached. The hashes of `/v3/maintenance` are not suitable: 3.4 to 3.5.9 only have
+    /// a hash of the whole backend. It differs while members delete compacted revisions, each at its own pace, and after an upgrade,
+    /// which writes additional keys into the backend.
+    ///
+    /// Earlier states of a key are not compared.
+    async fn replica_at(&self, client: SocketAddr, applied: u64) -> Option<Replica> {
+        let mut digest = DefaultHasher::new();
+        let hash = |state: KeyState| {
+            state.hash(&mut digest);
+            Some(state.key)
+        };
+        let revision = (applied > 0).then(|| applied.to_string());
+        let revision = self.at(client).read_range([FIRST_KEY; 2], PAGE_KEYS, revision, hash).await.ok()?;
+        Some(Replica { applied: revision.parse().ok()?, digest: format!("{:016x}", digest.finish()) })
+    }
+}
+
+#[async_trait]
+impl Operator for Admin {
+    async fn transfer(&self, leader: SocketAddr, to: &Peer) -> Result<String, String> {
+        let status = self.request(to.client, "maintenance/status", json!({})).await?;
+        let member = status["header"]["member_id"].as_str().ok_or("the status has no member_id")?;
+        self.request(leader, "maintenance/transfer-leadership", json!({"targetID": member})).await?;
+        Ok(format!("transferred leadership to member {member}"))
+    }
+
+    async fn operate(&self, operation: &str, node: SocketAddr) -> Result<String, String> {
+        match operation {
+            "compact" => {
+                let read = self.read(node).await?;
+                let revision = read["header"]["revision"].as_str().ok_or("the response has no revision")?;
+                self.request(node, "kv/compaction", json!({"revision": revision})).await?;
+                Ok(format!("compacted to revision {revision}"))
             }
-        })
+            "defragment" => {
+                self.request(node, "maintenance/defragment", json!({})).await?;
+                Ok("defragmented".to_owned())
+            }
+            "snapshot" => {
+                let bytes = self.send(node, "maintenance/snapshot", json!({})).await?.len();
+                Ok(format!("read a snapshot of {bytes} bytes (base64 in JSON)"))
+            }
+            other => Err(format!("etcd has no operation {other:?}")),
+        }
     }
 }
 
-impl Membership for EtcdOperator {
-    fn members(&self, contact: &Peer, nodes: &[Peer]) -> MembersFuture {
-        let (operator, node, nodes) = (self.clone(), contact.client, nodes.to_vec());
-        Box::pin(async move {
-            // The member list is local state of the node. A preceding linearizable read ensures that it is up to date.
-            operator.request(node, "kv/range", &json!({"key": encode("k"), "count_only": true})).await?;
-            let listed = operator.list_members(node).await?;
-            listed.iter().map(|member| member.node(&nodes)).collect()
-        })
+#[async_trait]
+impl Membership for Admin {
+    async fn members(&self, contact: &Peer, nodes: &[Peer]) -> Result<BTreeSet<NodeId>, String> {
+        // The member list is local state of the node. A preceding linearizable read ensures that it is up to date.
+        self.read(contact.client).await?;
+        self.list_members(contact.client).await?.iter().map(|member| member.node(nodes)).collect()
     }
 
-    fn add(&self, contact: &Peer, member: &Peer) -> OperationFuture {
-        let (operator, node, peer) = (self.clone(), contact.client, member.address);
-        Box::pin(async move {
-            let urls = json!({"peerURLs": [format!("http://{peer}")]});
-            let added = operator.request(node, "cluster/member/add", &urls).await?;
-            let id = added["member"]["ID"].as_str().ok_or("the response has no member ID")?;
-            Ok(format!("added {peer} as member {id}"))
-        })
+    async fn add(&self, contact: &Peer, member: &Peer) -> Result<String, String> {
+        let urls = json!({"peerURLs": [format!("http://{}", member.address)]});
+        let added = self.request(contact.client, "cluster/member/add", urls).await?;
+        let id = added["member"]["ID"].as_str().ok_or("the response has no member ID")?;
+        Ok(format!("added {} as member {id}", member.address))
     }
 
-    fn remove(&self, contact: &Peer, member: &Peer) -> OperationFuture {
-        let (operator, node, peer) = (self.clone(), contact.client, member.address);
-        Box::pin(async move {
-            let members = operator.list_members(node).await?;
-            let member = members.iter().find(|member| member.peer() == Ok(peer));
-            let id = &member.ok_or_else(|| format!("{peer} is not a member"))?.id;
-            operator.request(node, "cluster/member/remove", &json!({"ID": id})).await?;
-            Ok(format!("removed member {id} at {peer}"))
-        })
+    async fn remove(&self, contact: &Peer, member: &Peer) -> Result<String, String> {
+        let (members, peer) = (self.list_members(contact.client).await?, member.address);
+        let member = members.iter().find(|member| member.peer() == Ok(peer));
+        let id = &member.ok_or_else(|| format!("{peer} is not a member"))?.id;
+        self.request(contact.client, "cluster/member/remove", json!({"ID": id})).await?;
+        Ok(format!("removed member {id} at {peer}"))
     }
+}
+
+/// What is compared of a key. The gateway omits an empty value and a lease of 0. All other fields are required.
+#[derive(Deserialize, Hash)]
+struct KeyState {
+    key: String,
+    #[serde(default)]
+    value: String,
+    create_revision: String,
+    mod_revision: String,
+    version: String,
+    #[serde(default)]
+    lease: String,
 }
 
 #[derive(Deserialize)]
@@ -289,37 +292,36 @@ impl Member {
     }
 }
 
-impl EtcdOperator {
+impl Admin {
+    /// A client that reads the member's own store.
+    fn at(&self, address: SocketAddr) -> EtcdClient {
+        EtcdClient { http: self.0.clone(), address, serializable: true }
+    }
+
     /// The members according to the local state of the node.
     async fn list_members(&self, node: SocketAddr) -> Result<Vec<Member>, String> {
         let path = "cluster/member/list";
-        let answer = self.send(node, path, &json!({})).await?;
+        let answer = self.send(node, path, json!({})).await?;
         let listed: Members = serde_json::from_slice(&answer).map_err(|error| format!("{path}: {error}"))?;
         Ok(listed.members)
     }
 
-    /// Compacts the history up to the current revision.
-    async fn compact(&self, node: SocketAddr) -> Result<String, String> {
-        let current =
-            self.request(node, "kv/range", &json!({"key": encode("k"), "count_only": true})).await?;
-        let revision = current["header"]["revision"].as_str().ok_or("the response has no revision")?;
-        self.request(node, "kv/compaction", &json!({"revision": revision})).await?;
-        Ok(format!("compacted to revision {revision}"))
+    /// A linearizable read of nothing.
+    async fn read(&self, node: SocketAddr) -> Result<Value, String> {
+        self.request(node, "kv/range", json!({"key": encode("k"), "count_only": true})).await
     }
 
-    async fn request(&self, node: SocketAddr, path: &str, body: &Value) -> Result<Value, String> {
+    async fn request(&self, node: SocketAddr, path: &str, body: Value) -> Result<Value, String> {
         let answer = self.send(node, path, body).await?;
         serde_json::from_slice(&answer).map_err(|error| format!("{path}: {error}"))
     }
 
-    async fn send(&self, node: SocketAddr, path: &str, body: &Value) -> Result<Vec<u8>, String> {
-        let request = self.http.post(format!("http://{node}/v3/{path}")).json(body);
-        let answer = http::exchange(request).await.map_err(|failed| format!("{path}: {failed:?}"))?;
-        if answer.status == 200 {
-            Ok(answer.body)
-        } else {
-            Err(format!("{path}: {} {}", answer.status, String::from_utf8_lossy(&answer.body)))
-        }
+    async fn send(&self, node: SocketAddr, path: &str, body: Value) -> Result<Vec<u8>, String> {
+        let answer = http::exchange(self.at(node).post(path, &body)).await;
+        answer
+            .map_err(|failed| format!("{path}: {failed:?}"))?
+            .accepted()
+            .map_err(|why| format!("{path}: {why}"))
     }
 }
 

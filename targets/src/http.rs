@@ -6,6 +6,7 @@ use history::text::shortened;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
 use reqwest::header::HeaderMap;
 use reqwest::{Client, RequestBuilder};
+use serde::de::DeserializeOwned;
 use workloads::outcome::Exchange;
 
 /// What a URL has to encode: everything but the unreserved characters of RFC 3986.
@@ -49,7 +50,7 @@ pub async fn exchange(request: RequestBuilder) -> Result<Answer, Exchange> {
 /// The exchange, when there was no success, or it broke off; or what was wrong with a line.
 pub async fn lines(
     request: RequestBuilder,
-    mut wants_more: impl FnMut(&str) -> Result<bool, Exchange>,
+    wants_more: &mut (dyn FnMut(&str) -> Result<bool, Exchange> + Send),
 ) -> Result<(), Exchange> {
     let mut response = request.send().await.map_err(|e| broken(&e))?;
     let status = response.status().as_u16();
@@ -88,6 +89,24 @@ impl Answer {
     /// A header, if it is there and is text.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name)?.to_str().ok()
+    }
+
+    /// The JSON of an answer with the status 200.
+    pub(crate) fn json<T: DeserializeOwned>(&self) -> Result<T, Exchange> {
+        if self.status != 200 {
+            return Err(self.rejected());
+        }
+        serde_json::from_slice(&self.body).map_err(|_| unreadable(&self.body))
+    }
+
+    /// The body of an answer with the status 200; else the status and the body.
+    pub(crate) fn accepted(self) -> Result<Vec<u8>, String> {
+        if self.status == 200 { Ok(self.body) } else { Err(self.text()) }
+    }
+
+    /// The status and the body.
+    pub(crate) fn text(&self) -> String {
+        format!("{} {}", self.status, String::from_utf8_lossy(&self.body))
     }
 
     /// The answer as a rejection, with the beginning of its body as the reason.

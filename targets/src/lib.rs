@@ -23,6 +23,6 @@ mod template;
 mod watch;
 
 pub use target::{
-    ClientOptions, Executable, IsolationLevel, Launch, Leadership, MembersFuture, Membership, NodeCommand,
-    OperationFuture, Operator, Peer, Peering, Promise, Replica, StatusProbe, Target, all, find,
+    ClientOptions, Executable, IsolationLevel, Launch, Leadership, Membership, NodeCommand, Operator, Peer,
+    Peering, Promise, Replica, StatusProbe, Target, all, find,
 };

@@ -12,20 +12,18 @@
 //! Start reading at `client`.
 
 mod client;
-mod outcome;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use checker::Isolation;
 use tokio::sync::Mutex;
 use workloads::{Client, Feature};
 
 use self::client::{PostgresClient, connect};
-use crate::target::{
-    LeadershipFuture, OperationFuture, Operator, Peer, Properties, ReplicaFuture, StatusProbe,
-};
+use crate::target::{LeadershipFuture, Operator, Peer, Properties, StatusProbe};
 use crate::{ClientOptions, Executable, IsolationLevel, Launch, Leadership, NodeCommand, Promise, Target};
 
 /// The levels of PostgreSQL. Its `read-uncommitted` is the same as `read-committed`.
@@ -122,7 +120,7 @@ impl Target for Postgres {
     }
 
     fn operator(&self) -> Option<Result<Box<dyn Operator>, reqwest::Error>> {
-        Some(Ok(Box::new(PostgresOperator)))
+        Some(Ok(Box::new(Self)))
     }
 
     fn promise(&self, isolation: Option<IsolationLevel>) -> Option<Promise> {
@@ -167,11 +165,6 @@ impl StatusProbe for PostgresStatus {
             Some(Leadership { leads: true, term: 1 })
         })
     }
-
-    /// A single server has no other replica to be compared with.
-    fn replica(&self, _client: SocketAddr) -> ReplicaFuture {
-        Box::pin(std::future::ready(None))
-    }
 }
 
 /// Whether the server answers. A session that failed is closed.
@@ -186,25 +179,21 @@ async fn answers(open: &Mutex<Option<tokio_postgres::Client>>, address: SocketAd
     Some(())
 }
 
-struct PostgresOperator;
-
-impl Operator for PostgresOperator {
-    fn transfer(&self, _leader: SocketAddr, _to: &Peer) -> OperationFuture {
-        Box::pin(std::future::ready(Err("there is only one server".to_owned())))
+#[async_trait]
+impl Operator for Postgres {
+    async fn transfer(&self, _leader: SocketAddr, _to: &Peer) -> Result<String, String> {
+        Err("there is only one server".to_owned())
     }
 
-    fn operate(&self, operation: &str, node: SocketAddr) -> OperationFuture {
-        let statement =
-            STATEMENTS.iter().find(|(name, _)| *name == operation).map(|(_, statement)| *statement);
-        Box::pin(async move {
-            let statement = statement.ok_or("PostgreSQL has no such operation")?;
-            let done = async {
-                let session = connect(node).await.map_err(|error| format!("{error:?}"))?;
-                session.batch_execute(statement).await.map_err(|error| error.to_string())
-            };
-            let late = |_| format!("not within {} s", OPERATION_TIMEOUT.as_secs());
-            tokio::time::timeout(OPERATION_TIMEOUT, done).await.map_err(late)??;
-            Ok(format!("executed `{statement}`"))
-        })
+    async fn operate(&self, operation: &str, node: SocketAddr) -> Result<String, String> {
+        let named = STATEMENTS.iter().find(|(name, _)| *name == operation);
+        let (_, statement) = named.ok_or("PostgreSQL has no such operation")?;
+        let done = async {
+            let session = connect(node).await.map_err(|error| format!("{error:?}"))?;
+            session.batch_execute(statement).await.map_err(|error| error.to_string())
+        };
+        let late = |_| format!("not within {} s", OPERATION_TIMEOUT.as_secs());
+        tokio::time::timeout(OPERATION_TIMEOUT, done).await.map_err(late)??;
+        Ok(format!("executed `{statement}`"))
     }
 }

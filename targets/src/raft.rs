@@ -5,27 +5,24 @@
 //! (`once`). Local reads are answered from the state of the contacted node, and may be stale: they are a way to see a violation.
 
 mod client;
-mod cluster;
 mod once;
-mod operator;
-mod watch;
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use history::{Framing, NodeId};
+use reqwest::RequestBuilder;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 use workloads::{Client, Feature};
 
-use self::client::RaftClient;
-use self::operator::RaftOperator;
-use crate::http;
-use crate::target::{
-    CheckFuture, LeadershipFuture, Membership, Operator, Properties, ReplicaFuture, StatusProbe,
-    UncommittedFuture,
-};
+use self::client::{RaftClient, leader_hint};
+use crate::http::{self, Answer};
+use crate::target::{LeadershipFuture, Membership, Operator, Peer, Properties, StatusProbe};
 use crate::watch::Watcher;
 use crate::{
     ClientOptions, Executable, IsolationLevel, Launch, Leadership, NodeCommand, Peering, Promise, Replica,
@@ -38,6 +35,8 @@ const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
 const OPERATOR_TIMEOUT: Duration = Duration::from_secs(2);
 /// Every second node makes a snapshot after so many entries, so that short runs also cover nodes that need one.
 const SNAPSHOT_ENTRIES: u64 = 100;
+/// A key that no workload uses, for linearizable reads of the targets themselves.
+const OWN_KEY: &str = "shakedown";
 /// The size of a node's name in a handshake.
 const NODE_NAME_BYTES: usize = 16;
 
@@ -85,29 +84,20 @@ impl Target for Raft {
     fn command(&self, launch: &Launch) -> NodeCommand {
         let cluster: Vec<String> =
             launch.peers.iter().map(|(node, address)| format!("{node}={address}")).collect();
-        let mut args = vec![
-            "node".to_owned(),
-            "--id".to_owned(),
-            launch.node.to_string(),
-            "--data".to_owned(),
-            launch.data.display().to_string(),
-            "--client".to_owned(),
-            launch.client_listen.to_string(),
-            "--peer".to_owned(),
-            launch.peer_listen.to_string(),
-            "--cluster".to_owned(),
-            cluster.join(","),
-        ];
-        args.extend(["--trace".to_owned(), launch.trace.display().to_string()]);
-        if launch.peers.keys().position(|node| *node == launch.node).is_some_and(|at| at.is_multiple_of(2)) {
-            args.extend(["--snapshot-entries".to_owned(), SNAPSHOT_ENTRIES.to_string()]);
+        let position = launch.peers.keys().position(|node| *node == launch.node);
+        let mut args = vec!["node".to_owned()];
+        let mut option = |name: &str, value: &dyn Display| args.extend([name.to_owned(), value.to_string()]);
+        option("--id", &launch.node);
+        option("--data", &launch.data.display());
+        option("--client", &launch.client_listen);
+        option("--peer", &launch.peer_listen);
+        option("--cluster", &cluster.join(","));
+        option("--trace", &launch.trace.display());
+        if position.is_some_and(|at| at.is_multiple_of(2)) {
+            option("--snapshot-entries", &SNAPSHOT_ENTRIES);
         }
-        if launch.joins.is_some() {
-            args.push("--join".to_owned());
-        }
-        if let Some(mutant) = &launch.mutant {
-            args.extend(["--mutant".to_owned(), mutant.clone()]);
-        }
+        args.extend(launch.joins.is_some().then(|| "--join".to_owned()));
+        args.extend(launch.mutant.iter().flat_map(|mutant| ["--mutant".to_owned(), mutant.clone()]));
         NodeCommand { args, ..NodeCommand::default() }
     }
 
@@ -117,17 +107,15 @@ impl Target for Raft {
     }
 
     fn status_probe(&self) -> Result<Box<dyn StatusProbe>, reqwest::Error> {
-        Ok(Box::new(RaftStatus { http: http::client(STATUS_TIMEOUT)? }))
+        Ok(Box::new(Admin(http::client(STATUS_TIMEOUT)?)))
     }
 
     fn operator(&self) -> Option<Result<Box<dyn Operator>, reqwest::Error>> {
-        Some(http::client(OPERATOR_TIMEOUT).map(|http| Box::new(RaftOperator { http }) as Box<dyn Operator>))
+        Some(http::client(OPERATOR_TIMEOUT).map(|http| Box::new(Admin(http)) as _))
     }
 
     fn membership(&self) -> Option<Result<Box<dyn Membership>, reqwest::Error>> {
-        Some(
-            http::client(OPERATOR_TIMEOUT).map(|http| Box::new(RaftOperator { http }) as Box<dyn Membership>),
-        )
+        Some(http::client(OPERATOR_TIMEOUT).map(|http| Box::new(Admin(http)) as _))
     }
 
     fn promise(&self, _isolation: Option<IsolationLevel>) -> Option<Promise> {
@@ -139,13 +127,6 @@ impl Target for Raft {
         vec!["panicked at", "invariant:", "\"level\":\"fatal\""]
     }
 }
-
-struct RaftStatus {
-    http: reqwest::Client,
-}
-
-/// A key that no workload uses, for linearizable reads of the targets themselves.
-const OWN_KEY: &str = "shakedown";
 
 /// The response to `GET /status`.
 #[derive(Deserialize)]
@@ -185,50 +166,128 @@ struct Digests {
     state_digest: String,
 }
 
-impl RaftStatus {
-    fn status(&self, client: SocketAddr) -> impl Future<Output = Option<Status>> + use<> {
-        self.get::<Status>(client, "status")
+/// Asks nodes for their state, and administers them.
+#[derive(Clone)]
+struct Admin(reqwest::Client);
+
+impl Admin {
+    async fn post(&self, node: SocketAddr, path: &str, body: &Value) -> Result<Answer, String> {
+        send(self.0.post(format!("http://{node}/{path}")).json(body)).await
     }
 
-    fn get<T: DeserializeOwned>(
-        &self,
-        client: SocketAddr,
-        path: &str,
-    ) -> impl Future<Output = Option<T>> + use<T> {
-        let request = self.http.get(format!("http://{client}/{path}"));
-        async move { serde_json::from_slice(&http::exchange(request).await.ok()?.body).ok() }
+    async fn get<T: DeserializeOwned>(&self, node: SocketAddr, path: &str) -> Result<T, String> {
+        let body = send(self.0.get(format!("http://{node}/{path}"))).await?.accepted()?;
+        serde_json::from_slice(&body).map_err(|error| format!("/{path}: {error}"))
+    }
+
+    async fn status(&self, node: SocketAddr) -> Result<Status, String> {
+        self.get(node, "status").await
+    }
+
+    /// Whether the node leads, by a linearizable read, which a leader answers only after a majority has confirmed it. A follower
+    /// names the leader, which is the inner error.
+    async fn confirm_leader(&self, node: SocketAddr) -> Result<Result<(), NodeId>, String> {
+        let answer = send(self.0.get(format!("http://{node}/kv/{OWN_KEY}"))).await?;
+        match (answer.status, leader_hint(&answer)) {
+            (200 | 404, _) => Ok(Ok(())),
+            (421, Some(leader)) => Ok(Err(leader)),
+            _ => Err(answer.text()),
+        }
+    }
+
+    /// Checks that `follower` has applied all entries that the leader has committed. It does not wait for them.
+    async fn confirm_follower(&self, follower: &Peer, leader: &NodeId, nodes: &[Peer]) -> Result<(), String> {
+        let leader = nodes.iter().find(|peer| peer.node == *leader);
+        let leader = leader.ok_or("it follows an unknown node")?;
+        if self.confirm_leader(leader.client).await?.is_err() {
+            return Err(format!("{} is not the leader", leader.node));
+        }
+        let commit = self.status(leader.client).await?.commit;
+        let applied = self.status(follower.client).await?.applied;
+        if applied < commit {
+            return Err(format!("it has applied {applied} of {commit} committed entries"));
+        }
+        Ok(())
     }
 }
 
-impl StatusProbe for RaftStatus {
+#[async_trait]
+impl StatusProbe for Admin {
     fn leadership(&self, client: SocketAddr) -> LeadershipFuture {
-        let status = self.status(client);
+        let admin = self.clone();
         Box::pin(async move {
-            let status = status.await?;
+            let status = admin.status(client).await.ok()?;
             Some(Leadership { leads: status.role == "leader", term: status.term })
         })
     }
 
     /// Both digests are needed: nodes can apply equal entries with different results, and later writes can overwrite a
     /// difference.
-    fn replica(&self, client: SocketAddr) -> ReplicaFuture {
-        let digests = self.get::<Digests>(client, "debug/hash");
-        Box::pin(async move {
-            let Digests { applied, applied_digest, state_digest } = digests.await?;
-            Some(Replica { applied, digest: format!("{applied_digest}-{state_digest}") })
-        })
+    async fn replica(&self, client: SocketAddr) -> Option<Replica> {
+        let Digests { applied, applied_digest, state_digest } = self.get(client, "debug/hash").await.ok()?;
+        Some(Replica { applied, digest: format!("{applied_digest}-{state_digest}") })
     }
 
-    fn uncommitted(&self, client: SocketAddr) -> UncommittedFuture {
-        let status = self.status(client);
-        Box::pin(async move {
-            let Status { commit, last_index, .. } = status.await?;
-            Some(last_index.saturating_sub(commit))
-        })
+    async fn uncommitted(&self, client: SocketAddr) -> Option<u64> {
+        self.status(client).await.ok().map(|status| status.last_index.saturating_sub(status.commit))
     }
 
-    fn is_intact(&self, client: SocketAddr) -> CheckFuture {
-        let status = self.status(client);
-        Box::pin(async move { status.await.is_some_and(|status| !status.damaged) })
+    async fn is_intact(&self, client: SocketAddr) -> bool {
+        self.status(client).await.is_ok_and(|status| !status.damaged)
     }
+}
+
+#[async_trait]
+impl Operator for Admin {
+    async fn transfer(&self, leader: SocketAddr, to: &Peer) -> Result<String, String> {
+        accepted(self.post(leader, "leader", &json!({ "to": to.node })).await?)
+    }
+
+    async fn operate(&self, operation: &str, _node: SocketAddr) -> Result<String, String> {
+        Err(format!("the Raft server has no operation {operation:?}"))
+    }
+}
+
+#[async_trait]
+impl Membership for Admin {
+    /// The list of a follower is accepted only if it has applied all entries that were committed before the request (ReadIndex).
+    async fn members(&self, contact: &Peer, nodes: &[Peer]) -> Result<BTreeSet<NodeId>, String> {
+        if let Err(leader) = self.confirm_leader(contact.client).await? {
+            self.confirm_follower(contact, &leader, nodes).await?;
+        }
+        self.get(contact.client, "members").await.map(Members::all)
+    }
+
+    async fn add(&self, contact: &Peer, member: &Peer) -> Result<String, String> {
+        // The address is `null` because each node has its own address for every other node.
+        let body = json!({ "add": { member.node.to_string(): null } });
+        accepted(self.post(contact.client, "members", &body).await?)
+    }
+
+    /// If the member to remove leads, it gets the request too. Nothing is read before: a leader that is cut off answers no reads,
+    /// but it takes the request.
+    async fn remove(&self, contact: &Peer, member: &Peer) -> Result<String, String> {
+        let body = json!({ "remove": [member.node] });
+        let mut answer = self.post(contact.client, "members", &body).await?;
+        if answer.status == 421 && leader_hint(&answer).as_ref() == Some(&member.node) {
+            answer = self.post(member.client, "members", &body).await?;
+        }
+        accepted(answer)
+    }
+
+    async fn promote(&self, contact: &Peer, member: &Peer) -> Result<String, String> {
+        let Members { voters, outgoing, .. } = self.get(contact.client, "members").await?;
+        if voters.contains(&member.node) && outgoing.is_empty() {
+            return Ok(format!("{} votes", member.node));
+        }
+        accepted(self.post(contact.client, "members", &json!({ "promote": [member.node] })).await?)
+    }
+}
+
+async fn send(request: RequestBuilder) -> Result<Answer, String> {
+    http::exchange(request).await.map_err(|failed| format!("{failed:?}"))
+}
+
+fn accepted(answer: Answer) -> Result<String, String> {
+    Ok(String::from_utf8_lossy(&answer.accepted()?).into_owned())
 }

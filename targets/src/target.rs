@@ -1,19 +1,23 @@
 //! The interface of a system under test: [`Target`], and the values that it exchanges with the run.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::Future;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use checker::{AvailabilityLimits, Claim, Isolation};
 use history::{Framing, NodeId};
 use serde::Serialize;
 use workloads::{Client, Feature, Reads, Workload};
 
+use crate::etcd::Etcd;
+use crate::liar::Liar;
+use crate::maelstrom::Maelstrom;
+use crate::postgres::Postgres;
+use crate::raft::Raft;
 use crate::system::System;
-use crate::{etcd::Etcd, liar::Liar, maelstrom::Maelstrom, postgres::Postgres, raft::Raft};
 
 /// Where a target's executable comes from when the user does not specify one.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -151,34 +155,28 @@ pub struct Replica {
     pub digest: String,
 }
 
-/// Returns a replica; `None` when the node did not answer, or was still applying entries.
-pub type ReplicaFuture = Pin<Box<dyn Future<Output = Option<Replica>> + Send>>;
-
-/// Returns the number of uncommitted entries; `None` when the node did not report it.
-pub type UncommittedFuture = Pin<Box<dyn Future<Output = Option<u64>> + Send>>;
-
 /// Returns a node's view of the leadership; `None` when it did not answer.
 pub type LeadershipFuture = Pin<Box<dyn Future<Output = Option<Leadership>> + Send>>;
 
-/// Returns whether something is true of a node.
-pub type CheckFuture = Pin<Box<dyn Future<Output = bool> + Send>>;
-
 /// Requests the status of nodes, over connections that faults do not affect. The parameter `client` is the node's client address.
+#[async_trait]
 pub trait StatusProbe: Send + Sync {
-    /// Whether the node leads, and its term.
+    /// Whether the node leads, and its term. The future can be spawned.
     fn leadership(&self, client: SocketAddr) -> LeadershipFuture;
 
-    /// The current state of the replica.
-    fn replica(&self, client: SocketAddr) -> ReplicaFuture;
+    /// The current state of the replica; `None` when the node did not answer, was still applying entries, or cannot be compared.
+    async fn replica(&self, _client: SocketAddr) -> Option<Replica> {
+        None
+    }
 
     /// The state that the replica had when `_applied` was its last applied entry. Few systems support this.
-    fn replica_at(&self, _client: SocketAddr, _applied: u64) -> ReplicaFuture {
-        Box::pin(std::future::ready(None))
+    async fn replica_at(&self, _client: SocketAddr, _applied: u64) -> Option<Replica> {
+        None
     }
 
     /// The number of log entries that the node does not know to be committed. Few systems report this.
-    fn uncommitted(&self, _client: SocketAddr) -> UncommittedFuture {
-        Box::pin(std::future::ready(None))
+    async fn uncommitted(&self, _client: SocketAddr) -> Option<u64> {
+        None
     }
 
     /// Why the node did not count as the leader when it was asked last; `None` if that is unknown.
@@ -187,27 +185,24 @@ pub trait StatusProbe: Send + Sync {
     }
 
     /// Whether the node serves requests.
-    fn is_ready(&self, client: SocketAddr) -> CheckFuture {
-        let leadership = self.leadership(client);
-        Box::pin(async move { leadership.await.is_some() })
+    async fn is_ready(&self, client: SocketAddr) -> bool {
+        self.leadership(client).await.is_some()
     }
 
     /// Whether the node has all data that it has acknowledged. The default is for systems that exit when they detect lost data.
-    fn is_intact(&self, _client: SocketAddr) -> CheckFuture {
-        Box::pin(std::future::ready(true))
+    async fn is_intact(&self, _client: SocketAddr) -> bool {
+        true
     }
 }
 
-/// Returns a description of what an administrative operation did, or why it failed.
-pub type OperationFuture = Pin<Box<dyn Future<Output = Result<String, String>> + Send>>;
-
-/// Performs administrative operations, over connections that faults do not affect.
+/// Performs administrative operations, over connections that faults do not affect. Each returns what it did, or why it failed.
+#[async_trait]
 pub trait Operator: Send + Sync {
     /// Requests a leadership transfer from the node with the client address `leader`. It does not wait for the new leader.
-    fn transfer(&self, leader: SocketAddr, to: &Peer) -> OperationFuture;
+    async fn transfer(&self, leader: SocketAddr, to: &Peer) -> Result<String, String>;
 
     /// Performs one of the [`Properties::operations`] on the node with the client address `node`.
-    fn operate(&self, operation: &str, node: SocketAddr) -> OperationFuture;
+    async fn operate(&self, operation: &str, node: SocketAddr) -> Result<String, String>;
 }
 
 /// A node and its addresses.
@@ -221,25 +216,23 @@ pub struct Peer {
     pub client: SocketAddr,
 }
 
-/// Returns the members of the cluster, or why they are unknown.
-pub type MembersFuture = Pin<Box<dyn Future<Output = Result<BTreeSet<NodeId>, String>> + Send>>;
-
 /// Changes the members of the cluster, over connections that faults do not affect. Requests are sent to the node `contact`.
+#[async_trait]
 pub trait Membership: Send + Sync {
     /// The members, by a linearizable read: it includes all changes that were committed before. All members must be among
     /// `nodes`.
-    fn members(&self, contact: &Peer, nodes: &[Peer]) -> MembersFuture;
+    async fn members(&self, contact: &Peer, nodes: &[Peer]) -> Result<BTreeSet<NodeId>, String>;
 
     /// Adds a member.
-    fn add(&self, contact: &Peer, member: &Peer) -> OperationFuture;
+    async fn add(&self, contact: &Peer, member: &Peer) -> Result<String, String>;
 
     /// Removes a member.
-    fn remove(&self, contact: &Peer, member: &Peer) -> OperationFuture;
+    async fn remove(&self, contact: &Peer, member: &Peer) -> Result<String, String>;
 
     /// Makes a running learner a voter. It fails while the learner is not up to date. The default is for systems without
     /// learners.
-    fn promote(&self, _contact: &Peer, member: &Peer) -> OperationFuture {
-        Box::pin(std::future::ready(Ok(format!("{} votes", member.node))))
+    async fn promote(&self, _contact: &Peer, member: &Peer) -> Result<String, String> {
+        Ok(format!("{} votes", member.node))
     }
 }
 

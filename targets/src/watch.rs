@@ -33,11 +33,11 @@ pub(crate) trait Watches: Client + 'static {
 pub(crate) async fn changes_until(
     until: i64,
     request: RequestBuilder,
-    changes_of: impl Fn(&str) -> Result<Vec<Change>, Exchange>,
+    changes_of: fn(&str) -> Result<Vec<Change>, Exchange>,
 ) -> Result<Value, Exchange> {
     let mut changes = Vec::new();
     let is_complete = |changes: &[Change]| changes.last().is_some_and(|(revision, _)| *revision >= until);
-    http::lines(request, |line| {
+    http::lines(request, &mut |line| {
         changes.extend(changes_of(line)?);
         Ok(!is_complete(&changes))
     })
@@ -84,7 +84,7 @@ impl<C: Watches> Watcher<C> {
             let request = self.client.watch_request(key, after).timeout(2 * LONGEST_WATCH);
             let ((sender, arrived), mut task) = (unbounded_channel(), JoinSet::new());
             task.spawn(async move {
-                let pass_on = |line: &str| {
+                let pass_on = &mut |line: &str| {
                     Ok(C::changes(line)?.into_iter().all(|change| sender.send(Ok(change)).is_ok()))
                 };
                 if let Ok(Err(error)) =

@@ -3,19 +3,21 @@
 //! The gateway encodes keys and values in base64, and omits fields with default values. A transaction may write each key once,
 //! and its steps see the writes of earlier steps.
 
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use reqwest::RequestBuilder;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value, json};
 use workloads::outcome::{Exchange, completion};
 use workloads::{Client, Completion, Guard, Request, Step};
 
-use super::replica::successor;
 use crate::http::{self, Answer, unreadable};
 use crate::sized;
+use crate::watch::{Change, Watches, changes_of_absent_key, changes_until};
 
 /// Set elements are keys with this prefix.
 const SET_PREFIX: &str = "set/";
@@ -44,16 +46,13 @@ impl Client for EtcdClient {
                     http::exchange(self.build(request)).await.and_then(|answer| read_answer(request, &answer))
                 }
             };
-            match observed {
-                Ok(value) => Completion::Ok(value),
-                Err(exchange) => completion(request.is_read(), exchange),
-            }
+            observed.map_or_else(|exchange| completion(request.is_read(), exchange), Completion::Ok)
         })
     }
 }
 
 impl EtcdClient {
-    pub(super) fn build(&self, request: &Request) -> RequestBuilder {
+    fn build(&self, request: &Request) -> RequestBuilder {
         let (path, body) = body(request, self.serializable);
         self.post(&format!("kv/{path}"), &body)
     }
@@ -62,25 +61,78 @@ impl EtcdClient {
         self.http.post(format!("http://{}/v3/{path}", self.address)).json(body)
     }
 
-    /// Reads the whole set, in pages of the same revision.
+    /// Reads the whole set.
     async fn elements(&self) -> Result<Value, Exchange> {
-        let mut page = range(SET_PREFIX, self.serializable);
-        page["range_end"] = encode(SET_PREFIX_END).into();
-        page["limit"] = PAGE_KEYS.into();
         let mut elements = Vec::new();
+        let add = |found: KeyValue| {
+            elements.push(found.integer()?);
+            Some(found.key)
+        };
+        self.read_range([SET_PREFIX, SET_PREFIX_END], PAGE_KEYS, None, add).await?;
+        Ok(json!(elements))
+    }
+
+    /// Reads a range in pages of one revision, by default the latest, and returns that revision. `take` gets every entry, and returns
+    /// its key unless it is unreadable.
+    pub(super) async fn read_range<E: DeserializeOwned>(
+        &self,
+        [first, end]: [&str; 2],
+        page_keys: usize,
+        mut revision: Option<String>,
+        mut take: impl FnMut(E) -> Option<String>,
+    ) -> Result<String, Exchange> {
+        let mut range = range(first, self.serializable);
+        range["range_end"] = encode(end).into();
+        range["limit"] = page_keys.into();
         loop {
-            let answer = http::exchange(self.post("kv/range", &page)).await?;
-            let found = response(&answer)?;
-            let read: Option<Vec<i64>> = found.kvs.iter().map(KeyValue::integer).collect();
-            elements.extend(read.ok_or_else(|| unreadable(&answer.body))?);
-            let Some(last) = found.kvs.last().filter(|_| found.more) else { return Ok(json!(elements)) };
-            let next = successor(&last.key).ok_or_else(|| unreadable(&answer.body))?;
-            page["key"] = BASE64.encode(next).into();
-            // Later responses have the latest revision in their header, whatever the request says.
-            if page["revision"].is_null() {
-                page["revision"] = found.header.revision.into();
+            if let Some(revision) = &revision {
+                range["revision"] = revision.as_str().into();
             }
+            let answer = http::exchange(self.post("kv/range", &range)).await?;
+            let (page, unreadable) = (answer.json::<Page<E>>()?, || unreadable(&answer.body));
+            // Responses have the latest revision in their header, whatever the request says.
+            let revision = revision.get_or_insert(page.header.revision);
+            let last = page.kvs.into_iter().try_fold(None, |_, entry| take(entry).map(Some));
+            let Some(last) = last.ok_or_else(unreadable)?.filter(|_| page.more) else {
+                return Ok(revision.clone());
+            };
+            // The key that follows has a zero byte more.
+            let last = BASE64.decode(last).map_err(|_| unreadable())?;
+            range["key"] = BASE64.encode([last, vec![0]].concat()).into();
         }
+    }
+
+    /// Creates a lease, and then its key.
+    async fn grant(&self, key: &str, seconds: i64) -> Result<Value, Exchange> {
+        let lease = json!({ "ID": lease_id(key), "TTL": seconds.to_string() });
+        response(&http::exchange(self.post("lease/grant", &lease)).await?)?;
+        let mut attached = put(key, seconds);
+        attached["lease"] = lease_id(key).into();
+        let written =
+            http::exchange(self.post("kv/put", &attached)).await.and_then(|answer| response(&answer));
+        // The first request has had its effect, whatever became of the second.
+        written
+            .map(|_| Value::Null)
+            .map_err(|why| Exchange::NoAnswer(format!("a lease without its key: {why:?}")))
+    }
+
+    async fn renew(&self, key: &str) -> Result<Value, Exchange> {
+        renewed(&http::exchange(self.post("lease/keepalive", &json!({ "ID": lease_id(key) }))).await?)
+    }
+
+    /// The changes of a key after a revision, from a watch on the client's node. It ends with the last change that a read on the
+    /// same node has returned.
+    async fn watch(&self, key: &str, after: i64, is_final: bool) -> Result<Value, Exchange> {
+        let read = http::exchange(self.build(&Request::Scan { key: key.to_owned() })).await?;
+        let mut response = response(&read)?;
+        let Some(found) = response.kvs.pop() else {
+            return changes_of_absent_key(after, response.revision(), is_final);
+        };
+        let until = found.revision().ok_or_else(|| unreadable(&read.body))?;
+        if until <= after {
+            return Ok(json!([]));
+        }
+        changes_until(until, self.watch_request(key, after), Self::changes).await
     }
 }
 
@@ -90,18 +142,16 @@ pub(super) fn encode(text: impl ToString) -> String {
 
 /// The path and the JSON of a request.
 fn body(request: &Request, serializable: bool) -> (&'static str, Value) {
+    let write_if = |key: &String, expected, value| {
+        let guard = Guard { key: key.clone(), expected };
+        transaction(&[guard], &[Step::Write { key: key.clone(), value }], serializable)
+    };
     match request {
         Request::Read { key } | Request::Scan { key } => ("range", range(key, serializable)),
         Request::Write { key, value } | Request::Put { key, value } => ("put", put(key, *value)),
         Request::Delete { key } | Request::Remove { key } => ("deleterange", json!({ "key": encode(key) })),
-        Request::Cas { key, expected, new } => {
-            let guard = Guard { key: key.clone(), expected: Some(*expected) };
-            ("txn", transaction(&[guard], &[Step::Write { key: key.clone(), value: *new }], serializable))
-        }
-        Request::Create { key, value } => {
-            let guard = Guard { key: key.clone(), expected: None };
-            ("txn", transaction(&[guard], &[Step::Write { key: key.clone(), value: *value }], serializable))
-        }
+        Request::Cas { key, expected, new } => ("txn", write_if(key, Some(*expected), *new)),
+        Request::Create { key, value } => ("txn", write_if(key, None, *value)),
         Request::Add { element } => {
             ("put", json!({ "key": encode(format!("{SET_PREFIX}{element}")), "value": encode(element) }))
         }
@@ -114,7 +164,7 @@ fn range(key: &str, serializable: bool) -> Value {
     json!({ "key": encode(key), "serializable": serializable })
 }
 
-pub(super) fn put(key: &str, value: i64) -> Value {
+fn put(key: &str, value: i64) -> Value {
     json!({ "key": encode(key), "value": encode(sized::text(value)) })
 }
 
@@ -135,13 +185,11 @@ fn transaction(guards: &[Guard], steps: &[Step], serializable: bool) -> Value {
 /// A response of the gateway. A missing `kvs` is empty, and a missing `succeeded` is false. The header is required: it
 /// distinguishes a response of etcd from any other JSON object.
 #[derive(Deserialize)]
-pub(super) struct Response {
+struct Response {
     header: Header,
     #[serde(default)]
-    pub(super) kvs: Vec<KeyValue>,
-    /// Whether the range has further keys.
-    #[serde(default)]
-    more: bool,
+    kvs: Vec<KeyValue>,
+
     /// The number of deleted keys, unless it is zero.
     deleted: Option<String>,
     #[serde(default)]
@@ -152,9 +200,20 @@ pub(super) struct Response {
 
 impl Response {
     /// The revision of the store at the time of the response.
-    pub(super) fn revision(&self) -> Option<i64> {
+    fn revision(&self) -> Option<i64> {
         self.header.revision.parse().ok()
     }
+}
+
+/// A part of a range.
+#[derive(Deserialize)]
+struct Page<E> {
+    header: Header,
+    #[serde(default = "Vec::new")]
+    kvs: Vec<E>,
+    /// Whether the range has further keys.
+    #[serde(default)]
+    more: bool,
 }
 
 #[derive(Deserialize)]
@@ -177,23 +236,21 @@ struct Found {
 }
 
 /// The state of a key after one of its changes.
-#[derive(Deserialize)]
-pub(super) struct KeyValue {
-    #[serde(default)]
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct KeyValue {
     key: String,
-    #[serde(default)]
     value: String,
-    #[serde(default)]
     mod_revision: String,
 }
 
 impl KeyValue {
-    pub(super) fn integer(&self) -> Option<i64> {
+    fn integer(&self) -> Option<i64> {
         sized::number(&String::from_utf8(BASE64.decode(&self.value).ok()?).ok()?)
     }
 
     /// The revision of the change.
-    pub(super) fn revision(&self) -> Option<i64> {
+    fn revision(&self) -> Option<i64> {
         self.mod_revision.parse().ok()
     }
 }
@@ -203,15 +260,12 @@ fn read_answer(request: &Request, answer: &Answer) -> Result<Value, Exchange> {
     observed(request, &response(answer)?).ok_or_else(|| unreadable(&answer.body))
 }
 
-pub(super) fn response(answer: &Answer) -> Result<Response, Exchange> {
-    if answer.status != 200 {
-        return Err(match answer.rejected() {
-            // etcd applies the write that exceeds the quota, although it returns an error.
-            Exchange::Rejected(_, why) if why.contains(QUOTA_EXCEEDED) => Exchange::NoAnswer(why),
-            rejected => rejected,
-        });
-    }
-    serde_json::from_slice(&answer.body).map_err(|_| unreadable(&answer.body))
+fn response(answer: &Answer) -> Result<Response, Exchange> {
+    answer.json().map_err(|failed| match failed {
+        // etcd applies the write that exceeds the quota, although it returns an error.
+        Exchange::Rejected(_, why) if why.contains(QUOTA_EXCEEDED) => Exchange::NoAnswer(why),
+        failed => failed,
+    })
 }
 
 fn observed(request: &Request, response: &Response) -> Option<Value> {
@@ -225,11 +279,8 @@ fn observed(request: &Request, response: &Response) -> Option<Value> {
         Request::Transaction { .. } if !response.succeeded => Some(Value::Bool(false)),
         Request::Transaction { steps, .. } if steps.len() == response.responses.len() => {
             let recorded = |(step, response): (&Step, &StepResponse)| {
-                let read = response
-                    .response_range
-                    .as_ref()
-                    .map_or(Some(Value::Null), |found| value_of(&found.kvs))?;
-                Some(step.recorded(&read))
+                let found = response.response_range.as_ref().map_or(&[][..], |found| &found.kvs);
+                Some(step.recorded(&value_of(found)?))
             };
             steps.iter().zip(&response.responses).map(recorded).collect()
         }
@@ -242,6 +293,65 @@ fn value_of(found: &[KeyValue]) -> Option<Value> {
     found.first().map_or(Some(Value::Null), |found| found.integer().map(Value::from))
 }
 
+/// The number of the lease of a key. It is positive, and the same for all clients of a run.
+fn lease_id(key: &str) -> String {
+    let mut hasher = DefaultHasher::new();
+    key.hash(&mut hasher);
+    (hasher.finish() >> 1).max(1).to_string()
+}
+
+/// Whether the lease still exists, by the only line of the stream that answers a renewal: else its time to live is omitted.
+fn renewed(answer: &Answer) -> Result<Value, Exchange> {
+    let line: Line<Map<String, Value>> = answer.json()?;
+    Ok(line.result.get("TTL").is_some_and(Value::is_string).into())
+}
+
+/// A line of a stream, such as a watch. Errors have no `result`.
+#[derive(Deserialize)]
+struct Line<T> {
+    result: T,
+}
+
+/// The first response of a watch confirms its creation and has no events.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct WatchResponse {
+    events: Vec<Event>,
+    canceled: bool,
+    /// The oldest revision that can be watched, if that is why the watch was cancelled.
+    compact_revision: String,
+}
+
+#[derive(Deserialize)]
+struct Event {
+    /// `DELETE`; omitted for a write.
+    #[serde(rename = "type")]
+    kind: Option<String>,
+    kv: KeyValue,
+}
+
+impl Watches for EtcdClient {
+    fn watch_request(&self, key: &str, after: i64) -> RequestBuilder {
+        let watch = json!({ "key": encode(key), "start_revision": (after + 1).to_string() });
+        self.post("watch", &json!({ "create_request": watch }))
+    }
+
+    fn changes(line: &str) -> Result<Vec<Change>, Exchange> {
+        let parsed = serde_json::from_str::<Line<WatchResponse>>(line);
+        let Line { result } = parsed.map_err(|_| unreadable(line.as_bytes()))?;
+        if result.canceled {
+            let other = |_| Exchange::NoAnswer(format!("the watch was cancelled: {line}"));
+            return Err(result.compact_revision.parse().map_or_else(other, Exchange::Compacted));
+        }
+        let change = |Event { kind, kv }: &Event| {
+            let value = if kind.as_deref() == Some("DELETE") { None } else { Some(kv.integer()?) };
+            Some((kv.revision()?, value))
+        };
+        let changes: Option<Vec<Change>> = result.events.iter().map(change).collect();
+        changes.ok_or_else(|| unreadable(line.as_bytes()))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -251,11 +361,24 @@ mod tests {
     }
 
     #[test]
-    fn omitted_fields_have_default_values() {
-        let header = r#"{"header":{"revision":"3"}}"#;
-        let cas = Request::Cas { key: "k".into(), expected: 1, new: 2 };
-        assert_eq!(read_answer(&cas, &answer(200, header)), Ok(Value::Bool(false)));
-        assert_eq!(read_answer(&Request::Read { key: "k".into() }, &answer(200, header)), Ok(Value::Null));
+    fn responses_are_read_with_defaults_for_omitted_fields() {
+        let key = || "k".to_owned();
+        let (scan, put) = (Request::Scan { key: key() }, Request::Put { key: key(), value: 42 });
+        let empty = r#"{"header":{"revision":"8"}}"#;
+        let found = r#"{"header":{"revision":"7"},"kvs":[{"key":"aw==","mod_revision":"5","value":"NDI="}]}"#;
+        for (request, body, expected) in [
+            (Request::Cas { key: key(), expected: 1, new: 2 }, empty, json!(false)),
+            (Request::Read { key: key() }, empty, Value::Null),
+            // These return the revision of the store.
+            (scan, found, json!([7, 42])),
+            (put.clone(), empty, json!(8)),
+            (Request::Remove { key: key() }, r#"{"header":{"revision":"8"},"deleted":"1"}"#, json!(8)),
+            // The deletion of an absent key has no revision.
+            (Request::Remove { key: key() }, empty, json!(false)),
+        ] {
+            assert_eq!(read_answer(&request, &answer(200, body)), Ok(expected), "{request:?}");
+        }
+        assert!(matches!(read_answer(&put, &answer(200, r#"{"header":{}}"#)), Err(Exchange::Unreadable(_))));
     }
 
     #[test]
@@ -282,23 +405,6 @@ mod tests {
     }
 
     #[test]
-    fn scan_and_put_return_the_revision_of_the_store() {
-        let body = r#"{"header":{"revision":"7"},"kvs":[{"key":"aw==","mod_revision":"5","value":"NDI="}]}"#;
-        let scan = Request::Scan { key: "k".into() };
-        assert_eq!(read_answer(&scan, &answer(200, body)), Ok(json!([7, 42])));
-        let put = Request::Put { key: "k".into(), value: 42 };
-        assert_eq!(read_answer(&put, &answer(200, r#"{"header":{"revision":"8"}}"#)), Ok(json!(8)));
-        assert!(matches!(read_answer(&put, &answer(200, r#"{"header":{}}"#)), Err(Exchange::Unreadable(_))));
-    }
-
-    #[test]
-    fn deletion_of_an_absent_key_has_no_revision() {
-        let deleted = |body| read_answer(&Request::Remove { key: "k".into() }, &answer(200, body));
-        assert_eq!(deleted(r#"{"header":{"revision":"8"},"deleted":"1"}"#), Ok(json!(8)));
-        assert_eq!(deleted(r#"{"header":{"revision":"8"}}"#), Ok(json!(false)));
-    }
-
-    #[test]
     fn transaction_records_the_results_of_its_reads() {
         let read = |key: &str| Step::Read { key: key.into() };
         let steps = vec![read("k"), Step::Write { key: "k".into(), value: 7 }, read("absent")];
@@ -311,5 +417,34 @@ mod tests {
         assert_eq!(read_answer(&transaction, &answer(200, r#"{"header":{}}"#)), Ok(Value::Bool(false)));
         let short = r#"{"header":{},"succeeded":true}"#;
         assert!(matches!(read_answer(&transaction, &answer(200, short)), Err(Exchange::Unreadable(_))));
+    }
+
+    #[test]
+    fn renewal_without_a_time_to_live_means_that_the_lease_is_gone() {
+        let answer = |status, body: &str| renewed(&Answer { status, body: body.into(), ..Answer::default() });
+        assert_eq!(answer(200, r#"{"result":{"header":{},"ID":"7","TTL":"2"}}"#), Ok(json!(true)));
+        assert_eq!(answer(200, r#"{"result":{"header":{},"ID":"7"}}"#), Ok(json!(false)));
+        assert!(matches!(answer(200, r#"{"error":{"code":14}}"#), Err(Exchange::Unreadable(_))));
+        assert!(matches!(answer(503, r#"{"error":{"code":14}}"#), Err(Exchange::Rejected(503, _))));
+    }
+
+    #[test]
+    fn line_has_changes_or_the_reason_why_the_watch_ends() {
+        let changes = EtcdClient::changes;
+        let created = r#"{"result":{"header":{"revision":"4"},"created":true}}"#;
+        assert_eq!(changes(created), Ok(Vec::new()));
+        let events = r#"{"result":{"header":{"revision":"4"},"events":[
+            {"kv":{"key":"aw==","create_revision":"2","mod_revision":"3","version":"2","value":"Mg=="}},
+            {"kv":{"key":"aw==","create_revision":"2","mod_revision":"4","version":"3","value":"NDI="}},
+            {"type":"DELETE","kv":{"key":"aw==","mod_revision":"5"}}]}}"#;
+        assert_eq!(changes(events), Ok(vec![(3, Some(2)), (4, Some(42)), (5, None)]));
+        let compacted = r#"{"result":{"header":{},"canceled":true,"compact_revision":"4"}}"#;
+        assert_eq!(changes(compacted), Err(Exchange::Compacted(4)));
+        assert!(matches!(changes(r#"{"result":{"canceled":true}}"#), Err(Exchange::NoAnswer(_))));
+        for other in
+            [r#"{"error":{"http_code":503}}"#, r#"{"result":{"events":[{"type":"DELETE","kv":{}}]}}"#]
+        {
+            assert!(matches!(changes(other), Err(Exchange::Unreadable(_))), "{other}");
+        }
     }
 }

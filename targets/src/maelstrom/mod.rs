@@ -23,7 +23,7 @@ use workloads::{Client, Feature};
 use self::client::MaelstromClient;
 use self::topology::Topology;
 use crate::search::is_executable;
-use crate::target::{LeadershipFuture, Properties, ReplicaFuture, StatusProbe};
+use crate::target::{LeadershipFuture, Properties, StatusProbe};
 use crate::{ClientOptions, Executable, IsolationLevel, Launch, NodeCommand, Peering, Target};
 
 /// What transactions may promise: every level, the strongest first.
@@ -142,10 +142,6 @@ struct NoStatus;
 
 impl StatusProbe for NoStatus {
     fn leadership(&self, _client: SocketAddr) -> LeadershipFuture {
-        Box::pin(std::future::ready(None))
-    }
-
-    fn replica(&self, _client: SocketAddr) -> ReplicaFuture {
         Box::pin(std::future::ready(None))
     }
 }

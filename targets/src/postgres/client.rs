@@ -2,17 +2,20 @@
 //!
 //! Statements are sent one by one, as applications do, so that transactions interleave. A guard is a plain read without a lock:
 //! the isolation level determines whether the guard still holds at commit.
+//!
+//! Before COMMIT is sent, every error is a definite failure: the transaction had no effect. Afterwards the failure is definite
+//! only if the server reports a rollback. After a closed connection or an internal error of the server the outcome is unknown.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
+use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
-use tokio_postgres::{Config, NoTls, Row};
+use tokio_postgres::{Client as Session, Config, Error, NoTls};
 use workloads::{Client, Completion, Guard, Request, Step};
 
-use super::outcome::{RequestError, Stage, completion};
 use crate::IsolationLevel;
 
 const READ: &str = "select value, elements from objects where key = $1";
@@ -35,7 +38,7 @@ pub(super) struct PostgresClient {
     address: SocketAddr,
     begin: String,
     timeout: Duration,
-    session: Option<tokio_postgres::Client>,
+    session: Option<Session>,
 }
 
 impl PostgresClient {
@@ -44,40 +47,29 @@ impl PostgresClient {
         Self { address, begin, timeout, session: None }
     }
 
-    /// Begins a transaction and executes the request, without committing it.
-    async fn open(&mut self, request: &Request) -> Result<Value, RequestError> {
-        let session = match &mut self.session {
-            Some(session) => session,
-            none => none.insert(connect(self.address).await?),
+    /// Executes a request in a transaction. After an error its session may be in any state, so the next request opens another.
+    async fn execute(&mut self, request: &Request) -> Result<Value, (Stage, RequestError)> {
+        let open = async {
+            let session = match self.session.take() {
+                Some(session) => session,
+                None => connect(self.address).await?,
+            };
+            session.batch_execute(&self.begin).await?;
+            Ok((observe(&session, request).await?, session))
         };
-        session.batch_execute(&self.begin).await?;
-        Ok(observe(session, request).await?)
-    }
-
-    /// The outcome of a request that failed. Its session may be in any state, so the next request opens another.
-    fn failed(&mut self, is_read: bool, stage: Stage, error: RequestError) -> Completion {
-        self.session = None;
-        completion(is_read, stage, error)
-    }
-
-    async fn commit(&self) -> Result<(), RequestError> {
-        let session = self.session.as_ref().expect("invariant: a transaction is open");
-        Ok(session.batch_execute("commit").await?)
+        let (observed, session) = in_time(self.timeout, open).await.map_err(|error| (Stage::Open, error))?;
+        let commit = async { Ok(session.batch_execute("commit").await?) };
+        in_time(self.timeout, commit).await.map_err(|error| (Stage::Committing, error))?;
+        self.session = Some(session);
+        Ok(observed)
     }
 }
 
 impl Client for PostgresClient {
     fn invoke<'a>(&'a mut self, request: &'a Request) -> workloads::client::Pending<'a> {
         Box::pin(async move {
-            let (timeout, is_read) = (self.timeout, request.is_read());
-            let observed = match in_time(timeout, self.open(request)).await {
-                Ok(observed) => observed,
-                Err(error) => return self.failed(is_read, Stage::Open, error),
-            };
-            match in_time(timeout, self.commit()).await {
-                Ok(()) => Completion::Ok(observed),
-                Err(error) => self.failed(is_read, Stage::Committing, error),
-            }
+            let failed = |(stage, error)| completion(request.is_read(), stage, error);
+            self.execute(request).await.map_or_else(failed, Completion::Ok)
         })
     }
 }
@@ -91,7 +83,7 @@ async fn in_time<T>(
 }
 
 /// Opens a session, which ends when it is dropped.
-pub(super) async fn connect(address: SocketAddr) -> Result<tokio_postgres::Client, RequestError> {
+pub(super) async fn connect(address: SocketAddr) -> Result<Session, RequestError> {
     let unreachable = |error: std::io::Error| RequestError::NoAnswer(format!("cannot connect: {error}"));
     let stream = TcpStream::connect(address).await.map_err(unreachable)?;
     stream.set_nodelay(true).map_err(unreachable)?;
@@ -103,10 +95,7 @@ pub(super) async fn connect(address: SocketAddr) -> Result<tokio_postgres::Clien
     Ok(session)
 }
 
-async fn observe(
-    session: &tokio_postgres::Client,
-    request: &Request,
-) -> Result<Value, tokio_postgres::Error> {
+async fn observe(session: &Session, request: &Request) -> Result<Value, Error> {
     match request {
         Request::Read { key } => read(session, key).await,
         Request::Write { key, value } => write(session, WRITE, key, *value).await,
@@ -133,11 +122,7 @@ async fn observe(
     }
 }
 
-async fn transaction(
-    session: &tokio_postgres::Client,
-    guards: &[Guard],
-    steps: &[Step],
-) -> Result<Value, tokio_postgres::Error> {
+async fn transaction(session: &Session, guards: &[Guard], steps: &[Step]) -> Result<Value, Error> {
     for Guard { key, expected } in guards {
         if read(session, key).await? != json!(expected) {
             return Ok(json!(false));
@@ -156,24 +141,107 @@ async fn transaction(
 }
 
 /// The value of a register, the elements of a list, or `null`.
-async fn read(session: &tokio_postgres::Client, key: &str) -> Result<Value, tokio_postgres::Error> {
+async fn read(session: &Session, key: &str) -> Result<Value, Error> {
     let rows = session.query_typed(READ, &[(&key, Type::TEXT)]).await?;
-    rows.first().map_or(Ok(Value::Null), value_of)
+    let Some(row) = rows.first() else { return Ok(Value::Null) };
+    let (value, elements): (Option<i64>, Option<Vec<i64>>) = (row.try_get(0)?, row.try_get(1)?);
+    Ok(elements.map_or(value.into(), Value::from))
 }
 
-fn value_of(row: &Row) -> Result<Value, tokio_postgres::Error> {
-    let elements: Option<Vec<i64>> = row.try_get(1)?;
-    match elements {
-        Some(elements) => Ok(json!(elements)),
-        None => Ok(json!(row.try_get::<_, Option<i64>>(0)?)),
+async fn write(session: &Session, statement: &str, key: &str, value: i64) -> Result<Value, Error> {
+    session.query_typed(statement, &[(&key, Type::TEXT), (&value, Type::INT8)]).await.map(|_| Value::Null)
+}
+
+/// The progress of a transaction when the error occurred.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    /// COMMIT was not sent.
+    Open,
+    /// COMMIT was sent.
+    Committing,
+}
+
+/// Why a request failed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum RequestError {
+    /// The server answered with an error.
+    Refused(SqlState, String),
+    /// No complete answer arrived.
+    NoAnswer(String),
+}
+
+impl From<Error> for RequestError {
+    fn from(error: Error) -> Self {
+        match error.as_db_error() {
+            Some(error) => Self::Refused(error.code().clone(), error.message().to_owned()),
+            None => Self::NoAnswer(error.to_string()),
+        }
     }
 }
 
-async fn write(
-    session: &tokio_postgres::Client,
-    statement: &str,
-    key: &str,
-    value: i64,
-) -> Result<Value, tokio_postgres::Error> {
-    session.query_typed(statement, &[(&key, Type::TEXT), (&value, Type::INT8)]).await.map(|_| Value::Null)
+/// The completion of a failed transaction.
+fn completion(is_read: bool, stage: Stage, error: RequestError) -> Completion {
+    let is_definite = match (stage, &error) {
+        (Stage::Open, _) => true,
+        (Stage::Committing, RequestError::Refused(state, _)) => was_rolled_back(state),
+        (Stage::Committing, RequestError::NoAnswer(_)) => false,
+    };
+    let why = match error {
+        RequestError::Refused(state, why) => format!("{}: {why}", state.code()),
+        RequestError::NoAnswer(why) => format!("no-answer: {why}"),
+    };
+    if is_definite || is_read { Completion::Fail(why) } else { Completion::Info(why) }
+}
+
+/// Violations of deferred constraints (class 23) and rollbacks (class 40), except for the code that means an unknown outcome.
+fn was_rolled_back(state: &SqlState) -> bool {
+    let is_of = |class| state.code().starts_with(class);
+    (is_of("23") || is_of("40")) && *state != SqlState::T_R_STATEMENT_COMPLETION_UNKNOWN
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn error_after_commit_is_definite_only_if_it_reports_a_rollback() {
+        let refused = |code| RequestError::Refused(SqlState::from_code(code), String::new());
+        let table = [
+            // error, outcome of a write before COMMIT was sent, and after
+            (refused("40001"), "fail", "fail"), // serialization failure
+            (refused("40P01"), "fail", "fail"), // deadlock
+            (refused("40002"), "fail", "fail"), // integrity constraint violation of the transaction
+            (refused("40003"), "fail", "info"), // statement completion unknown
+            (refused("23505"), "fail", "fail"), // unique violation
+            (refused("08003"), "fail", "info"), // connection does not exist
+            (refused("08006"), "fail", "info"), // connection failure
+            (refused("08007"), "fail", "info"), // transaction resolution unknown
+            (refused("25P03"), "fail", "info"), // idle transaction timed out, session terminated
+            (refused("25P04"), "fail", "info"), // transaction timed out, session terminated
+            (refused("53100"), "fail", "info"), // disk full
+            (refused("53200"), "fail", "info"), // out of memory
+            (refused("53300"), "fail", "info"), // too many connections
+            (refused("57014"), "fail", "info"), // cancelled
+            // Terminated by the administrator: a commit that waits for a standby has been applied by then.
+            (refused("57P01"), "fail", "info"),
+            (refused("57P02"), "fail", "info"), // terminated by a crash of another session
+            (refused("57P03"), "fail", "info"), // starting up
+            (refused("57P05"), "fail", "info"), // idle session timed out
+            (refused("58030"), "fail", "info"), // I/O error
+            (refused("XX000"), "fail", "info"), // internal error
+            (refused("XX001"), "fail", "info"), // data corrupted
+            (RequestError::NoAnswer("reset".into()), "fail", "info"),
+        ];
+        let name = |completion| match completion {
+            Completion::Ok(_) => "ok",
+            Completion::Fail(_) => "fail",
+            Completion::Info(_) => "info",
+        };
+        for (error, open, committing) in table {
+            for (stage, expected) in [(Stage::Open, open), (Stage::Committing, committing)] {
+                assert_eq!(name(completion(false, stage, error.clone())), expected, "{error:?} {stage:?}");
+                assert_eq!(name(completion(true, stage, error.clone())), "fail", "{error:?} {stage:?}");
+            }
+        }
+    }
 }

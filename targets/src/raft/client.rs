@@ -3,23 +3,30 @@
 //! Keys, values and elements are words and numbers, so nothing is percent-encoded.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use history::NodeId;
 use reqwest::RequestBuilder;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use workloads::outcome::{Exchange, completion};
 use workloads::{Client, Completion, Guard, Request, Step};
 
 use super::once::Numbers;
-use crate::ClientOptions;
+use super::{Members, OWN_KEY, Status};
 use crate::http::{self, Answer, unreadable};
-use crate::sized;
+use crate::watch::{Change, Watches, changes_of_absent_key, changes_until};
+use crate::{ClientOptions, sized};
 
 /// How many times a rejected request is sent to the leader that the response names.
 const MAX_REDIRECTS: u32 = 2;
 /// Set elements are keys with this prefix.
 const SET_PREFIX: &str = "set.";
+/// How often the members are requested while the node lags behind its leader or a membership change is in progress.
+const ATTEMPTS: u32 = 20;
+/// The pause between two attempts.
+const PAUSE: Duration = Duration::from_millis(25);
 
 #[derive(Clone)]
 pub(super) struct RaftClient {
@@ -40,10 +47,7 @@ impl Client for RaftClient {
                 Request::Members => self.members().await,
                 _ => self.send(request).await.and_then(|answer| read_answer(request, &answer)),
             };
-            match observed {
-                Ok(value) => Completion::Ok(value),
-                Err(exchange) => completion(request.is_read(), exchange),
-            }
+            observed.map_or_else(|exchange| completion(request.is_read(), exchange), Completion::Ok)
         })
     }
 }
@@ -54,68 +58,113 @@ impl RaftClient {
     }
 
     /// Sends a request to the home node, and to the leader when the home node rejects it as a follower.
-    pub(super) async fn send(&self, request: &Request) -> Result<Answer, Exchange> {
-        self.follow(self.options.home.clone(), |address| self.build(request, address)).await
+    async fn send(&self, request: &Request) -> Result<Answer, Exchange> {
+        self.follow(self.options.home.clone(), &|address| self.build(request, address)).await
     }
 
     /// Sends a request to a node, and to the leader when that node rejects it as a follower.
     pub(super) async fn follow(
         &self,
         mut node: NodeId,
-        build: impl Fn(SocketAddr) -> RequestBuilder,
+        build: &(dyn Fn(SocketAddr) -> RequestBuilder + Sync),
     ) -> Result<Answer, Exchange> {
-        for redirect in 0.. {
-            let answer = http::exchange(build(self.options.endpoints[&node])).await?;
-            let hint = leader_hint(&answer);
-            match hint {
-                Some(leader)
-                    if answer.status == 421
-                        && self.options.follow_hints
-                        && redirect < MAX_REDIRECTS
-                        && leader != node
-                        && self.options.endpoints.contains_key(&leader) =>
-                {
-                    node = leader;
-                }
+        let ClientOptions { endpoints, follow_hints, .. } = &self.options;
+        let mut redirects = if *follow_hints { MAX_REDIRECTS } else { 0 };
+        loop {
+            let answer = http::exchange(build(endpoints[&node])).await?;
+            match leader_hint(&answer).filter(|leader| *leader != node && endpoints.contains_key(leader)) {
+                Some(leader) if answer.status == 421 && redirects > 0 => node = leader,
                 _ => return Ok(answer),
             }
+            redirects -= 1;
         }
-        unreachable!("invariant: the last redirect returns")
     }
 
     fn build(&self, request: &Request, address: SocketAddr) -> RequestBuilder {
         let consistency = self.options.reads.name();
-        let key_url = |key: &str| format!("http://{address}/kv/{key}");
+        let get = |key: &str| self.http.get(format!("http://{address}/kv/{key}?consistency={consistency}"));
+        let put = |key: &str, query: &str| self.http.put(format!("http://{address}/kv/{key}{query}"));
+        let transact = |body: Value| self.http.post(format!("http://{address}/txn")).json(&body);
         match request {
-            Request::Read { key } | Request::Scan { key } => {
-                self.http.get(format!("{}?consistency={consistency}", key_url(key)))
-            }
+            Request::Read { key } | Request::Scan { key } => get(key),
             Request::Write { key, value } | Request::Put { key, value } => {
-                self.http.put(key_url(key)).body(sized::text(*value))
+                put(key, "").body(sized::text(*value))
             }
             Request::Cas { key, expected, new } => {
-                let expected = sized::text(*expected);
-                self.http.put(format!("{}?expect={expected}", key_url(key))).body(sized::text(*new))
+                put(key, &format!("?expect={}", sized::text(*expected))).body(sized::text(*new))
             }
-            Request::Create { key, value } => {
-                self.http.put(format!("{}?expect_absent=true", key_url(key))).body(sized::text(*value))
-            }
-            Request::Delete { key } => self.http.delete(key_url(key)),
+            Request::Create { key, value } => put(key, "?expect_absent=true").body(sized::text(*value)),
+            Request::Delete { key } => self.http.delete(format!("http://{address}/kv/{key}")),
             // Only a transaction tells whether the key existed.
-            Request::Remove { key } => {
-                self.http.post(format!("http://{address}/txn")).json(&json!({ "then": [{ "delete": key }] }))
-            }
-            Request::Add { element } => {
-                self.http.put(key_url(&format!("{SET_PREFIX}{element}"))).body(element.to_string())
-            }
+            Request::Remove { key } => transact(json!({ "then": [{ "delete": key }] })),
+            Request::Add { element } => put(&format!("{SET_PREFIX}{element}"), "").body(element.to_string()),
             Request::ReadAll => {
                 self.http.get(format!("http://{address}/kv?prefix={SET_PREFIX}&consistency={consistency}"))
             }
-            Request::Transaction { guards, steps } => {
-                self.http.post(format!("http://{address}/txn")).json(&transaction(guards, steps))
-            }
+            Request::Transaction { guards, steps } => transact(transaction(guards, steps)),
             _ => unreachable!("invariant: other requests have functions of their own, or are not offered"),
         }
+    }
+
+    /// The changes of a key after a revision, from a watch on the client's node. It ends with the last change that a linearizable
+    /// read has returned.
+    async fn watch(&self, key: &str, after: i64, is_final: bool) -> Result<Value, Exchange> {
+        let read = self.send(&Request::Scan { key: key.to_owned() }).await?;
+        match (read.status, revision(&read)) {
+            (404, _) => changes_of_absent_key(after, store_revision(&read), is_final),
+            (200, Some(until)) if until <= after => Ok(json!([])),
+            (200, Some(until)) => changes_until(until, self.watch_request(key, after), Self::changes).await,
+            _ => Err(read.rejected()),
+        }
+    }
+
+    /// `[term, leader]` according to the home node.
+    async fn leader(&self) -> Result<Value, Exchange> {
+        let Status { term, leader, .. } = self.fetch(&self.options.home, "status").await?;
+        Ok(json!([term, leader]))
+    }
+
+    /// `[index, members]` according to the home node, once it knows all entries that were committed before the request.
+    async fn members(&self) -> Result<Value, Exchange> {
+        let home = &self.options.home;
+        let committed = self.committed().await?;
+        for _ in 0..ATTEMPTS {
+            if self.fetch::<Status>(home, "status").await?.commit >= committed {
+                let members: Members = self.fetch(home, "members").await?;
+                if members.committed {
+                    return Ok(json!([members.index, members.all()]));
+                }
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+        Err(Exchange::NoAnswer("the membership change did not finish in time".to_owned()))
+    }
+
+    /// The commit index of the leader, after a linearizable read has confirmed that it still leads.
+    async fn committed(&self) -> Result<u64, Exchange> {
+        let status: Status = self.fetch(&self.options.home, "status").await?;
+        let leader =
+            status.leader.ok_or_else(|| Exchange::NoAnswer("the node knows no leader".to_owned()))?;
+        let read = http::exchange(self.get(&leader, &format!("kv/{OWN_KEY}"))?).await?;
+        match read.status {
+            200 | 404 => Ok(self.fetch::<Status>(&leader, "status").await?.commit),
+            _ => Err(read.rejected()),
+        }
+    }
+
+    async fn fetch<T: DeserializeOwned>(&self, node: &NodeId, path: &str) -> Result<T, Exchange> {
+        let answer = http::exchange(self.get(node, path)?).await?;
+        if answer.status != 200 {
+            return Err(answer.rejected());
+        }
+        serde_json::from_slice(&answer.body)
+            .map_err(|error| Exchange::Unreadable(format!("/{path}: {error}")))
+    }
+
+    fn get(&self, node: &NodeId, path: &str) -> Result<reqwest::RequestBuilder, Exchange> {
+        let address = self.options.endpoints.get(node);
+        let address = address.ok_or_else(|| Exchange::Unreadable(format!("unknown node {node}")))?;
+        Ok(self.http.get(format!("http://{address}/{path}")))
     }
 }
 
@@ -125,12 +174,12 @@ pub(super) fn leader_hint(answer: &Answer) -> Option<NodeId> {
 }
 
 /// The revision of the key that was read.
-pub(super) fn revision(answer: &Answer) -> Option<i64> {
+fn revision(answer: &Answer) -> Option<i64> {
     answer.header("x-revision")?.parse().ok()
 }
 
 /// The revision of the whole store.
-pub(super) fn store_revision(answer: &Answer) -> Option<i64> {
+fn store_revision(answer: &Answer) -> Option<i64> {
     answer.header("x-store-revision")?.parse().ok()
 }
 
@@ -227,6 +276,44 @@ fn transacted(steps: &[Step], done: &Transacted) -> Option<Value> {
     steps.iter().zip(&done.results).map(recorded).collect()
 }
 
+/// A line of `GET /watch`. A line without changes is a heartbeat, or gives the reason why the stream ends or is refused.
+#[derive(Deserialize)]
+struct Line {
+    #[serde(default)]
+    revision: i64,
+    #[serde(default)]
+    changes: Vec<Changed>,
+    /// The oldest revision that can be watched, if an older one was needed.
+    oldest: Option<i64>,
+}
+
+/// A change of the watched key.
+#[derive(Deserialize)]
+struct Changed {
+    /// Missing for a deletion.
+    value: Option<String>,
+}
+
+impl Watches for RaftClient {
+    fn watch_request(&self, key: &str, after: i64) -> RequestBuilder {
+        let address = self.options.endpoints[&self.options.home];
+        self.http.get(format!("http://{address}/watch?key={key}&from={}", after + 1))
+    }
+
+    fn changes(line: &str) -> Result<Vec<Change>, Exchange> {
+        let unreadable = || Exchange::Unreadable(line.to_owned());
+        let Line { revision, changes, oldest } = serde_json::from_str(line).map_err(|_| unreadable())?;
+        if let Some(oldest) = oldest {
+            return Err(Exchange::Compacted(oldest));
+        }
+        let change = |Changed { value }: &Changed| {
+            let value = value.as_deref().map(|text| sized::number(text).ok_or_else(unreadable));
+            Ok((revision, value.transpose()?))
+        };
+        changes.iter().map(change).collect()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -238,14 +325,9 @@ mod tests {
     #[test]
     fn compare_and_set_that_does_not_match_is_ok_with_false() {
         let cas = Request::Cas { key: "k".into(), expected: 1, new: 2 };
-        assert_eq!(
-            read_answer(&cas, &answer(200, r#"{"matched":false,"revision":3}"#)),
-            Ok(Value::Bool(false))
-        );
-        assert_eq!(
-            read_answer(&cas, &answer(200, r#"{"matched":true,"index":4,"revision":4}"#)),
-            Ok(Value::Bool(true))
-        );
+        let read = |body| read_answer(&cas, &answer(200, body));
+        assert_eq!(read(r#"{"matched":false,"revision":3}"#), Ok(json!(false)));
+        assert_eq!(read(r#"{"matched":true,"index":4,"revision":4}"#), Ok(json!(true)));
     }
 
     #[test]
@@ -294,5 +376,18 @@ mod tests {
         let guarded = Request::Transaction { guards: vec![guard(None)], steps };
         let missed = answer(200, r#"{"matched":false,"results":[]}"#);
         assert_eq!(read_answer(&guarded, &missed), Ok(Value::Bool(false)));
+    }
+
+    #[test]
+    fn line_has_changes_or_is_a_heartbeat() {
+        let changes = RaftClient::changes;
+        assert_eq!(changes(r#"{"progress":4}"#), Ok(Vec::new()));
+        let put = r#"{"revision":5,"changes":[{"put":"k","value":"11","created":5,"version":1}]}"#;
+        assert_eq!(changes(put), Ok(vec![(5, Some(11))]));
+        assert_eq!(changes(r#"{"revision":6,"changes":[{"delete":"k"}]}"#), Ok(vec![(6, None)]));
+        assert_eq!(changes(r#"{"end":"compacted","oldest":9}"#), Err(Exchange::Compacted(9)));
+        for other in ["{", r#"{"revision":6,"changes":[{"put":"k","value":"x"}]}"#] {
+            assert!(matches!(changes(other), Err(Exchange::Unreadable(_))), "{other}");
+        }
     }
 }

@@ -73,7 +73,7 @@ impl RaftClient {
             return Ok(session);
         }
         let register = |address| self.http.post(format!("http://{address}/sessions"));
-        let answer = self.follow(self.node(0), register).await?;
+        let answer = self.follow(self.node(0), &register).await?;
         let registered: Registered = serde_json::from_slice(&answer.body).map_err(|_| answer.rejected())?;
         self.numbers.session = Some(registered.session);
         Ok(registered.session)
@@ -114,7 +114,7 @@ impl RaftClient {
         let Numbered { append, query } = write;
         let body = transaction(&[], std::slice::from_ref(&append));
         let send = |address| self.http.post(format!("http://{address}/txn?{query}")).json(&body);
-        let answer = self.follow(node, send).await;
+        let answer = self.follow(node, &send).await;
         let observed = answer.and_then(|answer| read_answer(&Request::transaction(vec![append]), &answer));
         observed.map_or_else(|exchange| completion(false, exchange), Completion::Ok)
     }

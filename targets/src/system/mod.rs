@@ -10,7 +10,6 @@ mod check;
 mod file;
 mod installed;
 mod logs;
-mod members;
 mod running;
 mod setting;
 mod status;

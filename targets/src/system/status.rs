@@ -1,22 +1,24 @@
-//! The state of a node, as its file says how to ask for it.
+//! The state of a node and the members of a cluster, as the file says how to ask for them and how to change them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use async_trait::async_trait;
+use history::NodeId;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use workloads::Completion;
 use workloads::outcome::completion;
 
 use super::System;
-use super::file::{Question, Ready, Status};
+use super::file::{Members, Question, Ready, Status, Words};
 use super::template::Values;
-use crate::target::{CheckFuture, LeadershipFuture, ReplicaFuture, StatusProbe};
-use crate::{Leadership, Replica, http};
+use crate::target::{LeadershipFuture, Membership, StatusProbe};
+use crate::{Leadership, Peer, Replica, http};
 
 /// The time limit of an answer on loopback.
 const LIMIT: Duration = Duration::from_millis(500);
@@ -30,10 +32,7 @@ pub(super) const COMMAND_PERIOD: Duration = Duration::from_millis(500);
 const ACCEPTED_AFTER: Duration = Duration::from_millis(50);
 
 /// Asks nodes for their state.
-#[derive(Clone)]
-pub(super) struct SystemStatus(Arc<Inner>);
-
-struct Inner {
+struct Probe {
     http: reqwest::Client,
     values: Values,
     here: PathBuf,
@@ -61,24 +60,41 @@ impl Answers {
     }
 }
 
-impl SystemStatus {
-    pub(super) fn new(
-        system: &System,
+impl System {
+    /// Asks nodes for their state. `advertised` has what each node advertises to the others, by the address at which it is asked.
+    ///
+    /// # Errors
+    /// When the client cannot be created.
+    pub fn probe(
+        &self,
         advertised: BTreeMap<SocketAddr, IpAddr>,
-    ) -> Result<Self, reqwest::Error> {
-        Ok(Self(Arc::new(Inner {
+    ) -> Result<Box<dyn StatusProbe>, reqwest::Error> {
+        Ok(Box::new(Arc::new(Probe {
             http: http::client(LIMIT)?,
-            values: system.common(),
-            here: system.here.clone(),
-            ready: system.description.ready.as_ref().map(|ready| ready.get_ref().clone()),
-            status: system.description.status.clone(),
+            values: self.common(),
+            here: self.here.clone(),
+            ready: self.description.ready.as_ref().map(|ready| ready.get_ref().clone()),
+            status: self.description.status.clone(),
             advertised,
             answers: Mutex::default(),
         })))
     }
+
+    /// Runs one of the commands of `[members]`.
+    async fn administer(
+        &self,
+        command: fn(&Members) -> &Words,
+        contact: &Peer,
+        member: &Peer,
+    ) -> Result<String, String> {
+        let members = self.description.members.as_ref().ok_or("there is no [members]")?;
+        let values = self.common().with("ip", contact.client.ip()).with("advertised", contact.address.ip());
+        let values = values.with("member.ip", member.address.ip()).with("name", &member.node);
+        run(&values.words(command(members)), &self.here, members.timeout).await
+    }
 }
 
-impl Inner {
+impl Probe {
     fn values(&self, node: SocketAddr) -> Values {
         let advertised = self.advertised.get(&node).copied().unwrap_or(node.ip());
         self.values.clone().with("ip", node.ip()).with("port", node.port()).with("advertised", advertised)
@@ -115,8 +131,7 @@ impl Inner {
                     return answer;
                 }
                 let values = self.values(node);
-                let words = words.iter().flat_map(|word| word.get_ref().words(&values)).collect::<Vec<_>>();
-                run(&words, &self.here, status.timeout.unwrap_or(COMMAND_LIMIT)).await
+                run(&values.words(words), &self.here, status.timeout.unwrap_or(COMMAND_LIMIT)).await
             }
         };
         *answers.last.lock().unwrap_or_else(PoisonError::into_inner) = Some((Instant::now(), answer.clone()));
@@ -134,25 +149,10 @@ impl Inner {
             _ => Err(failed(answer.rejected())),
         }
     }
-
-    async fn is_ready(&self, node: SocketAddr) -> bool {
-        match &self.ready {
-            Some(Ready::Http(url)) => self.get(&url.fill(&self.values(node)), LIMIT).await.is_ok(),
-            Some(Ready::Tcp(place)) => match place.fill(&self.values(node)).parse() {
-                Ok(address) => accepts(address).await,
-                Err(_) => false,
-            },
-            Some(Ready::Log(_)) | None => accepts(node).await,
-        }
-    }
 }
 
 /// Runs a command without a shell, in a folder; returns what it printed.
-pub(super) async fn run(
-    words: &[String],
-    folder: &std::path::Path,
-    limit: Duration,
-) -> Result<String, String> {
+async fn run(words: &[String], folder: &Path, limit: Duration) -> Result<String, String> {
     let (program, arguments) = words.split_first().ok_or("the command is empty")?;
     let mut command = tokio::process::Command::new(program);
     command.args(arguments).current_dir(folder).stdin(Stdio::null()).kill_on_drop(true);
@@ -195,42 +195,71 @@ fn number_after(state: &str, text: &str) -> Option<u64> {
     digits[..end].parse().ok()
 }
 
-impl StatusProbe for SystemStatus {
+#[async_trait]
+impl StatusProbe for Arc<Probe> {
     fn leadership(&self, client: SocketAddr) -> LeadershipFuture {
-        let inner = Arc::clone(&self.0);
+        let probe = Arc::clone(self);
         Box::pin(async move {
-            let Some(status) = &inner.status else {
+            let Some(status) = &probe.status else {
                 // Faults of clocks are verified by readings of the clock, and an idle node may have no other reason for one.
-                inner.is_ready(client).await;
+                probe.is_ready(client).await;
                 return None;
             };
-            let state = inner.clone().state(client).await?;
+            let state = probe.clone().state(client).await?;
             let term = status.term.as_ref().and_then(|text| number_after(&state, text)).unwrap_or(0);
             Some(Leadership { leads: state.contains(&status.leader), term })
         })
     }
 
-    fn replica(&self, client: SocketAddr) -> ReplicaFuture {
-        let inner = Arc::clone(&self.0);
-        Box::pin(async move {
-            let state = inner.clone().state(client).await?;
-            let applied = number_after(&state, inner.status.as_ref()?.applied.as_ref()?)?;
-            Some(Replica { applied, digest: String::new() })
-        })
+    async fn replica(&self, client: SocketAddr) -> Option<Replica> {
+        let state = self.clone().state(client).await?;
+        let applied = number_after(&state, self.status.as_ref()?.applied.as_ref()?)?;
+        Some(Replica { applied, digest: String::new() })
     }
 
     fn why_no_leader(&self, client: SocketAddr) -> Option<String> {
-        let leader = &self.0.status.as_ref()?.leader;
-        Some(match self.0.answers(client).within(Duration::MAX)? {
+        let leader = &self.status.as_ref()?.leader;
+        Some(match self.answers(client).within(Duration::MAX)? {
             Ok(answer) => format!("`{leader}` is not in the answer: {answer}"),
             Err(error) => error,
         })
     }
 
-    fn is_ready(&self, client: SocketAddr) -> CheckFuture {
-        let inner = Arc::clone(&self.0);
-        Box::pin(async move { inner.is_ready(client).await })
+    async fn is_ready(&self, node: SocketAddr) -> bool {
+        match &self.ready {
+            Some(Ready::Http(url)) => self.get(&url.fill(&self.values(node)), LIMIT).await.is_ok(),
+            Some(Ready::Tcp(place)) => match place.fill(&self.values(node)).parse() {
+                Ok(address) => accepts(address).await,
+                Err(_) => false,
+            },
+            Some(Ready::Log(_)) | None => accepts(node).await,
+        }
     }
+}
+
+#[async_trait]
+impl Membership for System {
+    async fn members(&self, contact: &Peer, nodes: &[Peer]) -> Result<BTreeSet<NodeId>, String> {
+        Ok(named(&self.administer(|members| &members.list, contact, contact).await?, nodes))
+    }
+
+    async fn add(&self, contact: &Peer, member: &Peer) -> Result<String, String> {
+        self.administer(|members| &members.add, contact, member).await
+    }
+
+    async fn remove(&self, contact: &Peer, member: &Peer) -> Result<String, String> {
+        self.administer(|members| &members.remove, contact, member).await
+    }
+}
+
+/// The nodes whose name or address occurs in a text as a whole word.
+fn named(text: &str, nodes: &[Peer]) -> BTreeSet<NodeId> {
+    let is_separator = |c: char| !(c.is_ascii_alphanumeric() || c == '.');
+    let words: BTreeSet<&str> = text.split(is_separator).collect();
+    let is_named = |peer: &&Peer| {
+        words.contains(peer.node.0.as_str()) || words.contains(peer.address.ip().to_string().as_str())
+    };
+    nodes.iter().filter(is_named).map(|peer| peer.node.clone()).collect()
 }
 
 #[cfg(test)]
@@ -258,9 +287,22 @@ mod tests {
     #[tokio::test]
     async fn command_gets_its_words_without_a_shell() {
         let words = |words: &[&str]| words.iter().map(ToString::to_string).collect::<Vec<_>>();
-        let here = std::path::Path::new("/");
+        let here = Path::new("/");
         assert_eq!(run(&words(&["echo", "$HOME; 'a'"]), here, LIMIT).await, Ok("$HOME; 'a'".to_owned()));
         expect!["false: exit status: 1:  "]
             .assert_eq(&run(&words(&["false"]), here, LIMIT).await.unwrap_err());
+    }
+
+    #[test]
+    fn members_are_recognized_by_name_or_address() {
+        let peer = |n: usize| Peer {
+            node: NodeId::numbered(n),
+            address: format!("10.0.0.{n}:80").parse().unwrap(),
+            client: format!("127.0.0.{n}:80").parse().unwrap(),
+        };
+        let nodes = [peer(1), peer(2), peer(11)];
+        let names = |text: &str| named(text, &nodes).into_iter().map(|node| node.0).collect::<Vec<_>>();
+        assert_eq!(names(r#"["http://10.0.0.1:80", "10.0.0.11:80"]"#), ["n1", "n11"]);
+        assert_eq!(names("n2, n11\n"), ["n11", "n2"]);
     }
 }

@@ -1,7 +1,7 @@
 //! The target that a file describes.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::Duration;
@@ -10,8 +10,6 @@ use history::NodeId;
 use toml::Spanned;
 
 use super::file::{Client, Ready, StopSignal, TextError, Words};
-use super::members::Commands;
-use super::status::SystemStatus;
 use super::template::{Template, Values};
 use super::{Ports, System};
 use crate::program::{Offer, ProgramCommand, ProgramError, greeting};
@@ -89,17 +87,6 @@ impl System {
     /// Whether nodes report how much of the log they have applied.
     pub fn reports_progress(&self) -> bool {
         self.description.status.as_ref().is_some_and(|status| status.applied.is_some())
-    }
-
-    /// Asks nodes for their state. `advertised` has what each node advertises to the others, by the address at which it is asked.
-    ///
-    /// # Errors
-    /// When the client cannot be created.
-    pub fn probe(
-        &self,
-        advertised: BTreeMap<SocketAddr, IpAddr>,
-    ) -> Result<Box<dyn StatusProbe>, reqwest::Error> {
-        Ok(Box::new(SystemStatus::new(self, advertised)?))
     }
 
     /// The values for a node.
@@ -279,7 +266,7 @@ impl Target for System {
 
     fn membership(&self) -> Option<Result<Box<dyn Membership>, reqwest::Error>> {
         self.description.members.as_ref()?;
-        Some(Ok(Box::new(Commands::new(self))))
+        Some(Ok(Box::new(self.clone())))
     }
 
     fn promise(&self, _isolation: Option<IsolationLevel>) -> Option<Promise> {

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
+use toml::Spanned;
 
 use super::check::PLACES;
 use crate::template::{self, own_value, variable};
@@ -26,6 +27,11 @@ impl Values {
     pub(super) fn with(mut self, name: &str, value: impl ToString) -> Self {
         self.texts.insert(name.to_owned(), value.to_string());
         self
+    }
+
+    /// The words of a command with these values.
+    pub(super) fn words(&self, words: &[Spanned<Template>]) -> Vec<String> {
+        words.iter().flat_map(|word| word.get_ref().words(self)).collect()
     }
 }
 
