@@ -307,7 +307,7 @@ async fn connection_closed_during_attribution_is_not_reported() {
     tokio::time::sleep(Duration::from_millis(50)).await;
     drop(closes);
     assert!(within(stays.read_u8()).await.is_err());
-    assert_eq!(links.unattributed().count, 1);
+    assert_eq!(links.unattributed().len(), 1);
 }
 
 /// A probe may connect at the moment in which another fault resets its pair. That is no failure of loopback.

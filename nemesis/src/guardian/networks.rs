@@ -114,7 +114,7 @@ fn furnish(address: Ipv4Addr, far_name: &str, hub: &OwnedFd) -> Result<(), Strin
     let up = |name: &str, flags| interfaces.set_flags(interfaces.index(name)?, libc::IFF_UP | flags);
     up("lo", 0).context("cannot bring up lo")?;
     interfaces
-        .lay_cable(INTERFACE, MAC, far_name, hub.as_fd())
+        .lay_cable(INTERFACE, MAC, far_name, hub)
         .context("cannot create a pair of interfaces (kernel module veth)")?;
     leave_no_checksums_to_hardware().context("cannot turn off checksum offload")?;
     let index = interfaces.index(INTERFACE).context("cannot find the new interface")?;

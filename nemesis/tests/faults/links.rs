@@ -90,7 +90,7 @@ async fn unattributed_connection_is_refused_and_reported() {
     let mut refused = open(Unattributed::IsRefused).await;
     let error = within(refused.read_u8()).await.unwrap_err();
     assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset);
-    assert_eq!(links.unattributed().count, 1);
+    assert_eq!(links.unattributed().len(), 1);
 
     let _client = open(Unattributed::IsClient).await;
     let link = Link::new(Endpoint::Clients, n(1));

@@ -4,10 +4,11 @@
 //! other end is the real address of another one (even while it waits in a backlog and has no owner yet). Connections
 //! that exist only between two audits are not found; neither are UDP and unix sockets.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use history::{NodeId, RunEvent};
@@ -15,8 +16,9 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+use super::locked;
 use crate::links::netlink::{Connection, SockDiag, unmapped};
-use crate::{EventSink, Links, Registry};
+use crate::{EventSink, Links};
 
 /// The interval between two audits.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -40,28 +42,35 @@ impl fmt::Display for Bypass {
     }
 }
 
-/// Finds all current bypasses. `upstreams` are the real addresses of the nodes.
-///
-/// # Errors
-/// When the kernel does not list its sockets.
-pub(crate) fn audit(
-    registry: &Registry,
-    upstreams: &BTreeMap<SocketAddr, NodeId>,
-) -> io::Result<Vec<Bypass>> {
-    let ends = SockDiag::open()?.established()?;
-    // Owners are read after the sockets: a socket that has closed meanwhile has no owner, and a new one is not listed.
-    Ok(find(&ends, &registry.owners(), upstreams))
+impl Links {
+    /// Lets nodes connect to each other directly: there are links between clients and nodes only.
+    pub fn exclude_nodes(&self) {
+        self.0.excludes_nodes.store(true, Ordering::Relaxed);
+    }
+
+    /// Finds connections between nodes that bypass the links.
+    ///
+    /// # Errors
+    /// When the kernel does not list its sockets.
+    pub fn audit(&self) -> io::Result<Vec<Bypass>> {
+        if self.0.excludes_nodes.load(Ordering::Relaxed) {
+            return Ok(Vec::new());
+        }
+        let ends = SockDiag::open()?.established()?;
+        // Owners are read after the sockets: a socket that has closed meanwhile has no owner, and a new one is not listed.
+        Ok(find(&ends, &self.0.registry.owners(), &locked(&self.0.upstreams)))
+    }
 }
 
+/// `upstreams` are the real addresses of the nodes.
 fn find(
     ends: &[Connection],
     owners: &HashMap<u64, NodeId>,
-    upstreams: &BTreeMap<SocketAddr, NodeId>,
+    upstreams: &[(SocketAddr, NodeId)],
 ) -> Vec<Bypass> {
     let owner_by_ends: HashMap<(SocketAddr, SocketAddr), &NodeId> =
         ends.iter().filter_map(|end| Some(((end.local, end.remote), owners.get(&end.inode)?))).collect();
-    let real: HashMap<SocketAddr, &NodeId> =
-        upstreams.iter().map(|(address, node)| (unmapped(*address), node)).collect();
+    let real = |remote| upstreams.iter().rfind(|(at, _)| unmapped(*at) == remote).map(|(_, node)| node);
     let mut found = Vec::new();
     for (&(local, remote), &from) in &owner_by_ends {
         let far_end = owner_by_ends.get(&(remote, local));
@@ -69,11 +78,12 @@ fn find(
         if far_end.is_some() && local < remote {
             continue;
         }
-        if let Some(&to) = far_end.or_else(|| real.get(&remote)).filter(|&&to| to != from) {
-            found.push(Bypass { from: from.clone(), local, to: to.clone(), remote });
+        if let Some(to) = far_end.copied().or_else(|| real(remote)).filter(|&to| to != from) {
+            let bypass = Bypass { from: from.clone(), local, to: to.clone(), remote };
+            found.insert(found.partition_point(|other| *other < bypass), bypass);
         }
     }
-    found.sort();
+
     found
 }
 
@@ -86,16 +96,8 @@ pub(crate) struct PeriodicAudit {
 impl PeriodicAudit {
     /// Starts with an audit at once.
     pub(crate) fn start(links: Links, sink: EventSink) -> Self {
-        let (end, mut ended) = oneshot::channel();
-        let mut auditor = Auditor { links, sink, known: BTreeSet::new(), unattributed: 0 };
-        let task = tokio::spawn(async move {
-            auditor.audit().await;
-            while timeout(INTERVAL, &mut ended).await.is_err() {
-                auditor.audit().await;
-            }
-            auditor.audit().await;
-        });
-        Self { end, task }
+        let (end, ended) = oneshot::channel();
+        Self { end, task: tokio::spawn(audit_until(ended, links, sink)) }
     }
 
     /// Ends with a last audit.
@@ -106,38 +108,34 @@ impl PeriodicAudit {
     }
 }
 
-struct Auditor {
-    links: Links,
-    sink: EventSink,
-    known: BTreeSet<(NodeId, NodeId)>,
-    /// The number of recorded unattributed connections.
-    unattributed: usize,
-}
-
-impl Auditor {
-    async fn audit(&mut self) {
-        let links = self.links.clone();
+/// Records each pair of nodes with a bypass once, and each unattributed connection.
+async fn audit_until(mut ended: oneshot::Receiver<()>, links: Links, sink: EventSink) {
+    let complain = |detail| sink.record(RunEvent::Infrastructure { time: sink.now(), detail });
+    let (mut pairs, mut unattributed, mut is_last) = (Vec::new(), 0, false);
+    loop {
+        let audited = links.clone();
         // Reading all descriptors of all nodes takes milliseconds and must not block the links.
-        let audited = tokio::task::spawn_blocking(move || links.audit()).await;
-        match audited.unwrap_or_else(|error| Err(io::Error::other(error))) {
+        let found = tokio::task::spawn_blocking(move || audited.audit()).await;
+        match found.unwrap_or_else(|error| Err(io::Error::other(error))) {
             Ok(found) => {
                 for bypass in found {
-                    if self.known.insert((bypass.from.clone(), bypass.to.clone())) {
-                        let time = self.sink.now();
-                        self.sink.record(RunEvent::Bypass { time, detail: bypass.to_string() }).await;
+                    let (detail, pair) = (bypass.to_string(), (bypass.from, bypass.to));
+                    if !pairs.contains(&pair) {
+                        pairs.push(pair);
+                        sink.record(RunEvent::Bypass { time: sink.now(), detail }).await;
                     }
                 }
             }
-            Err(error) => self.complain(format!("cannot audit connections: {error}")).await,
+            Err(error) => complain(format!("cannot audit connections: {error}")).await,
         }
-        for detail in self.links.unattributed().details.split_off(self.unattributed) {
-            self.unattributed += 1;
-            self.complain(detail).await;
+        for detail in links.unattributed().split_off(unattributed) {
+            unattributed += 1;
+            complain(detail).await;
         }
-    }
-
-    async fn complain(&self, detail: String) {
-        self.sink.record(RunEvent::Infrastructure { time: self.sink.now(), detail }).await;
+        if is_last {
+            return;
+        }
+        is_last = timeout(INTERVAL, &mut ended).await.is_ok();
     }
 }
 
@@ -145,38 +143,22 @@ impl Auditor {
 mod tests {
     use super::*;
 
-    fn address(port: u16) -> SocketAddr {
-        SocketAddr::from(([127, 0, 0, 1], port))
-    }
-
-    fn both(one: u16, one_inode: u64, other: u16, other_inode: u64) -> [Connection; 2] {
-        let (local, remote) = (address(one), address(other));
-        [
-            Connection { local, remote, inode: one_inode },
-            Connection { local: remote, remote: local, inode: other_inode },
-        ]
-    }
-
-    fn owners() -> HashMap<u64, NodeId> {
-        [(1, NodeId::numbered(1)), (11, NodeId::numbered(1)), (2, NodeId::numbered(2))].into()
-    }
-
     #[test]
-    fn connection_between_two_nodes_is_one_bypass() {
-        assert_eq!(find(&both(40_000, 1, 2_000, 2), &owners(), &BTreeMap::new()).len(), 1);
-    }
-
-    #[test]
-    fn connection_to_the_harness_or_the_same_node_is_no_bypass() {
-        assert_eq!(find(&both(40_000, 1, 2_000, 99), &owners(), &BTreeMap::new()), []);
-        assert_eq!(find(&both(40_000, 1, 2_000, 11), &owners(), &BTreeMap::new()), []);
-    }
-
-    #[test]
-    fn connection_to_a_real_address_in_a_backlog_is_a_bypass() {
-        let upstreams = BTreeMap::from([(address(2_000), NodeId::numbered(2))]);
-        let found = find(&both(40_000, 1, 2_000, 0), &owners(), &upstreams);
-        assert_eq!(found.len(), 1);
-        assert_eq!((&found[0].from, &found[0].to), (&NodeId::numbered(1), &NodeId::numbered(2)));
+    fn only_a_connection_between_two_nodes_is_a_bypass() {
+        let [local, remote] = [40_000, 2_000].map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
+        let [from, to] = [1, 2].map(NodeId::numbered);
+        let owners = [(1, from.clone()), (11, from.clone()), (2, to.clone())].into();
+        let real = [(remote, to.clone())];
+        let bypass = [Bypass { from, local, to, remote }];
+        for (far_end, inode, upstreams, expected) in [
+            ("another node", 2, &[][..], &bypass[..]),
+            ("the harness", 99, &[], &[]),
+            ("the same node", 11, &[], &[]),
+            ("the backlog of a real address", 0, &real, &bypass),
+        ] {
+            let near = Connection { local, remote, inode: 1 };
+            let far = Connection { local: remote, remote: local, inode };
+            assert_eq!(find(&[near, far], &owners, upstreams), expected, "{far_end}");
+        }
     }
 }

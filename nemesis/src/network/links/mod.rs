@@ -21,13 +21,11 @@
 //! prevented.
 
 pub(crate) mod audit;
-mod connection;
 pub(crate) mod endpoint;
-mod listener;
 mod messages;
-mod meter;
 pub(crate) mod netlink;
 mod probe;
+mod proxy;
 mod pump;
 mod router;
 mod rule;
@@ -35,61 +33,61 @@ mod series;
 pub(crate) mod switch;
 mod table;
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
+use std::fmt;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::Duration;
 
+use futures_util::FutureExt;
 use history::{Framing, NodeId};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-pub use listener::Unattributed;
+use crate::{Endpoint, Link, Processes, Registry};
+use netlink::SockDiag;
+use proxy::{Attribution, Proxy, Upstream};
+use router::Network;
+use switch::{Switch, SwitchError};
+use table::Table;
+
 pub use probe::ProbeEnds;
+pub use proxy::Unattributed;
 pub use router::{Distribution, Latency, Messaging, Service};
 pub use rule::{FaultId, Noise, Odds, Rate, Rule};
 pub use series::SeriesProbe;
+pub use table::LinkStats;
 pub(crate) use table::{Counters, LinkView, count};
-pub use table::{LinkStats, UnattributedConnections};
-
-use crate::trigger::tap::Tap;
-use crate::{Endpoint, EventSink, Link, OpenOperations, Processes, Registry};
-use audit::Bypass;
-use connection::Upstream;
-use listener::{Attribution, Proxy};
-use netlink::SockDiag;
-use probe::{ProbeConnections, ProbeReceiver};
-use router::Router;
-use switch::{Switch, SwitchError};
-use table::Table;
 
 /// Any free port of loopback, for listeners.
 pub const ANY_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
 /// All links of a cluster. Clones refer to the same links; listeners and connections are closed when the last one is
 /// dropped.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct Links(Arc<Inner>);
 
-#[derive(Debug)]
+impl fmt::Debug for Links {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Links").finish_non_exhaustive()
+    }
+}
+
 struct Inner {
     table: Arc<Table>,
     /// The switch between the nodes, unless they are on loopback.
     switch: Option<Arc<Switch>>,
     /// The router between the nodes, if they talk over their standard input and output.
-    router: Option<Router>,
+    router: Option<Arc<Network>>,
     registry: Registry,
-    diag: Arc<Mutex<SockDiag>>,
-    probes: ProbeConnections,
-    /// The proxies for probes, by destination and receiver.
-    probe_proxies: tokio::sync::Mutex<BTreeMap<(Endpoint, SocketAddr), SocketAddr>>,
-    /// The receiver of message probes, when the framing of messages is known.
-    message_receiver: OnceLock<ProbeReceiver>,
+    diag: Arc<SockDiag>,
+    probes: Mutex<HashMap<Link, probe::Slot>>,
+    /// The framing of messages, if it is known.
+    framing: OnceLock<Framing>,
     /// The real addresses behind the proxies.
-    upstreams: Mutex<BTreeMap<SocketAddr, NodeId>>,
+    upstreams: Mutex<Vec<(SocketAddr, NodeId)>>,
     /// Whether nodes may connect to each other directly.
     excludes_nodes: AtomicBool,
     tasks: Mutex<JoinSet<()>>,
@@ -99,9 +97,9 @@ impl Links {
     /// Creates an empty set of links; `registry` maps processes to nodes.
     ///
     /// # Errors
-    /// When loopback or `NETLINK_SOCK_DIAG` cannot be used.
+    /// When `NETLINK_SOCK_DIAG` cannot be used.
     pub async fn new(registry: Registry) -> io::Result<Self> {
-        Self::with(registry, Arc::default(), None, None).await
+        Self::with(registry, Table::default(), None, None)
     }
 
     /// The same with a switch between the nodes, each of which gets a network namespace of its own. They reach each
@@ -114,71 +112,41 @@ impl Links {
         nodes: &[NodeId],
         seed: u64,
     ) -> Result<Self, SwitchError> {
-        let table = Arc::new(Table::default());
-        let view = |link: &Link| table.views(&link.source, &link.destination, false).0;
-        let switch = Switch::start(Arc::clone(processes), nodes, seed, view).await?;
-        Ok(Self::with(processes.registry().clone(), table, Some(Arc::new(switch)), None).await?)
+        let table = Table::default();
+        let switch = Switch::start(Arc::clone(processes), nodes, seed, &table).await?;
+        Ok(Self::with(processes.registry().clone(), table, Some(Arc::new(switch)), None)?)
     }
 
-    /// The same with a router between nodes that talk over their standard input and output, which must not have been started.
-    /// Mistakes of their programs are recorded in `sink`.
-    ///
-    /// # Errors
-    /// When loopback or `NETLINK_SOCK_DIAG` cannot be used.
-    pub async fn routed(
-        processes: &Processes,
-        nodes: &[NodeId],
-        messaging: Messaging,
-        sink: EventSink,
-    ) -> io::Result<Self> {
-        let table = Arc::new(Table::default());
-        let router = Router::start(processes, nodes, messaging, &table, sink)?;
-        let links = Self::with(processes.registry().clone(), table, None, Some(router)).await?;
-        links.exclude_nodes();
-        Ok(links)
-    }
-
-    async fn with(
+    fn with(
         registry: Registry,
-        table: Arc<Table>,
+        table: Table,
         switch: Option<Arc<Switch>>,
-        router: Option<Router>,
+        router: Option<Arc<Network>>,
     ) -> io::Result<Self> {
-        let (listener, address) = bind(ANY_PORT).await?;
+        let (table, diag) = (Arc::new(table), Arc::new(SockDiag::open()?));
+        let (probes, framing, upstreams, excludes_nodes, tasks) = Default::default();
         let inner = Inner {
             table,
             switch,
             router,
             registry,
-            diag: Arc::new(Mutex::new(SockDiag::open()?)),
-            probes: ProbeConnections::new(address),
-            probe_proxies: tokio::sync::Mutex::default(),
-            message_receiver: OnceLock::new(),
-            upstreams: Mutex::default(),
-            excludes_nodes: AtomicBool::new(false),
-            tasks: Mutex::default(),
+            diag,
+            probes,
+            framing,
+            upstreams,
+            excludes_nodes,
+            tasks,
         };
-        inner.tasks().spawn(inner.probes.receiver.receive(listener));
         Ok(Self(Arc::new(inner)))
     }
 
     /// Sets the framing of messages for listeners that are opened later. Has no effect when it is already set.
     ///
     /// # Errors
-    /// When loopback cannot be used.
+    /// Never.
     pub async fn set_framing(&self, framing: Framing) -> io::Result<()> {
-        let (listener, address) = bind(ANY_PORT).await?;
-        let receiver = ProbeReceiver::new(framing, address);
-        let receiving = receiver.receive(listener);
-        if self.0.message_receiver.set(receiver).is_ok() {
-            self.0.tasks().spawn(receiving);
-        }
+        self.0.framing.get_or_init(|| framing);
         Ok(())
-    }
-
-    /// The framing of messages, if it is known.
-    pub fn framing(&self) -> Option<Framing> {
-        self.0.message_receiver.get().map(|receiver| receiver.framing)
     }
 
     /// Opens the address at which only `source` reaches `destination`.
@@ -228,18 +196,14 @@ impl Links {
     /// # Errors
     /// When no listener can be bound there.
     pub async fn listen_past(&self, at: SocketAddr, upstream: SocketAddr) -> io::Result<SocketAddr> {
-        let (listener, address) = bind(at).await?;
-        let upstream = self.upstream(upstream);
-        self.0.tasks().spawn(serve_each(listener, move |mut client| {
-            let upstream = upstream.clone();
-            async move {
-                // A failure at one end closes the other.
-                if let Ok(mut node) = upstream.connect().await {
-                    let _ = copy_bidirectional(&mut client, &mut node).await;
-                }
+        let relay = |mut client: TcpStream, upstream: Upstream| async move {
+            // A failure at one end closes the other.
+            if let Ok(mut node) = upstream.connect().await {
+                let _ = copy_bidirectional(&mut client, &mut node).await;
             }
-        }));
-        Ok(address)
+        };
+        let upstream = self.upstream(upstream);
+        self.serve_each(at, move |client| relay(client, upstream.clone())).await
     }
 
     /// The address of a node in the network of the switch, if there is one: other nodes reach it there, at any port.
@@ -250,42 +214,6 @@ impl Links {
     /// Whether a node listens at its real address; also true when that cannot be found out.
     pub fn is_listening(&self, upstream: SocketAddr) -> bool {
         self.upstream(upstream).is_listening()
-    }
-
-    /// Opens the port at which the router takes the requests of clients to a node.
-    ///
-    /// # Errors
-    /// When no listener can be bound there.
-    pub async fn listen_messages(&self, at: SocketAddr, node: &NodeId) -> io::Result<()> {
-        match &self.0.router {
-            Some(router) => router.listen(node, at).await,
-            None => Err(io::ErrorKind::Unsupported.into()),
-        }
-    }
-
-    /// Whether the program of a node has answered its first messages; `None` without a router.
-    pub fn has_started(&self, node: &NodeId) -> Option<bool> {
-        self.0.router.as_ref().map(|router| router.has_started(node))
-    }
-
-    /// Which first message the program of a node has not answered, and what it wrote instead; `None` if there is no such message.
-    pub fn missing_answer(&self, node: &NodeId) -> Option<String> {
-        self.0.router.as_ref()?.missing_answer(node)
-    }
-
-    /// Whether a node has sent a request to a service of the router.
-    pub fn has_used_services(&self) -> bool {
-        self.message_counts().is_some_and(|[_, with_services]| with_services > 0)
-    }
-
-    /// The number of messages between nodes, and of those with services; `None` without a router.
-    pub fn message_counts(&self) -> Option<[u64; 2]> {
-        self.0.router.as_ref().map(Router::counts)
-    }
-
-    /// The first line by which a program broke the protocol of the router, in a sentence.
-    pub fn first_mistake(&self) -> Option<String> {
-        self.0.router.as_ref()?.first_mistake()
     }
 
     /// Whether what is held is lost, as with a switch or a router, and not delivered later.
@@ -300,158 +228,12 @@ impl Links {
 
     /// Whether single messages can be affected.
     pub(crate) fn know_messages(&self) -> bool {
-        self.framing().is_some() || self.0.router.is_some()
+        self.0.framing.get().is_some() || self.0.router.is_some()
     }
 
     /// Whether a switch connects the nodes.
     pub fn are_switched(&self) -> bool {
         self.0.switch.is_some()
-    }
-
-    /// Adds a rule of a fault to a link.
-    pub fn impose(&self, fault: FaultId, link: &Link, rule: Rule) {
-        self.0.table.impose(fault, link, rule);
-    }
-
-    /// Removes all rules of a fault. Idempotent.
-    pub fn lift(&self, fault: FaultId) {
-        self.0.table.lift(fault);
-    }
-
-    /// Removes the rules of all faults. Idempotent.
-    pub fn heal_all(&self) {
-        self.0.table.heal_all();
-    }
-
-    /// The current rule of a link.
-    pub fn rule(&self, link: &Link) -> Rule {
-        self.0.table.rule(link)
-    }
-
-    /// What clients do. Triggers need it to recognize an acknowledgement.
-    pub fn operations(&self) -> &OpenOperations {
-        &self.0.table.operations
-    }
-
-    /// What triggers see of the cluster.
-    pub(crate) fn tap(&self) -> &Arc<Tap> {
-        &self.0.table.tap
-    }
-
-    /// Resets all connections of the pair, whichever side opened them.
-    pub fn reset(&self, link: &Link) {
-        // Every connection watches both directions, so one is enough.
-        self.0.table.reset(link);
-    }
-
-    /// Closes all connections of the pair towards the destination of the link, in order and after their bytes. The
-    /// reaction of the destination is its own.
-    pub fn close(&self, link: &Link) {
-        self.0.table.close(link);
-    }
-
-    /// The counters of all links.
-    pub fn stats(&self) -> BTreeMap<Link, LinkStats> {
-        self.0.table.stats()
-    }
-
-    /// The connections that were refused because their source is unknown.
-    pub fn unattributed(&self) -> UnattributedConnections {
-        self.0.table.unattributed()
-    }
-
-    /// Sends a probe over a link. Returns how long it took, or `None` when it did not arrive within `wait` plus the
-    /// delay of the link. The first probe of a link needs both directions open, later ones do not.
-    ///
-    /// # Errors
-    /// When loopback cannot be used.
-    pub async fn probe(&self, link: &Link, wait: Duration) -> io::Result<Option<Duration>> {
-        self.probe_with(link, 0, wait).await
-    }
-
-    /// The same with `bytes` bytes, rounded up to a multiple of sixteen. With a switch the size is fixed.
-    ///
-    /// # Errors
-    /// When loopback cannot be used.
-    pub async fn probe_with(
-        &self,
-        link: &Link,
-        bytes: usize,
-        wait: Duration,
-    ) -> io::Result<Option<Duration>> {
-        let wait = wait + self.rule(link).latest();
-        if let Some(switch) = self.switch_of(link) {
-            return switch.probe(link, wait).await;
-        }
-        if let Some(router) = self.router_of(link) {
-            return Ok(router.probe(link, wait).await);
-        }
-        let proxy = self.probe_proxy(link, self.0.probes.receiver.address, None).await?;
-        self.0.probes.probe(link, bytes, proxy, &self.0.registry, wait).await
-    }
-
-    /// The probe connection of a link; `None` when there is none.
-    pub async fn probe_ends(&self, link: &Link) -> Option<ProbeEnds> {
-        self.0.probes.connected(link).await
-    }
-
-    /// Closes the probe connection of a link. Returns how long the far end took to notice; `None` when there was no
-    /// connection, or it took longer than `wait`.
-    pub async fn close_probe(&self, link: &Link, wait: Duration) -> Option<Duration> {
-        self.0.probes.close(link, wait).await
-    }
-
-    /// Sends a series of `count` numbered messages over a link, in a connection of their own, and returns what happened to
-    /// them. `None` when the connection did not end within `wait`, or the framing is unknown.
-    ///
-    /// With a switch these are packets, which are waited for until `wait` plus the delay of the link after the last.
-    ///
-    /// # Errors
-    /// When loopback cannot be used.
-    pub async fn probe_series(
-        &self,
-        link: &Link,
-        count: usize,
-        wait: Duration,
-    ) -> io::Result<Option<SeriesProbe>> {
-        if let Some(switch) = self.switch_of(link) {
-            return switch.probe_series(link, count, wait + self.rule(link).latest()).await.map(Some);
-        }
-        if let Some(router) = self.router_of(link) {
-            let rule = self.rule(link);
-            let wait = wait + rule.latest() + rule.messages.late_by;
-            return Ok(Some(router.probe_series(link, count, wait).await));
-        }
-        let Some(receiver) = self.0.message_receiver.get() else { return Ok(None) };
-        let proxy = self.probe_proxy(link, receiver.address, Some(receiver.framing)).await?;
-        receiver.send_messages(link, count, proxy, &self.0.registry, wait).await
-    }
-
-    /// Lets nodes connect to each other directly: there are links between clients and nodes only.
-    pub fn exclude_nodes(&self) {
-        self.0.excludes_nodes.store(true, Ordering::Relaxed);
-    }
-
-    /// Finds connections between nodes that bypass the links.
-    ///
-    /// # Errors
-    /// When the kernel does not list its sockets.
-    pub fn audit(&self) -> io::Result<Vec<Bypass>> {
-        if self.0.excludes_nodes.load(Ordering::Relaxed) {
-            return Ok(Vec::new());
-        }
-        let upstreams = self.0.upstreams().clone();
-        audit::audit(&self.0.registry, &upstreams)
-    }
-
-    /// The switch, if it carries this link.
-    fn switch_of(&self, link: &Link) -> Option<&Switch> {
-        self.0.switch.as_deref().filter(|_| link.is_between_nodes())
-    }
-
-    /// The router, if it carries this link.
-    fn router_of(&self, link: &Link) -> Option<&Router> {
-        self.0.router.as_ref().filter(|_| link.is_between_nodes())
     }
 
     fn upstream(&self, address: SocketAddr) -> Upstream {
@@ -465,80 +247,55 @@ impl Links {
         at: SocketAddr,
         node: &NodeId,
         upstream: SocketAddr,
-        how: Attribution,
-    ) -> io::Result<SocketAddr> {
-        self.0.upstreams().insert(upstream, node.clone());
-        self.open_proxy(at, node.into(), upstream, how, self.framing()).await
-    }
-
-    async fn open_proxy(
-        &self,
-        at: SocketAddr,
-        destination: Endpoint,
-        upstream: SocketAddr,
         attribution: Attribution,
-        framing: Option<Framing>,
     ) -> io::Result<SocketAddr> {
+        locked(&self.0.upstreams).push((upstream, node.clone()));
         let (listener, address) = bind(at).await?;
         // While the listener is closed, the kernel may assign an ephemeral port to another socket.
         let refuses = at.port() != 0 && matches!(attribution, Attribution::Always(Endpoint::Clients));
         let proxy = Proxy {
             refuses,
-            destination,
+            destination: node.clone(),
             upstream: self.upstream(upstream),
             attribution,
-            framing,
+            framing: self.0.framing.get().copied(),
             table: Arc::clone(&self.0.table),
             registry: self.0.registry.clone(),
             diag: Arc::clone(&self.0.diag),
         };
-        self.0.tasks().spawn(proxy.serve(listener));
+        self.spawn(Arc::new(proxy).serve(listener));
         Ok(address)
     }
 
-    /// The address of a proxy for probes over a link to a receiver, which is opened at its first use.
-    async fn probe_proxy(
+    /// Opens an address, and serves every connection in a task of its own.
+    async fn serve_each<F: Future<Output = ()> + Send + 'static>(
         &self,
-        link: &Link,
-        receiver: SocketAddr,
-        framing: Option<Framing>,
+        at: SocketAddr,
+        serve: impl Fn(TcpStream) -> F + Send + 'static,
     ) -> io::Result<SocketAddr> {
-        let mut proxies = self.0.probe_proxies.lock().await;
-        let key = (link.destination.clone(), receiver);
-        if let Some(proxy) = proxies.get(&key) {
-            return Ok(*proxy);
-        }
-        let proxy = self.open_proxy(ANY_PORT, key.0.clone(), receiver, Attribution::ByLoan, framing).await?;
-        proxies.insert(key, proxy);
-        Ok(proxy)
-    }
-}
-
-impl Inner {
-    // Every change is a single operation.
-    fn tasks(&self) -> MutexGuard<'_, JoinSet<()>> {
-        self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn upstreams(&self) -> MutexGuard<'_, BTreeMap<SocketAddr, NodeId>> {
-        self.upstreams.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// Serves every connection in a task of its own, until aborted.
-async fn serve_each<F: Future<Output = ()> + Send + 'static>(
-    listener: TcpListener,
-    serve: impl Fn(TcpStream) -> F,
-) {
-    let mut connections = JoinSet::new();
-    loop {
-        tokio::select! {
-            Ok((stream, _)) = listener.accept() => {
-                connections.spawn(serve(stream));
+        let (listener, address) = bind(at).await?;
+        self.spawn(async move {
+            let mut connections = JoinSet::new();
+            loop {
+                match listener.accept().await {
+                    Ok((stream, _)) => _ = connections.spawn(serve(stream).boxed()),
+                    Err(_) => tokio::time::sleep(proxy::ACCEPT_REST).await,
+                }
+                while connections.try_join_next().is_some() {}
             }
-            Some(_) = connections.join_next() => {}
-        }
+        });
+        Ok(address)
     }
+
+    /// Runs a task until the links are dropped.
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        locked(&self.0.tasks).spawn(task.boxed());
+    }
+}
+
+/// Every change is complete when the lock is released, also by a panic.
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 async fn bind(at: SocketAddr) -> io::Result<(TcpListener, SocketAddr)> {

@@ -9,8 +9,9 @@
 //! backlog) have inode 0.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::sync::Mutex;
 
 use libc::{
     IFA_ADDRESS, IFA_LOCAL, IFLA_ADDRESS, IFLA_IFNAME, IFLA_INFO_DATA, IFLA_INFO_KIND, IFLA_LINKINFO,
@@ -21,9 +22,12 @@ use rustix::net::{
     socket_with,
 };
 
+use super::locked;
+
 const NLMSG_ERROR: u16 = libc::NLMSG_ERROR as u16;
 const NLMSG_DONE: u16 = libc::NLMSG_DONE as u16;
 const NLA_F_NESTED: u16 = libc::NLA_F_NESTED as u16;
+const CREATE: libc::c_int = NLM_F_CREATE | NLM_F_EXCL;
 const VETH_INFO_PEER: u16 = 1;
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
 const TCP_ESTABLISHED: u32 = 1;
@@ -57,55 +61,31 @@ impl Interfaces {
         Ok(netdevice::name_to_index(&self.0, name)?)
     }
 
-    /// Creates a cable (veth(4)): an interface here, and its other end under another name in another network namespace.
-    pub(crate) fn lay_cable(
-        &self,
-        name: &str,
-        mac: Mac,
-        far_name: &str,
-        far_namespace: BorrowedFd<'_>,
-    ) -> io::Result<()> {
-        let mut request = Request::new(libc::RTM_NEWLINK, NLM_F_ACK | NLM_F_CREATE | NLM_F_EXCL);
-        request.bytes(&[0; LINK_BYTES]);
-        request.attribute(IFLA_IFNAME, name.as_bytes());
-        request.attribute(IFLA_ADDRESS, &mac);
-        request.nest(IFLA_LINKINFO, |info| {
-            info.attribute(IFLA_INFO_KIND, b"veth");
-            info.nest(IFLA_INFO_DATA, |data| {
-                data.nest(VETH_INFO_PEER, |peer| {
-                    peer.bytes(&[0; LINK_BYTES]);
-                    peer.attribute(IFLA_IFNAME, far_name.as_bytes());
-                    peer.attribute(IFLA_NET_NS_FD, &far_namespace.as_raw_fd().to_ne_bytes());
-                });
-            });
-        });
-        self.ask(request)
+    /// Creates a cable (veth(4)): an interface here, and its other end under another name in the network namespace `hub`.
+    pub(crate) fn lay_cable(&self, name: &str, mac: Mac, far_name: &str, hub: &OwnedFd) -> io::Result<()> {
+        let named = |name: &str| [vec![0; LINK_BYTES], attribute(IFLA_IFNAME, name.as_bytes())].concat();
+        let far_end = [named(far_name), attribute(IFLA_NET_NS_FD, &hub.as_raw_fd().to_ne_bytes())];
+        let data = nested(IFLA_INFO_DATA, &[nested(VETH_INFO_PEER, &far_end)]);
+        let info = nested(IFLA_LINKINFO, &[attribute(IFLA_INFO_KIND, b"veth"), data]);
+        self.ask(libc::RTM_NEWLINK, CREATE, &[&named(name), &attribute(IFLA_ADDRESS, &mac), &info])
     }
 
     /// Sets flags (`IFF_UP` and the like) that are not set.
     pub(crate) fn set_flags(&self, index: u32, flags: libc::c_int) -> io::Result<()> {
+        // The flags are also the mask: which flags to change.
         let flags = flags.to_ne_bytes();
-        let mut request = Request::new(libc::RTM_NEWLINK, NLM_F_ACK);
-        request.bytes(&[0; 4]);
-        request.bytes(&index.to_ne_bytes());
-        request.bytes(&flags);
-        // The mask: which flags to change.
-        request.bytes(&flags);
-        self.ask(request)
+        self.ask(libc::RTM_NEWLINK, 0, &[&[0; 4], &index.to_ne_bytes(), &flags, &flags])
     }
 
     /// Gives an interface an address in a network of `prefix` bits.
     pub(crate) fn add_address(&self, index: u32, address: Ipv4Addr, prefix: u8) -> io::Result<()> {
-        let mut request = Request::new(libc::RTM_NEWADDR, NLM_F_ACK | NLM_F_CREATE | NLM_F_EXCL);
-        request.bytes(&[libc::AF_INET as u8, prefix, 0, libc::RT_SCOPE_UNIVERSE]);
-        request.bytes(&index.to_ne_bytes());
-        request.attribute(IFA_LOCAL, &address.octets());
-        request.attribute(IFA_ADDRESS, &address.octets());
-        self.ask(request)
+        let network = [libc::AF_INET as u8, prefix, 0, libc::RT_SCOPE_UNIVERSE];
+        let addresses = [IFA_LOCAL, IFA_ADDRESS].map(|kind| attribute(kind, &address.octets())).concat();
+        self.ask(libc::RTM_NEWADDR, CREATE, &[&network, &index.to_ne_bytes(), &addresses])
     }
 
-    fn ask(&self, request: Request) -> io::Result<()> {
-        let answer = request.send(&self.0).and_then(|()| receive(&self.0))?;
+    fn ask(&self, kind: u16, flags: libc::c_int, parts: &[&[u8]]) -> io::Result<()> {
+        let answer = ask(&self.0, &request(kind, NLM_F_ACK | flags, parts))?;
         match messages(&answer).next() {
             Some((NLMSG_ERROR, body)) => result(body),
             _ => Err(io::ErrorKind::InvalidData.into()),
@@ -124,21 +104,21 @@ pub(crate) struct Connection {
     pub(crate) inode: u64,
 }
 
-/// A socket for questions about TCP sockets.
+/// A socket for questions about TCP sockets. It is locked from a question to its answer.
 #[derive(Debug)]
-pub(crate) struct SockDiag(OwnedFd);
+pub(crate) struct SockDiag(Mutex<OwnedFd>);
 
 /// A socket that was opened in another network namespace, and lists the sockets there.
 impl From<OwnedFd> for SockDiag {
     fn from(socket: OwnedFd) -> Self {
-        Self(socket)
+        Self(Mutex::new(socket))
     }
 }
 
 impl SockDiag {
     /// Opens the socket in the current network namespace.
     pub(crate) fn open() -> io::Result<Self> {
-        open(Some(netlink::SOCK_DIAG)).map(Self)
+        open(Some(netlink::SOCK_DIAG)).map(Self::from)
     }
 
     /// The inode of the socket with the address `local` and the peer `remote`; `None` when there is none, or no process
@@ -155,8 +135,7 @@ impl SockDiag {
     fn find(&self, local: SocketAddr, remote: SocketAddr) -> io::Result<Option<Connection>> {
         let (local, remote) = (unmapped(local), unmapped(remote));
         let family = if local.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
-        question(family, 0, ALL_STATES, [local, remote]).send(&self.0)?;
-        let answer = receive(&self.0)?;
+        let answer = ask(&locked(&self.0), &question(family, 0, ALL_STATES, [local, remote]))?;
         match messages(&answer).next() {
             Some((SOCK_DIAG_BY_FAMILY, body)) => Ok(connection(body)),
             Some((NLMSG_ERROR, body)) => match result(body) {
@@ -169,25 +148,22 @@ impl SockDiag {
 
     /// All established TCP connections of this network namespace, with both ends.
     pub(crate) fn established(&self) -> io::Result<Vec<Connection>> {
-        let mut found = Vec::new();
-        for family in [libc::AF_INET, libc::AF_INET6] {
-            question(family, NLM_F_DUMP, 1 << TCP_ESTABLISHED, [NO_PEER; 2]).send(&self.0)?;
-            while self.receive_part(&mut found)? {}
-        }
-        Ok(found)
-    }
-
-    /// Receives one datagram of a dump; `false` after the last.
-    fn receive_part(&self, found: &mut Vec<Connection>) -> io::Result<bool> {
-        let part = receive(&self.0)?;
-        for (kind, body) in messages(&part) {
-            match kind {
-                NLMSG_DONE => return Ok(false),
-                NLMSG_ERROR => return result(body).map(|()| false),
-                _ => found.extend(connection(body)),
+        let (socket, mut found) = (locked(&self.0), Vec::new());
+        'families: for family in [libc::AF_INET, libc::AF_INET6] {
+            let mut part = ask(&socket, &question(family, NLM_F_DUMP, 1 << TCP_ESTABLISHED, [NO_PEER; 2]))?;
+            while !part.is_empty() {
+                for (kind, body) in messages(&part) {
+                    match kind {
+                        NLMSG_DONE => continue 'families,
+                        // No acknowledgement was requested, so this is an error.
+                        NLMSG_ERROR => return result(body).and(Err(io::ErrorKind::InvalidData.into())),
+                        _ => found.extend(connection(body)),
+                    }
+                }
+                part = receive(&socket)?;
             }
         }
-        Ok(!part.is_empty())
+        Ok(found)
     }
 }
 
@@ -197,46 +173,40 @@ pub(crate) fn unmapped(address: SocketAddr) -> SocketAddr {
 }
 
 /// `inet_diag_req_v2`.
-fn question(family: libc::c_int, flags: libc::c_int, states: u32, ends: [SocketAddr; 2]) -> Request {
-    let mut request = Request::new(SOCK_DIAG_BY_FAMILY, flags);
-    request.bytes(&[family as u8, libc::IPPROTO_TCP as u8, 0, 0]);
-    request.bytes(&states.to_ne_bytes());
-    request.bytes(&ends.map(|end| end.port().to_be_bytes()).concat());
-    for end in ends {
-        let mut address = [0; 16];
-        match end.ip() {
-            IpAddr::V4(ip) => address[..4].copy_from_slice(&ip.octets()),
-            IpAddr::V6(ip) => address = ip.octets(),
-        }
-        request.bytes(&address);
-    }
+fn question(family: libc::c_int, flags: libc::c_int, states: u32, ends: [SocketAddr; 2]) -> Vec<u8> {
+    let protocol = [family as u8, libc::IPPROTO_TCP as u8, 0, 0];
+    let ports = ends.map(|end| end.port().to_be_bytes()).concat();
+    let [local, remote] = ends.map(|end| match end.ip() {
+        // It takes the first four bytes.
+        IpAddr::V4(ip) => (u128::from(ip.to_bits()) << 96).to_be_bytes(),
+        IpAddr::V6(ip) => ip.octets(),
+    });
     // Any interface, and INET_DIAG_NOCOOKIE: any cookie.
-    request.bytes(&[0; 4]);
-    request.bytes(&[0xff; 8]);
-    request
+    let parts = [&protocol[..], &states.to_ne_bytes(), &ports, &local, &remote, &[0; 4], &[0xff; 8]];
+    request(SOCK_DIAG_BY_FAMILY, flags, &parts)
 }
 
 fn connection(body: &[u8]) -> Option<Connection> {
-    let answer: &[u8; SOCKET_BYTES] = body.get(..SOCKET_BYTES)?.try_into().ok()?;
-    let port = |at: usize| u16::from_be_bytes([answer[at], answer[at + 1]]);
-    let address = |at: usize| -> Option<IpAddr> {
-        let bytes: [u8; 16] = answer[at..at + 16].try_into().ok()?;
-        let v4 = i32::from(answer[0]) == libc::AF_INET;
-        Some(if v4 {
-            Ipv4Addr::new(bytes[0], bytes[1], bytes[2], bytes[3]).into()
-        } else {
-            Ipv6Addr::from(bytes).into()
-        })
+    let answer = body.get(..SOCKET_BYTES)?;
+    let end = |port_at: usize, ip_at: usize| {
+        let ip = match i32::from(answer[0]) {
+            libc::AF_INET => IpAddr::from(*answer[ip_at..].first_chunk::<4>()?),
+            _ => IpAddr::from(*answer[ip_at..].first_chunk::<16>()?).to_canonical(),
+        };
+        Some(SocketAddr::new(ip, u16::from_be_bytes(*answer[port_at..].first_chunk()?)))
     };
-    Some(Connection {
-        local: unmapped(SocketAddr::new(address(8)?, port(4))),
-        remote: unmapped(SocketAddr::new(address(24)?, port(6))),
-        inode: u64::from(u32::from_ne_bytes(answer[68..72].try_into().ok()?)),
-    })
+    let inode = u32::from_ne_bytes(*answer.last_chunk()?).into();
+    Some(Connection { local: end(4, 8)?, remote: end(6, 24)?, inode })
 }
 
 fn open(protocol: Option<Protocol>) -> io::Result<OwnedFd> {
     Ok(socket_with(AddressFamily::NETLINK, SocketType::RAW, SocketFlags::CLOEXEC, protocol)?)
+}
+
+/// Sends a request, and receives the first datagram of its answer.
+fn ask(socket: &OwnedFd, request: &[u8]) -> io::Result<Vec<u8>> {
+    send(socket, request, SendFlags::empty())?;
+    receive(socket)
 }
 
 fn receive(socket: &OwnedFd) -> io::Result<Vec<u8>> {
@@ -266,50 +236,23 @@ fn result(body: &[u8]) -> io::Result<()> {
     }
 }
 
-/// A message that is being built: fixed parts, then attributes, each with length and type, aligned to four bytes.
-struct Request(Vec<u8>);
+/// A message: its header, fixed parts, then attributes.
+fn request(kind: u16, flags: libc::c_int, parts: &[&[u8]]) -> Vec<u8> {
+    let (body, flags) = (parts.concat(), (NLM_F_REQUEST | flags) as u16);
+    let length = u32::try_from(HEADER_BYTES + body.len()).expect("invariant: requests are small");
+    [&length.to_ne_bytes()[..], &kind.to_ne_bytes(), &flags.to_ne_bytes(), &[0; 8], &body].concat()
+}
 
-impl Request {
-    fn new(kind: u16, flags: libc::c_int) -> Self {
-        let mut bytes = vec![0; HEADER_BYTES];
-        bytes[4..6].copy_from_slice(&kind.to_ne_bytes());
-        bytes[6..8].copy_from_slice(&((NLM_F_REQUEST | flags) as u16).to_ne_bytes());
-        Self(bytes)
-    }
+/// A value behind its length and type, aligned to four bytes.
+fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
+    let length = u16::try_from(4 + value.len()).expect("invariant: requests are small");
+    let mut bytes = [&length.to_ne_bytes()[..], &kind.to_ne_bytes(), value].concat();
+    bytes.resize(bytes.len().next_multiple_of(4), 0);
+    bytes
+}
 
-    fn bytes(&mut self, bytes: &[u8]) {
-        self.0.extend_from_slice(bytes);
-        self.0.resize(self.0.len().next_multiple_of(4), 0);
-    }
-
-    fn attribute(&mut self, kind: u16, value: &[u8]) {
-        self.nest_as(kind, |attribute| attribute.0.extend_from_slice(value));
-    }
-
-    fn nest(&mut self, kind: u16, fill: impl FnOnce(&mut Self)) {
-        self.nest_as(kind | NLA_F_NESTED, fill);
-    }
-
-    fn nest_as(&mut self, kind: u16, fill: impl FnOnce(&mut Self)) {
-        let begin = self.0.len();
-        self.0.extend_from_slice(&[0; 2]);
-        self.0.extend_from_slice(&kind.to_ne_bytes());
-        fill(self);
-        let length = u16::try_from(self.0.len() - begin).expect("invariant: requests are small");
-        self.0[begin..begin + 2].copy_from_slice(&length.to_ne_bytes());
-        self.bytes(&[]);
-    }
-
-    fn finish(mut self) -> Vec<u8> {
-        let length = u32::try_from(self.0.len()).expect("invariant: requests are small");
-        self.0[0..4].copy_from_slice(&length.to_ne_bytes());
-        self.0
-    }
-
-    fn send(self, socket: &OwnedFd) -> io::Result<()> {
-        send(socket, &self.finish(), SendFlags::empty())?;
-        Ok(())
-    }
+fn nested(kind: u16, parts: &[Vec<u8>]) -> Vec<u8> {
+    attribute(kind | NLA_F_NESTED, &parts.concat())
 }
 
 #[cfg(test)]
@@ -353,9 +296,7 @@ mod tests {
 
     #[test]
     fn attributes_carry_their_length_and_are_aligned() {
-        let mut request = Request::new(libc::RTM_NEWLINK, 0);
-        request.nest(18, |info| info.attribute(1, b"veth0"));
-        let bytes = request.finish();
+        let bytes = request(libc::RTM_NEWLINK, 0, &[&nested(18, &[attribute(1, b"veth0")])]);
         assert_eq!(bytes[0..4], 32_u32.to_ne_bytes());
         assert_eq!(bytes[16..20], [[16, 0], (18 | NLA_F_NESTED).to_ne_bytes()].concat());
         assert_eq!(bytes[20..32], [&[9, 0, 1, 0], &b"veth0"[..], &[0, 0, 0]].concat());

@@ -1,6 +1,6 @@
 //! Probes that show whether a link passes bytes, and what it does to messages.
 //!
-//! A probe connection is opened by the harness in the name of an endpoint, through a proxy like any other, to a silent
+//! A probe connection is opened by the harness over a link, through the same proxy code as any other, to a silent
 //! receiver in the harness. A probe writes a label into it and waits until it arrives. The connections stay open,
 //! because a new connection would need both directions, and a cut affects only one. The receiver reports how they end, so
 //! the state of both ends can be compared.
@@ -8,80 +8,32 @@
 //! If the framing of the system's own messages is known, a series of messages is sent in a connection of its own, and
 //! those that arrive are compared with them.
 
-use std::collections::HashMap;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use history::Framing;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::sync::Mutex as AsyncMutex;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use super::messages::frame;
-use super::series::{Arrival, END, LABEL_BYTES, OpenSeries, Series, SeriesProbe, read_label};
-use super::serve_each;
-use crate::process::registry::BorrowedAddress;
-use crate::{Link, Registry};
+use super::proxy::{Route, Socket};
+use super::router::Network;
+use super::series::{Arrival, LABEL_BYTES, Receiver, Series, SeriesProbe, read_label};
+use super::switch::Switch;
+use super::{ANY_PORT, Links, bind, locked};
+use crate::Link;
 
+/// The number of the arrival by which a receiver reports that a stream has ended in order.
+const END: usize = usize::MAX;
 /// A number that no probe has.
 const FILLER: usize = END - 1;
 
-/// The far end of probe connections.
-#[derive(Debug)]
-pub(super) struct ProbeReceiver {
-    /// What surrounds the labels.
-    pub(super) framing: Framing,
-    pub(super) address: SocketAddr,
-    open: Arc<OpenSeries>,
-}
-
-impl ProbeReceiver {
-    pub(super) fn new(framing: Framing, address: SocketAddr) -> Self {
-        Self { framing, address, open: Arc::default() }
-    }
-
-    /// Receives probes until it is aborted.
-    pub(super) fn receive(&self, listener: TcpListener) -> impl Future<Output = ()> + Send + 'static {
-        let (framing, open) = (self.framing, Arc::clone(&self.open));
-        serve_each(listener, move |stream| read_labels(stream, framing, Arc::clone(&open)))
-    }
-
-    /// Sends `messages` messages over a link; `None` when the connection did not end in order within `wait`.
-    ///
-    /// `proxy` is the proxy for probes in front of the destination.
-    pub(super) async fn send_messages(
-        &self,
-        link: &Link,
-        messages: usize,
-        proxy: SocketAddr,
-        registry: &Registry,
-        wait: Duration,
-    ) -> io::Result<Option<SeriesProbe>> {
-        let Some((mut stream, _loan)) = connect(link, proxy, registry).await? else { return Ok(None) };
-        let mut series = self.open.begin();
-        let mut text = vec![0; self.framing.preamble_bytes];
-        (0..messages).for_each(|number| text.extend(frame(self.framing, &series.label(number))));
-        let sent = vec![Instant::now(); messages];
-        if stream.write_all(&text).await.is_err() || stream.shutdown().await.is_err() {
-            return Ok(None);
-        }
-        let arrived = arrivals_until(END, &mut series, &stream, wait).await;
-        Ok(arrived.map(|(arrivals, _)| SeriesProbe::of(&sent, &arrivals)))
-    }
-}
-
-/// An open probe connection. The loan of its address ends when it closes.
-#[derive(Debug)]
-struct ProbeConnection {
-    series: Series,
-    /// The number of the next probe.
-    next: usize,
-    stream: TcpStream,
-    _loan: BorrowedAddress,
-}
+/// The probe connection of a link, if it has one. It is locked while a probe is in progress.
+pub(super) type Slot = Arc<AsyncMutex<Option<ProbeConnection>>>;
 
 /// The state of a probe connection whose near end is open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -92,104 +44,165 @@ pub struct ProbeEnds {
     pub received: bool,
 }
 
-/// All probe connections of a cluster.
-#[derive(Debug)]
-pub(super) struct ProbeConnections {
-    pub(super) receiver: ProbeReceiver,
-    open: Mutex<HashMap<Link, Arc<AsyncMutex<Option<ProbeConnection>>>>>,
-}
-
-impl ProbeConnections {
-    pub(super) fn new(receiver: SocketAddr) -> Self {
-        let framing = Framing { preamble_bytes: 0, header_bytes: 0 };
-        Self { receiver: ProbeReceiver::new(framing, receiver), open: Mutex::default() }
+impl Links {
+    /// Sends a probe over a link. Returns how long it took, or `None` when it did not arrive within `wait` plus the
+    /// delay of the link. The first probe of a link needs both directions open, later ones do not.
+    ///
+    /// # Errors
+    /// When loopback cannot be used.
+    pub async fn probe(&self, link: &Link, wait: Duration) -> io::Result<Option<Duration>> {
+        self.probe_with(link, 0, wait).await
     }
 
-    /// Sends some bytes over a link, with a label at their end. Returns how long they took, or `None` when they did
-    /// not arrive within `wait`, or the connections of the pair were reset.
+    /// The same with `bytes` bytes, rounded up to a multiple of sixteen. With a switch the size is fixed.
     ///
-    /// `proxy` is the proxy for probes in front of the destination.
-    pub(super) async fn probe(
+    /// # Errors
+    /// When loopback cannot be used.
+    pub async fn probe_with(
         &self,
         link: &Link,
         bytes: usize,
-        proxy: SocketAddr,
-        registry: &Registry,
         wait: Duration,
     ) -> io::Result<Option<Duration>> {
-        let slot = self.slot(link);
-        let mut slot = slot.lock().await;
-        // A half-open connection passes nothing, but a new one does.
-        slot.take_if(|connection| !is_open(&connection.stream) || connection.series.is_over());
-        let ProbeConnection { series, next, stream, .. } = match &mut *slot {
-            Some(connection) => connection,
-            none => match connect(link, proxy, registry).await? {
-                Some((stream, loan)) => {
-                    let series = self.receiver.open.begin();
-                    none.insert(ProbeConnection { series, next: 0, stream, _loan: loan })
-                }
-                None => return Ok(None),
-            },
-        };
-        let number = *next;
-        *next += 1;
-        let fillers = bytes.div_ceil(LABEL_BYTES).saturating_sub(1);
-        let mut text = series.label(FILLER).repeat(fillers);
-        text.extend(series.label(number));
-        let begin = Instant::now();
-        // A connection that fails here was reset with the others of the pair: its probe does not arrive.
-        let _ = stream.write_all(&text).await;
-        let arrived = arrivals_until(number, series, stream, wait).await;
-        Ok(arrived.map(|(_, at)| at.saturating_duration_since(begin)))
-    }
-
-    /// The probe connection of a link, when no probe is in progress.
-    pub(super) async fn connected(&self, link: &Link) -> Option<ProbeEnds> {
-        let slot = self.slots().get(link).cloned()?;
-        let slot = slot.lock().await;
-        let connection = slot.as_ref().filter(|connection| is_open(&connection.stream))?;
-        Some(ProbeEnds { number: connection.series.id, received: connection.series.is_received() })
-    }
-
-    /// Closes the probe connection of a link. Returns how long the receiver took to notice, or `None` when there was no
-    /// connection, it was reset, or this took longer than `wait`.
-    pub(super) async fn close(&self, link: &Link, wait: Duration) -> Option<Duration> {
-        let slot = self.slots().get(link).cloned()?;
-        let ProbeConnection { mut series, stream, .. } = slot.lock().await.take()?;
-        if !series.is_received() {
-            return None;
+        let wait = wait + self.rule(link).latest();
+        if let Some(switch) = self.switch_of(link) {
+            return switch.probe(link, wait).await;
         }
+        if let Some(router) = self.router_of(link) {
+            return Ok(router.probe(link, wait).await);
+        }
+        let mut slot = self.slot(link).await;
+        // A half-open connection passes nothing, but a new one does.
+        slot.take_if(|connection| !is_open(&connection.stream) || connection.series.arrivals.is_closed());
+        let connection = match &mut *slot {
+            Some(connection) => connection,
+            none => none.insert(ProbeConnection::open(self, link, None).await?),
+        };
+        let series = &mut connection.series;
+        let mut text = series.label(FILLER).repeat(bytes.div_ceil(LABEL_BYTES).saturating_sub(1));
+        let number = series.next();
+        text.extend(series.label(number));
+        // A connection that fails here was reset with the others of the pair: its probe does not arrive.
+        let _ = connection.stream.write_all(&text).await;
+        Ok(connection.until(number, wait).await.map(|(_, at)| at - connection.series.sent[number]))
+    }
+
+    /// The probe connection of a link; `None` when there is none.
+    pub async fn probe_ends(&self, link: &Link) -> Option<ProbeEnds> {
+        let slot = self.slot(link).await;
+        let connection = slot.as_ref().filter(|connection| is_open(&connection.stream))?;
+        Some(ProbeEnds { number: connection.series.id, received: connection.is_received() })
+    }
+
+    /// Closes the probe connection of a link. Returns how long the far end took to notice; `None` when there was no
+    /// connection, or it took longer than `wait`.
+    pub async fn close_probe(&self, link: &Link, wait: Duration) -> Option<Duration> {
+        let mut connection = self.slot(link).await.take().filter(ProbeConnection::is_received)?;
         let begin = Instant::now();
-        drop(stream);
-        let (_, at) = timeout(wait, series.until(END)).await.ok().flatten()?;
-        Some(at.saturating_duration_since(begin))
+        connection.stream.shutdown().await.ok()?;
+        connection.until(END, wait).await.map(|(_, at)| at - begin)
     }
 
-    fn slot(&self, link: &Link) -> Arc<AsyncMutex<Option<ProbeConnection>>> {
-        Arc::clone(self.slots().entry(link.clone()).or_default())
+    /// Sends a series of `count` numbered messages over a link, in a connection of their own, and returns what happened to
+    /// them. `None` when the connection did not end within `wait`, or the framing is unknown.
+    ///
+    /// With a switch these are packets, which are waited for until `wait` plus the delay of the link after the last.
+    ///
+    /// # Errors
+    /// When loopback cannot be used.
+    pub async fn probe_series(
+        &self,
+        link: &Link,
+        count: usize,
+        wait: Duration,
+    ) -> io::Result<Option<SeriesProbe>> {
+        if let Some(switch) = self.switch_of(link) {
+            return switch.probe_series(link, count, wait + self.rule(link).latest()).await.map(Some);
+        }
+        if let Some(router) = self.router_of(link) {
+            let rule = self.rule(link);
+            let wait = wait + rule.latest() + rule.messages.late_by;
+            return Ok(Some(router.probe_series(link, count, wait).await));
+        }
+        let Some(&framing) = self.0.framing.get() else { return Ok(None) };
+        let mut connection = ProbeConnection::open(self, link, Some(framing)).await?;
+        let ProbeConnection { stream, series, .. } = &mut connection;
+        let mut text = vec![0; framing.preamble_bytes];
+        (0..count).for_each(|number| text.extend(frame(framing, &series.label(number))));
+        let sent = vec![Instant::now(); count];
+        if stream.write_all(&text).await.is_err() || stream.shutdown().await.is_err() {
+            return Ok(None);
+        }
+        Ok(connection.until(END, wait).await.map(|(arrivals, _)| SeriesProbe::of(&sent, &arrivals)))
     }
 
-    fn slots(&self) -> MutexGuard<'_, HashMap<Link, Arc<AsyncMutex<Option<ProbeConnection>>>>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    /// The switch, if it carries this link.
+    fn switch_of(&self, link: &Link) -> Option<&Switch> {
+        self.0.switch.as_deref().filter(|_| link.is_between_nodes())
+    }
+
+    /// The router, if it carries this link.
+    fn router_of(&self, link: &Link) -> Option<&Network> {
+        self.0.router.as_deref().filter(|_| link.is_between_nodes())
+    }
+
+    async fn slot(&self, link: &Link) -> OwnedMutexGuard<Option<ProbeConnection>> {
+        let slot = Arc::clone(locked(&self.0.probes).entry(link.clone()).or_default());
+        slot.lock_owned().await
     }
 }
 
-/// [`Series::until`] for a connection; `None` also when it ends before, or `wait` is over.
-async fn arrivals_until(
-    number: usize,
-    series: &mut Series,
-    stream: &TcpStream,
-    wait: Duration,
-) -> Option<(Vec<Arrival>, Instant)> {
-    let arrived = async {
-        tokio::select! {
-            // The receiver reports the end of a stream before the sender sees it.
-            biased;
-            arrived = series.until(number) => arrived,
-            () = ended(stream) => None,
-        }
-    };
-    timeout(wait, arrived).await.ok().flatten()
+/// An open probe connection.
+#[derive(Debug)]
+pub(super) struct ProbeConnection {
+    stream: TcpStream,
+    series: Series,
+    /// Whether an arrival was taken from the series.
+    has_arrived: bool,
+    /// Its proxy and its receiver.
+    _tasks: JoinSet<()>,
+}
+
+impl ProbeConnection {
+    /// Connects over a link. One listener accepts both halves: that to the proxy, and then that from the proxy to the receiver.
+    async fn open(links: &Links, link: &Link, framing: Option<Framing>) -> io::Result<Self> {
+        let (listener, address) = bind(ANY_PORT).await?;
+        let stream = TcpStream::connect(address).await?;
+        stream.set_nodelay(true)?;
+        let (accepted, _) = listener.accept().await?;
+        let route = Route::new(&links.0.table, link, links.upstream(address), framing, true);
+        let ((series, receiver), mut tasks) = (Series::begin(), JoinSet::new());
+        tasks.spawn(route.serve(Socket::new(accepted)));
+        tasks.spawn(read_labels(listener, framing, receiver));
+        Ok(Self { stream, series, has_arrived: false, _tasks: tasks })
+    }
+
+    /// Whether something has arrived, and more can.
+    fn is_received(&self) -> bool {
+        let arrivals = &self.series.arrivals;
+        (self.has_arrived || !arrivals.is_empty()) && !arrivals.is_closed()
+    }
+
+    /// What arrives before this number, and the time at which that arrives; `None` when the connection ends before, or `wait` is over.
+    async fn until(&mut self, number: usize, wait: Duration) -> Option<(Vec<Arrival>, Instant)> {
+        let arrived = async {
+            let mut before = Vec::new();
+            loop {
+                let arrival = tokio::select! {
+                    biased;
+                    arrival = self.series.arrivals.recv() => arrival?,
+                    // The receiver reports the end of a stream before the sender sees it, but `recv` yields after many arrivals.
+                    () = ended(&self.stream) => self.series.arrivals.try_recv().ok()?,
+                };
+                self.has_arrived = true;
+                if arrival.number == number {
+                    return Some((before, arrival.at));
+                }
+                before.push(arrival);
+            }
+        };
+        timeout(wait, arrived).await.ok()?
+    }
 }
 
 /// The receiver sends nothing, so a readable connection was closed or reset.
@@ -202,44 +215,20 @@ async fn ended(stream: &TcpStream) {
     while is_open(stream) && stream.readable().await.is_ok() {}
 }
 
-/// Connects in the name of the source; `None` when the connections of the pair were reset meanwhile.
-async fn connect(
-    link: &Link,
-    proxy: SocketAddr,
-    registry: &Registry,
-) -> io::Result<Option<(TcpStream, BorrowedAddress)>> {
-    let socket = TcpSocket::new_v4()?;
-    socket.set_nodelay(true)?;
-    socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
-    let loan = registry.lend(socket.local_addr()?, link.source.clone());
-    match socket.connect(proxy).await {
-        Ok(stream) => Ok(Some((stream, loan))),
-        Err(error) if error.kind() == io::ErrorKind::ConnectionReset => Ok(None),
-        Err(error) => Err(error),
-    }
-}
-
-/// Reads labels until the connection ends.
-async fn read_labels(stream: TcpStream, framing: Framing, open: Arc<OpenSeries>) {
+/// Accepts a connection, and reads labels until it ends.
+async fn read_labels(listener: TcpListener, framing: Option<Framing>, receiver: Receiver) {
+    let Ok((stream, _)) = listener.accept().await else { return };
+    drop(listener);
+    let framing = framing.unwrap_or(Framing { preamble_bytes: 0, header_bytes: 0 });
     let mut stream = BufReader::new(stream);
-    let mut framed = vec![0; framing.preamble_bytes];
-    if stream.read_exact(&mut framed).await.is_err() {
-        return;
-    }
-    framed.resize(framing.header_bytes + LABEL_BYTES, 0);
-    let mut received = None;
-    let end = loop {
-        if let Err(error) = stream.read_exact(&mut framed).await {
-            break error.kind();
+    let mut framed = vec![0; framing.preamble_bytes + framing.header_bytes + LABEL_BYTES];
+    loop {
+        match stream.read_exact(&mut framed).await {
+            Ok(_) => receiver.receive(read_label(*framed.last_chunk().expect("invariant: it fits")).1, true),
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return receiver.receive(END, true),
+            // After a reset it is unknown what would have arrived.
+            Err(_) => return,
         }
-        let (series, number) = read_label(*framed.last_chunk().expect("invariant: it has a label"));
-        open.receive(series, Arrival { number, at: Instant::now(), is_intact: true });
-        received = Some(series);
-    };
-    let Some(series) = received else { return };
-    // After a reset it is unknown what would have arrived.
-    if end == io::ErrorKind::UnexpectedEof {
-        open.receive(series, Arrival { number: END, at: Instant::now(), is_intact: true });
+        framed.truncate(framing.header_bytes + LABEL_BYTES);
     }
-    open.end(series);
 }

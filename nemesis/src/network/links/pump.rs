@@ -7,6 +7,8 @@
 
 use std::collections::VecDeque;
 use std::io;
+use std::num::NonZeroU32;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use history::Framing;
@@ -15,8 +17,8 @@ use rand_pcg::Pcg64;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Instant, sleep_until};
 
+use super::locked;
 use super::messages::Messages;
-use super::meter::Quantum;
 use super::rule::Rule;
 use super::table::{LinkView, count, notified};
 
@@ -24,6 +26,8 @@ use super::table::{LinkView, count, notified};
 pub(super) const QUEUE_LIMIT_BYTES: usize = 4 << 20;
 /// How much is read at once.
 const READ_BYTES: usize = 16 << 10;
+/// A quantum is the amount of bytes that pass in this fraction of a second.
+const QUANTA_PER_SECOND: u32 = 100;
 
 /// How a direction ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -292,6 +296,45 @@ fn part_of(whole: Duration, numerator: u32) -> Duration {
     whole.mul_f64(f64::from(numerator) / f64::from(u32::MAX))
 }
 
+/// The bandwidth limit of all connections of a link: a virtual line that is busy with one quantum after the other.
+///
+/// The algorithm is the generic cell rate algorithm (ITU-T I.371) without a burst tolerance: a quantum passes when the line has
+/// been busy with it for its size divided by the rate, so that `n` bytes take `n` / rate at least, however they are cut.
+#[derive(Debug, Default)]
+pub(super) struct Meter {
+    /// The time at which the line is free; `None` before its first use.
+    free: Mutex<Option<Instant>>,
+}
+
+/// Bytes that may pass.
+#[derive(Debug, Clone, Copy)]
+struct Quantum {
+    bytes: usize,
+    /// The earliest time.
+    at: Instant,
+}
+
+impl Quantum {
+    /// The remaining part, after `bytes` bytes have passed.
+    fn without(self, bytes: usize) -> Option<Self> {
+        let left = self.bytes.saturating_sub(bytes);
+        (left > 0).then_some(Self { bytes: left, ..self })
+    }
+}
+
+impl Meter {
+    /// Reserves the line for some of `waiting` bytes, at least one.
+    fn reserve(&self, rate: NonZeroU32, waiting: usize, now: Instant) -> Quantum {
+        let most = (rate.get() / QUANTA_PER_SECOND).max(1);
+        let bytes = u32::try_from(waiting).unwrap_or(u32::MAX).min(most);
+        let busy = Duration::from_secs(1) * bytes / rate.get();
+        let mut free = locked(&self.free);
+        let at = free.map_or(now, |free| free.max(now)) + busy;
+        *free = Some(at);
+        Quantum { bytes: bytes as usize, at }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::pin::Pin;
@@ -328,5 +371,27 @@ mod tests {
         Pump::new(view.clone(), None, 0).run(SlowedSource(rule), &mut received).await.unwrap();
         assert_eq!(received, b"x");
         assert_eq!(view.counters.bytes_delayed.load(Ordering::Relaxed), 1);
+    }
+
+    #[test]
+    fn bytes_take_their_number_divided_by_the_rate() {
+        let (meter, begin) = (Meter::default(), Instant::now());
+        let rate = NonZeroU32::new(1_000).unwrap();
+        let (mut left, mut last) = (500, begin);
+        while left > 0 {
+            let quantum = meter.reserve(rate, left, begin);
+            assert!(quantum.at > last && quantum.bytes <= 10);
+            (left, last) = (left - quantum.bytes, quantum.at);
+        }
+        assert_eq!(last - begin, Duration::from_millis(500));
+    }
+
+    #[test]
+    fn idle_link_accumulates_no_burst() {
+        let (meter, begin) = (Meter::default(), Instant::now());
+        let rate = NonZeroU32::new(100).unwrap();
+        meter.reserve(rate, 1, begin);
+        let later = begin + Duration::from_secs(9);
+        assert_eq!(meter.reserve(rate, 1, later).at - later, Duration::from_millis(10));
     }
 }

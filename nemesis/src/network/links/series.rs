@@ -1,14 +1,13 @@
 //! Series of numbered messages or packets, which show what a link does to single ones. They are not counted as effects.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::AddAssign;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::mpsc;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 /// What happened to a series of messages or packets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -88,90 +87,49 @@ impl Arrival {
     }
 }
 
-/// The number of the arrival by which a receiver reports that a stream has ended in order.
-pub(super) const END: usize = usize::MAX;
-
-/// The series that have not ended.
-#[derive(Debug, Default)]
-pub(super) struct OpenSeries {
-    next: AtomicU64,
-    receivers: Mutex<HashMap<u64, Receiver>>,
-}
-
-#[derive(Debug)]
-struct Receiver {
-    arrivals: mpsc::UnboundedSender<Arrival>,
-    /// Whether anything has arrived.
-    has_begun: bool,
-}
-
-/// A series, until it is dropped.
+/// The sending end of a series.
 #[derive(Debug)]
 pub(super) struct Series {
+    /// A number that no other series has.
     pub(super) id: u64,
+    /// The time at which each probe was sent, by its number.
+    pub(super) sent: Vec<Instant>,
     pub(super) arrivals: mpsc::UnboundedReceiver<Arrival>,
-    open: Arc<OpenSeries>,
 }
 
-impl OpenSeries {
-    pub(super) fn begin(self: &Arc<Self>) -> Series {
-        let id = self.next.fetch_add(1, Ordering::Relaxed);
-        let (sender, arrivals) = mpsc::unbounded_channel();
-        self.lock().insert(id, Receiver { arrivals: sender, has_begun: false });
-        Series { id, arrivals, open: Arc::clone(self) }
-    }
+/// The receiving end. Nothing more arrives when its last clone is dropped.
+#[derive(Debug, Clone)]
+pub(super) struct Receiver(pub(super) mpsc::UnboundedSender<Arrival>);
 
-    /// A part of a series has arrived.
-    pub(super) fn receive(&self, series: u64, arrival: Arrival) {
-        if let Some(receiver) = self.lock().get_mut(&series) {
-            receiver.has_begun = true;
-            // The series lives as long as its receiver.
-            let _ = receiver.arrivals.send(arrival);
-        }
-    }
-
-    /// Nothing more arrives.
-    pub(super) fn end(&self, series: u64) {
-        self.lock().remove(&series);
-    }
-
-    // Every change is a single operation.
-    fn lock(&self) -> MutexGuard<'_, HashMap<u64, Receiver>> {
-        self.receivers.lock().unwrap_or_else(PoisonError::into_inner)
+impl Receiver {
+    /// A probe has arrived now.
+    pub(super) fn receive(&self, number: usize, is_intact: bool) {
+        // The series may have ended.
+        let _ = self.0.send(Arrival { number, at: Instant::now(), is_intact });
     }
 }
 
 impl Series {
+    pub(super) fn begin() -> (Self, Receiver) {
+        static NEXT_ID: AtomicU64 = AtomicU64::new(0);
+        let (sender, arrivals) = mpsc::unbounded_channel();
+        (Self { id: NEXT_ID.fetch_add(1, Ordering::Relaxed), sent: Vec::new(), arrivals }, Receiver(sender))
+    }
+
+    /// The number of a probe that is sent now.
+    pub(super) fn next(&mut self) -> usize {
+        self.sent.push(Instant::now());
+        self.sent.len() - 1
+    }
+
     /// The bytes by which a message or packet is recognized.
     pub(super) fn label(&self, number: usize) -> [u8; LABEL_BYTES] {
         (u128::from(self.id) << u64::BITS | number as u128).to_be_bytes()
     }
 
-    /// Whether something has arrived, and more can.
-    pub(super) fn is_received(&self) -> bool {
-        self.open.lock().get(&self.id).is_some_and(|receiver| receiver.has_begun)
-    }
-
-    /// Whether nothing more can arrive.
-    pub(super) fn is_over(&self) -> bool {
-        self.arrivals.is_closed()
-    }
-
-    /// What arrives before this number, and the time at which that arrives. `None` if it never does.
-    pub(super) async fn until(&mut self, number: usize) -> Option<(Vec<Arrival>, Instant)> {
-        let mut before = Vec::new();
-        loop {
-            match self.arrivals.recv().await? {
-                arrival if arrival.number == number => return Some((before, arrival.at)),
-                arrival => before.push(arrival),
-            }
-        }
-    }
-}
-
-impl Drop for Series {
-    fn drop(&mut self) {
-        self.open.end(self.id);
+    /// The next arrival, if there is one before the deadline.
+    pub(super) async fn arrival(&mut self, deadline: Instant) -> Option<Arrival> {
+        timeout_at(deadline, self.arrivals.recv()).await.ok()?
     }
 }
 

@@ -2,26 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::sync::watch;
 
-use super::meter::Meter;
+use super::pump::Meter;
 use super::rule::{FaultId, Rule};
+use super::{Links, locked};
 use crate::trigger::tap::{Tap, Tapped};
-use crate::{Endpoint, Link, OpenOperations};
+use crate::{Link, OpenOperations};
 
-/// The maximum number of unattributed connections with details; more are only counted.
+/// The maximum number of unattributed connections that are reported.
 const DESCRIBED_LIMIT: usize = 32;
-
-/// Connections that were refused because their source is unknown.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct UnattributedConnections {
-    /// Their number.
-    pub count: u64,
-    /// Descriptions of the first of them.
-    pub details: Vec<String>,
-}
 
 /// Counters of a link since its creation. Connections count for the direction from the client. With a switch there are
 /// no connections; bytes in and out are the payload of TCP and UDP, without acknowledgements, and held and delayed
@@ -94,26 +86,22 @@ impl Counters {
     }
 }
 
-/// The shared state behind [`super::Links`].
+/// The shared state behind [`Links`].
 #[derive(Debug, Default)]
 pub(super) struct Table {
-    inner: Mutex<Inner>,
+    links: Mutex<BTreeMap<Link, LinkState>>,
+    /// The first connections that were refused because their source is unknown.
+    unattributed: Mutex<Vec<String>>,
     next_seed: AtomicU64,
-    pub(super) tap: Arc<Tap>,
-    pub(super) operations: OpenOperations,
-}
-
-#[derive(Debug, Default)]
-struct Inner {
-    links: BTreeMap<Link, LinkState>,
-    unattributed: UnattributedConnections,
+    tap: Arc<Tap>,
+    operations: OpenOperations,
 }
 
 /// The state of one directed link.
 #[derive(Debug, Default)]
-pub(super) struct LinkState {
+struct LinkState {
     /// The rule of each fault. Overlapping faults add up, and the heal of one leaves the others.
-    rules: BTreeMap<FaultId, Rule>,
+    rules: Vec<(FaultId, Rule)>,
     /// All of them together.
     rule: watch::Sender<Rule>,
     /// Notified when the connections of the pair are reset.
@@ -125,86 +113,98 @@ pub(super) struct LinkState {
 }
 
 impl Table {
-    /// The views of both directions of a connection from `source` to `destination`.
+    /// The views of both directions of a connection that the source of a link opens.
     ///
     /// The same rules and resets apply to a probe, but it is neither counted, observed nor closed, and it uses no bandwidth
     /// of others, because its bytes are no effect of a fault on the system.
-    pub(super) fn views(
-        &self,
-        source: &Endpoint,
-        destination: &Endpoint,
-        is_probe: bool,
-    ) -> (LinkView, LinkView) {
-        let link = Link::new(source.clone(), destination.clone());
+    pub(super) fn views(&self, link: &Link, is_probe: bool) -> (LinkView, LinkView) {
         let connection = self.next_seed();
         let tapped = |link| Tapped { tap: Arc::clone(&self.tap), link, connection, has_received: false };
-        let mut inner = self.lock();
-        [link.clone(), link.reversed()]
-            .map(|link| inner.state(&link).view((!is_probe).then(|| tapped(link))))
-            .into()
-    }
-
-    pub(super) fn impose(&self, fault: FaultId, link: &Link, rule: Rule) {
-        self.lock().state(link).change(|rules| _ = rules.insert(fault, rule));
-    }
-
-    pub(super) fn lift(&self, fault: FaultId) {
-        self.lock().links.values_mut().for_each(|link| link.change(|rules| _ = rules.remove(&fault)));
-    }
-
-    pub(super) fn heal_all(&self) {
-        self.lock().links.values_mut().for_each(|link| link.change(BTreeMap::clear));
-    }
-
-    pub(super) fn rule(&self, link: &Link) -> Rule {
-        self.lock().links.get(link).map_or(Rule::OPEN, |state| *state.rule.borrow())
-    }
-
-    pub(super) fn reset(&self, link: &Link) {
-        self.lock().state(link).resets.send_replace(());
-    }
-
-    pub(super) fn close(&self, link: &Link) {
-        self.lock().state(link).closes.send_replace(());
-    }
-
-    pub(super) fn stats(&self) -> BTreeMap<Link, LinkStats> {
-        self.lock().links.iter().map(|(link, state)| (link.clone(), state.counters.snapshot())).collect()
+        let mut links = locked(&self.links);
+        let view =
+            |link: Link| links.entry(link.clone()).or_default().view((!is_probe).then(|| tapped(link)));
+        [link.clone(), link.reversed()].map(view).into()
     }
 
     pub(super) fn report_unattributed(&self, detail: String) {
-        let unattributed = &mut self.lock().unattributed;
-        unattributed.count += 1;
-        if unattributed.details.len() < DESCRIBED_LIMIT {
-            unattributed.details.push(detail);
+        let mut unattributed = locked(&self.unattributed);
+        if unattributed.len() < DESCRIBED_LIMIT {
+            unattributed.push(detail);
         }
-    }
-
-    pub(super) fn unattributed(&self) -> UnattributedConnections {
-        self.lock().unattributed.clone()
     }
 
     /// A different seed for each connection.
     pub(super) fn next_seed(&self) -> u64 {
         self.next_seed.fetch_add(1, Ordering::Relaxed)
     }
-
-    // A panic while the lock is held leaves rules that the next heal overwrites.
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
-impl Inner {
-    fn state(&mut self, link: &Link) -> &mut LinkState {
-        self.links.entry(link.clone()).or_default()
+impl Links {
+    /// Adds a rule of a fault to a link.
+    pub fn impose(&self, fault: FaultId, link: &Link, rule: Rule) {
+        self.states().entry(link.clone()).or_default().change(&|other| other != fault, Some((fault, rule)));
+    }
+
+    /// Removes all rules of a fault. Idempotent.
+    pub fn lift(&self, fault: FaultId) {
+        self.states().values_mut().for_each(|link| link.change(&|other| other != fault, None));
+    }
+
+    /// Removes the rules of all faults. Idempotent.
+    pub fn heal_all(&self) {
+        self.states().values_mut().for_each(|link| link.change(&|_| false, None));
+    }
+
+    /// The current rule of a link.
+    pub fn rule(&self, link: &Link) -> Rule {
+        self.states().get(link).map_or(Rule::OPEN, |state| *state.rule.borrow())
+    }
+
+    /// Resets all connections of the pair, whichever side opened them.
+    pub fn reset(&self, link: &Link) {
+        // Every connection watches both directions, so one is enough.
+        self.states().entry(link.clone()).or_default().resets.send_replace(());
+    }
+
+    /// Closes all connections of the pair towards the destination of the link, in order and after their bytes. The
+    /// reaction of the destination is its own.
+    pub fn close(&self, link: &Link) {
+        self.states().entry(link.clone()).or_default().closes.send_replace(());
+    }
+
+    /// The counters of all links.
+    pub fn stats(&self) -> BTreeMap<Link, LinkStats> {
+        let mut stats = BTreeMap::new();
+        stats.extend(self.states().iter().map(|(link, state)| (link.clone(), state.counters.snapshot())));
+        stats
+    }
+
+    /// Descriptions of the first connections that were refused because their source is unknown.
+    pub fn unattributed(&self) -> Vec<String> {
+        locked(&self.0.table.unattributed).clone()
+    }
+
+    /// What clients do. Triggers need it to recognize an acknowledgement.
+    pub fn operations(&self) -> &OpenOperations {
+        &self.0.table.operations
+    }
+
+    /// What triggers see of the cluster.
+    pub(crate) fn tap(&self) -> &Arc<Tap> {
+        &self.0.table.tap
+    }
+
+    fn states(&self) -> MutexGuard<'_, BTreeMap<Link, LinkState>> {
+        locked(&self.0.table.links)
     }
 }
 
 impl LinkState {
-    fn change(&mut self, change: impl FnOnce(&mut BTreeMap<FaultId, Rule>)) {
-        change(&mut self.rules);
-        let total = self.rules.values().copied().fold(Rule::OPEN, Rule::and);
+    /// Keeps the rules of some faults, and may add one.
+    fn change(&mut self, is_kept: &dyn Fn(FaultId) -> bool, new: Option<(FaultId, Rule)>) {
+        self.rules.retain(|(fault, _)| is_kept(*fault));
+        self.rules.extend(new);
+        let total = self.rules.iter().map(|(_, rule)| *rule).fold(Rule::OPEN, Rule::and);
         self.rule.send_if_modified(|rule| std::mem::replace(rule, total) != total);
     }
 
@@ -277,21 +277,22 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn rules_add_up_until_the_last_fault_is_lifted() {
-        let (table, link) = (Table::default(), Link::new(NodeId::numbered(1), NodeId::numbered(2)));
+    #[tokio::test]
+    async fn rules_add_up_until_the_last_fault_is_lifted() {
+        let links = Links::new(crate::Registry::default()).await.unwrap();
+        let link = Link::new(NodeId::numbered(1), NodeId::numbered(2));
         let rule = Rule { held: true, ..Rule::late(Duration::from_millis(20), Duration::from_millis(5)) };
-        table.impose(FaultId(1), &link, rule);
-        table.impose(FaultId(2), &link, rule);
-        assert_eq!(table.rule(&link), rule.and(rule));
+        links.impose(FaultId(1), &link, rule);
+        links.impose(FaultId(2), &link, rule);
+        assert_eq!(links.rule(&link), rule.and(rule));
         for _ in 0..2 {
-            table.lift(FaultId(1));
-            assert_eq!(table.rule(&link), rule);
+            links.lift(FaultId(1));
+            assert_eq!(links.rule(&link), rule);
         }
-        table.lift(FaultId(2));
-        assert_eq!(table.rule(&link), Rule::OPEN);
-        table.impose(FaultId(3), &link, rule);
-        table.heal_all();
-        assert_eq!(table.rule(&link), Rule::OPEN);
+        links.lift(FaultId(2));
+        assert_eq!(links.rule(&link), Rule::OPEN);
+        links.impose(FaultId(3), &link, rule);
+        links.heal_all();
+        assert_eq!(links.rule(&link), Rule::OPEN);
     }
 }

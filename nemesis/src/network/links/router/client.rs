@@ -50,22 +50,20 @@ pub(super) async fn serve(network: Arc<Network>, node: NodeId, stream: TcpStream
                 if let Some(answers) = answers.take() {
                     network.connect(src.to_string(), &node, answers);
                 }
-                let refusal = refusal(&node, &src, &body.msg_id);
-                name = Some(src.into_owned());
                 let place = network.node(&node).and_then(|node| node.place(false));
-                let refused = place.is_none().then_some(refusal);
+                let refused = place.is_none().then(|| refusal(&node, &src, &body.msg_id));
+                name = Some(src.into_owned());
                 network.deliver(place, network.now(), taken);
-                refused
+                let Some(refusal) = refused else { continue };
+                refusal
             }
             // The process of the node has ended when there are no more answers.
             answer = answered.recv() => match answer {
-                Some(answer) => Some(answer),
+                Some(answer) => answer,
                 None => break,
             },
         };
-        if let Some(answer) = answer
-            && writer.write_all(&answer).await.is_err()
-        {
+        if writer.write_all(&answer).await.is_err() {
             break;
         }
     }
@@ -78,5 +76,5 @@ pub(super) async fn serve(network: Arc<Network>, node: NodeId, stream: TcpStream
 fn refusal(node: &NodeId, client: &str, number: &Value) -> Vec<u8> {
     let text = format!("{node} is not running, or does not read its input");
     let body = json!({ "type": "error", "in_reply_to": number, "code": NODE_NOT_FOUND, "text": text });
-    line(&node.0, client, body.as_object().expect("invariant: it was written as one"))
+    line(&node.0, client, &body)
 }

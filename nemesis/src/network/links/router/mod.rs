@@ -13,35 +13,31 @@
 //! nodes, and does not know what programs do.
 
 mod client;
-mod delay;
-mod journal;
-mod latency;
-mod mistake;
+
 mod network;
 mod node;
 mod path;
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use history::{Nanos, NodeId};
 use serde_json::{Map, Value};
 use tokio::sync::mpsc;
-use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
-pub use latency::{Distribution, Latency};
-use network::Network;
-
-use super::series::{LABEL_BYTES, Series, SeriesProbe};
+use super::series::{Receiver, Series, SeriesProbe};
 use super::table::Table;
-use super::{bind, serve_each};
+use super::{Links, locked};
 use crate::{EventSink, Link, Processes};
+
+pub(super) use network::Network;
+pub use path::{Distribution, Latency};
 
 /// Answers the body of a request of a node, without `in_reply_to`; `None` when there is no answer.
 pub type Service = Box<dyn FnMut(&NodeId, &Map<String, Value>) -> Option<Map<String, Value>> + Send>;
@@ -65,13 +61,13 @@ pub struct Messaging {
 enum Parcel {
     /// A line of a program with its end, and the time at which it was read.
     Line(Nanos, Vec<u8>),
-    /// A probe, which no program sees.
-    Probe([u8; LABEL_BYTES]),
+    /// A probe with its number, which no program sees.
+    Probe(Receiver, usize),
 }
 
 impl Parcel {
     fn is_probe(&self) -> bool {
-        matches!(self, Self::Probe(_))
+        matches!(self, Self::Probe(..))
     }
 
     /// The bytes that count as traffic.
@@ -80,101 +76,97 @@ impl Parcel {
     }
 }
 
-/// A running router. It ends when it is dropped.
-pub(super) struct Router {
-    network: Arc<Network>,
-    tasks: Mutex<JoinSet<()>>,
-}
-
-impl fmt::Debug for Router {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Router").finish_non_exhaustive()
-    }
-}
-
-impl Router {
-    /// Connects all nodes that are started from now on.
-    pub(super) fn start(
+impl Links {
+    /// Links with a router between nodes that talk over their standard input and output, which must not have been started.
+    /// Mistakes of their programs are recorded in `sink`.
+    ///
+    /// # Errors
+    /// When the journal or `NETLINK_SOCK_DIAG` cannot be used.
+    pub async fn routed(
         processes: &Processes,
         nodes: &[NodeId],
         messaging: Messaging,
-        table: &Table,
         sink: EventSink,
     ) -> io::Result<Self> {
-        let (delayed, delays) = mpsc::unbounded_channel();
-        let network = Arc::new(Network::new(nodes, messaging, table, delayed, sink)?);
-        let mut tasks = JoinSet::new();
-        tasks.spawn(delay::deliver(Arc::clone(&network), delays));
-        tasks.spawn(node::serve_all(Arc::clone(&network), processes.pipes()));
-        Ok(Self { network, tasks: Mutex::new(tasks) })
+        let (table, (delayed, delays)) = (Table::default(), mpsc::unbounded_channel());
+        let network = Arc::new(Network::new(nodes, messaging, &table, delayed, sink)?);
+        let links = Self::with(processes.registry().clone(), table, None, Some(Arc::clone(&network)))?;
+        links.spawn(network::deliver_when_due(Arc::clone(&network), delays));
+        links.spawn(node::serve_all(network, processes.pipes()));
+        links.exclude_nodes();
+        Ok(links)
     }
 
-    /// Opens the port at which clients reach a node.
-    pub(super) async fn listen(&self, node: &NodeId, at: SocketAddr) -> io::Result<()> {
-        let (listener, _) = bind(at).await?;
-        let (network, node) = (Arc::clone(&self.network), node.clone());
-        let serving =
-            serve_each(listener, move |stream| client::serve(Arc::clone(&network), node.clone(), stream));
-        // Every change is a single operation.
-        self.tasks.lock().unwrap_or_else(PoisonError::into_inner).spawn(serving);
-        Ok(())
+    /// Opens the port at which the router takes the requests of clients to a node.
+    ///
+    /// # Errors
+    /// When no listener can be bound there.
+    pub async fn listen_messages(&self, at: SocketAddr, node: &NodeId) -> io::Result<()> {
+        let (network, node) = (self.0.router.clone().ok_or(io::ErrorKind::Unsupported)?, node.clone());
+        let serve = move |stream| client::serve(Arc::clone(&network), node.clone(), stream);
+        self.serve_each(at, serve).await.map(drop)
     }
 
-    /// Whether the program of a node has answered `init`, and its greeting if there is one.
-    pub(super) fn has_started(&self, node: &NodeId) -> bool {
-        self.network.has_started(node)
+    /// Whether the program of a node has answered its first messages; `None` without a router.
+    pub fn has_started(&self, node: &NodeId) -> Option<bool> {
+        self.0.router.as_ref().map(|router| router.node(node).is_some_and(node::Node::has_started))
     }
 
-    /// Which first message the program of a node has not answered, and what it wrote instead.
-    pub(super) fn missing_answer(&self, node: &NodeId) -> Option<String> {
-        self.network.node(node)?.missing_answer()
+    /// Which first message the program of a node has not answered, and what it wrote instead; `None` if there is no such message.
+    pub fn missing_answer(&self, node: &NodeId) -> Option<String> {
+        self.0.router.as_ref()?.node(node)?.missing_answer()
     }
 
-    /// The number of messages between nodes, and with services.
-    pub(super) fn counts(&self) -> [u64; 2] {
-        self.network.counts()
+    /// Whether a node has sent a request to a service of the router.
+    pub fn has_used_services(&self) -> bool {
+        self.message_counts().is_some_and(|[_, with_services]| with_services > 0)
     }
 
-    /// The first mistake of a program.
-    pub(super) fn first_mistake(&self) -> Option<String> {
-        self.network.first_mistake()
+    /// The number of messages between nodes, and of those with services; `None` without a router.
+    pub fn message_counts(&self) -> Option<[u64; 2]> {
+        Some(self.0.router.as_ref()?.counts.each_ref().map(|count| count.load(Ordering::Relaxed)))
     }
 
+    /// The first line by which a program broke the protocol of the router, in a sentence.
+    pub fn first_mistake(&self) -> Option<String> {
+        locked(&self.0.router.as_ref()?.mistakes).first().map(|mistake| mistake.sentence.clone())
+    }
+}
+
+impl Network {
     /// Sends a probe over a link between nodes. Returns how long it took, or `None` when it did not arrive within `wait`.
     pub(super) async fn probe(&self, link: &Link, wait: Duration) -> Option<Duration> {
-        let mut series = self.network.probes.begin();
-        let begin = Instant::now();
-        self.send_probe(link, &series, 0);
-        let (_, at) = timeout(wait, series.until(0)).await.ok()??;
-        Some(at - begin)
+        let (mut series, receiver) = Series::begin();
+        self.send_probe(link, &receiver, series.next());
+        Some(series.arrival(Instant::now() + wait).await?.took(&series.sent))
     }
 
     /// Sends `count` probes over a link between nodes, and waits for those that have not arrived.
     pub(super) async fn probe_series(&self, link: &Link, count: usize, wait: Duration) -> SeriesProbe {
-        let mut series = self.network.probes.begin();
-        let mut sent = Vec::new();
-        for number in 0..count {
-            sent.push(Instant::now());
-            self.send_probe(link, &series, number);
+        let (mut series, receiver) = Series::begin();
+        for _ in 0..count {
+            self.send_probe(link, &receiver, series.next());
             // Messages at the same time have no order.
             tokio::task::yield_now().await;
         }
         let (deadline, mut arrivals) = (Instant::now() + wait, Vec::new());
-        while let Ok(Some(arrival)) = tokio::time::timeout_at(deadline, series.arrivals.recv()).await {
+        while let Some(arrival) = series.arrival(deadline).await {
             arrivals.push(arrival);
         }
-        SeriesProbe::of(&sent, &arrivals)
+        SeriesProbe::of(&series.sent, &arrivals)
     }
 
-    fn send_probe(&self, link: &Link, series: &Series, number: usize) {
-        if let (Some(from), Some(to)) = (link.source.node(), link.destination.node()) {
-            self.network.forward(from, to, Parcel::Probe(series.label(number)));
+    fn send_probe(&self, link: &Link, receiver: &Receiver, number: usize) {
+        if let [Some(from), Some(to)] =
+            [&link.source, &link.destination].map(|end| self.index(&end.node()?.0))
+        {
+            self.forward(from, to, Parcel::Probe(receiver.clone(), number));
         }
     }
 }
 
 /// A message as a line.
-fn line(from: &str, to: &str, body: &Map<String, Value>) -> Vec<u8> {
+fn line(from: &str, to: &str, body: &Value) -> Vec<u8> {
     let message = serde_json::json!({ "src": from, "dest": to, "body": body });
     format!("{message}\n").into_bytes()
 }

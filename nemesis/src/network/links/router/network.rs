@@ -1,36 +1,39 @@
-//! Where messages go.
+//! Where messages go, when they arrive, and what is recorded of them: all in a journal for reports, and mistakes of programs as events.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::io;
+use std::fs::File;
+use std::io::{self, BufWriter, Write};
 use std::mem::discriminant;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use history::text::quoted;
 use history::{Nanos, NodeId, RunEvent};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value};
-use tokio::sync::mpsc::{self, OwnedPermit};
-use tokio::time::Instant;
+use tokio::sync::mpsc::{self, OwnedPermit, UnboundedReceiver};
+use tokio::time::{Instant, sleep_until};
 
-use super::delay::Delayed;
-use super::journal::Journal;
-use super::mistake::{Mistake, MistakeKind};
 use super::node::Node;
 use super::path::Path;
 use super::{Messaging, Parcel, Service, line};
-use crate::links::series::{Arrival, OpenSeries, read_label};
+use crate::links::locked;
 use crate::links::table::Table;
 use crate::rng::SeededRng;
-use crate::{Endpoint, EventSink};
+use crate::{EventSink, Link};
 
 /// The name in which the router itself sends requests to nodes.
 pub(super) const ROUTER: &str = "c0";
+/// The size after which no more messages are recorded.
+const JOURNAL_LIMIT_BYTES: usize = 256 << 20;
+/// The most messages in flight; more wait. At 100 ms of latency it allows 10 million messages per second.
+const IN_FLIGHT_LIMIT: usize = 1 << 20;
 
 /// What the router reads of every message.
 #[derive(Debug, Deserialize)]
-pub(super) struct Envelope<'a> {
+struct Envelope<'a> {
     #[serde(borrow, rename = "src")]
     _source: Cow<'a, str>,
     #[serde(borrow, rename = "dest")]
@@ -39,46 +42,44 @@ pub(super) struct Envelope<'a> {
     _body: IgnoredAny,
 }
 
+/// A message with what the router reads of its body.
+#[derive(Deserialize)]
+struct Message<B> {
+    body: B,
+}
+
 /// What it reads of an answer to a client.
 #[derive(Deserialize)]
 struct Answer {
-    body: AnswerBody,
-}
-
-#[derive(Deserialize)]
-struct AnswerBody {
     in_reply_to: Option<IgnoredAny>,
-}
-
-/// A request to a service.
-#[derive(Deserialize)]
-struct Request {
-    body: Map<String, Value>,
 }
 
 /// The node that a client is connected to, and the queue of its answers.
 type Connection = (NodeId, mpsc::Sender<Vec<u8>>);
 
 /// All hosts and clients.
-pub(super) struct Network {
-    hosts: BTreeMap<NodeId, Host>,
+pub(crate) struct Network {
+    /// In the order of their names.
+    hosts: Vec<Host>,
     /// The connections of clients by name, and the nodes to which they are connected; `None` for closed ones, whose answers may
     /// still come.
     clients: Mutex<HashMap<String, Option<Connection>>>,
     delayed: mpsc::UnboundedSender<Delayed>,
-    pub(super) probes: Arc<OpenSeries>,
     /// The number of messages between nodes, and with services.
-    counts: [AtomicU64; 2],
-    journal: Journal,
+    pub(super) counts: [AtomicU64; 2],
+    /// The record of all messages, and their size. It is complete when the router has ended. `None` after an error: it is only for
+    /// drawings.
+    journal: Mutex<Option<(BufWriter<File>, usize)>>,
     sink: EventSink,
     /// The first mistake of each kind of each node.
-    mistakes: Mutex<Vec<(NodeId, Mistake)>>,
+    pub(super) mistakes: Mutex<Vec<Mistake>>,
 }
 
 /// A node or a service.
 struct Host {
-    /// The ways to the others.
-    paths: BTreeMap<NodeId, Mutex<Path>>,
+    name: NodeId,
+    /// The ways to all hosts; `None` to itself.
+    paths: Vec<Option<Mutex<Path>>>,
     role: Role,
 }
 
@@ -95,90 +96,78 @@ impl Network {
         delayed: mpsc::UnboundedSender<Delayed>,
         sink: EventSink,
     ) -> io::Result<Self> {
-        let Messaging { seed, latency, services, mut greetings, journal } = messaging;
-        let journal = Journal::create(&journal)?;
+        let Messaging { seed, latency, services, greetings, journal } = messaging;
+        let journal = Mutex::new(Some((BufWriter::new(File::create(journal)?), 0)));
         let mut rng = SeededRng::new(seed);
         let names: BTreeSet<NodeId> =
             nodes.iter().cloned().chain(services.keys().cloned().map(NodeId)).collect();
-        let mut host = |name: &NodeId, role| {
+        let node = |name: &NodeId| (name.clone(), Role::Node(Node::new(name, nodes, greetings.get(name))));
+        let service = |(name, service)| (NodeId(name), Role::Service(Mutex::new(service)));
+        let mut hosts: Vec<Host> = Vec::new();
+        for (name, role) in nodes.iter().map(node).chain(services.into_iter().map(service)) {
             let mut path = |other: &NodeId| {
                 // Without an entry of its own in the counters if one end is a service, to which no rule applies.
-                let is_of_service = !nodes.contains(name) || !nodes.contains(other);
-                let (view, _) = table.views(&Endpoint::from(name), &Endpoint::from(other), is_of_service);
+                let is_of_service = !nodes.contains(&name) || !nodes.contains(other);
+                let (view, _) = table.views(&Link::new(&name, other), is_of_service);
                 Mutex::new(Path::new(view, latency, rng.seed()))
             };
-            let others = names.iter().filter(|other| *other != name);
-            let paths = others.map(|other| (other.clone(), path(other))).collect();
-            (name.clone(), Host { paths, role })
-        };
-        let mut hosts = BTreeMap::new();
-        for node in nodes {
-            let role = Role::Node(Node::new(node, nodes, greetings.remove(node)));
-            hosts.extend([host(node, role)]);
+            let paths = names.iter().map(|other| (*other != name).then(|| path(other))).collect();
+            hosts.insert(hosts.partition_point(|host| host.name < name), Host { name, paths, role });
         }
-        for (name, service) in services {
-            hosts.extend([host(&NodeId(name), Role::Service(Mutex::new(service)))]);
-        }
-        Ok(Self {
-            hosts,
-            clients: Mutex::default(),
-            delayed,
-            probes: Arc::default(),
-            counts: Default::default(),
-            journal,
-            sink,
-            mistakes: Mutex::default(),
-        })
+        let (clients, counts, mistakes) = Default::default();
+        Ok(Self { hosts, clients, delayed, counts, journal, sink, mistakes })
+    }
+
+    /// The number of a host.
+    pub(super) fn index(&self, name: &str) -> Option<usize> {
+        self.hosts.binary_search_by(|host| host.name.0.as_str().cmp(name)).ok()
     }
 
     /// A node of the cluster.
     pub(super) fn node(&self, name: &NodeId) -> Option<&Node> {
-        match &self.hosts.get(name)?.role {
-            Role::Node(node) => Some(node),
-            Role::Service(_) => None,
-        }
+        self.node_at(self.index(&name.0)?)
     }
 
-    pub(super) fn has_started(&self, node: &NodeId) -> bool {
-        self.node(node).is_some_and(Node::has_started)
+    fn node_at(&self, host: usize) -> Option<&Node> {
+        if let Role::Node(node) = &self.hosts[host].role { Some(node) } else { None }
     }
 
     /// Routes a line that a node has written.
     pub(super) fn route(&self, from: &NodeId, message: Vec<u8>) -> Result<(), Mistake> {
-        self.node(from).expect("invariant: nodes write").has_written(&message);
+        let source = self.index(&from.0).and_then(|source| Some((source, self.node_at(source)?)));
+        let (source, node) = source.expect("invariant: nodes write");
+        node.has_written(&message);
         let mistake = |kind| Mistake::new(kind, from, &message);
         let envelope: Envelope<'_> =
             serde_json::from_slice(&message).map_err(|error| mistake(error.into()))?;
-        let to = NodeId(envelope.destination.into_owned());
-        if self.hosts.contains_key(&to) {
-            self.forward(from, &to, Parcel::Line(self.now(), message));
+        if let Some(to) = self.index(&envelope.destination) {
+            self.forward(source, to, Parcel::Line(self.now(), message));
             return Ok(());
         }
-        let answer = serde_json::from_slice(&message);
-        let is_matched = answer.is_ok_and(|answer: Answer| answer.body.in_reply_to.is_some());
+        let (to, answer) = (envelope.destination.into_owned(), serde_json::from_slice(&message));
+        let is_matched = answer.is_ok_and(|answer: Message<Answer>| answer.body.in_reply_to.is_some());
         let matched = if is_matched { Ok(()) } else { Err(mistake(MistakeKind::NoInReplyTo)) };
-        if to.0 == ROUTER {
-            self.node(from).expect("invariant: nodes write").has_answered(message);
+        if to == ROUTER {
+            node.has_answered(message);
             return matched;
         }
-        match locked(&self.clients).get(&to.0) {
+        match locked(&self.clients).get(&to) {
             // A client that reads no answers has closed its connection.
             Some(Some((_, client))) => _ = client.try_send(message),
             Some(None) => {}
-            None => return Err(mistake(MistakeKind::UnknownName(to.0))),
+            None => return Err(mistake(MistakeKind::UnknownName(to))),
         }
         matched
     }
 
     /// Sends a message over a link.
-    pub(super) fn forward(&self, from: &NodeId, to: &NodeId, parcel: Parcel) {
+    pub(super) fn forward(&self, from: usize, to: usize, parcel: Parcel) {
         if !parcel.is_probe() {
-            let is_of_service = self.node(from).is_none() || self.node(to).is_none();
+            let is_of_service = self.node_at(from).is_none() || self.node_at(to).is_none();
             self.counts[usize::from(is_of_service)].fetch_add(1, Ordering::Relaxed);
         }
-        let path = self.hosts.get(from).and_then(|host| host.paths.get(to));
         // A node can send to itself.
-        let Some(path) = path else { return self.arrive(from, to, parcel) };
+        let Some(path) = &self.hosts[from].paths[to] else { return self.arrive(from, to, parcel) };
         let now = Instant::now();
         let arrivals = locked(path).admit(&parcel, now);
         if arrivals.is_empty() {
@@ -189,44 +178,37 @@ impl Network {
             if due <= now {
                 self.arrive(from, to, parcel);
             } else {
-                let delayed = Delayed { due, from: from.clone(), to: to.clone(), parcel };
                 // Nothing is delivered any more when the run is over.
-                let _ = self.delayed.send(delayed);
+                let _ = self.delayed.send(Delayed { due, from, to, parcel });
             }
         }
     }
 
     /// Delivers a message, unless its link was cut meanwhile.
-    pub(super) fn arrive(&self, from: &NodeId, to: &NodeId, parcel: Parcel) {
-        let path = self.hosts.get(from).and_then(|host| host.paths.get(to));
-        if path.is_some_and(|path| !locked(path).delivers(&parcel)) {
+    fn arrive(&self, from: usize, to: usize, parcel: Parcel) {
+        if self.hosts[from].paths[to].as_ref().is_some_and(|path| !locked(path).delivers(&parcel)) {
             return self.record_lost(&parcel);
         }
-        match (parcel, self.hosts.get(to).map(|host| &host.role)) {
-            (Parcel::Probe(label), _) => {
-                let (series, number) = read_label(label);
-                self.probes.receive(series, Arrival { number, at: Instant::now(), is_intact: true });
-            }
+        match (parcel, &self.hosts[to].role) {
+            (Parcel::Probe(receiver, number), _) => receiver.receive(number, true),
             // A node without a process loses it.
-            (Parcel::Line(sent, message), Some(Role::Node(node))) => {
-                self.deliver(node.place(self.node(from).is_none()), sent, message);
+            (Parcel::Line(sent, message), Role::Node(node)) => {
+                self.deliver(node.place(self.node_at(from).is_none()), sent, message);
             }
-            (Parcel::Line(sent, message), Some(Role::Service(service))) => {
-                self.journal.record(sent, Some(self.sink.now()), &message);
-                self.serve(from, to, service, &message);
+            (Parcel::Line(sent, message), Role::Service(service)) => {
+                self.record(sent, true, &message);
+                let (node, name) = (&self.hosts[from].name, &self.hosts[to].name);
+                let Ok(Message::<Map<_, _>> { body }) = serde_json::from_slice(&message) else { return };
+                let Some(mut answer) = (locked(service))(node, &body) else { return };
+                answer.extend(body.get("msg_id").map(|number| ("in_reply_to".to_owned(), number.clone())));
+                self.forward(to, from, Parcel::Line(self.now(), line(&name.0, &node.0, &answer.into())));
             }
-            (Parcel::Line(..), None) => {}
         }
-    }
-
-    /// The number of messages between nodes, and with services.
-    pub(super) fn counts(&self) -> [u64; 2] {
-        self.counts.each_ref().map(|count| count.load(Ordering::Relaxed))
     }
 
     /// Puts a message into the queue of a process, and records it. Without a place there it is lost.
     pub(super) fn deliver(&self, place: Option<OwnedPermit<Vec<u8>>>, sent: Nanos, message: Vec<u8>) {
-        self.journal.record(sent, place.is_some().then(|| self.sink.now()), &message);
+        self.record(sent, place.is_some(), &message);
         if let Some(place) = place {
             place.send(message);
         }
@@ -234,23 +216,27 @@ impl Network {
 
     fn record_lost(&self, parcel: &Parcel) {
         if let Parcel::Line(sent, message) = parcel {
-            self.journal.record(*sent, None, message);
+            self.record(*sent, false, message);
+        }
+    }
+
+    /// Writes a [`history::Message`] to the journal. The line of the program is known to be JSON.
+    fn record(&self, sent: Nanos, has_arrived: bool, line: &[u8]) {
+        let mut journal = locked(&self.journal);
+        let Some((file, bytes)) = &mut *journal else { return };
+        let arrived = Value::from(has_arrived.then(|| self.now().0));
+        let written = write!(file, r#"{{"sent":{},"arrived":{arrived},"message":"#, sent.0)
+            .and_then(|()| file.write_all(line.trim_ascii_end()))
+            .and_then(|()| file.write_all(b"}\n"));
+        *bytes += line.len();
+        if written.is_err() || *bytes > JOURNAL_LIMIT_BYTES {
+            *journal = None;
         }
     }
 
     /// The time of the run.
     pub(super) fn now(&self) -> Nanos {
         self.sink.now()
-    }
-
-    /// Lets a service answer a request.
-    fn serve(&self, from: &NodeId, name: &NodeId, service: &Mutex<Service>, message: &[u8]) {
-        let Ok(Request { body }) = serde_json::from_slice(message) else { return };
-        let Some(mut answer) = (locked(service))(from, &body) else { return };
-        if let Some(number) = body.get("msg_id") {
-            answer.insert("in_reply_to".to_owned(), number.clone());
-        }
-        self.forward(name, from, Parcel::Line(self.now(), line(&name.0, &from.0, &answer)));
     }
 
     /// Gives the answers to a client to its connection.
@@ -273,25 +259,110 @@ impl Network {
     }
 
     /// Records a mistake, if it is the first of its kind on this node.
-    pub(super) async fn report(&self, node: &NodeId, mistake: Mistake) {
-        let detail = mistake.sentence.clone();
+    pub(super) async fn report(&self, mistake: Mistake) {
+        let (node, detail) = (mistake.node.clone(), mistake.sentence.clone());
         {
             let mut mistakes = locked(&self.mistakes);
             let is_like = |known: &Mistake| discriminant(&known.kind) == discriminant(&mistake.kind);
-            if mistakes.iter().any(|(other, known)| other == node && is_like(known)) {
+            if mistakes.iter().any(|known| known.node == node && is_like(known)) {
                 return;
             }
-            mistakes.push((node.clone(), mistake));
+            mistakes.push(mistake);
         }
-        self.sink.record(RunEvent::Protocol { time: self.sink.now(), node: node.clone(), detail }).await;
-    }
-
-    pub(super) fn first_mistake(&self) -> Option<String> {
-        locked(&self.mistakes).first().map(|(_, mistake)| mistake.sentence.clone())
+        self.sink.record(RunEvent::Protocol { time: self.sink.now(), node, detail }).await;
     }
 }
 
-/// Every change is complete when the lock is released, also by a panic.
-pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+/// A message that arrives later.
+pub(super) struct Delayed {
+    due: Instant,
+    from: usize,
+    to: usize,
+    parcel: Parcel,
+}
+
+/// Delivers messages when they are due, until it is aborted. Those with the same time keep their order.
+pub(super) async fn deliver_when_due(network: Arc<Network>, mut new: UnboundedReceiver<Delayed>) {
+    let (mut in_flight, mut number) = (BTreeMap::<(Instant, u64), Delayed>::new(), 0_u64);
+    loop {
+        let next = in_flight.first_key_value().map(|((due, _), _)| *due);
+        tokio::select! {
+            Some(delayed) = new.recv(), if in_flight.len() < IN_FLIGHT_LIMIT => {
+                number += 1;
+                in_flight.insert((delayed.due, number), delayed);
+            }
+            () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {
+                while let Some(first) = in_flight.first_entry().filter(|first| first.key().0 <= Instant::now()) {
+                    let Delayed { from, to, parcel, .. } = first.remove();
+                    network.arrive(from, to, parcel);
+                }
+            }
+            else => return,
+        }
+    }
+}
+
+/// A line that a program must not write.
+#[derive(Debug)]
+pub(super) struct Mistake {
+    node: NodeId,
+    kind: MistakeKind,
+    /// What the node did, with the beginning of the line.
+    pub(super) sentence: String,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum MistakeKind {
+    /// It is no JSON object with `src`, `dest` and `body`.
+    #[error("printed {0}")]
+    NoMessage(String),
+    /// No node, service or client has that name.
+    #[error("sent a message to `{0}`, which does not exist")]
+    UnknownName(String),
+    /// A client cannot match the answer to its request.
+    #[error("answered without `in_reply_to`, which must be the `msg_id` of the request")]
+    NoInReplyTo,
+    #[error("answered `init` with something else than `init_ok`")]
+    NoInitOk,
+}
+
+impl Mistake {
+    pub(super) fn new(kind: MistakeKind, node: &NodeId, line: &[u8]) -> Self {
+        let sentence = format!("{node} {kind}: {}", quoted(line));
+        Self { node: node.clone(), kind, sentence }
+    }
+}
+
+impl From<serde_json::Error> for MistakeKind {
+    /// Says what an object lacks, but not why other text is no JSON.
+    fn from(error: serde_json::Error) -> Self {
+        let reason = error.to_string();
+        Self::NoMessage(match reason.split(" at line ").next().filter(|_| error.is_data()) {
+            Some(reason) => format!("a message that is incomplete ({reason})"),
+            None => {
+                "a line that is no message (standard output is for messages, one JSON object a line; print \
+                     anything else to standard error)"
+                    .to_owned()
+            }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sentence_has_the_node_the_reason_and_the_line() {
+        let of = |line: &str| {
+            let error = serde_json::from_str::<Envelope<'_>>(line).unwrap_err();
+            Mistake::new(error.into(), &NodeId::numbered(2), line.as_bytes()).sentence
+        };
+        expect_test::expect![[r#"
+            n2 printed a line that is no message (standard output is for messages, one JSON object a line; print anything else to standard error): `got� 17`
+            n2 printed a message that is incomplete (missing field `dest`): `{"src": "n2", "body": {}}`"#]]
+            .assert_eq(&[of("got\x07 17\n"), of(r#"{"src": "n2", "body": {}}"#)].join("\n"));
+        let long = of(&"é".repeat(1000));
+        assert_eq!(long.matches('é').count(), 160);
+    }
 }

@@ -13,9 +13,9 @@ use tokio::sync::mpsc::{self, OwnedPermit, Receiver, UnboundedReceiver};
 use tokio::task::JoinSet;
 
 use super::line;
-use super::mistake::{Mistake, MistakeKind};
-use super::network::{Network, ROUTER, locked};
+use super::network::{Mistake, MistakeKind, Network, ROUTER};
 use crate::guardian::Pipes;
+use crate::links::locked;
 
 /// The most messages that wait for a program to read them; more are lost.
 const QUEUE_MESSAGES: usize = 1 << 16;
@@ -25,9 +25,10 @@ const LINE_LIMIT_BYTES: u64 = 64 << 20;
 const BATCH_MESSAGES: usize = 256;
 
 /// A node, with its present process if there is one.
+#[derive(Default)]
 pub(super) struct Node {
     /// The bodies of the first requests to each process.
-    greetings: Vec<Map<String, Value>>,
+    greetings: Vec<Value>,
     process: Mutex<Option<Process>>,
     /// How many of them the process has answered.
     answered: AtomicUsize,
@@ -47,20 +48,11 @@ struct Process {
 
 impl Node {
     /// A node that gets its name and those of all nodes first, and then a greeting, if there is one.
-    pub(super) fn new(name: &NodeId, nodes: &[NodeId], greeting: Option<Map<String, Value>>) -> Self {
-        let init = json!({ "type": "init", "node_id": name, "node_ids": nodes });
-        let init = init.as_object().cloned();
-        let numbered = |(number, mut body): (u64, Map<String, Value>)| {
-            body.insert("msg_id".to_owned(), number.into());
-            body
-        };
-        let greetings = (1..).zip(init.into_iter().chain(greeting)).map(numbered).collect();
-        Self {
-            greetings,
-            process: Mutex::default(),
-            answered: AtomicUsize::new(0),
-            last_line: Mutex::default(),
-        }
+    pub(super) fn new(name: &NodeId, nodes: &[NodeId], greeting: Option<&Map<String, Value>>) -> Self {
+        let mut greetings = vec![json!({ "type": "init", "node_id": name, "node_ids": nodes })];
+        greetings.extend(greeting.cloned().map(Value::Object));
+        greetings.iter_mut().zip(1..).for_each(|(body, number)| body["msg_id"] = number.into());
+        Self { greetings, ..Self::default() }
     }
 
     /// Whether its process has answered all greetings.
@@ -69,7 +61,7 @@ impl Node {
     }
 
     /// The first greeting that its process has not answered.
-    fn greeting(&self) -> Option<&Map<String, Value>> {
+    fn greeting(&self) -> Option<&Value> {
         self.greetings.get(self.answered.load(Ordering::Relaxed))
     }
 
@@ -162,7 +154,7 @@ async fn read(network: &Network, name: &NodeId, output: pipe::Receiver) {
         if !message.trim_ascii().is_empty()
             && let Err(mistake) = network.route(name, message)
         {
-            network.report(name, mistake).await;
+            network.report(mistake).await;
         }
     }
 }
@@ -191,7 +183,7 @@ async fn write(
             }
         };
         if number == 1 && parsed["body"]["type"] != "init_ok" {
-            network.report(name, Mistake::new(MistakeKind::NoInitOk, name, &answer)).await;
+            network.report(Mistake::new(MistakeKind::NoInitOk, name, &answer)).await;
             return Ok(());
         }
         node.set_answered(number as usize);
@@ -225,7 +217,7 @@ mod tests {
     #[test]
     fn missing_answer_is_named_with_what_came_instead() {
         let topology = json!({ "type": "topology" }).as_object().cloned();
-        let node = Node::new(&NodeId::numbered(1), &[], topology);
+        let node = Node::new(&NodeId::numbered(1), &[], topology.as_ref());
         let says = |words: &str| assert!(node.missing_answer().unwrap().contains(words), "{words}");
         says("not answered `init` (it printed nothing");
         node.has_written(b"hello\n");

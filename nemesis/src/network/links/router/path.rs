@@ -1,12 +1,13 @@
 //! One direction between two hosts: whether and when each message arrives.
 
+use std::str::FromStr;
 use std::time::Duration;
 
 use rand::SeedableRng;
 use rand_pcg::Pcg64;
 use tokio::time::Instant;
 
-use super::{Latency, Parcel};
+use super::Parcel;
 use crate::links::messages::Outcome;
 use crate::links::{LinkView, count};
 use crate::rng::SeededRng;
@@ -61,11 +62,66 @@ impl Path {
     }
 }
 
+/// The latency of messages between nodes, and between nodes and services.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Latency {
+    /// The mean.
+    pub mean: Duration,
+    /// How single messages differ from it.
+    pub distribution: Distribution,
+}
+
+/// A distribution of latencies. A message with a shorter latency can overtake another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Distribution {
+    /// All are equal.
+    #[default]
+    Constant,
+    /// Uniform from zero to twice the mean.
+    Uniform,
+    /// Exponential.
+    Exponential,
+}
+
+impl Distribution {
+    /// The name on the command line.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Constant => "constant",
+            Self::Uniform => "uniform",
+            Self::Exponential => "exponential",
+        }
+    }
+}
+
+impl FromStr for Distribution {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<Self, String> {
+        let all = [Self::Constant, Self::Uniform, Self::Exponential];
+        let known = all.into_iter().find(|distribution| distribution.name() == name);
+        known.ok_or_else(|| format!("`{name}` is not `constant`, `uniform` or `exponential`"))
+    }
+}
+
+impl Latency {
+    fn draw(self, rng: &mut SeededRng) -> Duration {
+        let factor = match self.distribution {
+            _ if self.mean.is_zero() => return Duration::ZERO,
+            Distribution::Constant => 1.0,
+            Distribution::Uniform => 2.0 * rng.fraction(),
+            Distribution::Exponential => -(1.0 - rng.fraction()).ln(),
+        };
+        self.mean.mul_f64(factor)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use history::Nanos;
 
     use super::*;
+    use crate::links::series::Series;
     use crate::links::{Odds, Rule};
 
     fn arrivals(rule: Rule, latency: Duration, parcel: &Parcel) -> Vec<Vec<Duration>> {
@@ -87,7 +143,7 @@ mod tests {
         let delayed: Vec<Duration> = arrivals(late, usual, &line()).concat();
         assert!(delayed.iter().all(|after| (usual + delay..=usual + 2 * delay).contains(after)));
         assert!(delayed.is_sorted() && delayed.len() == 1000);
-        let probes = arrivals(late, usual, &Parcel::Probe([0; 16])).concat();
+        let probes = arrivals(late, usual, &Parcel::Probe(Series::begin().1, 0)).concat();
         assert!(probes.iter().all(|after| *after < usual));
     }
 
@@ -99,5 +155,17 @@ mod tests {
         let with = |copies| all.iter().filter(|arrivals| arrivals.len() == copies).count();
         let late = all.iter().filter(|arrivals| arrivals[..] == [odds.late_by]).count();
         assert!(with(0) > 150 && with(2) > 100 && late > 50, "{} {} {late}", with(0), with(2));
+    }
+
+    #[test]
+    fn latencies_have_the_mean_of_their_distribution() {
+        const MESSAGES: u32 = 20_000;
+        let mean = Duration::from_millis(100);
+        for distribution in ["constant", "uniform", "exponential"] {
+            let latency = Latency { mean, distribution: distribution.parse().unwrap() };
+            let mut rng = SeededRng::new(1);
+            let drawn = (0..MESSAGES).map(|_| latency.draw(&mut rng)).sum::<Duration>() / MESSAGES;
+            assert!((97..=103).contains(&drawn.as_millis()), "{distribution}: {drawn:?}");
+        }
     }
 }

@@ -10,27 +10,33 @@
 //! program.
 //!
 //! It does not support IPv6, broadcast, multicast, other networks, or resets of connections.
+//!
+//! Probes are datagrams between sockets in the namespaces of nodes. They have no checksum (RFC 768), so that corrupted
+//! ones arrive too. Their payload repeats the label, so that a corruption is visible.
 
 mod forward;
 mod frame;
-mod packet_probe;
 mod path;
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream as StdTcpStream};
-use std::os::fd::OwnedFd;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream as StdTcpStream, UdpSocket as StdUdpSocket};
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use history::NodeId;
 use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
 
+use self::frame::PROBE_PORT;
+use super::table::Table;
 use crate::guardian::{GuardianError, Transport};
-use crate::links::LinkView;
+use crate::links::locked;
 use crate::links::netlink::SockDiag;
-use crate::links::series::OpenSeries;
+use crate::links::series::{LABEL_BYTES, Receiver, Series, SeriesProbe, read_label};
 use crate::rng::SeededRng;
 use crate::{Endpoint, Link, Processes};
 use forward::{Forwarding, Port};
@@ -42,6 +48,15 @@ const NETWORK: [u8; 3] = [10, 99, 0];
 const CLIENT_SOCKETS: usize = 32;
 /// The host of the clients.
 const CLIENTS: u8 = 254;
+/// How often the label is repeated.
+const LABELS: usize = 16;
+const PROBE_BYTES: usize = LABEL_BYTES * LABELS;
+/// The pause between two packets of a series.
+const PACKET_PAUSE: Duration = Duration::from_millis(1);
+/// How long a copy of a packet is waited for when all have arrived.
+const COPY_WAIT: Duration = Duration::from_millis(25);
+/// The pause before a lost packet is sent again.
+const REPEAT_PAUSE: Duration = Duration::from_millis(10);
 
 /// Why the switch cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -56,9 +71,9 @@ pub enum SwitchError {
 
 /// A running switch. It ends when it is dropped; the namespaces end with the guardian.
 #[derive(Debug)]
-pub(crate) struct Switch {
+pub(super) struct Switch {
     processes: Arc<Processes>,
-    hosts: BTreeMap<NodeId, Host>,
+    hosts: Vec<Host>,
     /// The probes that are being sent, and the tasks that receive them.
     open_series: Arc<OpenSeries>,
     _receivers: JoinSet<()>,
@@ -70,44 +85,44 @@ pub(crate) struct Switch {
 /// A node at the switch.
 #[derive(Debug)]
 struct Host {
+    node: NodeId,
     address: Ipv4Addr,
     /// Lists the sockets of the node.
-    diag: Arc<Mutex<SockDiag>>,
+    diag: Arc<SockDiag>,
     /// Sends and receives probes.
     socket: Arc<UdpSocket>,
 }
 
 impl Switch {
-    /// Attaches all nodes before they start; `view` returns the rules and counters of a link, and `seed` decides which
-    /// packets are affected.
-    pub(crate) async fn start(
+    /// Attaches all nodes before they start; `seed` decides which packets are affected.
+    pub(super) async fn start(
         processes: Arc<Processes>,
         nodes: &[NodeId],
         seed: u64,
-        view: impl Fn(&Link) -> LinkView,
+        table: &Table,
     ) -> Result<Self, SwitchError> {
-        let addresses: BTreeMap<NodeId, Ipv4Addr> =
-            (1..CLIENTS).zip(nodes).map(|(host, node)| (node.clone(), address(host))).collect();
-        assert_eq!(addresses.len(), nodes.len(), "invariant: clusters are small");
+        let sorted: BTreeSet<NodeId> = nodes.iter().cloned().collect();
         let guardian = processes.guardian();
         let mut rng = SeededRng::new(seed);
-        let (mut hosts, mut receivers) = (BTreeMap::new(), JoinSet::new());
+        let (mut hosts, mut receivers) = (Vec::new(), JoinSet::new());
         let open_series = Arc::<OpenSeries>::default();
         let mut ports = Vec::new();
-        for (node, &address) in &addresses {
+        for node in &sorted {
+            let host = (1..CLIENTS).zip(nodes).find(|(_, other)| *other == node);
+            let address = address(host.expect("invariant: clusters are small").0);
             let cable = guardian.attach(node, address).await?;
             let [socket] = guardian.sockets(node, Transport::Udp).await?;
-            let socket = packet_probe::prepare(socket, address)?;
-            receivers.spawn(packet_probe::receive(Arc::clone(&socket), Arc::clone(&open_series)));
+            let socket = prepare(socket, address)?;
+            receivers.spawn(receive(Arc::clone(&socket), Arc::clone(&open_series)));
             let [diag] = guardian.sockets(node, Transport::SockDiag).await?;
-            let diag = Arc::new(Mutex::new(diag.into()));
-            hosts.insert(node.clone(), Host { address, diag, socket });
-            let mut path = |other: &NodeId| Path::new(view(&Link::new(node, other)), rng.seed());
-            let paths = addresses.keys().map(|other| (other != node).then(|| path(other)));
+            hosts.push(Host { node: node.clone(), address, diag: Arc::new(diag.into()), socket });
+            let mut path =
+                |other: &NodeId| Path::new(table.views(&Link::new(node, other), false).0, rng.seed());
+            let paths = sorted.iter().map(|other| (other != node).then(|| path(other)));
             ports.push(Port { address, cable, paths: paths.chain([None]).collect() });
         }
         let cable = guardian.attach(&clients(), address(CLIENTS)).await?;
-        let no_paths = (0..=addresses.len()).map(|_| None).collect();
+        let no_paths = (0..=nodes.len()).map(|_| None).collect();
         ports.push(Port { address: address(CLIENTS), cable, paths: no_paths });
         let forwarding = Forwarding::start(ports)?;
         let unused = AsyncMutex::default();
@@ -115,17 +130,17 @@ impl Switch {
     }
 
     /// The address of a node.
-    pub(crate) fn address(&self, node: &NodeId) -> Option<Ipv4Addr> {
-        self.hosts.get(node).map(|host| host.address)
+    pub(super) fn address(&self, node: &NodeId) -> Option<Ipv4Addr> {
+        self.hosts.iter().find(|host| host.node == *node).map(|host| host.address)
     }
 
     /// Lists the sockets of the node with this address, if there is one.
-    pub(crate) fn diag(&self, address: IpAddr) -> Option<&Arc<Mutex<SockDiag>>> {
-        self.hosts.values().find(|host| host.address == address).map(|host| &host.diag)
+    pub(super) fn diag(&self, address: IpAddr) -> Option<&Arc<SockDiag>> {
+        self.hosts.iter().find(|host| host.address == address).map(|host| &host.diag)
     }
 
     /// Connects to a node like a client.
-    pub(crate) async fn connect(&self, address: SocketAddr) -> io::Result<TcpStream> {
+    pub(super) async fn connect(&self, address: SocketAddr) -> io::Result<TcpStream> {
         let mut unused = self.unused.lock().await;
         if unused.is_empty() {
             let opened =
@@ -136,6 +151,61 @@ impl Switch {
         drop(unused);
         TcpSocket::from_std_stream(StdTcpStream::from(socket)).connect(address).await
     }
+
+    /// Sends packets over a link between nodes until one arrives whole. Returns how long that one took, or `None` when
+    /// none did within `wait`.
+    pub(super) async fn probe(&self, link: &Link, wait: Duration) -> io::Result<Option<Duration>> {
+        let mut series = self.begin_series();
+        let deadline = Instant::now() + wait;
+        while Instant::now() < deadline {
+            self.send_probe(link, &mut series).await?;
+            let next = deadline.min(Instant::now() + REPEAT_PAUSE);
+            while let Some(arrival) = series.arrival(next).await {
+                if arrival.is_intact {
+                    return Ok(Some(arrival.took(&series.sent)));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Sends `count` packets over a link between nodes, and waits at most `wait` for those that have not arrived.
+    pub(super) async fn probe_series(
+        &self,
+        link: &Link,
+        count: usize,
+        wait: Duration,
+    ) -> io::Result<SeriesProbe> {
+        let (mut series, mut arrivals) = (self.begin_series(), Vec::new());
+        for _ in 0..count {
+            self.send_probe(link, &mut series).await?;
+            sleep(PACKET_PAUSE).await;
+        }
+        let mut deadline = Instant::now() + wait;
+        let mut missing: BTreeSet<usize> = (0..count).collect();
+        while let Some(arrival) = series.arrival(deadline).await {
+            arrivals.push(arrival);
+            if missing.remove(&arrival.number) && missing.is_empty() {
+                deadline = deadline.min(Instant::now() + COPY_WAIT);
+            }
+        }
+        Ok(SeriesProbe::of(&series.sent, &arrivals))
+    }
+
+    fn begin_series(&self) -> Series {
+        let ((series, receiver), mut open) = (Series::begin(), locked(&self.open_series));
+        open.retain(|(_, receiver)| !receiver.0.is_closed());
+        open.push((series.id, receiver));
+        series
+    }
+
+    async fn send_probe(&self, link: &Link, series: &mut Series) -> io::Result<()> {
+        let host = |end: &Endpoint| self.hosts.iter().find(|host| Some(&host.node) == end.node());
+        let unknown = || io::Error::other(format!("{link} is not a link of the switch"));
+        let (from, to) = host(&link.source).zip(host(&link.destination)).ok_or_else(unknown)?;
+        let number = series.next();
+        from.socket.send_to(&series.label(number).repeat(LABELS), (to.address, PROBE_PORT)).await.map(drop)
+    }
 }
 
 fn address(host: u8) -> Ipv4Addr {
@@ -145,4 +215,68 @@ fn address(host: u8) -> Ipv4Addr {
 
 fn clients() -> NodeId {
     NodeId(Endpoint::Clients.to_string())
+}
+
+/// Prepares a socket for probes that is open in the network namespace of a node.
+fn prepare(socket: OwnedFd, address: Ipv4Addr) -> io::Result<Arc<UdpSocket>> {
+    leave_out_checksums(&socket)?;
+    rustix::net::bind(&socket, &SocketAddr::from((address, PROBE_PORT)))?;
+    Ok(Arc::new(UdpSocket::from_std(StdUdpSocket::from(socket))?))
+}
+
+/// The receivers of series, by their ids.
+type OpenSeries = Mutex<Vec<(u64, Receiver)>>;
+
+/// The label, and whether no bit was changed.
+fn read(payload: &[u8]) -> Option<([u8; LABEL_BYTES], bool)> {
+    let (labels, rest) = payload.as_chunks::<LABEL_BYTES>();
+    let [first, second, third, ..] = labels else { return None };
+    // A single changed bit affects at most one of them.
+    let label = if first == second { first } else { third };
+    let is_intact = labels.len() == LABELS && rest.is_empty() && labels.iter().all(|other| other == label);
+    Some((*label, is_intact))
+}
+
+/// Receives probes until it is aborted.
+async fn receive(socket: Arc<UdpSocket>, open: Arc<OpenSeries>) {
+    let mut buffer = [0; PROBE_BYTES + 1];
+    loop {
+        // An error of one packet does not affect the next.
+        let Ok(length) = socket.recv(&mut buffer).await else { continue };
+        let Some((label, is_intact)) = read(&buffer[..length]) else { continue };
+        let (series, number) = read_label(label);
+        if let Some((_, receiver)) = locked(&open).iter().find(|(id, _)| *id == series) {
+            receiver.receive(number, is_intact);
+        }
+    }
+}
+
+#[allow(unsafe_code, reason = "SO_NO_CHECK has no safe wrapper")]
+fn leave_out_checksums(socket: &OwnedFd) -> io::Result<()> {
+    let (yes, length) = (1, size_of::<libc::c_int>() as libc::socklen_t);
+    let yes: *const libc::c_int = &raw const yes;
+    // SAFETY: the value outlives the call and has the given length.
+    let done = unsafe {
+        libc::setsockopt(socket.as_raw_fd(), libc::SOL_SOCKET, libc::SO_NO_CHECK, yes.cast(), length)
+    };
+    if done == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn label_survives_any_single_bit_flip() {
+        let label = *b"1234567890abcdef";
+        let whole = label.repeat(LABELS);
+        assert_eq!(read(&whole), Some((label, true)));
+        for bit in 0..PROBE_BYTES * 8 {
+            let mut damaged = whole.clone();
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            assert_eq!(read(&damaged), Some((label, false)), "bit {bit}");
+        }
+        assert_eq!(read(&whole[..PROBE_BYTES - 1]), Some((label, false)));
+        assert_eq!(read(b"short"), None);
+    }
 }
