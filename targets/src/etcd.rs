@@ -94,10 +94,8 @@ impl Target for Etcd {
 
     fn command(&self, launch: &Launch) -> NodeCommand {
         // The list of a new member must match the current members exactly.
-        let is_member = |node: &NodeId| launch.joins.as_ref().is_none_or(|members| members.contains(node));
-        let members = launch.peers.iter().filter(|(node, _)| is_member(node));
         let cluster: Vec<String> =
-            members.map(|(node, address)| format!("{node}=http://{address}")).collect();
+            launch.members().map(|(node, address)| format!("{node}=http://{address}")).collect();
         let advertised = launch.peers[&launch.node];
         let settings = [
             ("name", launch.node.to_string()),

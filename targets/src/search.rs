@@ -1,4 +1,4 @@
-//! Where programs are.
+//! Where programs and the folders of the user are.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -12,4 +12,10 @@ pub fn find_in_path(name: &str) -> Option<PathBuf> {
 /// Whether a file can be executed.
 pub fn is_executable(path: &Path) -> bool {
     path.metadata().is_ok_and(|m| m.is_file() && m.permissions().mode() & 0o111 != 0)
+}
+
+/// A base directory of the user: that in an environment variable, or else a folder in the home directory.
+pub(crate) fn xdg_home(variable: &str, folder: &str) -> Option<PathBuf> {
+    let named = std::env::var_os(variable).map(PathBuf::from).filter(|path| path.is_absolute());
+    named.or_else(|| Some(std::env::home_dir()?.join(folder)))
 }

@@ -7,6 +7,8 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+use crate::search::xdg_home;
+
 /// One of them.
 #[derive(Debug, Hash)]
 pub struct Shipped {
@@ -79,7 +81,8 @@ impl Shipped {
         let mut hasher = DefaultHasher::new();
         self.hash(&mut hasher);
         let version = format!("{:016x}", hasher.finish());
-        cache().join("systems").join(version).join(self.name).join(self.file_name())
+        let cache = xdg_home("XDG_CACHE_HOME", ".cache").unwrap_or_else(std::env::temp_dir);
+        cache.join("shakedown/systems").join(version).join(self.name).join(self.file_name())
     }
 }
 
@@ -90,12 +93,6 @@ impl Shipped {
 pub fn write_file(path: &Path, content: &[u8]) -> io::Result<()> {
     let mode = if content.starts_with(b"#!") { 0o777 } else { 0o666 };
     OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?.write_all(content)
-}
-
-fn cache() -> PathBuf {
-    let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
-    let cache = cache.or_else(|| Some(std::env::home_dir()?.join(".cache")));
-    cache.unwrap_or_else(std::env::temp_dir).join("shakedown")
 }
 
 #[cfg(test)]

@@ -82,6 +82,13 @@ pub struct Launch {
     pub loses_power: bool,
 }
 
+impl Launch {
+    /// The peers that are members.
+    pub(crate) fn members(&self) -> impl Iterator<Item = (&NodeId, &SocketAddr)> {
+        self.peers.iter().filter(|(node, _)| self.joins.as_ref().is_none_or(|members| members.contains(node)))
+    }
+}
+
 /// The command line and environment of a node, without its executable.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NodeCommand {

@@ -1,13 +1,15 @@
 //! What a file must not say: names that are taken, placeholders without a value, ports that do not exist.
 
 use std::path::{Component, PathBuf};
+use std::slice;
 
+use history::NodeId;
 use toml::Spanned;
 
-use super::file::{Client, Description, Question, Ready, TextError, Words};
+use super::file::{Client, Description, Members, Question, Ready, TextError};
 use super::template::{Template, Values};
 use super::{Ports, status};
-use crate::template::{RUN, Secrets, own_value, variable};
+use crate::template::{RUN, Secrets, missing, own_value, variable};
 
 /// The longest name.
 const NAME_LIMIT: usize = 40;
@@ -69,86 +71,101 @@ pub(super) fn inner_path(name: &Spanned<String>) -> Result<PathBuf, TextError> {
 }
 
 pub(super) fn ports(description: &Description) -> Result<Ports, TextError> {
-    let of_url = |template: &Template| {
-        let filled =
-            template.fill(&Values::default().with("ip", "127.0.0.1").with("port", description.port()));
-        status::address(&filled).map(|address| address.port())
-    };
+    let values = Values::default().with("ip", "127.0.0.1").with("port", description.port());
+    let of_url = |url: &Template| status::address(&values.fill(url)).map(|address| address.port());
     let mut status = Vec::new();
     if let Some(ready) = &description.ready
-        && let Ready::Http(template) | Ready::Tcp(template) = ready.get_ref()
+        && let Ready::Http(url) | Ready::Tcp(url) = ready.get_ref()
     {
-        status.push(of_url(template).map_err(|reason| TextError::at(ready.span(), reason))?);
+        status.push(of_url(url).map_err(|reason| TextError::at(ready.span(), reason))?);
     }
-    if let Some(Question::Url(template)) = description.status.as_ref().map(|status| &status.ask) {
-        status.push(
-            of_url(template)
-                .map_err(|reason| TextError { at: None, reason: format!("status.ask: {reason}") })?,
-        );
+    if let Some(Question::Url(url)) = description.status.as_ref().map(|status| &status.ask) {
+        status.push(of_url(url).map_err(|reason| format!("status.ask: {reason}"))?);
     }
     let mut clients = vec![description.port()];
     clients.extend(description.ports.iter().filter(|port| **port != description.port()));
     status.retain(|port| !clients.contains(port));
     status.dedup();
     if clients.contains(&0) {
-        return Err(TextError { at: None, reason: "port: must be between 1 and 65535".to_owned() });
+        return Err("port: must be between 1 and 65535".to_owned().into());
     }
     Ok(Ports { clients, peers: description.peer_ports.clone(), status })
 }
 
-/// Checks that each placeholder has a value at its place, and reads the environment variables that are named.
-pub(super) fn placeholders(description: &Description) -> Result<Secrets, TextError> {
-    let mut secrets = Secrets::default();
-    let mut check = |template: &Spanned<Template>, allowed: &[&str]| {
-        for name in template.get_ref().names() {
-            let wrong = |reason: String| TextError::at(template.span(), reason);
-            if let Some(variable) = variable(name) {
-                let value = std::env::var(variable)
-                    .map_err(|_| wrong(format!("the environment variable {variable} is not set")))?;
-                secrets.0.insert(name.to_owned(), value);
-            } else if let Some(own) = own_value(name) {
-                if !description.values.contains_key(own) {
-                    return Err(wrong(format!("`{{{name}}}` needs the key `{own}` in [values]")));
-                }
-            } else if name == "server" && description.server.is_none() {
-                return Err(wrong("`{server}` needs the key `server`".to_owned()));
-            } else if !EVERYWHERE.contains(&name) && !allowed.contains(&name) {
-                let known = [allowed, EVERYWHERE].concat().join(", ");
-                return Err(wrong(format!("`{{{name}}}` has no value here; there are {known}")));
-            }
-        }
-        Ok(())
-    };
-    let mut all = |words: &Words, allowed: &[&str]| words.iter().try_for_each(|word| check(word, allowed));
-    all(description.command.get_ref(), OF_NODE)?;
-    all(&description.init, OF_CLUSTER)?;
-    all(&description.logs, OF_LOG)?;
-    all(&description.version, &[])?;
-    all(&description.options, &[])?;
-    description.settings.values().try_for_each(|setting| all(&setting.options, &[]))?;
-    for workload in description.workload.values() {
-        all(&workload.model, &[])?;
-        all(&workload.check, &[])?;
-    }
+/// All commands of a description, each with the placeholders of its place.
+pub(super) fn commands(description: &Description) -> Vec<(&[Spanned<Template>], &'static [&'static str])> {
+    let Description { command, init, version, .. } = description;
+    let mut all = vec![(&command.get_ref()[..], OF_NODE), (init, OF_CLUSTER), (version, &[])];
     if let Client::Program(words) = &description.client {
-        all(words, OF_CLIENT)?;
+        all.push((words, OF_CLIENT));
     }
     if let Some(Question::Command(words)) = description.status.as_ref().map(|status| &status.ask) {
-        all(words, OF_QUESTION)?;
+        all.push((words, OF_QUESTION));
     }
-    if let Some(members) = &description.members {
-        [&members.list, &members.add, &members.remove]
-            .into_iter()
-            .try_for_each(|words| all(words, OF_MEMBER))?;
-        all(&members.join, OF_NODE)?;
+    if let Some(Members { list, add, remove, join, .. }) = &description.members {
+        all.extend([(&list[..], OF_MEMBER), (add, OF_MEMBER), (remove, OF_MEMBER), (join, OF_NODE)]);
     }
-    for commands in description.fault.values() {
-        [&commands.start, &commands.heal, &commands.check]
-            .into_iter()
-            .try_for_each(|words| all(words, OF_FAULT))?;
+    for workload in description.workload.values() {
+        all.extend([(&workload.model[..], &[][..]), (&workload.check, &[])]);
     }
-    description.env.values().try_for_each(|value| check(value, OF_NODE))?;
-    check(&description.peers.each, OF_PEER)?;
-    description.server.iter().chain(&description.install).try_for_each(|text| check(text, &[]))?;
+    for fault in description.fault.values() {
+        all.extend([(&fault.start[..], OF_FAULT), (&fault.heal, OF_FAULT), (&fault.check, OF_FAULT)]);
+    }
+    all
+}
+
+/// Checks that each placeholder has a value at its place, and reads the environment variables that are named.
+pub(super) fn placeholders(description: &Description) -> Result<Secrets, TextError> {
+    let Description { logs, options, peers, server, install, .. } = description;
+    let mut all = commands(description);
+    all.extend([(&logs[..], OF_LOG), (options, &[])]);
+    all.extend(description.settings.values().map(|setting| (&setting.options[..], &[][..])));
+    all.extend(description.env.values().map(|value| (slice::from_ref(value), OF_NODE)));
+    all.extend([
+        (slice::from_ref(&peers.each), OF_PEER),
+        (server.as_slice(), &[]),
+        (install.as_slice(), &[]),
+    ]);
+    let mut secrets = Secrets::default();
+    for (words, allowed) in all {
+        for word in words {
+            let checked = placeholders_of(word.get_ref(), allowed, description, &mut secrets);
+            checked.map_err(|reason| TextError::at(word.span(), reason))?;
+        }
+    }
     Ok(secrets)
+}
+
+fn placeholders_of(
+    text: &Template,
+    allowed: &[&str],
+    description: &Description,
+    secrets: &mut Secrets,
+) -> Result<(), String> {
+    let known = [allowed, EVERYWHERE].concat();
+    for name in text.0.names() {
+        if let Some(variable) = variable(name) {
+            secrets.0.insert(name.to_owned(), std::env::var(variable).map_err(|_| missing(name))?);
+        } else if let Some(own) = own_value(name) {
+            description.values.get(own).ok_or_else(|| missing(name))?;
+        } else if name == "server" && description.server.is_none() {
+            return Err("`{server}` needs the key `server`".to_owned());
+        } else if !known.contains(&name) {
+            return Err(format!("`{{{name}}}` has no value here; there are {}", known.join(", ")));
+        }
+    }
+    Ok(())
+}
+
+/// Checks that all patterns of logs are valid and stay in the directories of the nodes: other files can have lines of earlier runs.
+pub(super) fn logs(description: &Description) -> Result<(), TextError> {
+    let values = Values::default().of(&NodeId::numbered(1)).with("dir", "/dir").with("data", "/dir/data");
+    for log in &description.logs {
+        let filled = values.fill(log.get_ref());
+        if !filled.starts_with("/dir/") || filled.split('/').any(|part| part == "..") {
+            return Err(TextError::at(log.span(), "write a path that begins with `{dir}/` or `{data}/`"));
+        }
+        glob::Pattern::new(&filled).map_err(|error| TextError::at(log.span(), error.to_string()))?;
+    }
+    Ok(())
 }

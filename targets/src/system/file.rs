@@ -8,6 +8,7 @@ use std::time::Duration;
 use checker::{Claim, Isolation};
 use jiff::SignedDuration;
 use reqwest::Url;
+use serde::de::value::SeqAccessDeserializer;
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use toml::Spanned;
@@ -308,7 +309,7 @@ impl<'de> Deserialize<'de> for Question {
             }
 
             fn visit_seq<A: SeqAccess<'de>>(self, words: A) -> Result<Question, A::Error> {
-                collected(words).map(Question::Command)
+                Words::deserialize(SeqAccessDeserializer::new(words)).map(Question::Command)
             }
         }
         from.deserialize_any(Asked)
@@ -326,7 +327,7 @@ impl<'de> Deserialize<'de> for Client {
             }
 
             fn visit_seq<A: SeqAccess<'de>>(self, words: A) -> Result<Client, A::Error> {
-                collected(words).map(Client::Program)
+                Words::deserialize(SeqAccessDeserializer::new(words)).map(Client::Program)
             }
 
             fn visit_map<A: MapAccess<'de>>(self, mut table: A) -> Result<Client, A::Error> {
@@ -346,16 +347,7 @@ impl<'de> Deserialize<'de> for Client {
     }
 }
 
-fn collected<'de, A: SeqAccess<'de>>(mut words: A) -> Result<Words, A::Error> {
-    let mut collected = Vec::new();
-    while let Some(word) = words.next_element()? {
-        collected.push(word);
-    }
-    Ok(collected)
-}
-
 /// An error at a place of the text.
-#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct TextError {
     pub(super) at: Option<Range<usize>>,
     pub(super) reason: String,
@@ -364,6 +356,13 @@ pub(super) struct TextError {
 impl TextError {
     pub(super) fn at(span: Range<usize>, reason: impl Into<String>) -> Self {
         Self { at: Some(span), reason: reason.into() }
+    }
+}
+
+/// An error without a place.
+impl From<String> for TextError {
+    fn from(reason: String) -> Self {
+        Self { at: None, reason }
     }
 }
 

@@ -6,9 +6,9 @@ use std::process::{Command, Stdio};
 
 use super::System;
 use super::file::{Description, TextError, Words};
-use super::template::Values;
+use super::template::{self, Values};
 use crate::program::Offer;
-use crate::search::find_in_path;
+use crate::search::{find_in_path, xdg_home};
 use crate::template::variable;
 
 /// Programs that install servers, and Debian's packages of them.
@@ -43,9 +43,7 @@ impl fmt::Display for Missing {
 
 /// The folder for what is installed for shakedown alone.
 pub fn packages() -> PathBuf {
-    let data = std::env::var_os("XDG_DATA_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
-    let data = data.or_else(|| Some(std::env::home_dir()?.join(".local/share")));
-    data.unwrap_or_else(|| "/usr/local/share".into()).join("shakedown")
+    xdg_home("XDG_DATA_HOME", ".local/share").unwrap_or_else(|| "/usr/local/share".into()).join("shakedown")
 }
 
 /// The virtual environment with these packages, such as `redis==8.2.1`. Systems with the same packages share it.
@@ -90,7 +88,7 @@ impl System {
         let (mut what, mut lines) = (Vec::new(), Vec::new());
         if self.lacks_server() {
             what.push(self.server().unwrap_or_default());
-            let install = self.description.install.as_ref().map(|text| text.get_ref().fill(&self.shown()));
+            let install = self.description.install.as_ref().map(|text| self.shown().fill(text.get_ref()));
             let has = |program: &str| find_in_path(program).is_some();
             lines.extend(install.as_ref().and_then(|line| installer(line, has)));
             lines.push(
@@ -120,11 +118,9 @@ impl System {
         if self.lacks_packages() {
             return Ok(None);
         }
-        let mut names = words.iter().flat_map(|word| word.get_ref().names());
+        let needs_server = template::names(words).any(|name| ["server", "packages"].contains(&name));
         match self.greeted(words) {
-            Err(_) if self.lacks_server() && names.any(|name| ["server", "packages"].contains(&name)) => {
-                Ok(None)
-            }
+            Err(_) if needs_server && self.lacks_server() => Ok(None),
             offer => offer.map(Some),
         }
     }
@@ -141,7 +137,7 @@ impl System {
         if let Some(server) = &self.choice.server {
             return Some(server.display().to_string());
         }
-        let name = named.get_ref().fill(&self.basic());
+        let name = self.basic().fill(named.get_ref());
         let server = self.located(&name);
         let is_elsewhere = name.contains('/') || find_in_path(&name).is_some();
         let own = packages().join(self.description.name.get_ref()).join("bin").join(&name);

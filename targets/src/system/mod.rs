@@ -9,7 +9,7 @@
 mod check;
 mod file;
 mod installed;
-mod logs;
+
 mod running;
 mod setting;
 mod status;
@@ -23,14 +23,13 @@ pub use self::installed::{Missing, installer, packages};
 pub use self::running::FaultCommands;
 pub use self::setting::{Choice, over};
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use toml::Spanned;
 use workloads::Feature;
 
-use self::file::{Client, Description, Question, TextError};
+use self::file::{Client, Description, TextError};
 use self::running::NO_RUN;
 use self::template::{Template, Values};
 use crate::IsolationLevel;
@@ -39,6 +38,7 @@ use crate::template::{RUN, Secrets, own_value, variable};
 
 /// The most bytes of the file, and of each template.
 const FILE_LIMIT_BYTES: u64 = 1 << 20;
+
 /// The ports of a node. They are the same for all nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ports {
@@ -59,15 +59,16 @@ pub struct System {
     here: PathBuf,
     description: Description,
     /// The templates of the files of a node.
-    files: BTreeMap<PathBuf, Template>,
+    files: Vec<(PathBuf, Template)>,
     secrets: Secrets,
     ports: Ports,
     features: Vec<Feature>,
+    shares_set: bool,
     /// What the client program offers, if there is one.
     offer: Offer,
     /// Whether it could not be asked, because it is not installed. That is reported before the offer is needed.
     is_client_missing: bool,
-    isolation: Vec<IsolationLevel>,
+    isolation: Option<IsolationLevel>,
     /// The place of `command` in the file.
     place: String,
     /// See [`ProgramCommand::supervisor`](crate::program::ProgramCommand::supervisor).
@@ -124,19 +125,16 @@ impl System {
             return Err(TextError::at(description.command.span(), "name the program and its arguments"));
         }
         let secrets = check::placeholders(&description)?;
-        logs::check(&description)?;
+        check::logs(&description)?;
         workload::check(&description)?;
         let ports = check::ports(&description)?;
-        let files = description.files.iter().map(|(name, template)| {
-            let text = limited(&here.join(template.get_ref())).map_err(|reason| {
-                TextError::at(template.span(), format!("{}: {reason}", template.get_ref()))
-            })?;
-            Ok((check::inner_path(name)?, Template::of_file(text)))
-        });
-        let files: BTreeMap<PathBuf, Template> = files.collect::<Result<_, TextError>>()?;
-        let isolation = description
-            .isolation
-            .map(|isolation| IsolationLevel { name: isolation.name(), promises: isolation });
+        let mut files = Vec::new();
+        for (name, template) in &description.files {
+            let wrong = |reason| TextError::at(template.span(), format!("{}: {reason}", template.get_ref()));
+            let text = limited(&here.join(template.get_ref())).map_err(wrong)?;
+            // Other programs read these files: what is no known placeholder is text.
+            files.push((check::inner_path(name)?, Template(text.into())));
+        }
         let mut system = Self {
             path: path.to_owned(),
             here,
@@ -144,17 +142,20 @@ impl System {
             secrets,
             ports,
             features: Vec::new(),
+            shares_set: false,
             offer: Offer::default(),
             is_client_missing: false,
-            isolation: isolation.into_iter().collect(),
+            isolation: description
+                .isolation
+                .map(|promises| IsolationLevel { name: promises.name(), promises }),
             place,
             supervisor,
             description,
             choice,
             run: NO_RUN.to_owned(),
         };
-        system.check_settings().map_err(|reason| TextError { at: None, reason })?;
-        system.fill_table().map_err(|reason| TextError { at: None, reason: format!("client: {reason}") })?;
+        system.check_settings()?;
+        system.fill_table().map_err(|reason| format!("client: {reason}"))?;
         match &system.description.client {
             Client::Table(table) => system.features = table.features(),
             Client::Program(words) => match system.installed_offer(words)? {
@@ -164,6 +165,7 @@ impl System {
         }
         system.check_workloads()?;
         let shared = system.shared_features();
+        system.shares_set = system.features.contains(&Feature::Set) && shared.contains(&Feature::Set);
         system.features.retain(|feature| !shared.contains(feature));
         Ok(system)
     }
@@ -185,16 +187,22 @@ impl System {
     /// The words of a command with these values. A word that is the path of a file beside the description becomes its absolute
     /// path, because programs start in other directories.
     fn words(&self, words: &[Spanned<Template>], values: &Values) -> Vec<String> {
-        let absolute = |word: String| match self.beside(&word) {
-            Some(path) => path.display().to_string(),
-            None => word,
-        };
-        words.iter().flat_map(|word| word.get_ref().words(values)).map(absolute).collect()
+        let absolute = |word: String| self.beside(&word).map_or(word, |path| path.display().to_string());
+        values.words(words).into_iter().map(absolute).collect()
+    }
+
+    /// The same with the path of its program.
+    fn command_line(&self, words: &[Spanned<Template>], values: &Values) -> Vec<String> {
+        let mut words = self.words(words, values);
+        if let Some(program) = words.first_mut() {
+            *program = self.located(program).display().to_string();
+        }
+        words
     }
 
     /// The file beside the description that a word names, unless each node gets a file of that name.
     fn beside(&self, word: &str) -> Option<PathBuf> {
-        let is_written = self.files.contains_key(Path::new(word));
+        let is_written = self.files.iter().any(|(name, _)| name == Path::new(word));
         let path = self.here.join(word);
         (!word.is_empty() && !is_written && path.is_file()).then_some(path)
     }
@@ -217,23 +225,9 @@ impl System {
     pub fn kept_files(&self) -> Vec<PathBuf> {
         let description = &self.description;
         let file = self.path.file_name().map(PathBuf::from).unwrap_or_default();
-        let commands = [description.command.get_ref(), &description.init, &description.version];
-        let program = match &description.client {
-            Client::Program(words) => Some(words),
-            _ => None,
-        };
-        let asked = description.status.as_ref().and_then(|status| match &status.ask {
-            Question::Command(words) => Some(words),
-            Question::Url(_) => None,
-        });
-        let members = description.members.as_ref();
-        let members = members.into_iter().flat_map(|members| [&members.list, &members.add, &members.remove]);
-        let judges = description.workload.values().flat_map(|workload| [&workload.model, &workload.check]);
-        let faults = description.fault.values().flat_map(|fault| [&fault.start, &fault.heal, &fault.check]);
-        let words = commands.into_iter().chain(program).chain(asked).chain(members);
-        let words = words.chain(judges).chain(faults).flatten();
+        let words = check::commands(description).into_iter().flat_map(|(words, _)| words);
         let named =
-            words.filter_map(|word| word.get_ref().as_text()).filter(|word| self.beside(word).is_some());
+            words.filter_map(|word| word.get_ref().0.as_text()).filter(|word| self.beside(word).is_some());
         let templates =
             description.files.values().chain(&description.keep).map(|name| name.get_ref().as_str());
         let mut kept = vec![file];

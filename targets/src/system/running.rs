@@ -14,8 +14,8 @@ use workloads::own::interned;
 use workloads::{Feature, Prefixed};
 
 use super::System;
-use super::file::{Client, Description, Ready, StopSignal, TextError, Words, seconds, time};
-use super::target::index;
+use super::file::{Client, Description, Ready, StopSignal, Words, seconds, time};
+use super::template::{index, names};
 use crate::template::RUN;
 
 /// What a client program gets as the name of the run when it is only asked for its functions.
@@ -31,11 +31,8 @@ pub(super) enum Nodes {
 }
 
 impl Nodes {
-    pub(super) fn count(&self) -> usize {
-        match self {
-            Self::Started(count) => *count,
-            Self::Running(addresses) => addresses.len(),
-        }
+    fn addresses(&self) -> Option<&[String]> {
+        if let Self::Running(addresses) = self { Some(addresses) } else { None }
     }
 }
 
@@ -56,13 +53,10 @@ impl<'de> Deserialize<'de> for Nodes {
             fn visit_seq<A: SeqAccess<'de>>(self, mut listed: A) -> Result<Nodes, A::Error> {
                 let mut addresses: Vec<String> = Vec::new();
                 while let Some(address) = listed.next_element::<String>()? {
-                    if port(&address).is_none() {
-                        return Err(A::Error::custom(format!(
-                            "`{address}` is no address; write `HOST:PORT`"
-                        )));
-                    }
+                    let wrong = |what| A::Error::custom(format!("`{address}` {what}"));
+                    port(&address).ok_or_else(|| wrong("is no address; write `HOST:PORT`"))?;
                     if addresses.contains(&address) {
-                        return Err(A::Error::custom(format!("`{address}` is there twice")));
+                        return Err(wrong("is there twice"));
                     }
                     addresses.push(address);
                 }
@@ -114,11 +108,7 @@ pub struct FaultCommands {
 impl Description {
     /// The port for clients; of nodes that run already, that of the first one.
     pub(super) fn port(&self) -> u16 {
-        let first = || match &self.nodes {
-            Nodes::Started(_) => None,
-            Nodes::Running(addresses) => port(&addresses[0]),
-        };
-        self.port.or_else(first).unwrap_or_default()
+        self.port.or_else(|| port(&self.nodes.addresses()?[0])).unwrap_or_default()
     }
 
     /// Whether it does not say how to start a node.
@@ -127,25 +117,22 @@ impl Description {
     }
 
     /// Checks that it says either how nodes start or where they run, and that nothing contradicts that.
-    pub(super) fn check_nodes(&self) -> Result<(), TextError> {
-        let wrong = |reason: String| Err(TextError { at: None, reason });
+    pub(super) fn check_nodes(&self) -> Result<(), String> {
         if let Nodes::Started(_) = self.nodes {
             let missing = [("command", self.lacks_command()), ("port", self.port.is_none())];
             if let Some((key, _)) = missing.iter().find(|(_, is_missing)| *is_missing) {
-                return wrong(format!("the key `{key}` is missing"));
+                return Err(format!("the key `{key}` is missing"));
             }
             return match self.fault.keys().next() {
-                Some(name) => wrong(format!(
+                Some(name) => Err(format!(
                     "fault.{name}: only for a cluster that runs already, with its addresses in `nodes`; here use --nemesis \
                      command:FILE"
                 )),
                 None => Ok(()),
             };
         }
-        if let Some(key) =
-            self.keys_of_started_nodes().into_iter().find_map(|(key, is_there)| is_there.then_some(key))
-        {
-            return wrong(format!(
+        if let Some((key, _)) = self.keys_of_started_nodes().iter().find(|(_, is_there)| *is_there) {
+            return Err(format!(
                 "{key}: has no meaning for nodes that run already; leave it out, or write their number in `nodes`"
             ));
         }
@@ -155,10 +142,10 @@ impl Description {
         };
         for (name, commands) in &self.fault {
             if !is_name(name) {
-                return wrong(format!("fault.{name}: use lower-case letters, digits and hyphens"));
+                return Err(format!("fault.{name}: use lower-case letters, digits and hyphens"));
             }
             if commands.start.is_empty() {
-                return wrong(format!("fault.{name}: start: name the program and its arguments"));
+                return Err(format!("fault.{name}: start: name the program and its arguments"));
             }
         }
         Ok(())
@@ -192,10 +179,7 @@ impl Description {
 impl System {
     /// The addresses of the nodes as the description has them, `HOST:PORT`, if they run already.
     pub fn addresses(&self) -> Option<&[String]> {
-        match &self.description.nodes {
-            Nodes::Started(_) => None,
-            Nodes::Running(addresses) => Some(addresses),
-        }
+        self.description.nodes.addresses()
     }
 
     /// The same system for one run. `run` is a name that no other run has.
@@ -234,11 +218,7 @@ impl System {
                 let shared = table.entries.iter().filter(|entry| is_shared(&entry.call.names()));
                 shared.map(|entry| entry.function.name()).collect()
             }
-            Client::Program(words)
-                if words.iter().any(|word| word.get_ref().names().any(|name| name == RUN)) =>
-            {
-                Vec::new()
-            }
+            Client::Program(words) if names(words).any(|name| name == RUN) => Vec::new(),
             Client::Program(_) => {
                 let without_keys =
                     self.own_workloads().into_iter().filter(|workload| workload.keys.is_none());
@@ -253,11 +233,7 @@ impl System {
 
     /// Whether the client has a set, but that of all runs.
     pub fn shares_set(&self) -> bool {
-        let has_set = match &self.description.client {
-            Client::Table(table) => table.features().contains(&Feature::Set),
-            Client::Program(_) => self.offer.functions.features().contains(&Feature::Set),
-        };
-        has_set && self.shared_features().contains(&Feature::Set)
+        self.shares_set
     }
 
     /// The names of the faults that the description defines.
@@ -283,25 +259,8 @@ impl System {
     pub fn fault_commands(&self, fault: &str, node: &NodeId, address: SocketAddr) -> Option<FaultCommands> {
         let FaultTable { start, heal, check, timeout } = self.description.fault.get(fault)?;
         let number: usize = index(node).parse().ok()?;
-        let values = self
-            .common()
-            .with("node", self.addresses()?.get(number - 1)?)
-            .with("name", node)
-            .with("index", number)
-            .with("ip", address.ip())
-            .with("port", address.port());
-        let command = |words: &Words| {
-            let mut words = self.words(words, &values);
-            if let Some(program) = words.first_mut() {
-                *program = self.located(program).display().to_string();
-            }
-            words
-        };
-        Some(FaultCommands {
-            start: command(start),
-            heal: command(heal),
-            check: command(check),
-            timeout: *timeout,
-        })
+        let values = self.common().of(node).at(address).with("node", self.addresses()?.get(number - 1)?);
+        let [start, heal, check] = [start, heal, check].map(|words| self.command_line(words, &values));
+        Some(FaultCommands { start, heal, check, timeout: *timeout })
     }
 }

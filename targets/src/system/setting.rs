@@ -60,9 +60,7 @@ impl System {
     /// The words of a command line with the options of the description and of the chosen setting. What was typed replaces those of
     /// the setting, and these replace those of the description.
     pub fn with_options(&self, typed: &[String]) -> Vec<String> {
-        let filled = |words: &Words| -> Vec<String> {
-            words.iter().map(|word| word.get_ref().fill(&self.common())).collect()
-        };
+        let filled = |words: &Words| self.common().words(words);
         let setting = self.setting();
         let mut chosen = setting.map(|setting| filled(&setting.options)).unwrap_or_default();
         let expect = setting.and_then(|setting| setting.expect.as_ref());

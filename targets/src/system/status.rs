@@ -97,7 +97,7 @@ impl System {
 impl Probe {
     fn values(&self, node: SocketAddr) -> Values {
         let advertised = self.advertised.get(&node).copied().unwrap_or(node.ip());
-        self.values.clone().with("ip", node.ip()).with("port", node.port()).with("advertised", advertised)
+        self.values.clone().at(node).with("advertised", advertised)
     }
 
     fn answers(&self, node: SocketAddr) -> Arc<Answers> {
@@ -124,7 +124,7 @@ impl Probe {
         };
         let answer = match &status.ask {
             Question::Url(url) => {
-                self.get(&url.fill(&self.values(node)), status.timeout.unwrap_or(LIMIT)).await
+                self.get(&self.values(node).fill(url), status.timeout.unwrap_or(LIMIT)).await
             }
             Question::Command(words) => {
                 if let Some(answer) = answers.within(COMMAND_PERIOD) {
@@ -227,8 +227,8 @@ impl StatusProbe for Arc<Probe> {
 
     async fn is_ready(&self, node: SocketAddr) -> bool {
         match &self.ready {
-            Some(Ready::Http(url)) => self.get(&url.fill(&self.values(node)), LIMIT).await.is_ok(),
-            Some(Ready::Tcp(place)) => match place.fill(&self.values(node)).parse() {
+            Some(Ready::Http(url)) => self.get(&self.values(node).fill(url), LIMIT).await.is_ok(),
+            Some(Ready::Tcp(place)) => match self.values(node).fill(place).parse() {
                 Ok(address) => accepts(address).await,
                 Err(_) => false,
             },

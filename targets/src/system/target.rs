@@ -10,7 +10,8 @@ use history::NodeId;
 use toml::Spanned;
 
 use super::file::{Client, Ready, StopSignal, TextError, Words};
-use super::template::{Template, Values};
+use super::running::Nodes;
+use super::template::{Values, index};
 use super::{Ports, System};
 use crate::program::{Offer, ProgramCommand, ProgramError, greeting};
 use crate::target::{Membership, Properties, StatusProbe};
@@ -43,10 +44,8 @@ impl System {
 
     /// The command that initializes the cluster once, when all nodes listen. `launch` is that of the first node.
     pub fn initialization(&self, launch: &Launch) -> Option<Vec<String>> {
-        let mut words = self.words(&self.description.init, &self.of_node(launch));
-        let first = words.first_mut()?;
-        *first = self.located(first).display().to_string();
-        Some(words)
+        Some(self.command_line(&self.description.init, &self.of_node(launch)))
+            .filter(|words| !words.is_empty())
     }
 
     /// The program that performs the operations of a node's clients, if it has one. It reaches the nodes at `endpoints`; drivers
@@ -63,12 +62,32 @@ impl System {
             format!("{}={}", advertised.get(node).unwrap_or(reached).ip(), reached.ip())
         };
         let addresses: Vec<String> = endpoints.iter().map(pair).collect();
-        Some(self.program(words, node, endpoints[node], &addresses.join(","), log))
+        let values = self.common().of(node).at(endpoints[node]).with("addresses", addresses.join(","));
+        Some(self.program(words, values, log))
     }
 
     /// What the client program says in its greeting.
     pub fn offer(&self) -> &Offer {
         &self.offer
+    }
+
+    /// The log files that a node writes beside its output, as far as they exist.
+    pub fn own_logs(&self, node: &NodeId, directory: &Path, data: &Path) -> Vec<PathBuf> {
+        let mut values = self.common().of(node).with("dir", directory.display()).with("data", data.display());
+        values.texts.values_mut().for_each(|value| *value = glob::Pattern::escape(value));
+        let patterns = values.words(&self.description.logs);
+        patterns
+            .iter()
+            .flat_map(|log| glob::glob(log))
+            .flatten()
+            .flatten()
+            .filter(|path| path.is_file())
+            .collect()
+    }
+
+    /// Texts of harmless lines in logs, which may contain a forbidden text.
+    pub fn allowed_log(&self) -> Vec<&str> {
+        self.description.allowed_log.iter().map(String::as_str).collect()
     }
 
     /// A text that a node writes to its log when it is ready.
@@ -91,66 +110,36 @@ impl System {
 
     /// The values for a node.
     fn of_node(&self, launch: &Launch) -> Values {
-        let is_member = |node: &NodeId| launch.joins.as_ref().is_none_or(|members| members.contains(node));
-        let members = || launch.peers.iter().filter(|(node, _)| is_member(node));
         let directory = launch.data.parent().unwrap_or(&launch.data);
         let mut values = self
             .common()
-            .with("name", &launch.node)
-            .with("index", index(&launch.node))
+            .of(&launch.node)
             .with("ip", launch.client_listen.ip())
             .with("advertised", launch.peers[&launch.node].ip())
             .with("data", launch.data.display())
             .with("dir", directory.display());
-        self.add_list(&mut values, "peers", members());
-        self.add_list(&mut values, "others", members().filter(|(node, _)| **node != launch.node));
+        let peers = &self.description.peers;
+        let one = |(node, address): (&NodeId, &SocketAddr)| {
+            let values = self.common().with("peer.ip", address.ip()).with("peer.name", node);
+            values.with("peer.index", index(node)).fill(peers.each.get_ref())
+        };
+        // Each list of nodes is there as one text and as several words.
+        for (name, left_out) in [("peers", None), ("others", Some(&launch.node))] {
+            let nodes: Vec<_> =
+                launch.members().filter(|(node, _)| Some(*node) != left_out).map(one).collect();
+            let (list, text) = (format!("{name}..."), nodes.join(&peers.join));
+            values = values.with(name, &text).with(&list, &text);
+            values.lists.push((list, nodes));
+        }
         values
     }
 
-    /// Adds a list of nodes, as one text and as several words.
-    fn add_list<'a>(
-        &self,
-        values: &mut Values,
-        name: &str,
-        nodes: impl Iterator<Item = (&'a NodeId, &'a SocketAddr)>,
-    ) {
-        let peers = &self.description.peers;
-        let one = |(node, address): (&NodeId, &SocketAddr)| {
-            let of_peer = self
-                .common()
-                .with("peer.ip", address.ip())
-                .with("peer.name", node)
-                .with("peer.index", index(node));
-            peers.each.get_ref().fill(&of_peer)
-        };
-        let nodes: Vec<String> = nodes.map(one).collect();
-        values.texts.insert(name.to_owned(), nodes.join(&peers.join));
-        values.texts.insert(format!("{name}..."), nodes.join(&peers.join));
-        values.lists.insert(format!("{name}..."), nodes);
-    }
-
-    /// The client program of a node.
-    fn program(
-        &self,
-        words: &[Spanned<Template>],
-        node: &NodeId,
-        address: SocketAddr,
-        addresses: &str,
-        log: PathBuf,
-    ) -> ProgramCommand {
-        let values = self
-            .common()
-            .with("name", node)
-            .with("index", index(node))
-            .with("ip", address.ip())
-            .with("port", address.port())
-            .with(RUN, &self.run)
-            .with("addresses", addresses)
-            .with("timeout_ms", self.request_timeout().as_millis());
+    /// The client program, with the values of its node.
+    fn program(&self, words: &Words, values: Values, log: PathBuf) -> ProgramCommand {
+        let values = values.with(RUN, &self.run).with("timeout_ms", self.request_timeout().as_millis());
         let mut words = self.words(words, &values).into_iter();
-        let program = self.located(&words.next().unwrap_or_default());
         ProgramCommand {
-            program,
+            program: self.located(&words.next().unwrap_or_default()),
             args: words.collect(),
             env: BTreeMap::new(),
             directory: self.here.clone(),
@@ -161,14 +150,9 @@ impl System {
 
     /// What the client program offers.
     pub(super) fn greeted(&self, words: &Words) -> Result<Offer, TextError> {
-        let Some(first) = words.first() else {
-            return Err(TextError {
-                at: None,
-                reason: "client: name the program and its arguments".to_owned(),
-            });
-        };
-        let address = (std::net::Ipv4Addr::LOCALHOST, self.description.port()).into();
-        let command = self.program(words, &NodeId::numbered(1), address, "", "/dev/null".into());
+        let first = words.first().ok_or_else(|| "client: name the program and its arguments".to_owned())?;
+        let values = self.common().of(&NodeId::numbered(1)).with("ip", "127.0.0.1").with("addresses", "");
+        let command = self.program(words, values, "/dev/null".into());
         offered(&command).map_err(|error| TextError::at(first.span(), error.to_string()))
     }
 
@@ -192,18 +176,16 @@ fn offered(command: &ProgramCommand) -> Result<Offer, ProgramError> {
     Ok(offer)
 }
 
-/// The number in the name of a node.
-pub(super) fn index(node: &NodeId) -> &str {
-    node.0.trim_start_matches(|c: char| !c.is_ascii_digit())
-}
-
 impl Target for System {
     fn properties(&self) -> Properties<'_> {
         Properties {
             name: self.description.name.get_ref(),
             description: &self.description.description,
             refuses_root: self.description.refuses_root,
-            default_nodes: self.description.nodes.count(),
+            default_nodes: match &self.description.nodes {
+                Nodes::Started(count) => *count,
+                Nodes::Running(addresses) => addresses.len(),
+            },
             start_timeout: self.description.start_timeout,
             election_timeout: self.description.election_timeout,
             request_timeout: self.description.request_timeout,
@@ -211,7 +193,7 @@ impl Target for System {
             reports_leader: self.description.status.is_some() || self.offer.functions.has("leader"),
             claim: self.description.claim,
             offers: &self.features,
-            isolation_levels: &self.isolation,
+            isolation_levels: self.isolation.as_slice(),
             ..Properties::USUAL
         }
     }
@@ -228,15 +210,11 @@ impl Target for System {
     }
 
     fn version_command(&self, executable: &Path) -> Option<Vec<String>> {
-        let mut words = self.words(&self.description.version, &self.common());
-        if let Some(first) = words.first_mut() {
-            let own = self.description.command.get_ref().first().and_then(|word| word.get_ref().as_text());
-            let is_own = own.is_some() && self.description.version[0].get_ref().as_text() == own;
-            *first = if is_own {
-                executable.display().to_string()
-            } else {
-                self.located(first).display().to_string()
-            };
+        let (command, version) = (self.description.command.get_ref(), &self.description.version);
+        let mut words = self.command_line(version, &self.common());
+        let [own, asked] = [command, version].map(|words| words.first()?.get_ref().0.as_text());
+        if own.is_some() && own == asked {
+            words[0] = executable.display().to_string();
         }
         Some(words)
     }
@@ -247,8 +225,8 @@ impl Target for System {
         let further = joins.into_iter().flat_map(|members| self.words(&members.join, &values));
         let args = self.words(self.description.command.get_ref(), &values).into_iter().skip(1).chain(further);
         let env =
-            self.description.env.iter().map(|(name, value)| (name.clone(), value.get_ref().fill(&values)));
-        let files = self.files.iter().map(|(path, template)| (path.clone(), template.fill(&values)));
+            self.description.env.iter().map(|(name, value)| (name.clone(), values.fill(value.get_ref())));
+        let files = self.files.iter().map(|(path, template)| (path.clone(), values.fill(template)));
         NodeCommand { args: args.collect(), env: env.collect(), files: files.collect() }
     }
 

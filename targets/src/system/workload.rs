@@ -8,7 +8,7 @@ use workloads::own::{Definition, JudgedBy};
 
 use super::System;
 use super::check::check_characters;
-use super::file::{Client, Description, OwnWorkload, TextError, Words};
+use super::file::{Client, Description, OwnWorkload, TextError};
 use super::template::Template;
 use crate::declared::{Function, Table};
 use crate::program::ProgramError;
@@ -32,13 +32,12 @@ impl System {
     /// Names of files stay relative to the folder of the description, because a run keeps a copy of them.
     fn definition(&self, name: &str, workload: &OwnWorkload) -> Definition {
         let values = self.common().with("here", ".");
-        let words = |words: &Words| words.iter().map(|word| word.get_ref().fill(&values)).collect();
         Definition {
             name: name.to_owned(),
             about: workload.about.clone(),
             judged_by: match workload.model.is_empty() {
-                true => JudgedBy::Check(words(&workload.check)),
-                false => JudgedBy::Model(words(&workload.model)),
+                true => JudgedBy::Check(values.words(&workload.check)),
+                false => JudgedBy::Model(values.words(&workload.model)),
             },
             keys: workload.keys,
             operations: workload.operations.clone(),
@@ -110,7 +109,8 @@ pub(super) fn check(description: &Description) -> Result<(), TextError> {
             (words, []) | ([], words) => words,
             _ => return wrong("it has a `model` and a `check`; keep one"),
         };
-        let secret = |word: &&Spanned<Template>| word.get_ref().names().any(|name| variable(name).is_some());
+        let secret =
+            |word: &&Spanned<Template>| word.get_ref().0.names().any(|name| variable(name).is_some());
         if let Some(word) = words.iter().find(secret) {
             return Err(TextError::at(
                 word.span(),
