@@ -4,25 +4,21 @@
 //! the machine varies. The cost of a call is the best of many batches of calls. Prints figures for `cargo xtask bench nemesis`:
 //! row, column, value, unit.
 
-use std::error::Error;
-use std::path::Path;
-use std::process::Command;
+mod host;
+
 use std::time::{Duration, Instant, SystemTime};
 
-use history::{Clock, NodeId};
-use nemesis::guardian::SpawnCommand;
-use nemesis::{Area, ClockFile, EventSink, Movement, NodeClock, Processes, Reader};
+use history::NodeId;
+use nemesis::{Area, ClockFile, Movement, NodeClock, Reader};
 
 /// The number of measurements of every kind of process.
 const ROUNDS: usize = 15;
 /// Batches per process, and calls per batch.
 const BATCHES: usize = 200;
 const CALLS: u32 = 10_000;
-/// The time limit of a process.
-const LIMIT: Duration = Duration::from_secs(60);
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<(), Box<dyn Error>> {
+async fn main() -> host::Result {
     match std::env::args().nth(1).as_deref() {
         Some("guardian") => nemesis::guardian::serve(),
         Some("measure") => measure(),
@@ -47,69 +43,32 @@ fn best(call: impl Fn()) -> f64 {
     (0..BATCHES).map(batch).fold(f64::INFINITY, f64::min)
 }
 
-async fn compare() -> Result<(), Box<dyn Error>> {
-    let own = std::env::current_exe()?;
-    let directory = std::env::temp_dir().join(format!("clock-cost-{}", std::process::id()));
-    std::fs::create_dir_all(&directory)?;
-    let mut guardian = Command::new(&own);
-    guardian.arg("guardian");
-    let (events, _recorded) = tokio::sync::mpsc::channel(16);
-    let processes = Processes::start(guardian, EventSink::new(Clock::start(), events))?;
-    let movements = [
-        ("the machine's clocks", None, None),
-        ("own clocks, right", Some("right"), None),
-        ("own clocks, jump", Some("jump"), Some(Movement::Jump { by_ns: -86_400_000_000_000 })),
-        ("own clocks, strobe", Some("strobe"), Some(strobe())),
-    ];
-    let mut clocks = Vec::new();
-    for (_, name, movement) in movements {
-        let Some(name) = name else {
-            clocks.push(None);
-            continue;
-        };
-        let path = directory.join(name);
+async fn compare() -> host::Result {
+    let (directory, processes) = (tempfile::tempdir()?, host::start()?);
+    let strobe = Movement::Strobe { by_ns: 60_000_000_000, period: Duration::from_millis(300) };
+    let mut rows = vec![("the machine's clocks", None, [f64::INFINITY; 2])];
+    for (name, movement) in [
+        ("own clocks, right", None),
+        ("own clocks, jump", Some(Movement::Jump { by_ns: -86_400_000_000_000 })),
+        ("own clocks, strobe", Some(strobe)),
+    ] {
+        let path = directory.path().join(name);
         let clock = NodeClock::create(&path)?;
         // A strobe of a monotonic clock would disturb the measurement.
         movement.iter().for_each(|movement| _ = clock.change(Area::Wall, *movement));
-        clocks.push(Some((path, clock)));
+        rows.push((name, Some((ClockFile { path, reader: Reader::Probe }, clock)), [f64::INFINITY; 2]));
     }
-    let mut best = vec![[f64::INFINITY; 2]; movements.len()];
     for _ in 0..ROUNDS {
-        for (best, clock) in best.iter_mut().zip(&clocks) {
-            let clock = clock.as_ref().map(|(path, _)| path.as_path());
-            let costs = once(&processes, &own, &directory, clock).await?;
-            best.iter_mut().zip(costs).for_each(|(best, cost)| *best = best.min(cost));
+        for (_, clock, best) in &mut rows {
+            let mut command = host::command(&processes, "measure", "").await?;
+            command.clock = clock.as_ref().map(|(file, _)| file.clone());
+            let printed = host::output(&processes, &NodeId("cost".into()), command).await?;
+            let (wall, monotonic) = printed.trim().split_once(' ').ok_or("two figures are expected")?;
+            *best = [best[0].min(wall.parse()?), best[1].min(monotonic.parse()?)];
         }
     }
-    for ((name, ..), [wall, monotonic]) in movements.iter().zip(&best) {
+    for (name, _, [wall, monotonic]) in rows {
         println!("{name}\twall clock\t{wall}\ts\n{name}\tmonotonic clock\t{monotonic}\ts");
     }
-    processes.shutdown().await?;
-    std::fs::remove_dir_all(&directory)?;
-    Ok(())
-}
-
-fn strobe() -> Movement {
-    Movement::Strobe { by_ns: 60_000_000_000, period: Duration::from_millis(300) }
-}
-
-/// The cost of a call in a process with these clocks.
-async fn once(
-    processes: &Processes,
-    own: &Path,
-    directory: &Path,
-    clock: Option<&Path>,
-) -> Result<Vec<f64>, Box<dyn Error>> {
-    let output = directory.join("cost");
-    let command = SpawnCommand {
-        stdout: output.clone(),
-        stderr: output.clone(),
-        clock: clock.map(|path| ClockFile { path: path.to_owned(), reader: Reader::Probe }),
-        ..SpawnCommand::new(processes.open(own).await?, vec!["clock_cost".into(), "measure".into()])
-    };
-    processes.execute(&NodeId("cost".into()), command, LIMIT).await?;
-    let printed = std::fs::read_to_string(&output)?;
-    std::fs::remove_file(&output)?;
-    let costs: Vec<f64> = printed.split_ascii_whitespace().map(str::parse).collect::<Result<_, _>>()?;
-    if costs.len() == 2 { Ok(costs) } else { Err(printed.into()) }
+    Ok(processes.shutdown().await?)
 }

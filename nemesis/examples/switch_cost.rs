@@ -4,26 +4,22 @@
 //! node and over the switch: single bytes back and forth, and bulk data. Prints figures for `cargo xtask bench nemesis`: row,
 //! column, value, unit.
 
+mod host;
 mod talk;
 
-use std::error::Error;
 use std::net::{SocketAddr, TcpListener};
-use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use history::{Clock, NodeId};
-use nemesis::guardian::{SpawnCommand, serve};
-use nemesis::{EventSink, Links, Processes};
+use history::NodeId;
+use nemesis::Links;
+use nemesis::guardian::serve;
 use talk::{ROUNDS, answer_all, measure};
-use tokio::sync::mpsc;
 
 /// The nodes of the cluster whose set-up is measured.
 const NODES: usize = 5;
 const PORT: u16 = 20_010;
-/// The time limit of a measurement.
-const LIMIT: Duration = Duration::from_secs(600);
 
-fn main() -> Result<(), Box<dyn Error>> {
+fn main() -> host::Result {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["guardian"] => serve(),
@@ -35,7 +31,7 @@ fn main() -> Result<(), Box<dyn Error>> {
 }
 
 /// The process of a measuring node.
-fn compare(switched: SocketAddr) -> Result<(), Box<dyn Error>> {
+fn compare(switched: SocketAddr) -> host::Result {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let loopback = listener.local_addr()?;
     std::thread::spawn(move || answer_all(&listener));
@@ -46,45 +42,22 @@ fn compare(switched: SocketAddr) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-async fn measure_all() -> Result<(), Box<dyn Error>> {
+async fn measure_all() -> host::Result {
+    let nodes: Vec<NodeId> = (1..=NODES).map(NodeId::numbered).collect();
     for _ in 0..ROUNDS {
-        let processes = start_processes().await?;
+        let processes = host::start()?;
         let begin = Instant::now();
-        Links::switched(&processes, &nodes(NODES), 0).await?;
+        Links::switched(&processes, &nodes, 0).await?;
         println!("switch\tset-up of {NODES} nodes\t{}\ts", begin.elapsed().as_secs_f64());
         processes.shutdown().await?;
     }
-    let processes = start_processes().await?;
-    let nodes = nodes(2);
-    let links = Links::switched(&processes, &nodes, 0).await?;
+    let processes = host::start()?;
+    let links = Links::switched(&processes, &nodes[..2], 0).await?;
     let address = SocketAddr::from((links.address(&nodes[0]).ok_or("n1 has no address")?, PORT)).to_string();
-    let own = processes.open(&std::env::current_exe()?).await?;
-    let output = std::env::temp_dir().join(format!("switch-cost-{}", std::process::id()));
-    let command = |role: &str| SpawnCommand {
-        stdout: output.clone(),
-        ..SpawnCommand::new(own, ["switch_cost", role, &address].map(str::to_owned).to_vec())
-    };
-    processes.add(nodes[0].clone(), command("answer"));
+    processes.add(nodes[0].clone(), host::command(&processes, "answer", &address).await?);
     processes.launch(&nodes[0]).await?;
     // It has started to listen long before the other node has measured loopback.
-    let measured = processes.execute(&nodes[1], command("measure"), LIMIT).await;
-    print!("{}", std::fs::read_to_string(&output)?);
-    std::fs::remove_file(&output)?;
-    processes.shutdown().await?;
-    match measured? {
-        Some(status) if status.is_orderly() => Ok(()),
-        status => Err(format!("the measuring node ended with {status:?}").into()),
-    }
-}
-
-fn nodes(count: usize) -> Vec<NodeId> {
-    (1..=count).map(NodeId::numbered).collect()
-}
-
-async fn start_processes() -> Result<std::sync::Arc<Processes>, Box<dyn Error>> {
-    let mut guardian = Command::new(std::env::current_exe()?);
-    guardian.arg("guardian");
-    let (events, mut recorded) = mpsc::channel(16);
-    tokio::spawn(async move { while recorded.recv().await.is_some() {} });
-    Ok(Processes::start(guardian, EventSink::new(Clock::start(), events))?)
+    let command = host::command(&processes, "measure", &address).await?;
+    print!("{}", host::output(&processes, &nodes[1], command).await?);
+    Ok(processes.shutdown().await?)
 }
