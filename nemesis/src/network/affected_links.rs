@@ -96,10 +96,7 @@ pub(crate) fn by_name(request: &Request<'_>, nodes: &[NodeId]) -> Result<Vec<Lin
 /// All ordered pairs.
 pub(crate) fn all_links(nodes: &[NodeId]) -> Vec<Link> {
     let pairs = nodes.iter().flat_map(|source| nodes.iter().map(move |destination| (source, destination)));
-    pairs
-        .filter(|(source, destination)| source != destination)
-        .map(|(from, to)| Link::new(from, to))
-        .collect()
+    pairs.filter(|(from, to)| from != to).map(|(from, to)| Link::new(from, to)).collect()
 }
 
 /// The nodes at both ends of some links.

@@ -7,8 +7,6 @@
 //! Evidence: probes that were connected at both ends are connected at the source only. Effect: connections of nodes
 //! lost an end. Healed: new probes pass, and no old one is left.
 
-use std::collections::BTreeMap;
-
 use async_trait::async_trait;
 use history::NodeId;
 use tokio::time::Instant;
@@ -39,7 +37,7 @@ pub(crate) const HALF_OPEN: Description = Description {
 pub(crate) struct HalfOpen {
     links: AffectedLinks,
     /// The probe connections that existed before.
-    probes: BTreeMap<Link, u64>,
+    probes: Vec<(Link, u64)>,
 }
 
 #[async_trait]
@@ -55,13 +53,13 @@ impl Fault for HalfOpen {
         // Bytes that are sent into existing connections are lost, and no node has to notice.
         let scope = Scope::of_links(request, cluster, &links, &links);
         let links = AffectedLinks::new(request, cluster, links);
-        Ok((scope, Self { links, probes: BTreeMap::new() }))
+        Ok((scope, Self { links, probes: Vec::new() }))
     }
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
         let links = cluster.links();
         link_probes::all_pass(links, &self.links.all).await?;
-        self.probes.extend(link_probes::connections(links, &self.links.all).await);
+        self.probes = link_probes::connections(links, &self.links.all).await;
         self.links.impose(links, Rule::HALF_OPEN);
         Ok(())
     }

@@ -17,7 +17,6 @@
 //!
 //! Effect: connections or bytes of nodes were affected, by the counters of the links. Healed: probes pass.
 
-use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use std::time::Duration;
 
@@ -76,7 +75,7 @@ pub(crate) struct LinkFault {
     rule: Rule,
     rng: SeededRng,
     /// The probe connections that existed before.
-    probes: BTreeMap<Link, u64>,
+    probes: Vec<(Link, u64)>,
 }
 
 #[async_trait]
@@ -87,7 +86,7 @@ impl Fault for LinkFault {
         let rule = draw(request.kind, cluster.election_timeout(), &mut rng);
         let scope = Scope::of_links(request, cluster, &links.all, &[]);
         let scope = if rule == Rule::OPEN { scope } else { scope.with(rule) };
-        Ok((scope, Self { kind: request.kind, links, rule, rng, probes: BTreeMap::new() }))
+        Ok((scope, Self { kind: request.kind, links, rule, rng, probes: Vec::new() }))
     }
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {

@@ -1,11 +1,11 @@
 //! Probes that show which links pass bytes, and how.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
+use std::iter::zip;
 use std::time::Duration;
 
-use tokio::task::JoinSet;
+use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use crate::fault::{EVIDENCE_LIMIT, FaultError, HEAL_LIMIT, POLL_INTERVAL, list};
@@ -23,42 +23,19 @@ async fn send(
     over: &[Link],
     bytes: usize,
     wait: Duration,
-) -> io::Result<BTreeMap<Link, Option<Duration>>> {
-    let send = |links: Links, link: Link| async move { links.probe_with(&link, bytes, wait).await };
-    over_each(links, over, send).await
+) -> io::Result<Vec<Option<Duration>>> {
+    join_all(over.iter().map(|link| links.probe_with(link, bytes, wait))).await.into_iter().collect()
 }
 
-/// Sends a series of numbered messages or packets over each link at the same time. Leaves out those whose connection did
+/// Sends a series of numbered messages or packets over each link at the same time; `None` for those whose connection did
 /// not end in time.
 pub(crate) async fn send_series(
     links: &Links,
     over: &[Link],
     count: usize,
-) -> io::Result<BTreeMap<Link, SeriesProbe>> {
+) -> io::Result<Vec<Option<SeriesProbe>>> {
     let wait = if links.lose_what_is_held() { PROBE_WAIT } else { EVIDENCE_LIMIT };
-    let send = |links: Links, link: Link| async move { links.probe_series(&link, count, wait).await };
-    let probes = over_each(links, over, send).await?;
-    Ok(probes.into_iter().filter_map(|(link, probe)| Some((link, probe?))).collect())
-}
-
-/// Does the same over each link at the same time.
-async fn over_each<T: Send + 'static, F: Future<Output = io::Result<T>> + Send + 'static>(
-    links: &Links,
-    over: &[Link],
-    send: impl Fn(Links, Link) -> F,
-) -> io::Result<BTreeMap<Link, T>> {
-    let mut sending = JoinSet::new();
-    for link in over {
-        let sent = send(links.clone(), link.clone());
-        let link = link.clone();
-        sending.spawn(async move { (link, sent.await) });
-    }
-    let mut results = BTreeMap::new();
-    while let Some(sent) = sending.join_next().await {
-        let (link, result) = sent.map_err(io::Error::other)?;
-        results.insert(link, result?);
-    }
-    Ok(results)
+    join_all(over.iter().map(|link| links.probe_series(link, count, wait))).await.into_iter().collect()
 }
 
 /// The links that no fault holds in either direction: probes must pass them.
@@ -75,14 +52,12 @@ pub(crate) async fn all_pass(links: &Links, among: &[Link]) -> Result<usize, Fau
     let mut left = open_ones(links, among);
     while !left.is_empty() {
         let results = send(links, &left, 0, PROBE_WAIT).await?;
-        passed += results.values().flatten().count();
-        left = open_ones(links, results.iter().filter(|(_, took)| took.is_none()).map(|(link, _)| link));
+        passed += results.iter().flatten().count();
+        left =
+            open_ones(links, zip(&left, results).filter_map(|(link, took)| took.is_none().then_some(link)));
         if !left.is_empty() && begin.elapsed() > HEAL_LIMIT {
-            let what = format!(
-                "no fault holds {}, but no probe passes within {} s",
-                list(left),
-                HEAL_LIMIT.as_secs()
-            );
+            let (left, limit) = (list(left), HEAL_LIMIT.as_secs());
+            let what = format!("no fault holds {left}, but no probe passes within {limit} s");
             return Err(FaultError::NotVerified(what));
         }
     }
@@ -92,11 +67,11 @@ pub(crate) async fn all_pass(links: &Links, among: &[Link]) -> Result<usize, Fau
 /// Verifies that no probe passes any of these links; returns the number of probes.
 pub(crate) async fn none_passes(links: &Links, cut: &[Link]) -> Result<usize, FaultError> {
     let results = send(links, cut, 0, PROBE_WAIT).await?;
-    let leaky = list(results.iter().filter(|(_, took)| took.is_some()).map(|(link, _)| link));
+    let leaky = list(zip(cut, results).filter_map(|(link, took)| took.and(Some(link))));
     if !leaky.is_empty() {
         return Err(FaultError::NotVerified(format!("a probe passed {leaky}, which should be cut")));
     }
-    Ok(results.len())
+    Ok(cut.len())
 }
 
 /// What is measured over a slow link.
@@ -145,14 +120,9 @@ pub(crate) async fn take_at_least(
         let times = match timed {
             Timed::Probe => send(links, &tried, 0, EVIDENCE_LIMIT).await?,
             Timed::Bytes(bytes) => send(links, &tried, bytes, EVIDENCE_LIMIT).await?,
-            Timed::End => {
-                let close = |links: Links, link: Link| async move {
-                    Ok(links.close_probe(&link, EVIDENCE_LIMIT).await)
-                };
-                over_each(links, &tried, close).await?
-            }
+            Timed::End => join_all(tried.iter().map(|link| links.close_probe(link, EVIDENCE_LIMIT))).await,
         };
-        let times: Vec<Duration> = times.into_values().flatten().collect();
+        let times: Vec<Duration> = times.into_iter().flatten().collect();
         match (times.iter().min().copied(), times.iter().max().copied()) {
             (Some(fastest), Some(slowest)) if fastest >= least => {
                 return Ok(Times { count: times.len(), fastest, slowest });
@@ -172,8 +142,8 @@ pub(crate) async fn take_at_least(
 }
 
 /// The numbers of the probe connections of links that are open at both ends.
-pub(crate) async fn connections(links: &Links, over: &[Link]) -> BTreeMap<Link, u64> {
-    let mut numbers = BTreeMap::new();
+pub(crate) async fn connections(links: &Links, over: &[Link]) -> Vec<(Link, u64)> {
+    let mut numbers = Vec::new();
     for link in over {
         let probe = links.probe_ends(link).await.filter(|probe| probe.received);
         numbers.extend(probe.map(|probe| (link.clone(), probe.number)));
@@ -184,7 +154,7 @@ pub(crate) async fn connections(links: &Links, over: &[Link]) -> BTreeMap<Link, 
 /// Waits while any of these probe connections has ends like this. Returns how many are still open at their sources.
 pub(crate) async fn wait_while(
     links: &Links,
-    probes: &BTreeMap<Link, u64>,
+    probes: &[(Link, u64)],
     has_such_ends: fn(ProbeEnds) -> bool,
     failure: &str,
     deadline: Instant,
@@ -208,7 +178,7 @@ pub(crate) async fn wait_while(
 }
 
 /// Waits until these probe connections are reset.
-pub(crate) async fn are_reset(links: &Links, probes: &BTreeMap<Link, u64>) -> Result<String, FaultError> {
+pub(crate) async fn are_reset(links: &Links, probes: &[(Link, u64)]) -> Result<String, FaultError> {
     let deadline = Instant::now() + EVIDENCE_LIMIT;
     wait_while(links, probes, |_| true, "survived the reset", deadline).await?;
     Ok(format!("{} probes were reset", probes.len()))

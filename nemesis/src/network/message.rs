@@ -15,7 +15,8 @@
 //! Evidence: numbered probes show every effect on each link. Effect: messages or packets of nodes were affected. Healed:
 //! probes arrive once, intact and in order, unless another fault of this kind is active.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
+use std::iter::zip;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -125,9 +126,10 @@ impl Fault for MessageFault {
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
         let (links, deadline) = (cluster.links(), Instant::now() + EVIDENCE_LIMIT);
         let mut left = open_ones(links, &self.links.all);
-        let mut seen: BTreeMap<Link, SeriesProbe> = BTreeMap::new();
+        let mut seen: HashMap<Link, SeriesProbe> = HashMap::new();
         while !left.is_empty() {
-            for (link, probe) in send_series(links, &left, self.probe_length()).await? {
+            let probes = send_series(links, &left, self.probe_length()).await?;
+            for (link, probe) in zip(&left, probes).filter_map(|(link, probe)| Some((link.clone(), probe?))) {
                 *seen.entry(link).or_default() += probe;
             }
             left.retain(|link| !seen.get(link).is_some_and(|seen| shows(seen, &self.rule)));
@@ -165,8 +167,8 @@ impl Fault for MessageFault {
         let mut left = undisturbed(links, &self.links.all);
         let healed = left.len();
         while !left.is_empty() {
-            let probes = send_series(links, &left, self.probe_length()).await?;
-            left.retain(|link| !probes.get(link).is_some_and(SeriesProbe::is_clean));
+            let mut probes = send_series(links, &left, self.probe_length()).await?.into_iter();
+            left.retain(|_| !probes.next().flatten().is_some_and(|probe| probe.is_clean()));
             // Another fault may have started meanwhile.
             left = undisturbed(links, &left);
             if !left.is_empty() && Instant::now() > deadline {
