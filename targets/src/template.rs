@@ -6,19 +6,22 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::LazyLock;
 
 use regex_lite::Regex;
 use serde::Deserialize;
 
 /// A name in double braces, or a placeholder.
-const PLACEHOLDER: &str = r"\{\{([A-Za-z_][\w.-]*)\}\}|\{([A-Za-z_][\w.-]*)\}";
+static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"\{\{([A-Za-z_][\w.-]*)\}\}|\{([A-Za-z_][\w.-]*)\}").expect("invariant: it is valid")
+});
 
 /// A text with placeholders.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Deserialize)]
+#[derive(Debug, Clone, Deserialize)]
 #[serde(from = "String")]
 pub(crate) struct Template(Vec<Part>);
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 enum Part {
     Text(String),
     /// The name of a placeholder.
@@ -27,9 +30,8 @@ enum Part {
 
 impl From<String> for Template {
     fn from(text: String) -> Self {
-        let pattern = Regex::new(PLACEHOLDER).expect("invariant: the pattern is constant");
         let (mut parts, mut end) = (Vec::new(), 0);
-        for found in pattern.captures_iter(&text) {
+        for found in PLACEHOLDER.captures_iter(&text) {
             let whole = found.get(0).expect("invariant: it is the match").range();
             parts.push(Part::Text(text[end..whole.start].to_owned()));
             end = whole.end;
