@@ -82,14 +82,19 @@ impl Exchange {
             let started = self.start().await;
             self.started.send_replace(Some(started.as_ref().map(|_| ()).map_err(Clone::clone)));
             match started {
-                Ok(program) => {
-                    if self.serve(program).await {
-                        return;
+                Ok(mut program) => {
+                    let mut in_flight = InFlight::new(2 * self.timeout);
+                    let Err(error) = self.exchange(&mut program, &mut in_flight).await else {
+                        return program.end().await;
+                    };
+                    drop(program);
+                    let reason = self.problems.remember(error);
+                    for mut waiting in in_flight.into_waiting() {
+                        waiting.finish(Err(Unanswered::Unknown(reason.clone())));
                     }
                 }
                 Err(error) => {
-                    let reason = error.to_string();
-                    self.problems.remember(error);
+                    let reason = self.problems.remember(error);
                     // Another attempt follows when an operation needs it.
                     let Some(mut operation) = self.operations.recv().await else { return };
                     operation.waiting.finish(Err(Unanswered::NotSent(reason)));
@@ -112,22 +117,7 @@ impl Exchange {
         }
     }
 
-    /// Passes operations and answers on until the program fails. Returns true when all clients were dropped instead.
-    async fn serve(&mut self, mut program: Program) -> bool {
-        let mut in_flight = InFlight::new(2 * self.timeout);
-        let Err(error) = self.exchange(&mut program, &mut in_flight).await else {
-            program.end().await;
-            return true;
-        };
-        drop(program);
-        let reason = error.to_string();
-        self.problems.remember(error);
-        for mut waiting in in_flight.into_waiting() {
-            waiting.finish(Err(Unanswered::Unknown(reason.clone())));
-        }
-        false
-    }
-
+    /// Passes operations and answers on until the program fails, or all clients were dropped.
     async fn exchange(
         &mut self,
         program: &mut Program,
@@ -187,8 +177,7 @@ impl Exchange {
     fn give_up(&self, in_flight: &mut InFlight<Waiting>) -> Result<(), ProgramError> {
         let error = ProgramError::NoAnswer(2 * self.timeout);
         for waiting in in_flight.overdue(Instant::now()).ok_or_else(|| error.clone())? {
-            self.problems.remember(error.clone());
-            waiting.finish(Err(Unanswered::Unknown(error.to_string())));
+            waiting.finish(Err(Unanswered::Unknown(self.problems.remember(error.clone()))));
         }
         Ok(())
     }

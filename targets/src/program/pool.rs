@@ -147,14 +147,16 @@ const LIMIT: usize = 10;
 pub(super) struct Problems(Mutex<Vec<(ProgramError, u64)>>);
 
 impl Problems {
-    pub(super) fn remember(&self, error: ProgramError) {
-        let mut problems = locked(&self.0);
+    /// Returns the message of the error.
+    pub(super) fn remember(&self, error: ProgramError) -> String {
+        let (mut problems, message) = (locked(&self.0), error.to_string());
         let is_full = problems.len() == LIMIT;
         match problems.iter_mut().find(|(known, _)| known.is_like(&error)) {
             Some((_, times)) => *times += 1,
             None if is_full => {}
             None => problems.push((error, 1)),
         }
+        message
     }
 
     /// A message for each error that is wanted.
@@ -219,9 +221,7 @@ impl ProgramClient {
         match self.call(call).await {
             Ok(answer) => answer.completion(request, texts).unwrap_or_else(|reason| {
                 let error = ProgramError::Invalid { function, line: quoted(&self.received), reason };
-                let reason = error.to_string();
-                self.programs.0.problems.remember(error);
-                unknown(request, reason)
+                unknown(request, self.programs.0.problems.remember(error))
             }),
             Err(Unanswered::NotSent(reason)) => Completion::Fail(reason),
             Err(Unanswered::Unknown(reason)) => unknown(request, reason),
