@@ -2,17 +2,16 @@
 
 use std::net::SocketAddr;
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::{Value, json};
 use targets::etcd::Etcd;
-use targets::{ClientOptions, Replica, StatusProbe, Target};
-use workloads::{Completion, Reads, Request};
+use targets::{Replica, StatusProbe, Target};
+use workloads::{Completion, Request};
 
-use crate::LONG;
 use crate::servers::{self, answer, serve};
+use crate::{client_of, eventually};
 
 /// More than one page.
 const MANY_KEYS: usize = 2500;
@@ -24,14 +23,7 @@ fn probe() -> Box<dyn StatusProbe> {
 }
 
 async fn replica(member: SocketAddr) -> Replica {
-    let begin = Instant::now();
-    loop {
-        if let Some(replica) = probe().replica(member).await {
-            return replica;
-        }
-        assert!(begin.elapsed() < LONG, "etcd does not answer");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    eventually(async || probe().replica(member).await).await.expect("etcd answers")
 }
 
 async fn post(member: SocketAddr, path: &str, body: &Value) {
@@ -91,10 +83,7 @@ async fn digests_differ_if_and_only_if_the_keys_do() {
         assert_eq!(replica(one.address).await, replica(other.address).await, "{what}");
     }
     let last = replica(other.address).await;
-    let at = |revision| {
-        let probe = probe();
-        async move { probe.replica_at(one.address, revision).await }
-    };
+    let at = async |revision| probe().replica_at(one.address, revision).await;
     assert_eq!(at(first.applied).await, Some(first.clone()), "etcd keeps old revisions");
     post(one.address, "kv/compaction", &json!({"revision": first.applied + 1})).await;
     assert_eq!(at(first.applied).await, None, "it is compacted");
@@ -125,11 +114,7 @@ async fn set_is_read_in_pages_of_one_revision() {
     ];
     let pages = Mutex::new(pages.into_iter());
     let (address, requests) = serve(move |_| answer(200, pages.lock().unwrap().next().expect("a page")));
-    let home = history::NodeId::numbered(1);
-    let endpoints = [(home.clone(), address)].into();
-    let options =
-        ClientOptions { home, endpoints, reads: Reads::Linearizable, isolation: None, follow_hints: false };
-    let read = Etcd.client(&options).unwrap().invoke(&Request::ReadAll).await;
+    let read = client_of(&Etcd, address).invoke(&Request::ReadAll).await;
     assert_eq!(read, Completion::Ok(json!([1, 2, 3])));
     let asked = requests.try_iter().map(|request| sent(&request));
     // The key that follows `set/1` is `set/1\0`.

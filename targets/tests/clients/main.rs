@@ -8,12 +8,15 @@ mod redis;
 mod servers;
 mod tables;
 
-use std::time::Duration;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
 
+use history::NodeId;
 use serde::de::DeserializeSeed;
 use serde_json::{Value, json};
 use targets::declared::{Protocol, Table};
-use workloads::{Client, Completion, Request};
+use targets::{ClientOptions, Target};
+use workloads::{Client, Completion, Reads, Request};
 
 /// How long a client waits for an answer that never comes.
 const SHORT: Duration = Duration::from_millis(300);
@@ -36,6 +39,25 @@ fn documented(text: &str) -> Vec<Table> {
         table(protocol, &keys.replace("[client.http.", "["))
     };
     blocks.filter(|block| block.contains(text)).map(|block| read(block).expect(block)).collect()
+}
+
+/// A client of a target with one node.
+fn client_of(target: &dyn Target, address: SocketAddr) -> Box<dyn Client> {
+    let (home, reads) = (NodeId::numbered(1), Reads::Linearizable);
+    let endpoints = [(home.clone(), address)].into();
+    let options = ClientOptions { home, endpoints, reads, isolation: None, follow_hints: false };
+    target.client(&options).expect("a client")
+}
+
+/// Repeats an attempt until it succeeds; `None` if that takes too long.
+async fn eventually<T>(attempt: impl AsyncFn() -> Option<T>) -> Option<T> {
+    let begin = Instant::now();
+    loop {
+        match attempt().await {
+            None if begin.elapsed() < LONG => tokio::time::sleep(Duration::from_millis(20)).await,
+            result => return result,
+        }
+    }
 }
 
 fn read(key: &str) -> Request {

@@ -7,14 +7,14 @@ use std::os::unix::fs::{FileExt, chown};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
 
 use history::NodeId;
-use targets::{ClientOptions, Launch, Target};
+use targets::postgres::Postgres;
+use targets::{Launch, Target};
 use tokio_postgres::{Config, NoTls, SimpleQueryMessage};
-use workloads::{Completion, Reads, Request};
+use workloads::{Completion, Request};
 
-use crate::{LONG, read, servers, write};
+use crate::{client_of, eventually, read, servers, write};
 
 /// The uid and gid of the user `nobody`. The server refuses to run as root.
 const UNPRIVILEGED: u32 = 65534;
@@ -23,7 +23,6 @@ const BOUNDS: (u64, [u8; 4]) = (12, [0xff; 4]);
 
 /// A server in a temporary directory, which is stopped at the end of the test.
 struct Server {
-    target: Box<dyn Target>,
     binaries: PathBuf,
     address: SocketAddr,
     directory: tempfile::TempDir,
@@ -50,8 +49,7 @@ impl Server {
                 chown(path, Some(UNPRIVILEGED), Some(UNPRIVILEGED)).expect("root may do that");
             }
         }
-        let target = targets::find("postgres").expect("a target");
-        Some(Self { target, binaries, address: servers::free(), directory, process: None })
+        Some(Self { binaries, address: servers::free(), directory, process: None })
     }
 
     fn command(&self, program: &Path) -> Command {
@@ -76,20 +74,14 @@ impl Server {
             joins: None,
             loses_power: false,
         };
-        let started = self.target.command(&launch);
+        let started = Postgres.command(&launch);
         let log = OpenOptions::new().append(true).create(true).open(self.log_path()).expect("a log");
         let mut command = self.command(Path::new("/bin/sh"));
-        command
-            .arg("-c")
-            .arg(self.target.properties().launcher.expect("it has one"))
-            .arg(self.binaries.join("postgres"));
+        let launcher = Postgres.properties().launcher.expect("it has one");
+        command.args(["-c", launcher]).arg(self.binaries.join("postgres"));
         command.args(started.args).args(extra).envs(started.env).stdout(Stdio::null()).stderr(log);
         self.process = Some(command.spawn().expect("a shell"));
-        let begin = Instant::now();
-        while self.query("").await.is_none() {
-            assert!(begin.elapsed() < LONG, "{}", self.log());
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        assert!(eventually(async || self.query("").await).await.is_some(), "{}", self.log());
     }
 
     /// Shuts the server down, with all data written to disk.
@@ -129,11 +121,11 @@ impl Server {
     }
 
     async fn invoke(&self, request: &Request) -> Completion {
-        let home = NodeId::numbered(1);
-        let endpoints = [(home.clone(), self.address)].into();
-        let (reads, isolation, follow_hints) = (Reads::Linearizable, None, false);
-        let options = ClientOptions { home, endpoints, reads, isolation, follow_hints };
-        self.target.client(&options).expect("a client").invoke(request).await
+        client_of(&Postgres, self.address).invoke(request).await
+    }
+
+    fn has_forbidden_log(&self) -> bool {
+        Postgres.forbidden_log().iter().any(|text| self.log().contains(text))
     }
 }
 
@@ -149,16 +141,14 @@ async fn damaged_page_causes_a_forbidden_log_message() {
     assert_eq!(server.invoke(&write("k", 1)).await, Completion::Ok(serde_json::Value::Null));
     let table = server.query("select pg_relation_filepath('objects')").await.expect("a path");
     server.stop();
-    let is_forbidden = |line: &str| server.target.forbidden_log().iter().any(|text| line.contains(text));
-    assert!(!server.log().lines().any(is_forbidden), "{}", server.log());
+    assert!(!server.has_forbidden_log(), "{}", server.log());
     let file = server.directory.path().join("data/database").join(table);
     let file = File::options().write(true).open(file).expect("the table");
     file.write_all_at(&BOUNDS.1, BOUNDS.0).expect("a page");
     server.start(&[]).await;
     let read = server.invoke(&read("k")).await;
     assert!(matches!(&read, Completion::Fail(why) if why.starts_with("XX001: invalid page")), "{read:?}");
-    let is_forbidden = |line: &str| server.target.forbidden_log().iter().any(|text| line.contains(text));
-    assert!(server.log().lines().any(is_forbidden), "{}", server.log());
+    assert!(server.has_forbidden_log(), "{}", server.log());
 }
 
 #[tokio::test]
@@ -166,12 +156,8 @@ async fn crash_of_a_session_causes_a_forbidden_log_message() {
     let Some(mut server) = Server::new() else { return };
     server.start(&[]).await;
     server.query("copy (select 1) to program 'kill -SEGV $PPID'").await;
-    let is_forbidden = |line: &str| server.target.forbidden_log().iter().any(|text| line.contains(text));
-    let begin = Instant::now();
-    while !server.log().lines().any(is_forbidden) {
-        assert!(begin.elapsed() < LONG, "{}", server.log());
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    let logged = eventually(async || server.has_forbidden_log().then_some(())).await;
+    assert!(logged.is_some(), "{}", server.log());
 }
 
 #[tokio::test]
@@ -181,13 +167,9 @@ async fn commit_has_an_unknown_outcome_when_its_session_is_terminated() {
     let Some(mut server) = Server::new() else { return };
     server.start(&["-c", "synchronous_standby_names=absent"]).await;
     let request = write("k", 7);
-    let terminated = async {
-        let begin = Instant::now();
-        while server.query(TERMINATE).await.as_deref() != Some("1") {
-            assert!(begin.elapsed() < LONG, "no commit waits for the standby");
-        }
-    };
-    let (written, ()) = tokio::join!(server.invoke(&request), terminated);
+    let terminated = eventually(async || server.query(TERMINATE).await.filter(|count| count == "1"));
+    let (written, terminated) = tokio::join!(server.invoke(&request), terminated);
+    terminated.expect("a commit waits for the standby");
     assert!(matches!(written, Completion::Info(_)), "{written:?}");
     let read = server.invoke(&read("k")).await;
     assert_eq!(read, Completion::Ok(7.into()), "it was committed before");

@@ -44,19 +44,16 @@ async fn placeholder_stays_one_word_and_setup_comes_first() {
     assert!(matches!(&refused, Completion::Fail(why) if why.starts_with("NOAUTH")), "{refused:?}");
     let mut calls =
         calls(&format!("setup = ['AUTH {{env.PASSWORD}}', 'SELECT {{value.database}}']\n{commands}"));
-    for (password, expected) in [("wrong", None), ("open sesame", Some(json!(1)))] {
-        let mut calls = calls.clone();
+    let mut with_password = |password: &str| {
         let environment = |name: &str| Some(if name == "value.database" { "2" } else { password }.to_owned());
         calls.set_variables(&environment).expect("they are set");
-        let mut client = calls.client(server.address, LONG).expect("a client");
-        let (written, found) = (client.invoke(&write("a b", 1)).await, client.invoke(&read("a b")).await);
-        match expected {
-            Some(value) => assert_eq!((written, found), (Completion::Ok(Value::Null), Completion::Ok(value))),
-            None => {
-                assert!(matches!(&written, Completion::Fail(why) if why.contains("WRONGPASS")), "{written:?}")
-            }
-        }
-    }
+        calls.client(server.address, LONG).expect("a client")
+    };
+    let refused = with_password("wrong").invoke(&write("a b", 1)).await;
+    assert!(matches!(&refused, Completion::Fail(why) if why.contains("WRONGPASS")), "{refused:?}");
+    let mut client = with_password("open sesame");
+    assert_eq!(client.invoke(&write("a b", 1)).await, Completion::Ok(Value::Null));
+    assert_eq!(client.invoke(&read("a b")).await, Completion::Ok(json!(1)));
     calls.set_variables(&|_| None).expect_err("it is not set");
 }
 
