@@ -199,16 +199,15 @@ async fn each_mistake_of_a_program_is_reported_once() {
     ] {
         scene.say(1, line).await;
     }
-    let mut mistakes = Vec::new();
-    for _ in 0..3 {
-        match scene.host.next_event(|event| matches!(event, RunEvent::Protocol { .. })).await {
-            RunEvent::Protocol { detail, .. } => mistakes.push(detail),
-            other => panic!("{other:?}"),
+    let mut mistakes = String::new();
+    while mistakes.lines().count() < 3 {
+        if let RunEvent::Protocol { detail, .. } = scene.host.next_event(|_| true).await {
+            mistakes += &(detail + "\n");
         }
     }
-    for (mistake, text) in
-        mistakes.iter().zip(["`debugging`", "`n9`, which does not exist", "without `in_reply_to`"])
-    {
-        assert!(mistake.starts_with("n1 ") && mistake.contains(text), "{mistake}");
-    }
+    expect_test::expect![[r#"
+        n1 printed a line that is no message (standard output is for messages, one JSON object a line; print anything else to standard error): `debugging`
+        n1 sent a message to `n9`, which does not exist: `{"src":"n1","dest":"n9","body":{"in_reply_to":1}}`
+        n1 answered without `in_reply_to`, which must be the `msg_id` of the request: `{"src":"n1","dest":"c7","body":{"type":"answer"}}`
+    "#]].assert_eq(&mistakes);
 }

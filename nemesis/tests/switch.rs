@@ -9,7 +9,6 @@ mod common;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -302,9 +301,9 @@ fn orchestrator_process() {
     }
 }
 
-/// The network namespaces of a guardian: those of the hosts, and that of the far ends of their cables.
-fn held_namespaces(guardian: &str) -> Vec<String> {
-    let held = fs::read_dir(format!("/proc/{guardian}/fd")).unwrap().flatten();
+/// The network namespaces that a process holds open. A guardian has those of the hosts, and that of the far ends of their cables.
+fn held_namespaces(pid: &str) -> Vec<String> {
+    let held = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
     let targets = held.filter_map(|entry| fs::read_link(entry.path()).ok()?.to_str().map(str::to_owned));
     targets.filter(|target| target.starts_with("net:")).collect()
 }
@@ -316,14 +315,9 @@ fn namespace(pid: &str) -> Option<String> {
 
 /// Whether a process runs in one of these network namespaces, or holds one open.
 fn anybody_is_in(namespaces: &[String]) -> bool {
-    let is_one = |target: &Path| namespaces.iter().any(|namespace| target == Path::new(namespace));
-    let pids =
-        fs::read_dir("/proc").unwrap().flatten().filter_map(|entry| entry.file_name().into_string().ok());
-    pids.filter(|pid| pid.parse::<u32>().is_ok()).any(|pid| {
-        let held = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
-        namespace(&pid).is_some_and(|namespace| is_one(Path::new(&namespace)))
-            || held.filter_map(|entry| fs::read_link(entry.path()).ok()).any(|target| is_one(&target))
-    })
+    let pids = fs::read_dir("/proc").unwrap().flatten().flat_map(|entry| entry.file_name().into_string());
+    let mut used = pids.flat_map(|pid| held_namespaces(&pid).into_iter().chain(namespace(&pid)));
+    used.any(|namespace| namespaces.contains(&namespace))
 }
 
 #[tokio::test]

@@ -101,26 +101,19 @@ mod tests {
     }
 
     #[test]
-    fn halves_are_disjoint_and_cover_all_nodes() {
-        let all = nodes(5);
-        let grudges = halves(&all);
-        for node in &all {
-            let side = senders(node, &all, &grudges);
-            let expected = if all[..2].contains(node) { &all[..2] } else { &all[2..] };
-            assert_eq!(side, expected.iter().cloned().collect());
-        }
-    }
-
-    #[test]
-    fn bridge_node_reaches_both_halves() {
-        for count in [3, 5, 6] {
-            let all = nodes(count);
-            let grudges = bridge(&all);
-            assert_eq!(senders(&all[0], &all, &grudges).len(), count);
-            let (left, right) = (&all[1], &all[count - 1]);
-            assert!(senders(left, &all, &grudges).contains(&all[0]));
-            assert!(senders(right, &all, &grudges).contains(&all[0]));
-            assert!(!senders(left, &all, &grudges).contains(right));
+    fn each_node_receives_from_those_of_its_shape() {
+        let (three, five, six) = (nodes(3), nodes(5), nodes(6));
+        for (all, grudges, expected) in [
+            (&five, halves(&five), "12 12 345 345 345"),
+            (&five, isolate(&five[4], &five), "1234 1234 1234 1234 5"),
+            (&three, bridge(&three), "123 12 13"),
+            (&five, bridge(&five), "12345 123 123 145 145"),
+            (&six, bridge(&six), "123456 123 123 1456 1456 1456"),
+            (&three, deaf(&three[0], &three), "1 123 123"),
+            (&three, mute(&three[0], &three), "123 23 23"),
+        ] {
+            let digits = |node| senders(node, all, &grudges).iter().map(|sender| &sender.0[1..]).collect();
+            assert_eq!(all.iter().map(digits).collect::<Vec<String>>().join(" "), expected);
         }
     }
 
@@ -134,17 +127,6 @@ mod tests {
             assert!(views.iter().all(|view| view.len() == majority(count)));
             assert!(all.iter().all(|node| senders(node, &all, &grudges).contains(node)));
         }
-    }
-
-    #[test]
-    fn deaf_node_sends_and_mute_node_receives() {
-        let all = nodes(3);
-        let deafened = deaf(&all[0], &all);
-        assert_eq!(senders(&all[0], &all, &deafened).len(), 1);
-        assert_eq!(senders(&all[1], &all, &deafened).len(), 3);
-        let muted = mute(&all[0], &all);
-        assert_eq!(senders(&all[0], &all, &muted).len(), 3);
-        assert_eq!(senders(&all[1], &all, &muted).len(), 2);
     }
 
     #[test]
@@ -165,13 +147,5 @@ mod tests {
             let grudges = minority_without(&all[0], &all);
             assert_eq!(senders(&all[0], &all, &grudges).len(), count - (count - 1) / 2);
         }
-    }
-
-    #[test]
-    fn isolated_node_is_cut_from_all_others() {
-        let all = nodes(5);
-        let grudges = isolate(&all[4], &all);
-        assert_eq!(senders(&all[4], &all, &grudges).len(), 1);
-        assert_eq!(senders(&all[0], &all, &grudges).len(), 4);
     }
 }
