@@ -8,7 +8,6 @@ use std::collections::HashMap;
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use history::{NodeId, RunEvent};
@@ -45,7 +44,7 @@ impl fmt::Display for Bypass {
 impl Links {
     /// Lets nodes connect to each other directly: there are links between clients and nodes only.
     pub fn exclude_nodes(&self) {
-        self.0.excludes_nodes.store(true, Ordering::Relaxed);
+        *locked(&self.0.upstreams) = None;
     }
 
     /// Finds connections between nodes that bypass the links.
@@ -53,12 +52,10 @@ impl Links {
     /// # Errors
     /// When the kernel does not list its sockets.
     pub fn audit(&self) -> io::Result<Vec<Bypass>> {
-        if self.0.excludes_nodes.load(Ordering::Relaxed) {
-            return Ok(Vec::new());
-        }
+        let Some(upstreams) = locked(&self.0.upstreams).clone() else { return Ok(Vec::new()) };
         let ends = SockDiag::open()?.established()?;
         // Owners are read after the sockets: a socket that has closed meanwhile has no owner, and a new one is not listed.
-        Ok(find(&ends, &self.0.registry.owners(), &locked(&self.0.upstreams)))
+        Ok(find(&ends, &self.0.registry.owners(), &upstreams))
     }
 }
 

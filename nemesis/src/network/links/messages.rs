@@ -4,7 +4,6 @@
 //! stays well formed. Everything else passes unchanged: the preamble, a partial message at the end of the stream, and
 //! all bytes after an impossible length.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
 use history::Framing;
@@ -62,14 +61,14 @@ impl Outcome {
 }
 
 /// The messages of one direction of one connection.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Messages {
-    framing: Framing,
+    header_bytes: usize,
     preamble_left: usize,
     /// The beginning of an incomplete message.
     begun: Vec<u8>,
     /// In the order in which they were taken out.
-    aside: VecDeque<HeldMessage>,
+    aside: Vec<HeldMessage>,
     /// The framing does not match.
     unknown: bool,
 }
@@ -85,13 +84,7 @@ pub(super) struct Forwarded {
 
 impl Messages {
     pub(super) fn new(framing: Framing) -> Self {
-        Self {
-            framing,
-            preamble_left: framing.preamble_bytes,
-            begun: Vec::new(),
-            aside: VecDeque::new(),
-            unknown: false,
-        }
+        Self { header_bytes: framing.header_bytes, preamble_left: framing.preamble_bytes, ..Self::default() }
     }
 
     /// Processes received bytes.
@@ -131,9 +124,8 @@ impl Messages {
 
     /// All remaining bytes at the end of the stream, with their times.
     pub(super) fn finish(&mut self) -> Vec<(Vec<u8>, Option<Instant>)> {
-        let mut left: Vec<HeldMessage> = self.aside.drain(..).collect();
-        left.sort_by_key(|aside| aside.due);
-        let messages = left.into_iter().map(|aside| (aside.message, Some(aside.due)));
+        self.aside.sort_by_key(|aside| aside.due);
+        let messages = self.aside.drain(..).map(|aside| (aside.message, Some(aside.due)));
         let begun = std::mem::take(&mut self.begun);
         messages.chain((!begun.is_empty()).then_some((begun, None))).collect()
     }
@@ -142,7 +134,7 @@ impl Messages {
     fn split<'a>(&mut self, bytes: &'a [u8]) -> Option<(&'a [u8], &'a [u8])> {
         let length = u32::from_le_bytes(*bytes.first_chunk::<LENGTH_BYTES>()?) as usize;
         self.unknown |= length > MESSAGE_LIMIT_BYTES;
-        let whole = self.framing.header_bytes + length;
+        let whole = self.header_bytes + length;
         bytes.split_at_checked(whole).filter(|_| !self.unknown)
     }
 
@@ -153,11 +145,8 @@ impl Messages {
             Outcome::Lost => {}
             Outcome::Swapped | Outcome::Late => {
                 let due = Instant::now() + odds.late_by.max(Duration::from_millis(1));
-                self.aside.push_back(HeldMessage {
-                    message: message.to_vec(),
-                    due,
-                    swapped: outcome == Outcome::Swapped,
-                });
+                let swapped = outcome == Outcome::Swapped;
+                self.aside.push(HeldMessage { message: message.to_vec(), due, swapped });
             }
             Outcome::Passes | Outcome::Repeated => {
                 let times = if outcome == Outcome::Repeated { 2 } else { 1 };
@@ -168,12 +157,7 @@ impl Messages {
     }
 
     fn release(&mut self, goes: impl Fn(&HeldMessage) -> bool) -> Vec<u8> {
-        if !self.aside.iter().any(&goes) {
-            return Vec::new();
-        }
-        let (going, staying): (VecDeque<_>, VecDeque<_>) = self.aside.drain(..).partition(goes);
-        self.aside = staying;
-        going.into_iter().flat_map(|aside| aside.message).collect()
+        self.aside.extract_if(.., |aside| goes(aside)).flat_map(|aside| aside.message).collect()
     }
 }
 

@@ -37,7 +37,6 @@ use std::collections::HashMap;
 use std::fmt;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use futures_util::FutureExt;
@@ -86,10 +85,8 @@ struct Inner {
     probes: Mutex<HashMap<Link, probe::Slot>>,
     /// The framing of messages, if it is known.
     framing: OnceLock<Framing>,
-    /// The real addresses behind the proxies.
-    upstreams: Mutex<Vec<(SocketAddr, NodeId)>>,
-    /// Whether nodes may connect to each other directly.
-    excludes_nodes: AtomicBool,
+    /// The real addresses behind the proxies; `None` if nodes may connect to each other directly.
+    upstreams: Mutex<Option<Vec<(SocketAddr, NodeId)>>>,
     tasks: Mutex<JoinSet<()>>,
 }
 
@@ -124,19 +121,9 @@ impl Links {
         router: Option<Arc<Network>>,
     ) -> io::Result<Self> {
         let (table, diag) = (Arc::new(table), Arc::new(SockDiag::open()?));
-        let (probes, framing, upstreams, excludes_nodes, tasks) = Default::default();
-        let inner = Inner {
-            table,
-            switch,
-            router,
-            registry,
-            diag,
-            probes,
-            framing,
-            upstreams,
-            excludes_nodes,
-            tasks,
-        };
+        let upstreams = Mutex::new(Some(Vec::new()));
+        let (probes, framing, tasks) = Default::default();
+        let inner = Inner { table, switch, router, registry, diag, probes, framing, upstreams, tasks };
         Ok(Self(Arc::new(inner)))
     }
 
@@ -249,7 +236,9 @@ impl Links {
         upstream: SocketAddr,
         attribution: Attribution,
     ) -> io::Result<SocketAddr> {
-        locked(&self.0.upstreams).push((upstream, node.clone()));
+        if let Some(upstreams) = &mut *locked(&self.0.upstreams) {
+            upstreams.push((upstream, node.clone()));
+        }
         let (listener, address) = bind(at).await?;
         // While the listener is closed, the kernel may assign an ephemeral port to another socket.
         let refuses = at.port() != 0 && matches!(attribution, Attribution::Always(Endpoint::Clients));
