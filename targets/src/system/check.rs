@@ -133,6 +133,16 @@ pub(super) fn placeholders(description: &Description) -> Result<Secrets, TextErr
             checked.map_err(|reason| TextError::at(word.span(), reason))?;
         }
     }
+    if let Some(ready) = &description.ready
+        && let Ready::Http(url) | Ready::Tcp(url) = ready.get_ref()
+    {
+        let checked = placeholders_of(url, OF_QUESTION, description, &mut secrets);
+        checked.map_err(|reason| TextError::at(ready.span(), reason))?;
+    }
+    if let Some(Question::Url(url)) = description.status.as_ref().map(|status| &status.ask) {
+        placeholders_of(url, OF_QUESTION, description, &mut secrets)
+            .map_err(|why| format!("status.ask: {why}"))?;
+    }
     Ok(secrets)
 }
 

@@ -131,6 +131,14 @@ fn secret_is_no_part_of_the_line_that_installs_a_server() {
     assert!(system.unwrap().missing().unwrap().lines().ends_with("make CODE=$PATH"));
 }
 
+#[test]
+fn variables_in_the_urls_of_nodes_are_read() {
+    for key in ["ready = 'URL'", "status = { ask = 'URL', leader = 'yes' }"] {
+        let (_dir, system) = read(&(key.replace("URL", "http://{ip}:8001/?token={env.PATH}") + FILE));
+        assert_eq!(system.unwrap().secrets(), [std::env::var("PATH").unwrap()], "{key}");
+    }
+}
+
 /// The messages about a description after each of some replacements.
 fn mistakes(text: &str, replacements: &[(&str, &str)]) -> String {
     let message = |(right, wrong): &(&str, &str)| {
