@@ -59,6 +59,16 @@ pub fn wrapped(first: &str, next: &str, text: &str, width: Option<usize>) -> Str
     out + line.trim_end() + "\n"
 }
 
+/// The parts that are not empty, with a separator between them.
+pub(crate) fn joined(parts: &[&str], separator: &str) -> String {
+    parts.iter().copied().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(separator)
+}
+
+/// A text after a prefix; nothing if the text is empty.
+pub(crate) fn prefixed(prefix: &str, text: &str) -> String {
+    if text.is_empty() { String::new() } else { format!("{prefix}{text}") }
+}
+
 /// A system and its version, if the version is known.
 pub(crate) fn versioned(name: &str, version: &str) -> String {
     match version {

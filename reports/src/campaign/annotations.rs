@@ -3,47 +3,38 @@
 //! GitHub shows 10 errors, 10 warnings and 10 notices of a step, and 50 annotations of a job, and drops the others without a
 //! message.
 
-use super::gone::GoneFailure;
-use super::group::Group;
+use super::finding::{Finding, Topic, Words, findings};
 use super::{Gone, Status, Summary};
-use crate::text::printable;
+use crate::text::{prefixed, printable};
 
 /// Annotations of one level per step.
 const MAX_PER_LEVEL: usize = 10;
 /// The maximum length of a message, in characters.
 const MAX_CHARACTERS: usize = 500;
+const LEVELS: [(&str, [Status; 2]); 2] =
+    [("error", [Status::Failed, Status::Infrastructure]), ("warning", [Status::NotRun, Status::Unknown])];
 
 /// The commands, one per line.
 pub fn annotations(summary: &Summary) -> String {
-    let mut lines = String::new();
-    let levels: [(&str, &[Status]); 2] = [
-        ("error", &[Status::Failed, Status::Infrastructure]),
-        ("warning", &[Status::NotRun, Status::Unknown]),
-    ];
-    for (level, statuses) in levels {
-        let groups: Vec<Group<'_>> =
-            statuses.iter().flat_map(|status| Group::all(summary, *status)).collect();
-        for group in groups.iter().take(MAX_PER_LEVEL) {
-            let (cell, kind) = (group.first().planned.cell.title(), group.title());
-            let since = group.since().map_or_else(String::new, |since| format!(", {since}"));
-            let title = format!("{cell}: {kind}{since}, {}", group.share());
-            lines += &command(level, &title, &group.message(summary, MAX_CHARACTERS));
+    let (findings, mut lines) = (findings(summary), String::new());
+    for (level, statuses) in LEVELS {
+        let found = findings.iter().filter(|finding| statuses.map(Topic::Runs).contains(&finding.topic));
+        for finding in found.take(MAX_PER_LEVEL) {
+            let Words { title, since, seen, .. } = &finding.words;
+            let title = format!("{}: {title}{}, {seen}", finding.cell.title(), prefixed(", ", since));
+            lines += &command(level, &title, &finding.message(MAX_CHARACTERS));
         }
     }
-    let gone = GoneFailure::all(summary).into_iter().filter(|failure| failure.gone == Gone::Fixed);
-    for GoneFailure { failure, title, words, .. } in gone.take(MAX_PER_LEVEL - 1) {
-        lines += &command("notice", &format!("{title}: {}, fixed", failure.name()), &words);
+    let fixed = findings.iter().filter(|finding| finding.topic == Topic::Gone(Gone::Fixed));
+    for Finding { cell, words, .. } in fixed.take(MAX_PER_LEVEL - 1) {
+        lines += &command("notice", &format!("{}: {}, fixed", cell.title(), words.title), &words.sentence);
     }
     lines + &command("notice", &summary.plan.campaign, &super::headline(summary))
 }
 
 fn command(level: &str, title: &str, message: &str) -> String {
-    format!("::{level} title={}::{}\n", property(title), data(message))
-}
-
-/// The value of a property.
-fn property(text: &str) -> String {
-    data(text).replace(':', "%3A").replace(',', "%2C")
+    let title = data(title).replace(':', "%3A").replace(',', "%2C");
+    format!("::{level} title={title}::{}\n", data(message))
 }
 
 /// The text of a command.

@@ -3,10 +3,9 @@
 //! GitHub drops a job summary of more than 1 MiB per step, and rejects a comment of more than 65,536 characters. The text fits
 //! into both.
 
-use super::gone::GoneFailure;
-use super::group::{Group, repro};
+use super::finding::{Finding, Topic, Words, findings, repro};
 use super::{Gone, Status, Summary};
-use crate::text::{commit, printable, span};
+use crate::text::{commit, joined, printable, span};
 
 /// The maximum length of the text, in bytes.
 const MAX_BYTES: usize = 65_000;
@@ -16,20 +15,18 @@ const MAX_CHARACTERS: usize = 300;
 /// The text of `summary.md`.
 pub(super) fn render(summary: &Summary) -> String {
     let mut text = format!("## {}\n\n{}", escaped(&super::headline(summary)), builds(summary));
-    let gone = GoneFailure::all(summary);
-    let gone = |wanted: Gone| gone.iter().filter(move |entry| entry.gone == wanted).map(gone_entry).collect();
-    let of = |status| Group::all(summary, status).iter().map(|group| entry(summary, group)).collect();
-    let parts: [(&str, Vec<String>); 8] = [
-        ("Failures", of(Status::Failed)),
-        ("Fixed", gone(Gone::Fixed)),
-        ("Infrastructure", of(Status::Infrastructure)),
-        ("Not run", of(Status::NotRun)),
-        ("Unknown", of(Status::Unknown)),
-        ("Known failures", of(Status::Known)),
-        ("Flaky", gone(Gone::Flaky)),
-        ("Not seen this time", gone(Gone::NotSeen)),
-    ];
-    for (title, entries) in parts {
+    let findings = findings(summary);
+    for (title, topic) in [
+        ("Failures", Topic::Runs(Status::Failed)),
+        ("Fixed", Topic::Gone(Gone::Fixed)),
+        ("Infrastructure", Topic::Runs(Status::Infrastructure)),
+        ("Not run", Topic::Runs(Status::NotRun)),
+        ("Unknown", Topic::Runs(Status::Unknown)),
+        ("Known failures", Topic::Runs(Status::Known)),
+        ("Flaky", Topic::Gone(Gone::Flaky)),
+        ("Not seen this time", Topic::Gone(Gone::NotSeen)),
+    ] {
+        let entries: Vec<_> = findings.iter().filter(|finding| finding.topic == topic).map(entry).collect();
         part(&mut text, title, &entries);
     }
     text
@@ -61,31 +58,21 @@ fn part(text: &mut String, title: &str, entries: &[String]) {
     text.push('\n');
 }
 
-fn gone_entry(entry: &GoneFailure<'_>) -> String {
-    let failure = entry.failure;
-    format!(
-        "- **{}** {}, last on {} ({})\n",
-        escaped(&entry.title),
-        escaped(failure.name()),
-        failure.last,
-        escaped(&entry.words)
-    )
-}
-
-fn entry(summary: &Summary, group: &Group<'_>) -> String {
-    let row = group.first();
-    let mut entry = format!("- **{}** ", escaped(&row.planned.cell.title()));
-    if group.kind() != row.status.name() {
-        entry += &format!("{}, ", escaped(group.title()));
-    }
-    entry += &group.since().map_or_else(String::new, |since| format!("**{since}**, "));
-    entry += &group.share();
-    entry += &group.last_pass(summary).map_or_else(String::new, |last| format!(", {}", escaped(&last)));
-    if row.result.is_some() {
-        entry += &format!(": {}", escaped(&group.message(summary, MAX_CHARACTERS)));
+fn entry(finding: &Finding<'_>) -> String {
+    let Words { kind, title, since, seen, last_pass, sentence, .. } = &finding.words;
+    let (cell, title) = (escaped(&finding.cell.title()), escaped(title));
+    let Topic::Runs(status) = finding.topic else {
+        return format!("- **{cell}** {title}, {seen} ({})\n", escaped(sentence));
+    };
+    let title = if *kind == status.name() { "" } else { &title };
+    let since = if since.is_empty() { "" } else { &format!("**{since}**") };
+    let mut entry = format!("- **{cell}** {}", joined(&[title, since, seen, &escaped(last_pass)], ", "));
+    if status != Status::NotRun {
+        entry += &format!(": {}", escaped(&finding.message(MAX_CHARACTERS)));
     }
     entry.push('\n');
-    if row.status == Status::Failed {
+    if status == Status::Failed {
+        let row = finding.rows[0];
         if let Some(seconds) = row.result.as_ref().and_then(|result| result.detected_s) {
             let after = history::Nanos((seconds.max(0.0) * 1e9) as u64);
             entry += &format!("  Seed {}, detected after {}:\n", row.planned.seed, span(after));

@@ -3,20 +3,17 @@
 //! [`Summary::of`] is a pure function of the plan and the results: their order, repeated results and the place of the run
 //! directories make no difference. A planned run without a result is *not run*, and never counts as passed.
 //!
-//! Start reading at `plan` and `result` (the input), then `summary`, then `page/campaign.rs`.
+//! Start reading at `plan` and `result` (the input), then `summary` and `finding`, then `page/campaign.rs`.
 
 mod annotations;
 mod build;
-pub(crate) mod gone;
-pub(crate) mod group;
+pub(crate) mod finding;
 mod junit;
 mod markdown;
-pub(crate) mod matrix;
-pub(crate) mod past;
+mod past;
 mod plan;
 mod result;
-mod summary;
-pub(crate) mod trend;
+pub(crate) mod summary;
 
 pub use annotations::annotations;
 pub use build::{Build, Change};
@@ -25,12 +22,9 @@ pub use plan::{Cell, Earlier, Known, Night, PlanHeader, PlannedRun, SCHEMA};
 pub use result::{Figures, RunResult};
 pub use summary::{Row, Status, Summary};
 
-use std::collections::BTreeSet;
-
-use self::gone::GoneFailure;
-use self::group::Group;
+use self::finding::{Topic, findings};
 use crate::ReportError;
-use crate::text::{commit, plural};
+use crate::text::{joined, plural, prefixed};
 
 /// The files about a campaign.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,36 +55,34 @@ pub fn headline(summary: &Summary) -> String {
     let counts = counts.iter().filter(|(count, _)| *count > 0);
     let counts: Vec<String> = counts.map(|(count, name)| format!("{count} {name}")).collect();
     let all = plural(summary.runs.len(), "run");
-    let news = news(summary).map_or_else(String::new, |news| format!("{news}. "));
-    if counts.is_empty() { all } else { format!("{all}: {news}{}", counts.join(", ")) }
+    all + &prefixed(": ", &joined(&[&news(summary), &counts.join(", ")], ". "))
 }
 
 /// The last campaign before this one in which every run passed: `2026-12-20 with 9e0b771`.
 pub(crate) fn last_pass(summary: &Summary) -> Option<String> {
     let passed = |night: &&Night| night.counts.keys().all(|status| *status >= Status::Known);
-    let night = summary.plan.nights.iter().rev().skip(1).find(passed)?;
-    let commit = commit(&night.commit);
-    Some(if commit.is_empty() { night.date.to_string() } else { format!("{} with {commit}", night.date) })
+    summary.earlier_nights().find(passed).map(|night| night.name(" with "))
 }
 
 /// What has changed since the last campaign.
-fn news(summary: &Summary) -> Option<String> {
-    let before = summary.plan.nights.iter().rev().nth(1)?;
-    let groups = Group::all(summary, Status::Failed);
-    let cells = |groups: &mut dyn Iterator<Item = &Group<'_>>| {
-        groups.map(|group| &group.first().planned.cell.name).collect::<BTreeSet<_>>().len()
+fn news(summary: &Summary) -> String {
+    let Some(Night { date, .. }) = summary.earlier_nights().next() else { return String::new() };
+    let findings = findings(summary);
+    let of = |topic| findings.iter().filter(move |finding| finding.topic == topic);
+    let cells = |only_new: bool| {
+        let failed = of(Topic::Runs(Status::Failed)).filter(|finding| !only_new || finding.is_new());
+        summary::by_cell(failed.map(|finding| finding.rows[0])).len()
     };
-    let (all, new) = (cells(&mut groups.iter()), cells(&mut groups.iter().filter(|group| group.is_new())));
-    let fail = if all == 1 { "1 cell fails".to_owned() } else { format!("{all} cells fail") };
-    let failing = match new {
-        _ if all == 0 => None,
-        0 => Some(format!("{fail}, none of them new")),
-        1 if all == 1 => Some(format!("{fail}, new since {}", before.date)),
-        new if new == all => Some(format!("{fail}, all new since {}", before.date)),
-        new => Some(format!("{fail}, {new} of them new since {}", before.date)),
+    let failing = match (cells(false), cells(true)) {
+        (0, _) => String::new(),
+        (1, 0) => "1 cell fails, none of them new".to_owned(),
+        (1, _) => format!("1 cell fails, new since {date}"),
+        (all, 0) => format!("{all} cells fail, none of them new"),
+        (all, new) if new == all => format!("{all} cells fail, all new since {date}"),
+        (all, new) => format!("{all} cells fail, {new} of them new since {date}"),
     };
-    let fixed = GoneFailure::all(summary).iter().filter(|failure| failure.gone == Gone::Fixed).count();
-    let fixed = (fixed > 0).then(|| format!("{} fixed", plural(fixed, "failure")));
-    let news: Vec<String> = failing.into_iter().chain(fixed).collect();
-    (!news.is_empty()).then(|| news.join("; "))
+    match of(Topic::Gone(Gone::Fixed)).count() {
+        0 => failing,
+        fixed => joined(&[&failing, &format!("{} fixed", plural(fixed, "failure"))], "; "),
+    }
 }

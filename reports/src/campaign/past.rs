@@ -13,8 +13,9 @@ use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use super::build::{Build, Change};
-use super::group::share;
-use super::summary::{Row, Status};
+use super::finding::share;
+use super::plan::Earlier;
+use super::summary::{Row, Status, by_cell};
 use crate::text::plural;
 
 /// For how many days after its last appearance a failure is remembered, and its runs are repeated.
@@ -44,7 +45,7 @@ pub struct Past {
 }
 
 /// A kind of failure of a cell.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure {
     /// The name of the cell.
     pub cell: String,
@@ -157,33 +158,26 @@ impl Past {
             }
         }
         for (cell, rows) in cells {
-            self.add_new(date, commit, cell, &rows);
-            let is_failure = |row: &&Row| !kinds(row).is_empty();
-            if !rows.iter().any(is_failure) && rows.iter().any(|row| row.status == Status::Passed) {
+            let kinds: Vec<&str> = rows.iter().flat_map(|row| kinds(row)).collect();
+            for kind in &kinds {
+                if self.failure(cell, kind).is_none() {
+                    let mut failure = Failure::new(cell, kind, date);
+                    failure.follow(date, commit, &rows);
+                    self.failures.push(failure);
+                }
+            }
+            if kinds.is_empty() && rows.iter().any(|row| row.status == Status::Passed) {
                 self.passed.insert(cell.to_owned(), date);
             }
         }
         for row in runs.iter().filter(|row| has_started(row)) {
-            let build = row.result.as_ref().map(|result| Build::of(&row.planned, result, commit));
-            let started = Started { date, build: build.unwrap_or_default() };
+            let started = Started { date, build: row.build(commit).unwrap_or_default() };
             self.started.insert(row.planned.cell.target.clone(), started);
         }
         let is_recent = |then: Date, days: i64| then.checked_add(days.days()).is_ok_and(|end| date <= end);
         self.failures.retain(|failure| is_recent(failure.last, REMEMBERED_DAYS));
         self.passed.retain(|_, then| is_recent(*then, PASSED_DAYS));
         self.started.retain(|_, started| is_recent(started.date, PASSED_DAYS));
-    }
-
-    fn add_new(&mut self, date: Date, commit: &str, cell: &str, rows: &[&Row]) {
-        for row in rows {
-            for kind in kinds(row) {
-                if self.failure(cell, kind).is_none() {
-                    let mut failure = Failure::new(cell, kind, date);
-                    failure.follow(date, commit, rows);
-                    self.failures.push(failure);
-                }
-            }
-        }
     }
 
     /// The failures that no run of the last campaign had although their cells were tested, and what became of them.
@@ -200,15 +194,6 @@ impl Past {
     pub fn failure(&self, cell: &str, kind: &str) -> Option<&Failure> {
         self.failures.iter().find(|failure| failure.cell == cell && failure.kind == kind)
     }
-}
-
-/// The runs of each cell, by its name.
-pub(super) fn by_cell(runs: &[Row]) -> BTreeMap<&str, Vec<&Row>> {
-    let mut cells: BTreeMap<&str, Vec<&Row>> = BTreeMap::new();
-    for row in runs {
-        cells.entry(&row.planned.cell.name).or_default().push(row);
-    }
-    cells
 }
 
 /// Whether the nodes of a run started.
@@ -235,20 +220,12 @@ fn kinds(row: &Row) -> Vec<&str> {
 impl Failure {
     fn new(cell: &str, kind: &str, date: Date) -> Self {
         Self {
-            cell: cell.to_owned(),
-            kind: kind.to_owned(),
-            title: String::new(),
+            cell: cell.into(),
+            kind: kind.into(),
             since: date,
             last: date,
-            nights: 0,
             is_new: true,
-            is_gone: false,
-            failed: 0,
-            runs: 0,
-            passed: 0,
-            fixed: None,
-            fixed_before: None,
-            build: Build::default(),
+            ..Self::default()
         }
     }
 
@@ -260,12 +237,12 @@ impl Failure {
     /// Adds the runs of a later campaign in its cell.
     fn follow(&mut self, date: Date, commit: &str, rows: &[&Row]) {
         let failed: Vec<&&Row> = rows.iter().filter(|row| kinds(row).contains(&self.kind.as_str())).collect();
-        let passed = count(rows.iter().filter(|row| self.is_passed_by(row)));
+        let passed = rows.iter().filter(|row| self.is_passed_by(row)).count() as u32;
         if let Some(row) = failed.first() {
             self.appear(date, row);
-            let failed = count(failed.iter());
+            let failed = failed.len() as u32;
             (self.failed, self.runs) = (self.failed + failed, self.runs + failed + passed);
-            self.build = row.result.as_ref().map(|r| Build::of(&row.planned, r, commit)).unwrap_or_default();
+            self.build = row.build(commit).unwrap_or_default();
         } else if passed > 0 {
             self.is_gone = true;
             match self.change(commit, rows) {
@@ -285,10 +262,8 @@ impl Failure {
             *self = Self { fixed_before: Some(fixed), ..Self::new(&self.cell, &self.kind, date) };
         }
         // Campaigns of older versions remember only which runs had failed before.
-        let earlier = row.planned.earlier.as_ref().filter(|earlier| earlier.kinds.contains(&self.kind));
-        if let Some(earlier) =
-            earlier.filter(|earlier| self.nights == 0 && earlier.date < date && self.fixed_before.is_none())
-        {
+        let is_first = self.nights == 0 && self.fixed_before.is_none();
+        if let Some(earlier) = self.repeated_by(row).filter(|earlier| is_first && earlier.date < date) {
             (self.since, self.last, self.nights, self.is_new) = (earlier.date, earlier.date, 1, false);
         }
         let shown = row.result.as_ref().filter(|result| result.kind.as_ref() == Some(&self.kind));
@@ -299,6 +274,11 @@ impl Failure {
         (self.last, self.is_gone, self.passed) = (date, false, 0);
     }
 
+    /// The earlier run with this failure whose seed a run has.
+    pub(super) fn repeated_by<'a>(&self, row: &'a Row) -> Option<&'a Earlier> {
+        row.planned.earlier.as_ref().filter(|earlier| earlier.kinds.contains(&self.kind))
+    }
+
     /// Whether a run shows that this failure does not always appear.
     fn is_passed_by(&self, row: &Row) -> bool {
         row.status == Status::Passed || self.kind == NOT_STARTED && has_started(row)
@@ -306,7 +286,7 @@ impl Failure {
 
     /// What is different in the runs of a campaign.
     fn change(&self, commit: &str, rows: &[&Row]) -> Change {
-        let tested = rows.iter().find_map(|row| Some(Build::of(&row.planned, row.result.as_ref()?, commit)));
+        let tested = rows.iter().find_map(|row| row.build(commit));
         tested.map_or(Change::Unknown("there is no result"), |build| self.build.change(&build))
     }
 
@@ -316,12 +296,6 @@ impl Failure {
         (0..passed).map(|n| f64::from(passes + 1 + n) / f64::from(self.runs + 2 + n)).product()
     }
 
-    /// How many more runs have to pass before it counts as fixed.
-    fn missing_runs(&self) -> Option<u32> {
-        let all = (self.passed..MOST_RUNS).find(|passed| self.chance(*passed) < RARE)?;
-        Some(all - self.passed)
-    }
-
     /// What became of it, if the runs of the last campaign did not have it.
     fn gone(&self, commit: &str, rows: &[&Row]) -> Option<(Gone, String)> {
         if !self.is_gone || !rows.iter().any(|row| self.is_passed_by(row)) {
@@ -329,24 +303,19 @@ impl Failure {
         }
         let before = format!("before: {}", share(self.failed as usize, self.runs as usize));
         let passed = plural(self.passed as usize, "run");
-        Some(match self.change(commit, rows) {
+        let (gone, since) = match self.change(commit, rows) {
             _ if self.fixed.is_some() => {
-                (Gone::Fixed, format!("{before}; since then {passed} of other builds passed"))
+                (Gone::Fixed, format!("; since then {passed} of other builds passed"))
             }
-            Change::Nothing => (Gone::Flaky, format!("{before}, with the same build and options")),
-            Change::Unknown(why) => {
-                (Gone::NotSeen, format!("{before}; the builds cannot be compared: {why}"))
-            }
+            Change::Nothing => (Gone::Flaky, ", with the same build and options".to_owned()),
+            Change::Unknown(why) => (Gone::NotSeen, format!("; the builds cannot be compared: {why}")),
             Change::Build => {
-                let more = self.missing_runs().map_or_else(String::new, |more| {
-                    format!("; if {} more pass, it counts as fixed", plural(more as usize, "run"))
-                });
-                (Gone::NotSeen, format!("{before}; another build passed {passed}{more}"))
+                let missing = (self.passed..MOST_RUNS).position(|passed| self.chance(passed) < RARE);
+                let more =
+                    missing.map(|runs| format!("; if {} more pass, it counts as fixed", plural(runs, "run")));
+                (Gone::NotSeen, format!("; another build passed {passed}{}", more.unwrap_or_default()))
             }
-        })
+        };
+        Some((gone, before + &since))
     }
-}
-
-fn count<T>(items: impl Iterator<Item = T>) -> u32 {
-    u32::try_from(items.count()).unwrap_or(u32::MAX)
 }

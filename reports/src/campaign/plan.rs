@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::past::Past;
 use crate::faults::fault_name;
+use crate::text::{commit, plural, prefixed};
 
 /// The version of the format.
 pub const SCHEMA: u32 = 1;
@@ -57,6 +58,11 @@ impl PlanHeader {
     pub fn commit(&self) -> &str {
         self.about.get("commit").map_or("", String::as_str)
     }
+
+    /// The entries of the known failures that are about a kind of anomaly in a cell.
+    pub(crate) fn known<'a>(&'a self, cell: &Cell, kind: &str) -> impl Iterator<Item = &'a Known> {
+        self.known.iter().filter(move |known| known.kind == kind && cell.is_meant_by(&known.cell))
+    }
 }
 
 /// What a run tests. It stays the same from night to night.
@@ -100,7 +106,7 @@ impl Cell {
         };
         let faults = self.nemesis.iter().map(name).collect::<Vec<_>>().join("+");
         let faults = if faults.is_empty() { "no faults" } else { &faults };
-        format!("{}, {faults}, {}", self.workload, crate::text::plural(self.nodes, "node"))
+        format!("{}, {faults}, {}", self.workload, plural(self.nodes, "node"))
     }
 
     /// Whether a name, or the beginning of one such as `etcd/register`, means this cell.
@@ -180,4 +186,11 @@ pub struct Night {
     /// The number of runs with each status; see [`super::Status`].
     #[serde(flatten)]
     pub counts: BTreeMap<super::Status, u32>,
+}
+
+impl Night {
+    /// Its date, and after the separator its commit if that is known.
+    pub(crate) fn name(&self, separator: &str) -> String {
+        format!("{}{}", self.date, prefixed(separator, commit(&self.commit)))
+    }
 }

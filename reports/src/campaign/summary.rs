@@ -1,15 +1,13 @@
 //! The plan and the results of a campaign become one summary, `summary.json`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, HashMap};
 
 use checker::RunOutcome;
-use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use super::build::{Build, Change};
 use super::plan::{Known, Night, PlanHeader, PlannedRun, SCHEMA};
 use super::result::RunResult;
-use crate::summary::outcome_words;
 
 /// How many campaigns the trend has.
 const NIGHTS: usize = 30;
@@ -53,7 +51,7 @@ impl Status {
     pub fn of(plan: &PlanHeader, planned: &PlannedRun, result: Option<&RunResult>) -> Self {
         match result.map(|result| (Self::of_code(result.code), result)) {
             None => Self::NotRun,
-            Some((Self::Failed, result)) if is_known(&plan.known, plan.date, planned, result) => Self::Known,
+            Some((Self::Failed, result)) if is_known(plan, planned, result) => Self::Known,
             Some((status, _)) => status,
         }
     }
@@ -85,6 +83,18 @@ pub struct Row {
     pub result: Option<RunResult>,
 }
 
+impl Row {
+    /// The build that it tested. `commit` is that of its campaign.
+    pub(super) fn build(&self, commit: &str) -> Option<Build> {
+        Some(Build::of(&self.planned, self.result.as_ref()?, commit))
+    }
+
+    /// The path of its report, relative to the directory of the campaign.
+    pub(crate) fn report(&self) -> Option<String> {
+        Some(format!("{}/report.html", self.result.as_ref()?.directory.as_ref()?))
+    }
+}
+
 /// The content of `summary.json`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Summary {
@@ -102,7 +112,7 @@ impl Summary {
     /// Summarizes a campaign. Results may come in any order and more than once. If several results of a run differ, the worst
     /// counts and the run is flaky.
     pub fn of(plan: &PlanHeader, runs: &[PlannedRun], results: impl IntoIterator<Item = RunResult>) -> Self {
-        let mut by_run: BTreeMap<u32, Vec<RunResult>> = BTreeMap::new();
+        let mut by_run: HashMap<u32, Vec<RunResult>> = HashMap::new();
         for result in results {
             by_run.entry(result.run).or_default().push(result);
         }
@@ -112,21 +122,22 @@ impl Summary {
         plan.known.iter_mut().for_each(|known| known.absent = absent(known, &runs));
         let commit = plan.commit().to_owned();
         plan.past.add(plan.date, &commit, &runs);
-        plan.nights.push(Night {
-            date: plan.date,
-            digest: plan.digest.clone(),
-            commit,
-            counts: counts(&runs),
-        });
-        let old = plan.nights.len().saturating_sub(NIGHTS);
-        plan.nights.drain(..old);
+        let mut counts = BTreeMap::new();
+        runs.iter().for_each(|row| *counts.entry(row.status).or_default() += 1);
+        plan.nights.push(Night { date: plan.date, digest: plan.digest.clone(), commit, counts });
+        plan.nights.drain(..plan.nights.len().saturating_sub(NIGHTS));
         let outcome = runs.iter().map(|row| row.status).min().unwrap_or(Status::Passed);
         Self { schema: SCHEMA, outcome, plan, runs }
     }
 
-    /// Whether there was a campaign before this one.
-    pub(crate) fn has_earlier(&self) -> bool {
-        self.plan.nights.len() > 1
+    /// The campaigns before this one, the newest first.
+    pub(crate) fn earlier_nights(&self) -> impl Iterator<Item = &Night> {
+        self.plan.nights.iter().rev().skip(1)
+    }
+
+    /// The runs that have a result.
+    pub(crate) fn results(&self) -> impl Iterator<Item = (&Row, &RunResult)> {
+        self.runs.iter().filter_map(|row| Some((row, row.result.as_ref()?)))
     }
 
     /// The number of runs with a status.
@@ -140,23 +151,28 @@ impl Summary {
     }
 }
 
-fn counts(runs: &[Row]) -> BTreeMap<Status, u32> {
-    let mut counts = BTreeMap::new();
-    for row in runs {
-        *counts.entry(row.status).or_default() += 1;
+/// Runs by one of their names. The runs of a name stay in their order.
+pub(crate) fn group_by<'a>(rows: impl IntoIterator<Item = &'a Row>, name: fn(&Row) -> &str) -> Groups<'a> {
+    let mut groups = Groups::new();
+    for row in rows {
+        groups.entry(name(row)).or_default().push(row);
     }
-    counts
+    groups
 }
 
-fn row(plan: &PlanHeader, planned: &PlannedRun, mut results: Vec<RunResult>) -> Row {
-    let outcomes: BTreeSet<&'static str> =
-        results.iter().map(|result| outcome_words(result.outcome).1).collect();
-    let is_ambiguous = outcomes.len() > 1;
+type Groups<'a> = BTreeMap<&'a str, Vec<&'a Row>>;
+
+/// The runs of each cell, by its name.
+pub(super) fn by_cell<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Groups<'a> {
+    group_by(rows, |row| &row.planned.cell.name)
+}
+
+fn row(plan: &PlanHeader, planned: &PlannedRun, results: Vec<RunResult>) -> Row {
+    let is_ambiguous = results.iter().any(|result| result.outcome != results[0].outcome);
     // The text decides between equally grave results, so that their order does not.
-    results.sort_by_cached_key(|result| {
+    let result = results.into_iter().min_by_key(|result| {
         (Status::of(plan, planned, Some(result)), serde_json::to_string(result).unwrap_or_default())
     });
-    let result = results.into_iter().next();
     let status = Status::of(plan, planned, result.as_ref());
     let passed_again = status == Status::Passed && had_failed(plan, planned, result.as_ref());
     Row { planned: planned.clone(), status, flaky: is_ambiguous || passed_again, result }
@@ -171,16 +187,11 @@ fn had_failed(plan: &PlanHeader, planned: &PlannedRun, result: Option<&RunResult
     same.any(|failure| failure.build.change(&build) == Change::Nothing)
 }
 
-/// Whether every kind of anomaly of the run is a known failure on that date.
-fn is_known(known: &[Known], date: Date, planned: &PlannedRun, result: &RunResult) -> bool {
-    let is_tolerated = |kind: &String| {
-        known
-            .iter()
-            .any(|known| known.kind == *kind && date <= known.until && planned.cell.is_meant_by(&known.cell))
-    };
-    result.outcome == RunOutcome::Violation
-        && !result.kinds.is_empty()
-        && result.kinds.iter().all(is_tolerated)
+/// Whether every kind of anomaly of the run is a known failure on the date of the plan.
+fn is_known(plan: &PlanHeader, planned: &PlannedRun, result: &RunResult) -> bool {
+    let is_tolerated = |kind: &String| plan.known(&planned.cell, kind).any(|known| plan.date <= known.until);
+    let has_anomalies = result.outcome == RunOutcome::Violation && !result.kinds.is_empty();
+    has_anomalies && result.kinds.iter().all(is_tolerated)
 }
 
 /// For how many campaigns in a row a known failure has not appeared. A campaign that decided none of its runs changes nothing.

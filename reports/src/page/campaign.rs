@@ -1,104 +1,161 @@
 //! `index.html` of a campaign: what failed first, then the table of all cells, then everything else that deserves a look.
 
-mod lists;
+mod overview;
 
 use std::collections::BTreeMap;
 
 use askama::Template;
+use checker::run_health::NOT_STARTED;
 
-use self::lists::{Issue, List, MAX_GROUPS, Name, lists};
 use super::context::Fact;
-use super::{Page, about};
-use crate::campaign::group;
-use crate::campaign::matrix::{Field, Matrix};
-use crate::campaign::{Known, Row, Status, Summary, headline, last_pass, trend};
-use crate::text::{clip, grouped, plural, printable, span, versioned, wall};
+use super::{Page, SENTENCE_CHARACTERS, about};
+use crate::campaign::finding::{self, Finding, Topic, findings};
+use crate::campaign::summary::group_by;
+use crate::campaign::{Gone, Known, Row, Status, Summary, headline, last_pass};
+use crate::manual;
+use crate::text::{self, clip, grouped, joined, plural, prefixed, printable, span, versioned, wall};
 
 /// The style sheet, in addition to that of all pages.
 const STYLE: &str = include_str!("../../templates/campaign.css");
-/// The ids of the lists before the table of all results: what is new to a reader.
-const FIRST: [&str; 3] = ["failures", "not-started", "fixed"];
-/// How many entries of a list are shown at once.
+/// How many runs of an entry are linked.
+const MAX_LINKS: usize = 12;
+/// The length of a sentence in a list, in characters.
+const CHARACTERS: usize = 600;
+/// How many entries a list has, and how many of them are shown at once.
+const MAX_ENTRIES: usize = 100;
 const MAX_OPEN: usize = 20;
 /// How many runs the lists of extremes have.
 const MAX_EXTREMES: usize = 5;
 /// A known failure that has been absent for so many campaigns may be fixed.
 const ABSENT: u32 = 14;
+/// How much of a digest is shown. `summary.json` has all of it.
+const DIGITS: usize = 12;
+
+/// The ids, titles and notes of the lists of findings.
+const LISTS: [(&str, &str, &str); 9] = [
+    ("failures", "Failures", ""),
+    (
+        "not-started",
+        "Node did not start",
+        "Either this build cannot start, or its command or options are wrong.",
+    ),
+    (
+        "infrastructure",
+        "Infrastructure",
+        "The test itself failed. This says nothing about the system under test.",
+    ),
+    ("not-run", "Not run", "Planned runs without a result."),
+    ("unknown", "Unknown", "These runs decided nothing; a longer load usually helps."),
+    ("known", "Known failures", "They do not change the exit code until their date."),
+    ("fixed", "Fixed", ""),
+    (
+        "flaky",
+        "Flaky",
+        "The violation is real, but needs a certain interleaving. Repeat the run several times.",
+    ),
+    ("not-seen", "Not seen this time", ""),
+];
+/// The ids of the lists before the table of all results: what is new to a reader.
+const FIRST: [&str; 3] = ["failures", "not-started", "fixed"];
 
 #[derive(Template)]
 #[template(path = "campaign.html")]
 struct CampaignPage<'a> {
     page: Page<'a>,
-    first: Vec<List>,
-    /// What else deserves a look.
-    lists: Vec<List>,
-    matrices: Vec<Matrix>,
+    summary: &'a Summary,
+    /// The lists before the table of all results, and those after it.
+    first: Vec<&'a List<'a>>,
+    others: Vec<&'a List<'a>>,
     /// The entries that the fields of the tables link to, by cell.
     anchors: BTreeMap<String, String>,
-    names: Vec<Name>,
-    known: Vec<KnownView>,
-    detection: Vec<DetectionRow>,
-    extremes: Vec<(&'static str, &'static str, Vec<Extreme>)>,
-    trend: Option<String>,
-    nights: Vec<String>,
-    environment: Vec<Fact>,
-    left_out: &'a [String],
+    /// The meanings of the entries' tags that the manual explains.
+    names: BTreeMap<String, String>,
 }
 
-impl CampaignPage<'_> {
-    /// The explanation of a name.
-    fn name(&self, kind: &str) -> Option<&Name> {
-        self.names.iter().find(|name| name.name == kind)
-    }
-}
-
-struct KnownView {
-    issue: Issue,
-    cell: String,
-    kind: String,
-    state: String,
-}
-
-/// How soon a kind of anomaly was detected.
-struct DetectionRow {
-    kind: String,
-    runs: String,
-    /// The shortest time, the median and the longest one.
-    times: [String; 3],
-}
-
-struct Extreme {
-    cell: String,
-    seed: u64,
-    value: String,
+/// One of [`LISTS`] that has entries.
+struct List<'a> {
+    id: &'static str,
+    title: &'static str,
+    note: &'static str,
+    entries: Vec<&'a Finding<'a>>,
+    hidden: usize,
 }
 
 /// The text of `index.html`.
 pub(crate) fn render(summary: &Summary) -> Result<String, askama::Error> {
-    let mut lists = lists(summary);
-    let entries = lists.iter().flat_map(|list| &list.entries).rev();
-    let anchors = entries.map(|entry| (entry.cell.clone(), entry.anchor.clone())).collect();
+    let findings = findings(summary);
+    let (mut lists, mut anchors, mut names) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
+    for (id, title, note) in LISTS {
+        let mut found = findings.iter().filter(|finding| finding.list() == id);
+        let entries: Vec<_> = found.by_ref().take(MAX_ENTRIES).collect();
+        for (number, entry) in (1..).zip(&entries) {
+            anchors.entry(entry.cell.name.clone()).or_insert(format!("{id}-{number}"));
+            names.extend(entry.tag().and_then(|tag| manual::meaning(&tag).map(|meaning| (tag, meaning))));
+        }
+        if !entries.is_empty() {
+            lists.push(List { id, title, note, entries, hidden: found.count() });
+        }
+    }
+    let (first, others): (Vec<_>, Vec<_>) = lists.iter().partition(|list| FIRST.contains(&list.id));
     let again = || "shakedown campaign run plan.jsonl --out again".to_owned();
-    let repro = summary.with(Status::Failed).next().map_or_else(again, group::repro);
-    let page = CampaignPage {
-        page: head(summary, &repro, &lists),
-        names: Name::all(&lists),
-        first: lists.extract_if(.., |list| FIRST.contains(&list.id)).collect(),
-        lists,
-        matrices: Matrix::all(summary),
-        anchors,
-        known: summary.plan.known.iter().filter_map(|known| known_view(summary, known)).collect(),
-        detection: detection(summary),
-        extremes: extremes(summary),
-        trend: (summary.plan.nights.len() > 1).then(|| trend::draw(&summary.plan.nights)),
-        nights: summary.plan.nights.iter().rev().map(trend::words).collect(),
-        environment: environment(summary),
-        left_out: &summary.plan.left_out,
-    };
-    Ok(printable(&page.render()?))
+    let repro = summary.with(Status::Failed).next().map_or_else(again, finding::repro);
+    let page = head(summary, &repro, &first, &others);
+    Ok(printable(&CampaignPage { page, summary, first, others, anchors, names }.render()?))
 }
 
-fn head<'a>(summary: &Summary, repro: &'a str, lists: &[List]) -> Page<'a> {
+impl Finding<'_> {
+    /// The id of its list.
+    fn list(&self) -> &'static str {
+        match self.topic {
+            Topic::Runs(_) if self.words.kind == NOT_STARTED => "not-started",
+            Topic::Runs(Status::Failed) => "failures",
+            Topic::Runs(Status::NotRun) => "not-run",
+            Topic::Runs(Status::Known) => "known",
+            Topic::Runs(status) => status.name(),
+            Topic::Gone(Gone::Fixed) => "fixed",
+            Topic::Gone(Gone::Flaky) | Topic::Ambiguous => "flaky",
+            Topic::Gone(Gone::NotSeen) => "not-seen",
+        }
+    }
+
+    /// The name of the failure, unless the title of its list says the same.
+    fn tag(&self) -> Option<String> {
+        match self.topic {
+            Topic::Runs(status) if [status.name(), NOT_STARTED].contains(&self.words.kind) => None,
+            Topic::Ambiguous => None,
+            _ => Some(clip(self.words.title, 100)),
+        }
+    }
+
+    fn paragraph(&self) -> String {
+        match self.topic {
+            Topic::Runs(Status::NotRun) => String::new(),
+            Topic::Runs(_) => self.message(CHARACTERS),
+            _ => format!("{}.", self.words.sentence),
+        }
+    }
+
+    /// Where a known failure is described.
+    fn issue<'a>(&self, summary: &'a Summary) -> Option<&'a Known> {
+        summary.plan.known(self.cell, self.words.kind).find(|_| self.topic == Topic::Runs(Status::Known))
+    }
+
+    /// How many runs had it, and what else is known in a few words.
+    fn facts(&self) -> String {
+        let rows = self.rows.iter().filter(|_| matches!(self.topic, Topic::Runs(_)));
+        let detected = rows.filter_map(|row| row.result.as_ref()?.detected_s).min_by(f64::total_cmp);
+        let detected = prefixed("first detected after ", &detected.map(seconds).unwrap_or_default());
+        joined(&[&self.words.seen, &self.words.last_pass, &detected], ", ")
+    }
+
+    /// The command that repeats its first run.
+    fn repro(&self) -> Option<String> {
+        let is_useful = !matches!(self.topic, Topic::Runs(Status::NotRun) | Topic::Ambiguous);
+        self.rows.first().filter(|_| is_useful).map(|row| clip(&finding::repro(row), SENTENCE_CHARACTERS))
+    }
+}
+
+fn head<'a>(summary: &Summary, repro: &'a str, first: &[&List<'_>], others: &[&List<'_>]) -> Page<'a> {
     let outcome = match summary.outcome {
         Status::Failed => "violation",
         Status::Infrastructure | Status::NotRun => "infrastructure",
@@ -107,7 +164,6 @@ fn head<'a>(summary: &Summary, repro: &'a str, lists: &[List]) -> Page<'a> {
     };
     let failed = summary.outcome == Status::Failed;
     let plan = &summary.plan;
-    let (first, others): (Vec<&List>, Vec<&List>) = lists.iter().partition(|list| FIRST.contains(&list.id));
     let mut sections: Vec<(&str, &str)> = first.iter().map(|list| (list.id, list.title)).collect();
     sections.push(("cells", "All results"));
     sections.extend(others.iter().map(|list| (list.id, list.title)));
@@ -116,7 +172,8 @@ fn head<'a>(summary: &Summary, repro: &'a str, lists: &[List]) -> Page<'a> {
     facts.extend(about::facts(&plan.about, None));
     facts.extend(last_pass(summary).map(|last| Fact::new("Last passing night", last)));
     facts.push(Fact::new("Seed", plan.seed.to_string()));
-    facts.push(Fact::new("Time of all runs", seconds(total(summary))));
+    let total = summary.results().map(|(_, result)| result.seconds).sum();
+    facts.push(Fact::new("Time of all runs", seconds(total)));
     Page {
         outcome,
         title: format!("{outcome}: {}, {}", plan.campaign, plan.date),
@@ -129,86 +186,72 @@ fn head<'a>(summary: &Summary, repro: &'a str, lists: &[List]) -> Page<'a> {
     }
 }
 
-/// A known failure that did not appear, or whose date has passed. The others are in the list of known failures.
-fn known_view(summary: &Summary, known: &Known) -> Option<KnownView> {
-    let state = match known.absent {
-        _ if summary.plan.date > known.until => "its date has passed: it counts as a failure".to_owned(),
-        0 => return None,
-        absent if absent >= ABSENT => format!("has not appeared for {absent} campaigns: is it fixed?"),
-        absent => format!("has not appeared for {}", plural(absent as usize, "campaign")),
+/// The known failures that did not appear, or whose date has passed. The others are in the list of known failures.
+fn overdue(summary: &Summary) -> Vec<(&Known, String)> {
+    let state = |known: &Known| match known.absent {
+        _ if summary.plan.date > known.until => Some("its date has passed: it counts as a failure".into()),
+        0 => None,
+        absent @ ABSENT.. => Some(format!("has not appeared for {absent} campaigns: is it fixed?")),
+        absent => Some(format!("has not appeared for {}", plural(absent as usize, "campaign"))),
     };
-    Some(KnownView { issue: Issue::of(known), cell: known.cell.clone(), kind: known.kind.clone(), state })
+    summary.plan.known.iter().filter_map(|known| Some((known, state(known)?))).collect()
 }
 
-fn detection(summary: &Summary) -> Vec<DetectionRow> {
-    let mut times: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
-    for result in summary.runs.iter().filter_map(|row| row.result.as_ref()) {
-        let kind = result.title.as_ref().or(result.kind.as_ref()).or(result.kinds.first());
-        if let (Some(kind), Some(after)) = (kind, result.detected_s) {
-            times.entry(kind).or_default().push(after);
-        }
-    }
-    let row = |(kind, mut times): (&str, Vec<f64>)| {
+/// How soon each kind of anomaly was detected: the number of runs, the shortest time, the median and the longest one.
+fn detection(summary: &Summary) -> Vec<(&str, [String; 4])> {
+    let kinds = group_by(&summary.runs, |row| {
+        let Some(result) = &row.result else { return "" };
+        result.title.iter().chain(&result.kind).chain(&result.kinds).next().map_or("", String::as_str)
+    });
+    let rows = kinds.into_iter().filter_map(|(kind, rows)| {
+        let mut times: Vec<f64> = rows.iter().filter_map(|row| row.result.as_ref()?.detected_s).collect();
         times.sort_by(f64::total_cmp);
-        let last = times.len() - 1;
+        let last = times.len().checked_sub(1)?;
         let median = f64::midpoint(times[last / 2], times[times.len() / 2]);
-        DetectionRow {
-            kind: clip(kind, 100),
-            runs: grouped(times.len() as u64),
-            times: [times[0], median, times[last]].map(seconds),
-        }
-    };
-    times.into_iter().map(row).collect()
+        Some((kind, [grouped(times.len() as u64), seconds(times[0]), seconds(median), seconds(times[last])]))
+    });
+    rows.collect()
 }
+
+/// A title, the name of a figure, and the runs with the most extreme values of it.
+type Extremes<'a> = (&'static str, &'static str, Vec<(&'a Row, String)>);
 
 /// The slowest runs, and the passed ones with the fewest operations.
-fn extremes(summary: &Summary) -> Vec<(&'static str, &'static str, Vec<Extreme>)> {
-    let results = || summary.runs.iter().filter_map(|row| Some((row, row.result.as_ref()?)));
-    let mut slowest: Vec<_> = results().collect();
-    slowest.sort_by(|(_, a), (_, b)| b.seconds.total_cmp(&a.seconds));
-    let mut thinnest: Vec<_> = results().filter(|(row, _)| row.status == Status::Passed).collect();
-    thinnest.sort_by_key(|(_, result)| result.figures.ok);
-    let extreme =
-        |row: &Row, value| Extreme { cell: row.planned.cell.title(), seed: row.planned.seed, value };
-    let first = slowest.iter().take(MAX_EXTREMES);
-    let slowest: Vec<_> = first.map(|(row, result)| extreme(row, seconds(result.seconds))).collect();
-    let first = thinnest.iter().take(MAX_EXTREMES);
-    let thinnest: Vec<_> = first.map(|(row, result)| extreme(row, grouped(result.figures.ok))).collect();
-    let tables =
-        [("Slowest runs", "Time", slowest), ("Passed runs with the fewest operations", "ok", thinnest)];
-    tables.into_iter().filter(|(_, _, rows)| !rows.is_empty()).collect()
+fn extremes<'a>(summary: &'a Summary) -> [Extremes<'a>; 2] {
+    let least = |mut runs: Vec<(&'a Row, f64)>, shown: fn(f64) -> String| {
+        runs.sort_by(|(_, one), (_, other)| one.total_cmp(other));
+        runs.into_iter().take(MAX_EXTREMES).map(|(row, figure)| (row, shown(figure))).collect()
+    };
+    let times = summary.results().map(|(row, result)| (row, -result.seconds)).collect();
+    let passed = summary.results().filter(|(row, _)| row.status == Status::Passed);
+    let operations = passed.map(|(row, result)| (row, result.figures.ok as f64)).collect();
+    [
+        ("Slowest runs", "Time", least(times, |negated| seconds(-negated))),
+        ("Passed runs with the fewest operations", "ok", least(operations, |ok| grouped(ok as u64))),
+    ]
 }
 
 fn environment(summary: &Summary) -> Vec<Fact> {
     let plan = &summary.plan;
     let mut facts = vec![
-        Fact::new("Plan SHA-256", short(&plan.digest)),
+        Fact::new("Plan SHA-256", format!("{:.DIGITS$}", plan.digest)),
         Fact::new("Suite", &plan.suite_version),
         Fact::new("Estimated time", seconds(plan.estimated_s as f64)),
     ];
-    let mut builds: BTreeMap<(&str, &str, &str), usize> = BTreeMap::new();
-    let results = summary.runs.iter().filter_map(|row| Some((row, row.result.as_ref()?)));
-    for (row, result) in results.filter(|(_, result)| !result.target_digest.is_empty()) {
-        let target = row.planned.cell.target.as_str();
+    let mut builds = Vec::new();
+    for (row, result) in summary.results().filter(|(_, result)| !result.target_digest.is_empty()) {
         let digest = result.build_digest.as_ref().unwrap_or(&result.target_digest);
-        *builds.entry((target, &result.target_version, digest)).or_default() += 1;
+        builds.push((&row.planned.cell.target, &result.target_version, digest));
     }
-    for ((target, version, digest), runs) in builds.into_iter().take(MAX_GROUPS) {
-        let build = format!("SHA-256 {}, {}", short(digest), plural(runs, "run"));
+    builds.sort_unstable();
+    for runs in builds.chunk_by(PartialEq::eq).take(MAX_ENTRIES) {
+        let (target, version, digest) = runs[0];
+        let build = format!("SHA-256 {digest:.DIGITS$}, {}", plural(runs.len(), "run"));
         facts.push(Fact::new(&clip(&versioned(target, version), 80), build));
     }
     let starts = summary.runs.iter().filter_map(|row| Some(row.result.as_ref()?.started_ms));
     facts.extend(starts.min().map(|first| Fact::new("Started", wall(first))));
     facts
-}
-
-/// The beginning of a digest. `summary.json` has all of it.
-fn short(digest: &str) -> String {
-    digest.chars().take(12).collect()
-}
-
-fn total(summary: &Summary) -> f64 {
-    summary.runs.iter().filter_map(|row| row.result.as_ref()).map(|result| result.seconds).sum()
 }
 
 /// `4.5 s`, `12 min`, `3.2 h`.
@@ -217,32 +260,5 @@ fn seconds(seconds: f64) -> String {
         ..120.0 => span(history::Nanos((seconds.max(0.0) * 1e9) as u64)),
         ..7200.0 => format!("{:.0} min", seconds / 60.0),
         _ => format!("{:.1} h", seconds / 3600.0),
-    }
-}
-
-impl Field {
-    fn class(&self) -> &'static str {
-        trend::class(self.status)
-    }
-
-    /// `✕ 2/5`: the worst status, and how many runs have it.
-    fn text(&self) -> String {
-        let mark = match self.status {
-            Status::Failed => "✕",
-            Status::Infrastructure => "!",
-            Status::NotRun => "–",
-            Status::Unknown => "?",
-            Status::Known => "○",
-            Status::Passed => "✓",
-        };
-        if self.count == self.all {
-            format!("{mark} {}", self.all)
-        } else {
-            format!("{mark} {}/{}", self.count, self.all)
-        }
-    }
-
-    fn words(&self) -> String {
-        format!("{}: {} {}", self.cell, group::share(self.count, self.all), self.status.name())
     }
 }
