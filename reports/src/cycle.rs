@@ -11,12 +11,13 @@ mod ring;
 #[cfg(test)]
 mod tests;
 
+use checker::Anomaly;
 use checker::transactions::{CycleReason, CycleStep, MicroOperation, TransactionCycle};
-use checker::{Anomaly, Verdict};
 use history::Outcome;
 
 use self::ring::{Arrow, Place, Ring};
-use crate::svg::{Anchor, Figure, Svg, bold_width, text_width};
+use crate::diagram::{Diagram, WIDE};
+use crate::svg::{Anchor, Svg, bold_width, text_width};
 use crate::text::{printable, shortened, span};
 
 /// The height of a box above its micro-operations, of each micro-operation, and below them.
@@ -29,92 +30,48 @@ const INSET: f64 = 12.0;
 const KEY_CHARACTERS: usize = 20;
 const VALUE_CHARACTERS: usize = 26;
 
-pub(crate) const CAPTION: &str = "Each arrow points to a transaction that must come later, because it replaced or \
+const CAPTION: &str = "Each arrow points to a transaction that must come later, because it replaced or \
     extended a value that the other wrote (ww), read a value that the other wrote (wr), or replaced or extended a value \
     that the other read (rw). The arrows form a cycle, so there is no valid order of these transactions.";
 
-/// A box of the ring.
-#[derive(Debug, Clone, Copy)]
-enum Node<'a> {
-    Transaction(&'a CycleStep),
-    /// The number of transactions that the verdict omits.
-    Omitted(usize),
-}
-
-impl Node<'_> {
-    fn name(self) -> String {
-        match self {
-            Self::Transaction(step) => format!("#{}", step.operation),
-            Self::Omitted(_) => "the next transaction".to_owned(),
-        }
-    }
-
-    fn height(self) -> f64 {
-        let rows = match self {
-            Self::Transaction(step) => step.micro_operations.len() + usize::from(step.omitted > 0),
-            Self::Omitted(_) => 0,
-        };
-        HEADER + ROW * rows as f64 + PAD
-    }
-}
-
-/// The drawing of a cycle.
-#[derive(Debug)]
-pub(crate) struct Drawn {
-    /// The name of its file without extension, which is also the id in a page.
-    pub(crate) name: String,
-    pub(crate) figure: Figure,
-}
-
-/// The drawings of all anomalies that have a cycle.
-pub(crate) fn draw_all(verdict: &Verdict) -> impl Iterator<Item = Drawn> {
-    verdict.anomalies.iter().enumerate().filter_map(|(position, anomaly)| draw_anomaly(position, anomaly))
-}
-
-/// The drawing of an anomaly, if it has a cycle. It is named by its position in the verdict, because the ids of a verdict are
-/// untrusted input.
-pub(crate) fn draw_anomaly(position: usize, anomaly: &Anomaly) -> Option<Drawn> {
+/// The name and the drawing of an anomaly's cycle, if it has one. The name is that of its file without extension, and its id in a
+/// page. It follows from the position in the verdict, because the ids of a verdict are untrusted input.
+pub(crate) fn draw_anomaly(position: usize, anomaly: &Anomaly) -> Option<(String, Diagram)> {
     let name = format!("cycle-{}", position + 1);
-    let figure = draw(&name, anomaly.cycle.as_ref()?)?;
-    Some(Drawn { name, figure })
+    draw(&name, anomaly.cycle.as_ref()?).map(|diagram| (name, diagram))
 }
 
-/// Draws a cycle; `None` when it has fewer than two transactions.
-fn draw(id: &str, cycle: &TransactionCycle) -> Option<Figure> {
-    let mut nodes: Vec<Node> = cycle.steps.iter().map(Node::Transaction).collect();
-    nodes.extend((cycle.omitted > 0).then_some(Node::Omitted(cycle.omitted)));
-    if nodes.len() < 2 {
-        return None;
-    }
-    let next = nodes.iter().cycle().skip(1);
-    let reasons: Vec<String> = nodes.iter().zip(next).map(|(node, next)| reason(*node, *next)).collect();
-    let title = format!("A cycle of {} transactions", cycle.steps.len().saturating_add(cycle.omitted));
-    let heights: Vec<f64> = nodes.iter().map(|node| node.height()).collect();
-    let svg = |id: &str, ring: &Ring| {
-        let svg = Svg::new(id, "cycle", ring.width, ring.height, &title, &reasons.join("; "));
-        draw_ring(svg, ring, &nodes, &reasons)
-    };
-    Some(Figure {
-        wide: svg(id, &Ring::new(&heights)),
-        narrow: svg(&format!("{id}-narrow"), &Ring::column(&heights)),
-    })
-}
-
-fn draw_ring(mut svg: Svg, ring: &Ring, nodes: &[Node<'_>], reasons: &[String]) -> String {
-    for (at, (node, reason)) in nodes.iter().zip(reasons).enumerate() {
-        let arrow = ring.arrow(at);
-        match node {
-            Node::Transaction(step) => {
-                draw_arrow(&mut svg, &arrow, kind(&step.reason).0);
+/// Draws a cycle; `None` when it has fewer than two transactions. Those that the verdict omits are one more box.
+fn draw(id: &str, TransactionCycle { steps, omitted }: &TransactionCycle) -> Option<Diagram> {
+    let boxes = steps.len() + usize::from(*omitted > 0);
+    let rows = |step: &CycleStep| step.micro_operations.len() + usize::from(step.omitted > 0);
+    let height = |at: usize| HEADER + ROW * steps.get(at).map_or(0, rows) as f64 + PAD;
+    let reason =
+        |at: usize| steps.get(at).map_or("…".to_owned(), |step| reason(step, steps.get((at + 1) % boxes)));
+    let (heights, reasons): (Vec<_>, Vec<_>) = (0..boxes).map(|at| (height(at), reason(at))).unzip();
+    let title = format!("A cycle of {} transactions", steps.len().saturating_add(*omitted));
+    let draw = |id: &str, width: f64| {
+        let ring = if width == WIDE { Ring::new(&heights) } else { Ring::column(&heights) };
+        let mut svg = Svg::new(id, "cycle", width, ring.height, &title, &reasons.join("; "));
+        for (at, reason) in reasons.iter().enumerate() {
+            let arrow = ring.arrow(at);
+            let class = steps.get(at).map_or("omitted", |step| kind(&step.reason).0);
+            svg.path(&arrow.line(), &format!("edge e-{class}"));
+            svg.path(&arrow.head(), &format!("tip e-{class}"));
+            if let Some(step) = steps.get(at) {
                 draw_label(&mut svg, &arrow, ring.label_width, &step.reason, reason);
             }
-            Node::Omitted(_) => draw_arrow(&mut svg, &arrow, "omitted"),
         }
-    }
-    for (node, place) in nodes.iter().zip(&ring.places) {
-        draw_node(&mut svg, *node, *place, ring.box_width);
-    }
-    svg.finish()
+        for (step, place) in steps.iter().zip(&ring.places) {
+            draw_transaction(&mut svg, step, *place, ring.box_width);
+        }
+        if let Some(&Place { x, y, height }) = ring.places.get(steps.len()) {
+            svg.rounded(x, y, ring.box_width, height, 6.0, "box omitted");
+            svg.text(x + INSET, y + 20.0, Anchor::Start, "label", &format!("{omitted} more transactions"));
+        }
+        svg.finish()
+    };
+    (boxes >= 2).then(|| Diagram::new(id, CAPTION.to_owned(), &draw))
 }
 
 /// The CSS class and the name of a dependency.
@@ -128,9 +85,10 @@ fn kind(reason: &CycleReason) -> (&'static str, &'static str) {
     }
 }
 
-fn reason(node: Node, next: Node) -> String {
-    let Node::Transaction(step) = node else { return "…".to_owned() };
-    let (one, other) = (node.name(), next.name());
+/// Why a transaction precedes the next one, which may be omitted.
+fn reason(step: &CycleStep, next: Option<&CycleStep>) -> String {
+    let one = format!("#{}", step.operation);
+    let other = next.map_or("the next transaction".to_owned(), |next| format!("#{}", next.operation));
     let value = |value: &str| short(value, VALUE_CHARACTERS);
     match &step.reason {
         CycleReason::Wr(versions) => format!("{one} wrote {}, and {other} read it", value(&versions.first)),
@@ -164,11 +122,6 @@ fn subject(reason: &CycleReason) -> String {
     }
 }
 
-fn draw_arrow(svg: &mut Svg, arrow: &Arrow, kind: &str) {
-    svg.path(&arrow.line(), &format!("edge e-{kind}"));
-    svg.path(&arrow.head(), &format!("tip e-{kind}"));
-}
-
 /// Draws the kind and key of a dependency, and the explanation below.
 fn draw_label(svg: &mut Svg, arrow: &Arrow, width: f64, reason: &CycleReason, explanation: &str) {
     let (class, kind) = kind(reason);
@@ -185,17 +138,9 @@ fn draw_label(svg: &mut Svg, arrow: &Arrow, width: f64, reason: &CycleReason, ex
     svg.text(x, y + ROW, arrow.anchor, "why", &fit(explanation, width, text_width));
 }
 
-fn draw_node(svg: &mut Svg, node: Node, Place { x, y, height }: Place, width: f64) {
-    let step = match node {
-        Node::Transaction(step) => step,
-        Node::Omitted(omitted) => {
-            svg.rounded(x, y, width, height, 6.0, "box omitted");
-            svg.text(x + INSET, y + 20.0, Anchor::Start, "label", &format!("{omitted} more transactions"));
-            return;
-        }
-    };
+fn draw_transaction(svg: &mut Svg, step: &CycleStep, Place { x, y, height }: Place, width: f64) {
     svg.rounded(x, y, width, height, 6.0, "box");
-    svg.text(x + INSET, y + 20.0, Anchor::Start, "heading", &node.name());
+    svg.text(x + INSET, y + 20.0, Anchor::Start, "heading", &format!("#{}", step.operation));
     let outcome = if step.outcome == Outcome::Info { ", outcome unknown" } else { "" };
     let process = format!("process {}{outcome}", step.process);
     svg.text(x + width - INSET, y + 20.0, Anchor::End, "label", &process);
@@ -230,12 +175,10 @@ fn draw_micro_operation(svg: &mut Svg, micro: &MicroOperation, (x, y): (f64, f64
 
 /// Shortens a value to a width. Of a list the end remains, where elements are appended: `[…,2103,2230]`.
 fn fit_value(value: &str, limit_px: f64, width: fn(&str) -> f64) -> String {
-    if !value.starts_with('[') || width(value) <= limit_px && value.chars().count() <= VALUE_CHARACTERS {
-        return fit(&short(value, VALUE_CHARACTERS), limit_px, width);
-    }
-    let ends = value.match_indices(',').map(|(at, _)| format!("[…{}", &value[at..]));
-    let is_short = |end: &String| width(end) <= limit_px && end.chars().count() <= VALUE_CHARACTERS;
-    ends.into_iter().find(is_short).unwrap_or_else(|| fit(&short(value, VALUE_CHARACTERS), limit_px, width))
+    let is_short = |text: &str| width(text) <= limit_px && text.chars().count() <= VALUE_CHARACTERS;
+    let mut ends = value.match_indices(',').map(|(at, _)| format!("[…{}", &value[at..]));
+    let end = if value.starts_with('[') && !is_short(value) { ends.find(|end| is_short(end)) } else { None };
+    end.unwrap_or_else(|| fit(&short(value, VALUE_CHARACTERS), limit_px, width))
 }
 
 /// Shortens a key or value of the history.
@@ -245,11 +188,6 @@ fn short(text: &str, characters: usize) -> String {
 
 /// Shortens a text to a width.
 fn fit(text: &str, limit_px: f64, width: fn(&str) -> f64) -> String {
-    let mut shown = text.to_owned();
-    let mut characters = text.chars().count();
-    while width(&shown) > limit_px && characters > 0 {
-        characters -= 1;
-        shown = shortened(text, characters);
-    }
-    shown
+    let mut shorter = (1..=text.chars().count()).rev().map(|characters| shortened(text, characters));
+    shorter.find(|shown| width(shown) <= limit_px).unwrap_or_else(|| shortened(text, 0))
 }

@@ -11,19 +11,17 @@ pub(crate) mod lanes;
 pub(crate) mod range;
 mod scene;
 
-use history::{Nanos, Operation, RunEvent};
+use checker::Anomaly;
+use history::{Nanos, Operation, Outcome, RunEvent};
 
 use self::axis::Axis;
-use self::scene::{Layout, Names, Scene, process_name, times};
-use crate::evidence::Evidence;
+use self::scene::{Bar, Names, Scene, process_name};
 use crate::faults::Fault;
-use crate::load::Run;
-use crate::svg::{Figure, Svg};
 use crate::text::at;
 
-/// The layouts for screens and paper, and for phones.
-const WIDE: Layout = Layout { width: 1000.0, left: 104.0, right: 36.0, names: Names::Left };
-const NARROW: Layout = Layout { width: 358.0, left: 12.0, right: 30.0, names: Names::Above };
+/// The widths of drawings for screens and paper, and for phones, in CSS pixels.
+pub(crate) const WIDE: f64 = 1000.0;
+pub(crate) const NARROW: f64 = 358.0;
 /// The maximum number of operations in a diagram.
 const MAX_OPERATIONS: usize = 60;
 
@@ -31,34 +29,28 @@ const MAX_OPERATIONS: usize = 60;
 const HELD: &str = " Light part of a bar: its answer was under way, and was held until the fault was active.";
 
 /// A drawing and its explanation.
-#[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Diagram {
-    pub(crate) figure: Figure,
+    /// The SVG elements for both widths.
+    pub(crate) wide: String,
+    pub(crate) narrow: String,
     pub(crate) caption: String,
 }
 
-/// The faults of a run, by time.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct FaultWindows<'a> {
-    faults: &'a [Fault],
-    events: &'a [RunEvent],
-    /// The end of the run, for faults that were not healed.
-    end: Nanos,
+impl Diagram {
+    /// `draw` makes the SVG element with an id and a width.
+    pub(crate) fn new(id: &str, caption: String, draw: &dyn Fn(&str, f64) -> String) -> Self {
+        Self { wide: draw(id, WIDE), narrow: draw(&format!("{id}-narrow"), NARROW), caption }
+    }
 }
 
-impl<'a> FaultWindows<'a> {
-    pub(crate) fn of(run: &'a Run) -> Self {
-        Self { faults: &run.faults, events: &run.events, end: run.end }
-    }
+/// What happened in the cluster behind the operations. Nothing is known of it for a history without a run.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Background<'a> {
+    pub(crate) faults: &'a [Fault],
+    pub(crate) events: &'a [RunEvent],
+}
 
-    /// The faults that were active during an interval.
-    pub(crate) fn overlapping(self, first: Nanos, last: Nanos) -> impl Iterator<Item = &'a Fault> {
-        let overlaps = move |fault: &&Fault| {
-            fault.window(self.end).is_some_and(|(from, to)| from <= last && to >= first)
-        };
-        self.faults.iter().filter(overlaps)
-    }
-
+impl<'a> Background<'a> {
     /// Explains held answers, if one of these operations has one.
     fn held_caption(self, operations: &[&Operation]) -> &'static str {
         if operations.iter().any(|operation| self.held(operation).is_some()) { HELD } else { "" }
@@ -90,44 +82,39 @@ impl<'a> FaultWindows<'a> {
 
 /// Draws operations; `None` when there are none. `id` must be unique in the page.
 pub(crate) fn draw(
-    windows: FaultWindows<'_>,
+    background: Background<'_>,
     id: &str,
-    evidence: Evidence<'_>,
+    anomaly: &Anomaly,
     operations: &[Operation],
 ) -> Option<Diagram> {
     let mut drawn: Vec<&Operation> = operations.iter().take(MAX_OPERATIONS).collect();
     drawn.sort_by_key(|operation| (operation.call, operation.index));
     drawn.dedup_by_key(|operation| operation.index);
-    let times = times(&drawn);
+    let recorded = drawn.iter().filter(|operation| !operation.is_assumed());
+    let ends = recorded.flat_map(|operation| [Some(operation.call), operation.effective_end()]);
+    let times: Vec<Nanos> = ends.flatten().collect();
     if times.is_empty() {
         return None;
     }
-    let with_key = drawn.iter().any(|operation| operation.key != drawn[0].key);
-    let words =
-        |o: &&Operation| format!("{}: {}", process_name("process ", o.process), evidence.label(o, with_key));
-    let desc = drawn.iter().map(words).collect::<Vec<_>>().join("; ");
-    let scene = |layout: Layout| {
-        let axis = Axis::between(layout.left, layout.width - layout.right, times.clone());
-        Scene::new(layout, axis, &drawn, evidence, with_key)
+    let bars = Bar::all(anomaly, &drawn);
+    let words = |bar: &Bar<'_>| format!("{}: {}", process_name("process ", bar.operation.process), bar.label);
+    let desc = bars.iter().map(words).collect::<Vec<_>>().join("; ");
+    let scene = |width: f64| {
+        let (left, right, names) =
+            if width == WIDE { (104.0, 36.0, Names::Left) } else { (12.0, 30.0, Names::Above) };
+        Scene::new(width, names, Axis::between(left, width - right, times.clone()), &bars)
     };
-    let svg = |id: &str, layout: Layout, scene: &Scene<'_>| {
-        let title = "Operations of the anomaly, by process";
-        let mut svg = Svg::new(id, "operations", layout.width, scene.height(), title, &desc);
-        scene.draw(&mut svg, windows);
-        svg.finish()
-    };
-    let wide = scene(WIDE);
-    let narrow = svg(&format!("{id}-narrow"), NARROW, &scene(NARROW));
-    let caption = caption(wide.axis(), &drawn, operations.len())
-        + windows.held_caption(&drawn)
-        + &windows.held_between(&drawn).unwrap_or_default();
-    Some(Diagram { figure: Figure { wide: svg(id, WIDE, &wide), narrow }, caption })
+    let caption = caption(&scene(WIDE).axis, &drawn, operations.len())
+        + background.held_caption(&drawn)
+        + &background.held_between(&drawn).unwrap_or_default();
+    let title = "Operations of the anomaly, by process";
+    Some(Diagram::new(id, caption, &|id, width| scene(width).draw(id, title, &desc, background).finish()))
 }
 
 /// Explains what the drawing has, and nothing else.
 fn caption(axis: &Axis, operations: &[&Operation], total: usize) -> String {
     let has = |is: fn(&Operation) -> bool| operations.iter().any(|operation| is(operation));
-    let drawn = operations.len();
+    let (drawn, has_pending) = (operations.len(), has(|operation| operation.effective_end().is_none()));
     let omitted = format!(" Only the first {drawn} of {total} operations are shown.");
     let lasts = if axis.times[0].line().is_some() {
         "from the line of its invocation to the line of its completion; distances have no meaning"
@@ -135,8 +122,8 @@ fn caption(axis: &Axis, operations: &[&Operation], total: usize) -> String {
         "from invocation to completion"
     };
     let rest = [
-        (has(is_pending), " Hatched, open-ended bar: outcome unknown (info)."),
-        (has(has_failed), " Dashed outline: failed."),
+        (has_pending, " Hatched, open-ended bar: outcome unknown (info)."),
+        (has(|operation| operation.outcome == Outcome::Fail), " Dashed outline: failed."),
         (has(Operation::is_assumed), " Dotted bar: assumed initial value, not recorded."),
         (
             axis.is_distorted,
@@ -146,14 +133,6 @@ fn caption(axis: &Axis, operations: &[&Operation], total: usize) -> String {
     ];
     let rest: String = rest.iter().filter(|(is_needed, _)| *is_needed).map(|(_, text)| *text).collect();
     format!("Each bar is an operation, {lasts}.{rest}")
-}
-
-fn is_pending(operation: &Operation) -> bool {
-    operation.effective_end().is_none()
-}
-
-fn has_failed(operation: &Operation) -> bool {
-    operation.outcome == history::Outcome::Fail
 }
 
 #[cfg(test)]
@@ -177,21 +156,18 @@ mod tests {
             acknowledged: vec![process],
             detail: "it waited <here>".to_owned(),
         };
-        let drawn = |process| {
-            let events = [held(process)];
-            let windows = FaultWindows { events: &events, end: Nanos(1000), ..FaultWindows::default() };
-            draw(windows, "x", Evidence::default(), std::slice::from_ref(&write)).unwrap()
+        let drawn = |process, operations: &[Operation]| {
+            let background = Background { faults: &[], events: &[held(process)] };
+            draw(background, "x", &Anomaly::default(), operations).unwrap()
         };
-        let Diagram { figure, caption } = drawn(write.process);
-        assert!(figure.wide.contains("<title>it waited &lt;here&gt;</title>"));
-        assert!(figure.narrow.contains("class=\"held\"") && caption.contains("was held"));
-        let other = drawn(Process(write.process.0 + 1));
-        assert!(!other.figure.wide.contains("class=\"held\"") && !other.caption.contains("was held"));
+        let Diagram { wide, narrow, caption } = drawn(write.process, std::slice::from_ref(&write));
+        assert!(wide.contains("<title>it waited &lt;here&gt;</title>"));
+        assert!(narrow.contains("class=\"held\"") && caption.contains("was held"));
+        let other = drawn(Process(2), std::slice::from_ref(&write));
+        assert!(!other.wide.contains("class=\"held\"") && !other.caption.contains("was held"));
 
         let read = Operation { index: write.index + 1, call: Nanos(950), ret: Some(Nanos(990)), ..example() };
-        let events = [held(Process(write.process.0 + 1))];
-        let windows = FaultWindows { events: &events, end: Nanos(1000), ..FaultWindows::default() };
-        let around = draw(windows, "x", Evidence::default(), &[write, read]).unwrap();
+        let around = drawn(Process(2), &[write, read]);
         assert!(around.caption.ends_with(" it waited <here>.") && !other.caption.contains("it waited"));
     }
 }

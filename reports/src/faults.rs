@@ -1,14 +1,13 @@
 //! Groups the events of `nemesis.jsonl` by fault.
 
-use std::collections::BTreeMap;
-
 use history::{FaultPhase, Nanos, NodeId, RunEvent};
 
 use crate::partition::partition_shape;
 use crate::plots::FAULT_STYLES;
+use crate::text::joined;
 
 /// A fault of the schedule and its events.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Default)]
 pub(crate) struct Fault {
     /// The position in the schedule.
     pub(crate) id: u32,
@@ -18,73 +17,50 @@ pub(crate) struct Fault {
     pub(crate) nodes: Vec<NodeId>,
     /// Whether a majority remained unaffected and connected.
     pub(crate) leaves_quorum: Option<bool>,
-    /// The events, in the order of the file.
-    pub(crate) steps: Vec<Step>,
-}
-
-/// An event of a fault.
-#[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Step {
-    pub(crate) time: Nanos,
-    /// The phase that the fault entered.
-    pub(crate) phase: FaultPhase,
-    /// A description.
-    pub(crate) detail: String,
+    /// Its start and end; `None` if it was skipped. A fault that was not healed lasts until the end of the time axis.
+    pub(crate) window: Option<(Nanos, Nanos)>,
+    /// When it was healed last.
+    pub(crate) healed: Option<Nanos>,
+    /// The number of its colour and pattern.
+    pub(crate) style: usize,
+    /// The times at which it entered a phase, with descriptions, in the order of the file.
+    steps: Vec<(Nanos, FaultPhase, String)>,
 }
 
 impl Fault {
-    /// The start of the fault; `None` when its injection was attempted but skipped.
-    pub(crate) fn injected(&self) -> Option<Nanos> {
-        if self.reached(FaultPhase::Skipped) && !self.reached(FaultPhase::Verified) {
-            return None;
-        }
-        self.steps.iter().find(|step| step.phase == FaultPhase::Injected).map(|step| step.time)
-    }
-
-    /// The end of the fault.
-    pub(crate) fn healed(&self) -> Option<Nanos> {
-        self.steps.iter().rev().find(|step| step.phase == FaultPhase::Healed).map(|step| step.time)
-    }
-
-    /// Start and end of the fault. A fault that was not healed lasts until the end of the time axis.
-    pub(crate) fn window(&self, axis_end: Nanos) -> Option<(Nanos, Nanos)> {
-        let from = self.injected()?;
-        Some((from, self.healed().unwrap_or(axis_end).max(from)))
+    /// The times and descriptions of a phase.
+    fn steps(&self, wanted: FaultPhase) -> impl Iterator<Item = (Nanos, &str)> {
+        let steps = self.steps.iter().filter(move |(_, phase, _)| *phase == wanted);
+        steps.map(|(time, _, detail)| (*time, detail.as_str()))
     }
 
     /// The distinct descriptions that were recorded with a phase.
     pub(crate) fn details(&self, phase: FaultPhase) -> String {
-        let mut seen: Vec<&str> = Vec::new();
-        for step in self.steps.iter().filter(|step| step.phase == phase && !step.detail.is_empty()) {
-            if !seen.contains(&step.detail.as_str()) {
-                seen.push(&step.detail);
+        let mut seen = Vec::new();
+        for (_, detail) in self.steps(phase) {
+            if !seen.contains(&detail) {
+                seen.push(detail);
             }
         }
-        seen.join("; ")
+        joined(&seen, "; ")
     }
 
     /// The steps of a scenario in words, with the names of nodes in place of those of the script: `isolate n1`.
     pub(crate) fn script(&self) -> Vec<(Nanos, String)> {
         let began = self.details(FaultPhase::Injected);
         let names: Vec<(&str, &str)> = began.split(", ").filter_map(|name| name.split_once(" is ")).collect();
-        let node = |word: &str| {
-            let named = names.iter().find(|(name, _)| *name == word);
-            named.map_or_else(|| word.to_owned(), |(_, nodes)| (*nodes).to_owned())
-        };
-        let steps = self.steps.iter().filter(|step| {
-            let is_first = step.phase == FaultPhase::Verified && !names.is_empty();
-            is_first || step.phase == FaultPhase::Acted
+        let node = |word| names.iter().find(|(name, _)| *name == word).map_or(word, |(_, nodes)| *nodes);
+        let steps = self.steps.iter().filter_map(|(time, phase, detail)| {
+            let is_first = *phase == FaultPhase::Verified && !names.is_empty();
+            let step = detail.split(':').next()?.split(' ').map(node).collect::<Vec<_>>().join(" ");
+            ((is_first || *phase == FaultPhase::Acted) && !step.starts_with("sleep")).then_some((*time, step))
         });
-        let words = |step: &Step| {
-            let (command, _) = step.detail.split_once(':').unwrap_or((&step.detail, ""));
-            (step.time, command.split(' ').map(node).collect::<Vec<_>>().join(" "))
-        };
-        steps.map(words).filter(|(_, step)| !step.starts_with("sleep")).collect()
+        steps.collect()
     }
 
     /// Whether a phase was reached.
     pub(crate) fn reached(&self, phase: FaultPhase) -> bool {
-        self.steps.iter().any(|step| step.phase == phase)
+        self.steps(phase).next().is_some()
     }
 
     /// The names of the nodes: `n1, n3`.
@@ -96,15 +72,11 @@ impl Fault {
     /// name, because its steps concern different nodes.
     pub(crate) fn label(&self) -> String {
         let name = fault_name(&self.kind);
-        let began = self.steps.iter().find(|step| step.phase == FaultPhase::Injected);
-        if let Some(shape) = began.and_then(|step| partition_shape(&self.kind, &step.detail)) {
-            return format!("{name} {shape}");
-        }
-        let is_scenario = name.len() < self.kind.len();
-        if self.nodes.is_empty() || is_scenario {
-            name.to_owned()
-        } else {
-            format!("{name} {}", self.node_list())
+        let began = self.steps(FaultPhase::Injected).next();
+        match began.and_then(|(_, detail)| partition_shape(&self.kind, detail)) {
+            Some(shape) => format!("{name} {shape}"),
+            None if self.nodes.is_empty() || name != self.kind => name.to_owned(),
+            None => format!("{name} {}", self.node_list()),
         }
     }
 }
@@ -117,29 +89,41 @@ pub(crate) fn fault_name(kind: &str) -> &str {
     if name.is_empty() { kind } else { name }
 }
 
-/// Groups events by fault, in the order of the schedule.
-pub(crate) fn collect(events: &[RunEvent]) -> Vec<Fault> {
-    let mut faults: BTreeMap<u32, Fault> = BTreeMap::new();
+/// Groups events by fault, in the order of the schedule. `end` is that of the time axis.
+pub(crate) fn collect(events: &[RunEvent], end: Nanos) -> Vec<Fault> {
+    let mut faults: Vec<Fault> = Vec::new();
     for event in events {
-        let RunEvent::Fault { time, fault, kind, phase, nodes, leaves_quorum, detail } = event else {
+        let RunEvent::Fault { time, fault: id, kind, phase, nodes, leaves_quorum, detail } = event else {
             continue;
         };
-        let entry = faults.entry(*fault).or_insert_with(|| Fault {
-            id: *fault,
-            kind: kind.clone(),
-            nodes: Vec::new(),
-            leaves_quorum: None,
-            steps: Vec::new(),
+        let position = faults.binary_search_by_key(id, |fault| fault.id).unwrap_or_else(|position| {
+            faults.insert(position, Fault { id: *id, kind: kind.clone(), ..Fault::default() });
+            position
         });
+        let fault = &mut faults[position];
         for node in nodes {
-            if !entry.nodes.contains(node) {
-                entry.nodes.push(node.clone());
+            if !fault.nodes.contains(node) {
+                fault.nodes.push(node.clone());
             }
         }
-        entry.leaves_quorum = entry.leaves_quorum.or(*leaves_quorum);
-        entry.steps.push(Step { time: *time, phase: *phase, detail: detail.clone() });
+        fault.leaves_quorum = fault.leaves_quorum.or(*leaves_quorum);
+        fault.steps.push((*time, *phase, detail.clone()));
     }
-    faults.into_values().collect()
+    let kinds = kinds(&faults);
+    for fault in &mut faults {
+        let is_skipped = fault.reached(FaultPhase::Skipped) && !fault.reached(FaultPhase::Verified);
+        let from = fault.steps(FaultPhase::Injected).next().filter(|_| !is_skipped).map(|(time, _)| time);
+        fault.healed = fault.steps(FaultPhase::Healed).last().map(|(time, _)| time);
+        fault.window = from.map(|from| (from, fault.healed.unwrap_or(end).max(from)));
+        fault.style = kinds.binary_search(&fault.kind).unwrap_or_default() % FAULT_STYLES;
+    }
+    faults
+}
+
+/// The faults that were active between two times, each with its start and end.
+pub(crate) fn active(faults: &[Fault], first: Nanos, last: Nanos) -> Vec<(&Fault, (Nanos, Nanos))> {
+    let injected = faults.iter().filter_map(|fault| Some((fault, fault.window?)));
+    injected.filter(|(_, (from, to))| *from <= last && *to >= first).collect()
 }
 
 /// The kinds in alphabetical order. The position of a kind determines its colour and pattern in all drawings of a report.
@@ -150,32 +134,28 @@ pub(crate) fn kinds(faults: &[Fault]) -> Vec<String> {
     kinds
 }
 
-/// The number of the colour and pattern of a kind, among all [`kinds`].
-pub(crate) fn style_of(kinds: &[String], kind: &str) -> usize {
-    kinds.iter().position(|other| other == kind).unwrap_or_default() % FAULT_STYLES
+/// An event of a fault that kills n2.
+#[cfg(test)]
+pub(crate) fn example(time: Nanos, phase: FaultPhase, detail: &str) -> RunEvent {
+    let (kind, nodes) = ("kill".into(), vec![NodeId::numbered(2)]);
+    RunEvent::Fault { time, fault: 0, kind, phase, nodes, leaves_quorum: Some(true), detail: detail.into() }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn step(fault: u32, time: u64, phase: FaultPhase) -> RunEvent {
-        RunEvent::Fault {
-            time: Nanos(time),
-            fault,
-            kind: "kill".into(),
-            phase,
-            nodes: vec![NodeId::numbered(2)],
-            leaves_quorum: Some(true),
-            detail: "pid 7".into(),
-        }
+    /// A fault whose steps begin at the time 5, in a run that ends at 9.
+    fn fault(steps: &[(FaultPhase, &str)]) -> Fault {
+        let events = (5..).zip(steps).map(|(time, (phase, detail))| example(Nanos(time), *phase, detail));
+        collect(&events.collect::<Vec<_>>(), Nanos(9)).remove(0)
     }
 
     #[test]
     fn fault_that_was_not_healed_lasts_until_the_end() {
-        let faults = collect(&[step(0, 5, FaultPhase::Injected), step(0, 6, FaultPhase::Verified)]);
-        assert_eq!(faults[0].window(Nanos(9)), Some((Nanos(5), Nanos(9))));
-        assert_eq!(faults[0].label(), "kill n2");
+        let fault = fault(&[(FaultPhase::Injected, "pid 7"), (FaultPhase::Verified, "pid 7")]);
+        assert_eq!(fault.window, Some((Nanos(5), Nanos(9))));
+        assert_eq!(fault.label(), "kill n2");
     }
 
     #[test]
@@ -192,26 +172,20 @@ mod tests {
 
     #[test]
     fn steps_of_a_scenario_name_the_nodes() {
-        let event = |phase, detail: &str| {
-            let RunEvent::Fault { time, fault, kind, nodes, leaves_quorum, .. } = step(0, 5, phase) else {
-                unreachable!("it is a fault")
-            };
-            RunEvent::Fault { time, fault, kind, phase, nodes, leaves_quorum, detail: detail.to_owned() }
-        };
-        let faults = collect(&[
-            event(FaultPhase::Injected, "L is n1, R is n2 n3"),
-            event(FaultPhase::Verified, "isolate L: 4 probes were stopped"),
-            event(FaultPhase::Acted, "sleep 5s: 5s"),
-            event(FaultPhase::Acted, "kill R: n2 (pid 7) ended"),
+        let fault = fault(&[
+            (FaultPhase::Injected, "L is n1, R is n2 n3"),
+            (FaultPhase::Verified, "isolate L: 4 probes were stopped"),
+            (FaultPhase::Acted, "sleep 5s: 5s"),
+            (FaultPhase::Acted, "kill R: n2 (pid 7) ended"),
         ]);
-        let steps: Vec<String> = faults[0].script().into_iter().map(|(_, step)| step).collect();
+        let steps: Vec<String> = fault.script().into_iter().map(|(_, step)| step).collect();
         assert_eq!(steps, ["isolate n1", "kill n2 n3"]);
     }
 
     #[test]
     fn skipped_fault_has_no_window() {
-        let faults = collect(&[step(3, 5, FaultPhase::Skipped)]);
-        assert_eq!(faults[0].window(Nanos(9)), None);
-        assert_eq!(faults[0].details(FaultPhase::Skipped), "pid 7");
+        let fault = fault(&[(FaultPhase::Skipped, "pid 7")]);
+        assert_eq!(fault.window, None);
+        assert_eq!(fault.details(FaultPhase::Skipped), "pid 7");
     }
 }

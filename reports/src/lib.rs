@@ -101,9 +101,8 @@ pub fn history_page(verdict: &Verdict, info: &HistoryInfo, proof: &Proof) -> Res
 
 /// Draws the cycles of a verdict's anomalies, as file names and SVG documents.
 pub fn cycles(verdict: &Verdict) -> Vec<(String, String)> {
-    let file =
-        |drawn: cycle::Drawn| Some((format!("{}.svg", drawn.name), plots::as_file(&drawn.figure.wide)?));
-    cycle::draw_all(verdict).filter_map(file).collect()
+    let drawn = (0..).zip(&verdict.anomalies).filter_map(|(at, anomaly)| cycle::draw_anomaly(at, anomaly));
+    drawn.filter_map(|(name, diagram)| Some((name + ".svg", plots::as_file(&diagram.wide)?))).collect()
 }
 
 fn write(rendered: &mut Rendered, path: PathBuf, text: &str) -> Result<(), ReportError> {

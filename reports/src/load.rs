@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use checker::Verdict;
+use checker::{Anomaly, Verdict};
 use history::{
     History, Message, Nanos, Operation, Outcome, RunEvent, RunInfo, RunPaths, Truncation, read_history,
     read_run_events,
@@ -16,12 +16,11 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::ReportError;
 use crate::campaign::CampaignLink;
 use crate::faults::{self, Fault};
 use crate::logs::{self, Log};
-use crate::spread;
 use crate::text::grouped;
+use crate::{ReportError, spread};
 
 /// The time in which a system notices a failed leader, if the run did not record it.
 const ELECTION_TIMEOUT: Nanos = Nanos::from_millis(1000);
@@ -63,7 +62,6 @@ pub(crate) struct Promise {
 }
 
 /// The recorded data of a run.
-#[derive(Debug)]
 pub(crate) struct Run {
     /// `run.json`.
     pub(crate) info: RunInfo,
@@ -82,7 +80,7 @@ pub(crate) struct Run {
     /// The nodes' logs.
     pub(crate) logs: Vec<Log>,
     /// The messages between nodes that concern anomalies, by the value of the anomaly.
-    pub(crate) messages: BTreeMap<String, Vec<Message>>,
+    pub(crate) messages: Vec<(String, Vec<Message>)>,
     /// Descriptions of what could not be read.
     pub(crate) problems: Vec<String>,
     /// The end of the time axis.
@@ -113,8 +111,8 @@ impl Run {
             .unwrap_or(info.started_wall_ms);
         let (logs, log_problems) = logs::read_all(dir, wall_origin_ms);
         problems.extend(log_problems);
-        let faults = faults::collect(&events);
         let end = axis_end(&history, &events);
+        let faults = faults::collect(&events, end);
         let load = load_window(&history, &events, end);
         let promise = serde_json::from_value(promise).ok();
         Ok(Self {
@@ -140,9 +138,14 @@ impl Run {
         operations.position_of(index).map(|at| operations.get(at))
     }
 
+    /// The operations of an anomaly that the history contains.
+    pub(crate) fn operations(&self, anomaly: &Anomaly) -> Vec<Operation> {
+        anomaly.operations.iter().filter_map(|index| self.operation(*index)).collect()
+    }
+
     /// The times at which at least one fault was active, as disjoint half-open intervals in ascending order.
     pub(crate) fn fault_windows(&self) -> Vec<(Nanos, Nanos)> {
-        let mut windows: Vec<_> = self.faults.iter().filter_map(|fault| fault.window(self.end)).collect();
+        let mut windows: Vec<_> = self.faults.iter().filter_map(|fault| fault.window).collect();
         windows.sort_unstable();
         let mut merged: Vec<(Nanos, Nanos)> = Vec::new();
         for (from, to) in windows {

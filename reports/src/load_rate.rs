@@ -73,7 +73,7 @@ impl LoadRate {
 #[cfg(test)]
 mod tests {
     use expect_test::expect;
-    use history::{FaultPhase, Nanos, Operation, Operations, RunEvent};
+    use history::{FaultPhase, Nanos, Operation, Operations};
 
     use super::*;
     use crate::op::example;
@@ -100,15 +100,7 @@ mod tests {
         let slow = || operations((0..10).map(|i| (i * 100, i * 100 + 100)));
         // One operation in the first half second, and then one after the other.
         let blocked = operations([(0, 499)].into_iter().chain((0..40).map(|i| (500 + i * 10, 502 + i * 10))));
-        let event = |time, phase| RunEvent::Fault {
-            time,
-            fault: 0,
-            kind: "pause".into(),
-            phase,
-            nodes: Vec::new(),
-            leaves_quorum: Some(true),
-            detail: String::new(),
-        };
+        let event = |time, phase| crate::faults::example(time, phase, "");
         let fault = |to: u64| vec![event(ms(0), FaultPhase::Injected), event(ms(to - 1), FaultPhase::Healed)];
         for (what, requested, operations, faults, kept_up) in [
             ("fast answers", 100.0, fast(), vec![], true),

@@ -182,43 +182,25 @@ fn unquoted(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
-/// A line and its node.
-#[derive(Debug, Clone, PartialEq)]
-pub(crate) struct NearLine<'a> {
-    /// The name of the node.
-    pub(crate) node: &'a str,
-    /// The line.
-    pub(crate) line: &'a TimedLine,
-}
+/// The name of a node, and a line of its log.
+pub(crate) type NearLine<'a> = (&'a str, &'a TimedLine);
 
 /// The lines within `radius` of any of `times`: the `limit` nearest ones, in ascending order. The second value is the number of
 /// omitted lines.
-pub(crate) fn near<'a>(
-    logs: &'a [Log],
-    times: &[Nanos],
+pub(crate) fn near(
+    logs: &[Log],
+    times: [Nanos; 2],
     radius: Nanos,
     limit: usize,
-) -> (Vec<NearLine<'a>>, usize) {
-    let mut times: Vec<i128> = times.iter().map(|time| i128::from(time.0)).collect();
-    times.sort_unstable();
-    let distance = |time: i128| {
-        let after = times.partition_point(|other| *other < time);
-        let neighbours = &times[after.saturating_sub(1)..times.len().min(after + 1)];
-        neighbours.iter().map(|other| (other - time).unsigned_abs()).min()
-    };
-    let mut found: Vec<(u128, NearLine<'a>)> = Vec::new();
-    for log in logs {
-        for line in &log.timed {
-            if let Some(distance) = distance(line.time).filter(|distance| *distance <= u128::from(radius.0)) {
-                found.push((distance, NearLine { node: &log.node, line }));
-            }
-        }
-    }
-    found.sort_by_key(|(distance, _)| *distance);
-    let omitted = found.len().saturating_sub(limit);
-    found.truncate(limit);
-    let mut lines: Vec<NearLine<'a>> = found.into_iter().map(|(_, line)| line).collect();
-    lines.sort_by_key(|near| (near.line.time, near.node));
+) -> (Vec<NearLine<'_>>, usize) {
+    let [from, to] = times.map(|time| i128::from(time.0));
+    let distance = |(_, line): &NearLine<'_>| line.time.abs_diff(from).min(line.time.abs_diff(to));
+    let all = logs.iter().flat_map(|log| log.timed.iter().map(|line| (log.node.as_str(), line)));
+    let mut lines: Vec<_> = all.filter(|line| distance(line) <= u128::from(radius.0)).collect();
+    lines.sort_by_key(distance);
+    let omitted = lines.len().saturating_sub(limit);
+    lines.truncate(limit);
+    lines.sort_by_key(|(node, line)| (line.time, *node));
     (lines, omitted)
 }
 
@@ -260,9 +242,9 @@ thread 'main' panicked
     fn nearest_lines_are_returned_and_the_others_counted() {
         let text = "{\"ts_ms\":1}\n{\"ts_ms\":2}\n{\"ts_ms\":9}\n";
         let logs = [parse("n1", "stderr.log", text, 0)];
-        let (lines, omitted) = near(&logs, &[Nanos::from_millis(2)], Nanos::from_millis(2), 1);
+        let (lines, omitted) = near(&logs, [Nanos::from_millis(2); 2], Nanos::from_millis(2), 1);
         assert_eq!(lines.len(), 1);
-        assert_eq!(lines[0].line.time, 2_000_000);
+        assert_eq!(lines[0].1.time, 2_000_000);
         assert_eq!(omitted, 1);
     }
 }

@@ -281,7 +281,7 @@ fn fault_rows(run: &Run, writes: &Option<Vec<Nanos>>, latencies: &[(Nanos, u64)]
         latencies[first..end].iter().map(|(_, latency)| *latency).collect()
     };
     let row = |fault: &crate::faults::Fault| {
-        let window = fault.window(run.end);
+        let window = fault.window;
         let overlapping: Vec<(Nanos, Nanos)> = window.map_or_else(Vec::new, |(from, to)| {
             let first = all.partition_point(|gap| gap.1 <= from);
             all[first..].iter().copied().take_while(|gap| gap.0 < to).collect()
@@ -290,9 +290,9 @@ fn fault_rows(run: &Run, writes: &Option<Vec<Nanos>>, latencies: &[(Nanos, u64)]
             fault: fault.id,
             kind: fault.kind.clone(),
             nodes: fault.nodes.iter().map(|node| node.0.clone()).collect(),
-            injected_s: fault.injected().map(seconds),
-            healed_s: fault.healed().map(seconds),
-            recovery_ms: fault.healed().and_then(|healed| recovery(run, writes, healed)).map(ms),
+            injected_s: fault.window.map(|(from, _)| from).map(seconds),
+            healed_s: fault.healed.map(seconds),
+            recovery_ms: fault.healed.and_then(|healed| recovery(run, writes, healed)).map(ms),
             longest_without_ok_write_ms: longest(&overlapping).map(|(from, to)| ms(to - from)),
             quantiles: window.and_then(|window| Quantiles::of(inside(window))),
         }

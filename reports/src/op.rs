@@ -1,9 +1,10 @@
 //! Operations as text: short labels for diagrams, and rows for tables.
 
+use checker::Anomaly;
 use history::{Operation, Outcome};
 use serde_json::Value;
 
-use crate::evidence::Evidence;
+use crate::evidence;
 use crate::load::outcome_word;
 use crate::text::{clip, plural, shortened, span, stamp, value};
 
@@ -48,9 +49,9 @@ pub(crate) struct OpRow {
 
 impl OpRow {
     /// The row of an operation of an anomaly, which may say what matters in a long result.
-    pub(crate) fn with(evidence: Evidence<'_>, operation: &Operation) -> Self {
-        let mut row = Self { is_wrong: evidence.is_wrong(operation), ..Self::of(operation) };
-        if let Some(observed) = evidence.observed(operation) {
+    pub(crate) fn with(anomaly: &Anomaly, operation: &Operation) -> Self {
+        let mut row = Self { is_wrong: evidence::is_wrong(anomaly, operation), ..Self::of(operation) };
+        if let Some(observed) = evidence::observed(anomaly, operation) {
             let values =
                 operation.output.as_array().map(|list| format!(" ({})", plural(list.len(), "value")));
             (row.output, row.observed) = (observed + &values.unwrap_or_default(), false);

@@ -20,12 +20,9 @@ use checker::availability::longest_silence;
 use checker::{RunOutcome, Verdict};
 
 use self::anomaly::AnomalyView;
-pub(crate) use self::campaign::render as campaign;
 use self::context::{Fact, FileRow};
 use self::coverage::{CheckRow, FunctionRow, TallyRow};
 use self::fault_log::{BehaviourRow, EventRow, FaultView};
-pub use self::history::HistoryInfo;
-pub(crate) use self::history::render as history;
 use crate::errors::Errors;
 use crate::expect::{self, Expectation};
 use crate::load::{Promise, Run};
@@ -33,7 +30,11 @@ use crate::logs::{Log, TAIL_LINES};
 use crate::metrics::Metrics;
 use crate::plots::{self, Drawing};
 use crate::summary::outcome_words;
-use crate::text::{at, clip, grouped, plural, printable, span};
+use crate::text::{self, at, clip, grouped, plural, printable, span};
+
+pub(crate) use self::campaign::render as campaign;
+pub use self::history::HistoryInfo;
+pub(crate) use self::history::render as history;
 
 /// How many anomalies are shown in full. The others have one line each.
 const MAX_FULL_ANOMALIES: usize = 25;
@@ -67,7 +68,7 @@ struct Page<'a> {
     sections: Vec<(&'static str, &'static str)>,
     why: Option<NoResult>,
     problems: &'a [String],
-    anomalies: Vec<AnomalyView>,
+    anomalies: Vec<AnomalyView<'a>>,
     short_anomalies: Vec<ShortAnomaly>,
     hidden_anomalies: usize,
     checks: Vec<CheckRow>,
@@ -171,7 +172,7 @@ impl<'a> Page<'a> {
     }
 
     /// The parts of a page that follow from the verdict alone.
-    fn new(verdict: &'a Verdict, anomalies: Vec<AnomalyView>) -> Self {
+    fn new(verdict: &'a Verdict, anomalies: Vec<AnomalyView<'a>>) -> Self {
         let checks = coverage::checks(verdict);
         let rest = verdict.anomalies.iter().skip(MAX_FULL_ANOMALIES);
         Self {
@@ -242,7 +243,7 @@ pub(crate) fn render(
 
 fn run_page<'a>(run: &'a Run, metrics: &Metrics, errors: &Errors, problems: &'a [String]) -> Page<'a> {
     let verdict = &run.verdict;
-    let page = Page::new(verdict, anomaly::views(run, MAX_FULL_ANOMALIES));
+    let page = Page::new(verdict, anomaly::of_run(run));
     Page {
         title: format!("{}: {} × {}, seed {}", page.outcome, verdict.target, verdict.workload, verdict.seed),
         promise: run.promise.as_ref().map(PromiseView::of),

@@ -12,11 +12,13 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use history::{Nanos, RunEvent};
 use plotters::chart::{ChartBuilder, ChartContext};
+use plotters::coord::Shift;
+use plotters::coord::cartesian::Cartesian2d;
 use plotters::coord::ranged1d::{AsRangedCoord, ValueFormatter};
 use plotters::coord::types::RangedCoordf64;
-use plotters::coord::{Shift, cartesian::Cartesian2d};
 use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
+use serde_json::Value;
 
 use crate::faults;
 use crate::load::Run;
@@ -133,7 +135,7 @@ impl Frame {
         let kinds = faults::kinds(&run.faults);
         let mut bars = vec![Bars::default(); kinds.len()];
         for fault in run.faults.iter().filter(|_| is_shaded(run)) {
-            let Some((from, to)) = fault.window(run.end) else { continue };
+            let Some((from, to)) = fault.window else { continue };
             let (from_s, to_s) = frame.inside(from, to);
             let kind = kinds.iter().position(|kind| *kind == fault.kind).unwrap_or_default();
             if bars[kind].shows(frame.x(from_s), frame.x(to_s)) {
@@ -183,7 +185,7 @@ pub(crate) fn is_shaded(run: &Run) -> bool {
 fn shown(run: &Run) -> (f64, f64) {
     let all = &run.history.operations;
     let operations = (0..all.len()).map(|at| all.ret(at).unwrap_or(all.call(at)));
-    let faults = run.faults.iter().filter_map(|fault| fault.healed());
+    let faults = run.faults.iter().filter_map(|fault| fault.healed);
     let exits = run.events.iter().filter_map(|event| match event {
         RunEvent::Exited { time, licensed: false, .. } => Some(*time),
         _ => None,

@@ -16,7 +16,7 @@ use crate::surroundings::{self, Surroundings};
 use crate::text::{shortened, stamp};
 
 /// The maximum number of anomalies, and of operations for each anomaly.
-const MAX_ANOMALIES: usize = 25;
+pub(crate) const MAX_ANOMALIES: usize = 25;
 const MAX_OPERATIONS: usize = 500;
 /// The maximum length of an operation in the table for terminals, in characters.
 const OPERATION_CHARACTERS: usize = 44;
@@ -30,19 +30,19 @@ pub struct Proof {
     operations: BTreeMap<u64, Operation>,
     lines: BTreeMap<u64, String>,
     /// The other operations around each anomaly.
-    around: Vec<Surroundings>,
+    pub(crate) around: Vec<Surroundings>,
 }
 
 impl Proof {
     /// Takes the operations from a history, without line numbers.
     pub fn new(verdict: &Verdict, history: &History) -> Self {
-        let operations = &history.operations;
-        let found = indices(verdict).into_iter().filter_map(|index| {
-            let at = operations.position_of(index)?;
-            Some((index, operations.get(at)))
-        });
-        let around = surroundings::of_all(operations, verdict.anomalies.iter().take(MAX_ANOMALIES));
-        Self { operations: found.collect(), lines: BTreeMap::new(), around }
+        let all = &history.operations;
+        let around = surroundings::of_all(all, verdict.anomalies.iter().take(MAX_ANOMALIES));
+        let found =
+            indices(verdict).into_iter().filter_map(|index| Some((index, all.get(all.position_of(index)?))));
+        let mut proof = Self { around, ..Self::default() };
+        proof.operations.extend(found);
+        proof
     }
 
     /// Reads the operations and their line numbers from the history of a run. Operations that cannot be read are omitted, because
@@ -79,15 +79,9 @@ impl Proof {
         Ok(())
     }
 
-    /// The operation with this index.
-    pub(crate) fn operation(&self, index: u64) -> Option<&Operation> {
-        self.operations.get(&index)
-    }
-
-    /// The operations around the anomaly at a position of the verdict.
-    pub(crate) fn around(&self, position: usize) -> &Surroundings {
-        static NONE: Surroundings = Surroundings { operations: Vec::new(), pending: 0 };
-        self.around.get(position).unwrap_or(&NONE)
+    /// The operations of an anomaly that were found.
+    pub(crate) fn operations(&self, anomaly: &Anomaly) -> impl Iterator<Item = &Operation> {
+        anomaly.operations.iter().filter_map(|index| self.operations.get(index))
     }
 
     /// The lines of an operation in the file, such as `4-7`; empty if unknown.
@@ -95,13 +89,8 @@ impl Proof {
         self.lines.get(&index).map_or("", String::as_str)
     }
 
-    /// The first operations of an anomaly as rows of the table for terminals, with the columns [`TITLES`].
-    pub(crate) fn rows(&self, anomaly: &Anomaly, limit: usize) -> Vec<Vec<String>> {
-        let found = anomaly.operations.iter().filter_map(|index| self.operation(*index));
-        found.take(limit).map(|operation| self.row(operation)).collect()
-    }
-
-    fn row(&self, operation: &Operation) -> Vec<String> {
+    /// An operation as a row of the table for terminals, with the columns [`TITLES`].
+    pub(crate) fn row(&self, operation: &Operation) -> Vec<String> {
         let node =
             operation.node.as_ref().map_or_else(String::new, |node| format!(" ({})", shortened(&node.0, 12)));
         let has_time = !operation.is_assumed() && operation.call.line().is_none();

@@ -163,7 +163,7 @@ fn anomalies(out: &mut Output, verdict: &Verdict, proof: &Proof) {
 
 /// A table of the operations that prove an anomaly, or only their indices if the history is not available.
 fn operations(out: &mut Output, anomaly: &Anomaly, proof: &Proof) {
-    let rows = proof.rows(anomaly, MAX_OPERATIONS);
+    let rows: Vec<_> = proof.operations(anomaly).take(MAX_OPERATIONS).map(|found| proof.row(found)).collect();
     if rows.is_empty() && !anomaly.operations.is_empty() {
         let numbers = anomaly.operations.iter().take(MAX_OPERATIONS).map(|index| format!(" #{index}"));
         out.line(&format!("   operations{}", numbers.collect::<String>()));

@@ -17,13 +17,6 @@ pub(crate) struct Svg {
     out: String,
 }
 
-/// A drawing as SVG elements: one for screens and paper, and one for phones.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Figure {
-    pub(crate) wide: String,
-    pub(crate) narrow: String,
-}
-
 /// The alignment of a text at its position.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Anchor {
@@ -123,6 +116,11 @@ impl Svg {
         self.out.push_str("</svg>\n");
         self.out
     }
+}
+
+/// The path of straight lines through points.
+pub(crate) fn through(points: &[(f64, f64)]) -> String {
+    format!("M{}", points.iter().map(|(x, y)| format!("{x:.1} {y:.1}")).collect::<Vec<_>>().join("L"))
 }
 
 /// A sample of the colour and pattern of a kind of fault.

@@ -99,9 +99,14 @@ pub(crate) fn at(time: Nanos) -> String {
     time.to_string()
 }
 
-/// A timestamp of an operation in microseconds: `14.203017 s`, or the line number in a history without timestamps.
+/// A point in time with a number of decimals, or the line number in a history without timestamps.
+pub(crate) fn moment(time: Nanos, decimals: usize) -> String {
+    if time.line().is_some() { time.to_string() } else { seconds(time, decimals) }
+}
+
+/// A timestamp of an operation in microseconds: `14.203017 s`.
 pub(crate) fn stamp(time: Nanos) -> String {
-    if time.line().is_some() { time.to_string() } else { format!("{:.6} s", time.as_secs_f64()) }
+    moment(time, 6)
 }
 
 /// How many decimals of a second tell ascending times apart: at least three, at most six.

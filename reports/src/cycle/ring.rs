@@ -6,19 +6,16 @@
 //!
 //! On phones there is only one column, and the last arrow returns to the first box on its right.
 
-use std::fmt::Write as _;
+use crate::diagram::{NARROW, WIDE};
+use crate::svg::{Anchor, through};
 
-use crate::svg::Anchor;
-
-/// The width of the drawing, and of a box, in CSS pixels.
-const WIDTH: f64 = 1000.0;
+/// The width of a box, in CSS pixels.
 const BOX_WIDTH: f64 = 340.0;
 const MARGIN: f64 = 2.0;
-const RIGHT: f64 = WIDTH - BOX_WIDTH - MARGIN;
+const RIGHT: f64 = WIDE - BOX_WIDTH - MARGIN;
 /// The maximum width of a label between the columns.
 const LABEL_WIDTH: f64 = 300.0;
 /// The same for the drawing with one column.
-const COLUMN_WIDTH: f64 = 358.0;
 const COLUMN_BOX_WIDTH: f64 = 324.0;
 const COLUMN_LABEL_WIDTH: f64 = 280.0;
 /// The minimum height of a box, with room for a horizontal arrow and half of its label beside it.
@@ -55,7 +52,6 @@ impl Place {
 type Point = (f64, f64);
 
 /// An arrow of one straight line, or of a horizontal and a vertical line.
-#[derive(Debug)]
 pub(super) struct Arrow {
     points: Vec<Point>,
     /// The position of the first line of its label.
@@ -67,7 +63,6 @@ pub(super) struct Arrow {
 #[derive(Debug)]
 pub(super) struct Ring {
     pub(super) places: Vec<Place>,
-    pub(super) width: f64,
     pub(super) height: f64,
     pub(super) box_width: f64,
     /// The maximum width of a label.
@@ -102,7 +97,7 @@ impl Ring {
             }
         }
         let height = inner + 2.0 * MARGIN;
-        Self { places, width: WIDTH, height, box_width: BOX_WIDTH, label_width: LABEL_WIDTH }
+        Self { places, height, box_width: BOX_WIDTH, label_width: LABEL_WIDTH }
     }
 
     /// The same boxes in one column.
@@ -114,26 +109,20 @@ impl Ring {
             place
         };
         let places = heights.iter().map(&mut place).collect();
-        Self {
-            places,
-            width: COLUMN_WIDTH,
-            height: y,
-            box_width: COLUMN_BOX_WIDTH,
-            label_width: COLUMN_LABEL_WIDTH,
-        }
+        Self { places, height: y, box_width: COLUMN_BOX_WIDTH, label_width: COLUMN_LABEL_WIDTH }
     }
 
     /// The arrow from a box to the next one.
     pub(super) fn arrow(&self, at: usize) -> Arrow {
         let (from, to) = (self.places[at], self.places[(at + 1) % self.places.len()]);
         let is_pair = self.places.len() == 2;
-        if self.width < WIDTH {
+        if self.box_width == COLUMN_BOX_WIDTH {
             return if from.y < to.y { vertical(from, to) } else { returning(from, to) };
         }
         if at == 0 {
             let y = if is_pair { self.height / 2.0 - APART } else { from.y + PORT };
             let points = vec![(from.x + BOX_WIDTH, y), (to.x - CLEAR, y)];
-            return Arrow { points, label: (WIDTH / 2.0, y - 26.0), anchor: Anchor::Middle };
+            return Arrow { points, label: (WIDE / 2.0, y - 26.0), anchor: Anchor::Middle };
         }
         if from.x < RIGHT || to.x >= RIGHT {
             return vertical(from, to);
@@ -144,7 +133,7 @@ impl Ring {
         } else {
             vec![(from.x, y), (to.x + TURN, y), (to.x + TURN, to.bottom() + CLEAR)]
         };
-        Arrow { points, label: (WIDTH / 2.0, y + 20.0), anchor: Anchor::Middle }
+        Arrow { points, label: (WIDE / 2.0, y + 20.0), anchor: Anchor::Middle }
     }
 }
 
@@ -159,7 +148,7 @@ fn vertical(from: Place, to: Place) -> Arrow {
 
 /// The arrow from the last box of a single column to the first.
 fn returning(from: Place, to: Place) -> Arrow {
-    let (x, below, beside) = (from.x + TURN, from.bottom() + GAP - CLEAR, COLUMN_WIDTH - 2.0 * MARGIN);
+    let (x, below, beside) = (from.x + TURN, from.bottom() + GAP - CLEAR, NARROW - 2.0 * MARGIN);
     let (port, edge) = (to.y + to.height / 2.0, to.x + COLUMN_BOX_WIDTH + CLEAR);
     let points = vec![(x, from.bottom()), (x, below), (beside, below), (beside, port), (edge, port)];
     Arrow { points, label: (x + 16.0, from.bottom() + GAP / 2.0 - 3.0), anchor: Anchor::Start }
@@ -168,19 +157,11 @@ fn returning(from: Place, to: Place) -> Arrow {
 impl Arrow {
     /// The SVG path of the line, with a rounded corner.
     pub(super) fn line(&self) -> String {
-        let mut d = String::new();
-        match self.points[..] {
-            [(x, y), (corner, _), (_, end)] => {
-                let _ = write!(d, "M{x:.1} {y:.1}H{:.1}", corner + CORNER);
-                let _ = write!(d, "Q{corner:.1} {y:.1} {corner:.1} {:.1}V{end:.1}", y - CORNER);
-            }
-            _ => {
-                for (at, (x, y)) in self.points.iter().enumerate() {
-                    let _ = write!(d, "{}{x:.1} {y:.1}", if at == 0 { 'M' } else { 'L' });
-                }
-            }
+        if let [(x, y), (corner, _), (_, end)] = self.points[..] {
+            let (before, after) = (corner + CORNER, y - CORNER);
+            return format!("M{x:.1} {y:.1}H{before:.1}Q{corner:.1} {y:.1} {corner:.1} {after:.1}V{end:.1}");
         }
-        d
+        through(&self.points)
     }
 
     /// The SVG path of the head.
@@ -191,13 +172,8 @@ impl Arrow {
         let (length, half) = HEAD;
         let (base_x, base_y) = (x - length * right, y - length * down);
         let (across_x, across_y) = (half * down, half * right);
-        format!(
-            "M{x:.1} {y:.1}L{:.1} {:.1}L{:.1} {:.1}Z",
-            base_x + across_x,
-            base_y + across_y,
-            base_x - across_x,
-            base_y - across_y
-        )
+        through(&[(x, y), (base_x + across_x, base_y + across_y), (base_x - across_x, base_y - across_y)])
+            + "Z"
     }
 }
 

@@ -125,21 +125,13 @@ fn cycle_survives_serialization() {
 }
 
 #[test]
-fn drawing_has_a_text_description() {
-    let svg = draw("x", &published("read-skew", "G-single")).unwrap().wide;
-    assert!(svg.contains("<title id=\"t-x\">A cycle of 2 transactions</title>"));
-    let desc = "<desc id=\"d-x\">#1 did not see 1, which #0 wrote; #0 wrote 1, and #1 read it</desc>";
-    assert!(svg.contains(desc), "{svg}");
-}
-
-#[test]
 fn long_and_malicious_values_are_escaped_and_clipped() {
     let mut cycle = long(2, 0);
     let malicious = "</text><script>\u{202e}".repeat(50);
     for micro in cycle.steps.iter_mut().flat_map(|step| &mut step.micro_operations) {
         (micro.key, micro.value) = (malicious.clone(), malicious.clone());
     }
-    let Figure { wide, narrow } = draw("x", &cycle).unwrap();
+    let Diagram { wide, narrow, .. } = draw("x", &cycle).unwrap();
     for svg in [wide, narrow] {
         assert!(!svg.contains("<script") && !svg.contains('\u{202e}'));
         assert!(svg.lines().all(|line| line.len() < 600));
@@ -148,6 +140,6 @@ fn long_and_malicious_values_are_escaped_and_clipped() {
 
 #[test]
 fn cycle_of_fewer_than_two_transactions_is_not_drawn() {
-    assert_eq!(draw("x", &TransactionCycle { steps: Vec::new(), omitted: 0 }), None);
-    assert_eq!(draw("x", &long(1, 0)), None);
+    assert!(draw("x", &TransactionCycle { steps: Vec::new(), omitted: 0 }).is_none());
+    assert!(draw("x", &long(1, 0)).is_none());
 }

@@ -1,6 +1,6 @@
 //! Maps the times of a drawing to horizontal positions.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use history::{Nanos, Process};
 
@@ -52,19 +52,15 @@ impl Axis {
             changes.extend(end.map(|end| (end, *process, Some(*width))));
         }
         changes.sort_by_key(|(time, ..)| *time);
-        let mut times: Vec<Nanos> = changes.iter().map(|(time, ..)| *time).collect();
-        times.dedup();
-        let mut free_from: BTreeMap<Process, f64> = BTreeMap::new();
-        let (mut x, mut next) = (Vec::with_capacity(times.len()), left);
-        for time in &times {
-            let first = changes.partition_point(|(other, ..)| other < time);
-            let now = || changes[first..].iter().take_while(|(other, ..)| other == time);
-            let starting = now().filter(|(.., width)| width.is_none());
+        let mut free_from: HashMap<Process, f64> = HashMap::new();
+        let (mut times, mut x) = (Vec::new(), Vec::new());
+        for now in changes.chunk_by(|one, other| one.0 == other.0) {
+            let starting = now.iter().filter(|(.., width)| width.is_none());
             let free = starting.filter_map(|(_, process, _)| free_from.get(process));
-            let at = free.copied().fold(next, f64::max);
-            free_from.extend(now().filter_map(|(_, process, width)| Some((*process, at + (*width)?))));
+            let at = free.copied().fold(x.last().map_or(left, |last| last + STEP), f64::max);
+            free_from.extend(now.iter().filter_map(|(_, process, width)| Some((*process, at + (*width)?))));
+            times.push(now[0].0);
             x.push(at);
-            next = at + STEP;
         }
         Self { times, x, is_distorted: true }
     }

@@ -4,11 +4,11 @@
 
 use std::fmt::Write as _;
 
-use checker::CounterRange;
+use checker::{CounterRange, RangeStep};
 use history::{Nanos, Operation};
 
 use super::Diagram;
-use crate::svg::{Anchor, Figure, Svg, bold_width, text_width};
+use crate::svg::{Anchor, Svg, bold_width, text_width};
 use crate::text::{decimals, seconds};
 
 const HEIGHT: f64 = 190.0;
@@ -23,14 +23,12 @@ const CAPTION: &str = "Blue: the values that the counter can have had, given all
 /// The drawing; `None` without a range. `read` is the operation that returned the value.
 pub(crate) fn draw(id: &str, range: &CounterRange, read: &Operation) -> Option<Diagram> {
     let view = View::of(range, read)?;
-    let figure = Figure { wide: view.draw(id, 1000.0), narrow: view.draw(&format!("{id}-narrow"), 358.0) };
-    Some(Diagram { figure, caption: CAPTION.to_owned() })
+    Some(Diagram::new(id, CAPTION.to_owned(), &|id, width| view.draw(id, width)))
 }
 
 /// The shown part of a range.
-struct View {
-    /// Start, and least and greatest value.
-    steps: Vec<(Nanos, i64, i64)>,
+struct View<'a> {
+    steps: &'a [RangeStep],
     read: i64,
     /// Start and end of the read.
     during: (Nanos, Nanos),
@@ -38,8 +36,8 @@ struct View {
     high: i64,
 }
 
-impl View {
-    fn of(range: &CounterRange, read: &Operation) -> Option<Self> {
+impl<'a> View<'a> {
+    fn of(range: &'a CounterRange, read: &Operation) -> Option<Self> {
         let during = (read.call, read.ret.unwrap_or(read.call));
         let last = range.steps.last()?;
         let (mut low, mut high) = (last.least.min(range.read), last.most.max(range.read));
@@ -55,26 +53,23 @@ impl View {
             }
             (first, low, high) = (at, lower, higher);
         }
-        let steps = range.steps[first..].iter().map(|step| (step.time, step.least, step.most)).collect();
-        Some(Self { steps, read: range.read, during, low, high })
+        Some(Self { steps: &range.steps[first..], read: range.read, during, low, high })
     }
 
     fn draw(&self, id: &str, width: f64) -> String {
-        let desc = format!("The counter was read as {}. {}", self.read, self.bounds());
+        let (read, RangeStep { time, least, most }) = (self.read, self.steps[self.steps.len() - 1]);
+        let desc = format!("The counter was read as {read}. It must have been between {least} and {most}.");
         let mut svg =
             Svg::new(id, "operations range", width, HEIGHT, "Possible values of the counter", &desc);
-        let last = self.during.1.max(self.steps[self.steps.len() - 1].0);
+        let last = self.during.1.max(time);
         let first = self.start(last);
         let length = last.saturating_sub(first).0.max(1) as f64;
         let x = |time: Nanos| LEFT + time.saturating_sub(first).0 as f64 / length * (width - LEFT - 110.0);
-        let extent = (i128::from(self.high) - i128::from(self.low)).max(1) as f64;
-        let y = |value: i64| {
-            let share = (i128::from(value) - i128::from(self.low)) as f64 / extent;
-            HEIGHT - BOTTOM - share * (HEIGHT - TOP - BOTTOM)
-        };
+        let share = |value: i64| value.abs_diff(self.low) as f64 / self.high.abs_diff(self.low).max(1) as f64;
+        let y = |value: i64| HEIGHT - BOTTOM - share(value) * (HEIGHT - TOP - BOTTOM);
         let end = width - 100.0;
         svg.path(&self.band(x, y, end), "range");
-        self.scale(&mut svg, y);
+        self.scale(&mut svg, if read < least { least } else { most }, y);
         let (from, to) = (x(self.during.0), x(self.during.1));
         svg.rect(from, y(self.read) - 3.0, (to - from).max(8.0), 6.0, "op op-wrong");
         let text = format!("✕ read {}", self.read);
@@ -89,30 +84,28 @@ impl View {
 
     /// The start of the time axis: that of the first shown values, or shortly before their first change if that was much later.
     fn start(&self, last: Nanos) -> Nanos {
-        let first = self.steps[0].0.min(self.during.0);
-        let change = self.steps.get(1).map_or(first, |step| step.0).min(self.during.0);
+        let first = self.steps[0].time.min(self.during.0);
+        let change = self.steps.get(1).map_or(first, |step| step.time).min(self.during.0);
         first.max(change.saturating_sub(Nanos(last.saturating_sub(change).0 / 4)))
     }
 
     /// The outline of the band: its upper edge from left to right, and its lower edge back.
     fn band(&self, x: impl Fn(Nanos) -> f64, y: impl Fn(i64) -> f64, end: f64) -> String {
-        let starts = || self.steps.iter().map(|step| x(step.0));
+        let starts = || self.steps.iter().map(|step| x(step.time));
         let edges: Vec<(f64, f64)> = starts().zip(starts().skip(1).chain([end])).collect();
         let mut d = String::new();
-        for ((from, to), (_, _, most)) in edges.iter().zip(&self.steps) {
+        for ((from, to), step) in edges.iter().zip(self.steps) {
             let command = if d.is_empty() { 'M' } else { 'L' };
-            let _ = write!(d, "{command}{from:.1} {:.1}H{to:.1}", y(*most));
+            let _ = write!(d, "{command}{from:.1} {:.1}H{to:.1}", y(step.most));
         }
-        for ((from, to), (_, least, _)) in edges.iter().zip(&self.steps).rev() {
-            let _ = write!(d, "L{to:.1} {:.1}H{from:.1}", y(*least));
+        for ((from, to), step) in edges.iter().zip(self.steps).rev() {
+            let _ = write!(d, "L{to:.1} {:.1}H{from:.1}", y(step.least));
         }
         d + "Z"
     }
 
-    /// Labels the lowest and the highest value, and the last limits of the band, if there is room.
-    fn scale(&self, svg: &mut Svg, y: impl Fn(i64) -> f64) {
-        let (_, least, most) = self.steps[self.steps.len() - 1];
-        let nearest = if self.read < least { least } else { most };
+    /// Labels the lowest and the highest value, and the limit of the band that is nearest to the read, if there is room.
+    fn scale(&self, svg: &mut Svg, nearest: i64, y: impl Fn(i64) -> f64) {
         let mut taken: Vec<f64> = Vec::new();
         for value in [nearest, self.read, self.low, self.high] {
             let at = y(value);
@@ -123,17 +116,10 @@ impl View {
             }
         }
     }
-
-    fn bounds(&self) -> String {
-        let (_, least, most) = self.steps[self.steps.len() - 1];
-        format!("It must have been between {least} and {most}.")
-    }
 }
 
 #[cfg(test)]
 mod tests {
-    use checker::RangeStep;
-
     use super::*;
     use crate::op::example;
 
@@ -148,7 +134,8 @@ mod tests {
 
     #[test]
     fn only_values_near_the_read_are_shown() {
-        let view = View::of(&range(95, (0..100).map(|at| (at, at + 2))), &read()).unwrap();
+        let range = range(95, (0..100).map(|at| (at, at + 2)));
+        let view = View::of(&range, &read()).unwrap();
         assert_eq!((view.low, view.high), (53, 101), "twelve times the distance of 95 from 99");
         assert!(view.steps.len() > 40);
     }
@@ -158,8 +145,8 @@ mod tests {
         for (value, step) in [(i64::MIN, (i64::MAX, i64::MAX)), (i64::MAX, (i64::MIN, i64::MIN)), (0, (1, 1))]
         {
             let drawn = draw("x", &range(value, [step]), &read()).unwrap();
-            assert!(!drawn.figure.wide.contains("NaN") && !drawn.figure.narrow.contains("inf"));
+            assert!(!drawn.wide.contains("NaN") && !drawn.narrow.contains("inf"));
         }
-        assert_eq!(draw("x", &range(0, []), &read()), None);
+        assert!(draw("x", &range(0, []), &read()).is_none());
     }
 }

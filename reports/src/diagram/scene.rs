@@ -1,14 +1,15 @@
 //! Draws operations: one row per process, and a bar from invocation to completion.
 
-use history::{Nanos, Operation, Outcome, Process};
+use checker::Anomaly;
+use history::{Operation, Outcome, Process};
 
-use super::FaultWindows;
+use super::Background;
 use super::axis::Axis;
-use crate::evidence::Evidence;
-use crate::faults;
+use crate::evidence;
+use crate::faults::{self, Fault};
 use crate::load::outcome_word;
 use crate::svg::{Anchor, Svg, bold_width, text_width};
-use crate::text::{at, clip, decimals, seconds, shortened, stamp};
+use crate::text::{clip, decimals, moment, prefixed, shortened, stamp};
 
 const TOP: f64 = 26.0;
 const BAR: f64 = 16.0;
@@ -34,149 +35,174 @@ pub(super) enum Names {
     Apart,
 }
 
-/// The horizontal layout of a drawing.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Layout {
-    pub(super) width: f64,
-    /// The margins of the time axis.
-    pub(super) left: f64,
-    pub(super) right: f64,
-    pub(super) names: Names,
+/// An operation of a drawing.
+pub(super) struct Bar<'a> {
+    pub(super) operation: &'a Operation,
+    pub(super) label: String,
+    pub(super) is_wrong: bool,
 }
 
-impl Layout {
-    /// The height of a bar.
-    fn bar(self) -> f64 {
-        if self.names == Names::Apart { COMPACT_BAR } else { BAR }
+impl<'a> Bar<'a> {
+    /// Labels operations, with their keys if these differ.
+    pub(super) fn all(anomaly: &Anomaly, operations: &[&'a Operation]) -> Vec<Self> {
+        let with_key = operations.iter().any(|operation| operation.key != operations[0].key);
+        let bar = |&operation: &&'a Operation| Self {
+            operation,
+            label: evidence::label(anomaly, operation, with_key),
+            is_wrong: evidence::is_wrong(anomaly, operation),
+        };
+        operations.iter().map(bar).collect()
     }
-}
-
-/// An operation.
-struct Bar<'a> {
-    operation: &'a Operation,
-    label: String,
-    is_wrong: bool,
-    from: f64,
-    to: f64,
-    /// The line of its label above the bar, from 0.
-    level: usize,
 }
 
 /// The operations of one process.
 struct Row<'a> {
     process: Process,
     node: String,
-    bars: Vec<Bar<'a>>,
-    levels: usize,
+    /// Each with the line of its label above the bar, from 0.
+    bars: Vec<(&'a Bar<'a>, usize)>,
+    /// Where the last label of each of these lines ends.
+    free_from: Vec<f64>,
 }
 
-/// All rows, with the height of what is drawn above them.
+/// All rows of a drawing.
 pub(super) struct Scene<'a> {
-    layout: Layout,
-    axis: Axis,
+    width: f64,
+    names: Names,
+    pub(super) axis: Axis,
     rows: Vec<Row<'a>>,
-    top: f64,
+    /// The height of what is drawn above the rows.
+    pub(super) top: f64,
 }
 
 impl<'a> Scene<'a> {
     /// The rows of operations, which must be in the order of their invocations.
-    pub(super) fn new(
-        layout: Layout,
-        axis: Axis,
-        operations: &[&'a Operation],
-        evidence: Evidence<'_>,
-        with_key: bool,
-    ) -> Self {
-        let mut rows: Vec<Row<'a>> = Vec::new();
-        for operation in operations {
-            let at = rows.iter().position(|row| row.process == operation.process).unwrap_or_else(|| {
-                let node = operation.node.as_ref().map_or_else(String::new, |node| shortened(&node.0, 8));
-                rows.push(Row { process: operation.process, node, bars: Vec::new(), levels: 1 });
+    pub(super) fn new(width: f64, names: Names, axis: Axis, bars: &'a [Bar<'a>]) -> Self {
+        let mut scene = Self { width, names, axis, rows: Vec::new(), top: TOP };
+        for bar in bars {
+            let (x, process, rows) = (scene.label_x(bar), bar.operation.process, &mut scene.rows);
+            let position = rows.iter().position(|row| row.process == process).unwrap_or_else(|| {
+                let node = bar.operation.node.as_ref().map_or_else(String::new, |node| shortened(&node.0, 8));
+                rows.push(Row { process, node, bars: Vec::new(), free_from: Vec::new() });
                 rows.len() - 1
             });
-            let from = axis.at(operation.call);
-            let to =
-                operation.effective_end().map_or(layout.width - 12.0, |end| axis.at(end)).max(from + 4.0);
-            // Assumed initial values are drawn in front of the axis.
-            let (from, to) =
-                if operation.is_assumed() { (layout.left - 7.0, layout.left - 2.0) } else { (from, to) };
-            let (label, is_wrong) = (evidence.label(operation, with_key), evidence.is_wrong(operation));
-            rows[at].bars.push(Bar { operation, label, is_wrong, from, to, level: 0 });
+            // Labels that would overlap are in different lines, unless they are beside their bars.
+            let Row { bars, free_from, .. } = &mut rows[position];
+            let level = free_from.iter().take_while(|free| **free > x && names != Names::Apart).count();
+            free_from.resize(free_from.len().max(level + 1), 0.0);
+            free_from[level] = x + bold_width(&bar.label) + 8.0;
+            bars.push((bar, level));
         }
-        for row in rows.iter_mut().filter(|_| layout.names != Names::Apart) {
-            row.stack_labels(layout);
-        }
-        Self { layout, axis, rows, top: TOP }
+        scene
     }
 
-    /// Leaves room for a row of another kind.
-    pub(super) fn lower(mut self, height: f64) -> Self {
-        self.top += height;
-        self
+    /// The positions of both ends of a bar.
+    fn extent(&self, operation: &Operation) -> (f64, f64) {
+        let (left, from) = (self.axis.x[0], self.axis.at(operation.call));
+        let to = operation.effective_end().map_or(self.width - 12.0, |end| self.axis.at(end));
+        // Assumed initial values are drawn in front of the axis.
+        if operation.is_assumed() { (left - 7.0, left - 2.0) } else { (from, to.max(from + 4.0)) }
     }
 
-    pub(super) fn axis(&self) -> &Axis {
-        &self.axis
+    /// The position of a label: at the start of its bar, but inside the drawing; or beside it.
+    fn label_x(&self, bar: &Bar<'_>) -> f64 {
+        let (from, to) = self.extent(bar.operation);
+        match self.names {
+            Names::Apart => BESIDE + if bar.operation.effective_end().is_some() { to } else { from },
+            _ => from.min(self.width - bold_width(&bar.label) - 4.0).max(self.axis.x[0]),
+        }
+    }
+
+    fn row_height(&self, row: &Row<'_>) -> f64 {
+        let lines = row.free_from.len() + usize::from(self.names == Names::Above);
+        if self.names == Names::Apart { COMPACT_ROW } else { lines as f64 * LINE + BAR + PAD }
     }
 
     pub(super) fn height(&self) -> f64 {
-        self.top + self.rows.iter().map(|row| row.height(self.layout)).sum::<f64>() + BOTTOM
+        self.top + self.rows.iter().map(|row| self.row_height(row)).sum::<f64>() + BOTTOM
     }
 
-    pub(super) fn draw(&self, svg: &mut Svg, faults: FaultWindows<'_>) {
-        self.fault_bands(svg, faults);
-        self.ticks(svg);
-        let mut y = self.top;
+    pub(super) fn draw(&self, id: &str, title: &str, desc: &str, background: Background<'_>) -> Svg {
+        let mut svg = Svg::new(id, "operations", self.width, self.height(), title, desc);
+        self.fault_bands(&mut svg, background.faults);
+        self.ticks(&mut svg);
+        let (left, mut y) = (self.axis.x[0], self.top);
         for row in &self.rows {
-            self.draw_row(svg, row, y, faults);
-            y += row.height(self.layout);
+            let below = y + self.row_height(row);
+            svg.line((left - 8.0).max(0.0), below, self.width, below, "grid");
+            let bar_y = if self.names == Names::Apart { y + 4.0 } else { below - PAD - BAR };
+            let heading = || process_name("process ", row.process) + &prefixed(" through ", &row.node);
+            match self.names {
+                Names::Left => draw_name(&mut svg, row, bar_y + 12.0, left - 16.0),
+                Names::Above => svg.text(0.0, y + 14.0, Anchor::Start, "label", &heading()),
+                Names::Apart => {}
+            }
+            row.bars.iter().for_each(|(bar, level)| self.draw_bar(&mut svg, bar, *level, bar_y, background));
+            y = below;
         }
+        svg
     }
 
     /// Draws the names of the rows alone, for a scene that is wider than the page.
     pub(super) fn draw_names(&self, svg: &mut Svg) {
         let mut y = self.top;
         for row in &self.rows {
-            y += row.height(self.layout);
+            y += self.row_height(row);
             svg.line(0.0, y, 100.0, y, "grid");
-            row.draw_name(svg, y - 6.0, 84.0);
+            draw_name(svg, row, y - 6.0, 84.0);
         }
     }
 
-    fn draw_row(&self, svg: &mut Svg, row: &Row<'_>, y: f64, faults: FaultWindows<'_>) {
-        let (layout, below) = (self.layout, y + row.height(self.layout));
-        svg.line((layout.left - 8.0).max(0.0), below, layout.width, below, "grid");
-        let bar_y = if layout.names == Names::Apart { y + 4.0 } else { below - PAD - BAR };
-        match layout.names {
-            Names::Left => row.draw_name(svg, bar_y + 12.0, layout.left - 16.0),
-            Names::Above => svg.text(0.0, y + 14.0, Anchor::Start, "label", &row.heading()),
-            Names::Apart => {}
+    fn draw_bar(&self, svg: &mut Svg, bar: &Bar<'_>, level: usize, y: f64, background: Background<'_>) {
+        let (operation, (from, to)) = (bar.operation, self.extent(bar.operation));
+        let until = operation.effective_end().map_or_else(|| "unknown".to_owned(), stamp);
+        let outcome = if operation.is_assumed() { "assumed" } else { outcome_word(operation.outcome) };
+        let time = if operation.is_assumed() {
+            "the initial value, not recorded".to_owned()
+        } else {
+            format!("{outcome}, {} to {until}", stamp(operation.call))
+        };
+        let tooltip = format!("#{} {}, {time}", operation.index, bar.label);
+        if bar.is_wrong && self.names == Names::Apart {
+            svg.open_target(&tooltip);
+        } else {
+            svg.open_tooltip(&tooltip);
         }
-        for bar in &row.bars {
-            draw_bar(svg, bar, bar_y, layout);
-            if let Some((since, until, detail)) = faults.held(bar.operation) {
-                svg.open_tooltip(detail);
-                let (from, to) = (self.axis.at(since), self.axis.at(until));
-                let from = from.min(bar.to - HELD_WIDTH).max(bar.from);
-                svg.rect(from, bar_y + 2.0, (to - from).max(HELD_WIDTH - 1.0), layout.bar() - 4.0, "held");
-                svg.close();
-            }
+        let (height, text_y) = match self.names {
+            Names::Apart => (COMPACT_BAR, y + COMPACT_BAR - 1.0),
+            _ => (BAR, y - 5.0 - level as f64 * LINE),
+        };
+        if level > 0 {
+            svg.line(from, text_y + 3.0, from, y, "leader-line");
+        }
+        if operation.outcome == Outcome::Info {
+            svg.rect(from, y, to - from, height, "op op-info");
+            svg.line(from, y, from, y + height, "op-info-start");
+        } else {
+            let kind = if bar.is_wrong { "wrong" } else { outcome };
+            svg.rounded(from, y, to - from, height, 3.0, &format!("op op-{kind}"));
+        }
+        let class = if bar.is_wrong { "op-label wrong" } else { "op-label" };
+        svg.text(self.label_x(bar), text_y, Anchor::Start, class, &bar.label);
+        svg.close();
+        if let Some((since, until, detail)) = background.held(operation) {
+            svg.open_tooltip(detail);
+            let x = self.axis.at(since).min(to - HELD_WIDTH).max(from);
+            svg.rect(x, y + 2.0, (self.axis.at(until) - x).max(HELD_WIDTH - 1.0), height - 4.0, "held");
+            svg.close();
         }
     }
 
-    fn fault_bands(&self, svg: &mut Svg, windows: FaultWindows<'_>) {
-        let kinds = faults::kinds(windows.faults);
+    fn fault_bands(&self, svg: &mut Svg, faults: &[Fault]) {
         let (first, last) = self.axis.ends();
         let mut free_from = 0.0;
-        for fault in windows.overlapping(first, last) {
-            let Some((from, to)) = fault.window(windows.end) else { continue };
-            let style = faults::style_of(&kinds, &fault.kind);
+        for (fault, (from, to)) in faults::active(faults, first, last) {
             let (x, to_x) = (self.axis.at(from), self.axis.at(to));
-            svg.open_tooltip(&format!("{}, {} to {}", clip(&fault.label(), 120), at(from), at(to)));
+            svg.open_tooltip(&format!("{}, {from} to {to}", clip(&fault.label(), 120)));
             let height = self.height() - TOP - BOTTOM + 8.0;
-            svg.rect(x, TOP - 8.0, (to_x - x).max(2.0), height, &format!("fault fault-{style}"));
+            svg.rect(x, TOP - 8.0, (to_x - x).max(2.0), height, &format!("fault fault-{}", fault.style));
             let label = shortened(&fault.label(), 28);
-            let label_x = x.min(self.layout.width - text_width(&label) - 4.0);
+            let label_x = x.min(self.width - text_width(&label) - 4.0);
             if label_x >= free_from {
                 svg.text(label_x + 2.0, TOP - 12.0, Anchor::Start, "fault-label", &label);
                 free_from = label_x + text_width(&label) + 10.0;
@@ -187,14 +213,14 @@ impl<'a> Scene<'a> {
 
     /// Draws a line at each timestamp, labelled with the time of the run if there is room.
     fn ticks(&self, svg: &mut Svg) {
-        let digits = if self.layout.names == Names::Apart { 3 } else { decimals(&self.axis.times) };
+        let digits = if self.names == Names::Apart { 3 } else { decimals(&self.axis.times) };
         let height = self.height();
         let mut free_from = f64::MIN;
         for (time, x) in self.axis.times.iter().zip(&self.axis.x) {
             svg.line(*x, self.top - 2.0, *x, height - BOTTOM + 4.0, "stamp");
-            let text = if time.line().is_some() { time.to_string() } else { seconds(*time, digits) };
+            let text = moment(*time, digits);
             let half = text_width(&text) / 2.0;
-            let middle = x.min(self.layout.width - half).max(half);
+            let middle = x.min(self.width - half).max(half);
             if middle - half >= free_from {
                 svg.text(middle, height - BOTTOM + 18.0, Anchor::Middle, "tick-label", &text);
                 free_from = middle + half + 8.0;
@@ -203,93 +229,12 @@ impl<'a> Scene<'a> {
     }
 }
 
-impl Row<'_> {
-    fn height(&self, layout: Layout) -> f64 {
-        let heading = match layout.names {
-            Names::Left => 0.0,
-            Names::Above => LINE,
-            Names::Apart => return COMPACT_ROW,
-        };
-        heading + self.levels as f64 * LINE + BAR + PAD
-    }
-
-    fn heading(&self) -> String {
-        let node = if self.node.is_empty() { String::new() } else { format!(" through {}", self.node) };
-        format!("{}{node}", process_name("process ", self.process))
-    }
-
-    fn draw_name(&self, svg: &mut Svg, y: f64, right: f64) {
-        svg.text(8.0, y, Anchor::Start, "label strong", &process_name("p", self.process));
-        svg.text(right, y, Anchor::End, "label", &self.node);
-    }
-
-    /// Moves labels that would overlap to different lines.
-    fn stack_labels(&mut self, layout: Layout) {
-        let mut free_from: Vec<f64> = Vec::new();
-        for bar in &mut self.bars {
-            let x = label_x(bar, layout);
-            let level = free_from.iter().position(|free| *free <= x).unwrap_or_else(|| {
-                free_from.push(0.0);
-                free_from.len() - 1
-            });
-            free_from[level] = x + bold_width(&bar.label) + 8.0;
-            bar.level = level;
-        }
-        self.levels = free_from.len().max(1);
-    }
+fn draw_name(svg: &mut Svg, row: &Row<'_>, y: f64, right: f64) {
+    svg.text(8.0, y, Anchor::Start, "label strong", &process_name("p", row.process));
+    svg.text(right, y, Anchor::End, "label", &row.node);
 }
 
 /// The name of a process.
 pub(super) fn process_name(prefix: &str, process: Process) -> String {
     if process == Process::ASSUMED { "assumed".to_owned() } else { format!("{prefix}{process}") }
-}
-
-/// The position of a label: at the start of its bar, but inside the drawing; or beside it.
-fn label_x(bar: &Bar<'_>, layout: Layout) -> f64 {
-    if layout.names == Names::Apart {
-        return if bar.operation.effective_end().is_some() { bar.to + BESIDE } else { bar.from + BESIDE };
-    }
-    bar.from.min(layout.width - bold_width(&bar.label) - 4.0).max(layout.left)
-}
-
-fn draw_bar(svg: &mut Svg, bar: &Bar<'_>, y: f64, layout: Layout) {
-    let operation = bar.operation;
-    let until = operation.effective_end().map_or_else(|| "unknown".to_owned(), stamp);
-    let outcome = if operation.is_assumed() { "assumed" } else { outcome_word(operation.outcome) };
-    let time = if operation.is_assumed() {
-        "the initial value, not recorded".to_owned()
-    } else {
-        format!("{outcome}, {} to {until}", stamp(operation.call))
-    };
-    let tooltip = format!("#{} {}, {time}", operation.index, bar.label);
-    if bar.is_wrong && layout.names == Names::Apart {
-        svg.open_target(&tooltip);
-    } else {
-        svg.open_tooltip(&tooltip);
-    }
-    let height = layout.bar();
-    let text_y = match layout.names {
-        Names::Apart => y + height - 1.0,
-        _ => y - 5.0 - bar.level as f64 * LINE,
-    };
-    if bar.level > 0 {
-        svg.line(bar.from, text_y + 3.0, bar.from, y, "leader-line");
-    }
-    let width = bar.to - bar.from;
-    if operation.outcome == Outcome::Info {
-        svg.rect(bar.from, y, width, height, "op op-info");
-        svg.line(bar.from, y, bar.from, y + height, "op-info-start");
-    } else {
-        let kind = if bar.is_wrong { "wrong" } else { outcome };
-        svg.rounded(bar.from, y, width, height, 3.0, &format!("op op-{kind}"));
-    }
-    let class = if bar.is_wrong { "op-label wrong" } else { "op-label" };
-    svg.text(label_x(bar, layout), text_y, Anchor::Start, class, &bar.label);
-    svg.close();
-}
-
-/// The times at which the operations of a drawing start and end.
-pub(super) fn times(operations: &[&Operation]) -> Vec<Nanos> {
-    let recorded = operations.iter().filter(|operation| !operation.is_assumed());
-    recorded.flat_map(|operation| std::iter::once(operation.call).chain(operation.effective_end())).collect()
 }

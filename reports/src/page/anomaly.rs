@@ -3,192 +3,144 @@
 use checker::{Anomaly, Verdict};
 use history::{Nanos, Operation, RunEvent};
 
-use super::near::{self, Focus, NearRow, RADIUS};
-use crate::cycle;
+use super::near::{self, Focus, RADIUS};
 use crate::diagram::lanes::{self, Lanes};
-use crate::diagram::{self, Diagram, FaultWindows, range};
-use crate::evidence::{Evidence, decisive};
+use crate::diagram::{self, Background, Diagram, range};
+use crate::evidence::decisive;
+use crate::faults::active;
 use crate::load::Run;
-use crate::logs::near as near_lines;
-use crate::manual;
+use crate::logs::{self, NearLine};
 use crate::op::OpRow;
-use crate::page::SENTENCE_CHARACTERS;
-use crate::proof::Proof;
-use crate::spread;
+use crate::proof::{MAX_ANOMALIES, Proof};
 use crate::surroundings::{self, Surroundings};
 use crate::text::{at, clip};
+use crate::{cycle, spread};
 
 /// How many operations of one anomaly the table shows, and how many it shows at once.
 const MAX_ROWS: usize = 500;
 pub(super) const MAX_OPEN_ROWS: usize = 12;
 /// How many lines of details are shown, and how long each may be, in characters.
-const MAX_DETAILS: usize = 200;
-const DETAIL_CHARACTERS: usize = 600;
+pub(super) const MAX_DETAILS: usize = 200;
+pub(super) const DETAIL_CHARACTERS: usize = 600;
 /// How many log lines are shown for one anomaly.
 const MAX_LOG_LINES: usize = 60;
 /// How many faults are listed for one anomaly.
 const MAX_FAULTS: usize = 30;
 
-/// The texts and drawings of an anomaly.
-#[derive(Default)]
-pub(super) struct AnomalyView {
-    pub(super) id: String,
+/// An anomaly with its proof and its drawings.
+pub(super) struct AnomalyView<'a> {
+    pub(super) anomaly: &'a Anomaly,
     /// The id in the page: `anomaly-1`. The ids of a verdict are untrusted input, which must not become attributes.
     pub(super) anchor: String,
-    /// The kind in words.
-    pub(super) title: String,
-    /// The name of the kind, if the title has other words.
-    pub(super) kind: Option<String>,
-    /// What the title means, from the manual.
-    pub(super) meaning: Option<String>,
-    pub(super) key: Option<String>,
-    /// Empty if the page begins with it.
-    pub(super) explanation: String,
-    /// What the operations of the proof have to do with each other.
-    pub(super) definition: String,
+    /// Whether the page begins with its explanation.
+    pub(super) is_reason: bool,
     pub(super) operations: Vec<OpRow>,
     pub(super) has_errors: bool,
     pub(super) has_nodes: bool,
     pub(super) has_lines: bool,
     /// Whether the operations have timestamps.
     pub(super) has_times: bool,
-    pub(super) hidden_operations: usize,
+    /// Each with its name for assistive technology.
+    pub(super) drawings: Vec<(String, Diagram)>,
+    pub(super) lanes: Option<Lanes>,
+    pub(super) run: InRun<'a>,
+}
+
+/// What only the events and logs of a run show about an anomaly.
+#[derive(Default)]
+pub(super) struct InRun<'a> {
     /// Indices of operations that the history does not contain.
     pub(super) missing: Vec<u64>,
-    pub(super) drawings: Vec<Labelled>,
-    pub(super) lanes: Option<Lanes>,
-    pub(super) details: Vec<String>,
     /// What happened near the contradiction, to the nodes involved.
-    pub(super) near: Vec<NearRow>,
+    pub(super) near: Vec<near::Event>,
     /// All faults that were active at that time; `None` when the time of the anomaly is unknown.
     pub(super) faults: Option<Vec<String>>,
-    pub(super) log: Vec<LogRow>,
+    pub(super) log: Vec<NearLine<'a>>,
     pub(super) has_levels: bool,
     pub(super) hidden_log: usize,
     /// The id and the anchor of an earlier anomaly with the same log lines.
-    pub(super) same_log: Option<(String, String)>,
+    pub(super) same_log: Option<(&'a str, String)>,
 }
 
-/// A drawing and its name for assistive technology.
-pub(super) struct Labelled {
-    pub(super) label: String,
-    pub(super) diagram: Diagram,
-}
-
-/// One line of a node's log.
-#[derive(PartialEq)]
-pub(super) struct LogRow {
-    pub(super) time: String,
-    pub(super) node: String,
-    pub(super) level: String,
-    pub(super) text: String,
-}
-
-/// The first `limit` anomalies.
-pub(super) fn views(run: &Run, limit: usize) -> Vec<AnomalyView> {
-    let anomalies = &run.verdict.anomalies[..run.verdict.anomalies.len().min(limit)];
-    let around = surroundings::of_all(&run.history.operations, anomalies);
-    let each = anomalies.iter().zip(&around).enumerate();
-    let mut views: Vec<AnomalyView> =
-        each.map(|(position, (anomaly, around))| view(run, position, anomaly, around)).collect();
-    for at in 1..views.len() {
-        let (earlier, [view, ..]) = views.split_at_mut(at) else { break };
-        let is_same = |other: &&AnomalyView| view.log.iter().all(|line| other.log.contains(line));
-        if let Some(other) = earlier.iter().find(is_same).filter(|_| !view.log.is_empty()) {
-            view.same_log = Some((other.id.clone(), other.anchor.clone()));
-            view.log.clear();
-        }
+/// The first anomalies of a run.
+pub(super) fn of_run(run: &Run) -> Vec<AnomalyView<'_>> {
+    let anomalies = run.verdict.anomalies.iter().take(MAX_ANOMALIES);
+    let background = Background { faults: &run.faults, events: &run.events };
+    let mut views = Vec::new();
+    for (anomaly, around) in anomalies.clone().zip(surroundings::of_all(&run.history.operations, anomalies)) {
+        let found = run.operations(anomaly);
+        let mut view = view(&run.verdict, views.len(), &found, Some(&around), background);
+        let messages = spread::draw(run, &view.anchor, anomaly);
+        view.drawings.extend(messages.map(|diagram| (format!("Messages of {}", anomaly.id), diagram)));
+        view.run = in_run(run, anomaly, &found, &views);
+        views.push(view);
     }
     views
 }
 
-/// The first `limit` anomalies of a single history.
-pub(super) fn history_views(verdict: &Verdict, proof: &Proof, limit: usize) -> Vec<AnomalyView> {
-    let view = |(position, anomaly): (usize, &Anomaly)| {
-        let found: Vec<Operation> =
-            anomaly.operations.iter().filter_map(|index| proof.operation(*index).cloned()).collect();
-        let mut view = base_view(verdict, position, &found, None);
-        for row in &mut view.operations {
-            proof.lines(row.index).clone_into(&mut row.lines);
-        }
-        view.has_lines = view.operations.iter().any(|row| !row.lines.is_empty());
-        view.hidden_operations = anomaly.operations.len() - view.operations.len();
-        let around = proof.around(position);
-        view.lanes = lanes::draw(None, &lanes_id(position), Evidence::of(anomaly), around, found.len());
-        view
+/// The first anomalies of a single history.
+pub(super) fn of_history<'a>(verdict: &'a Verdict, proof: &Proof) -> Vec<AnomalyView<'a>> {
+    let view = |(position, anomaly)| {
+        let found: Vec<Operation> = proof.operations(anomaly).cloned().collect();
+        let mut view = view(verdict, position, &found, proof.around.get(position), Background::default());
+        view.operations.iter_mut().for_each(|row| proof.lines(row.index).clone_into(&mut row.lines));
+        AnomalyView { has_lines: view.operations.iter().any(|row| !row.lines.is_empty()), ..view }
     };
-    verdict.anomalies.iter().take(limit).enumerate().map(view).collect()
+    verdict.anomalies.iter().take(MAX_ANOMALIES).enumerate().map(view).collect()
 }
 
-fn lanes_id(position: usize) -> String {
-    format!("around-{}", position + 1)
-}
-
-fn view(run: &Run, position: usize, anomaly: &Anomaly, around: &Surroundings) -> AnomalyView {
-    let found: Vec<Operation> = anomaly.operations.iter().filter_map(|index| run.operation(*index)).collect();
-    let focus = focus(run, anomaly, &found);
-    let (log, hidden_log) = focus.as_ref().map(|focus| log(run, focus)).unwrap_or_default();
+/// The anomaly at a position. Its drawings are the cycle of transactions, if there is one, and the possible range of a counter or
+/// the operations over time.
+fn view<'a>(
+    verdict: &'a Verdict,
+    position: usize,
+    found: &[Operation],
+    around: Option<&Surroundings>,
+    background: Background<'_>,
+) -> AnomalyView<'a> {
+    let anomaly @ Anomaly { id, .. } = &verdict.anomalies[position];
+    let (anchor, lanes_id) = (format!("anomaly-{}", position + 1), format!("around-{}", position + 1));
+    let cycle = cycle::draw_anomaly(position, anomaly).map(|(_, cycle)| (format!("Cycle of {id}"), cycle));
+    let range = anomaly.range.as_ref().zip(decisive(anomaly, found));
+    let range = range.and_then(|(range, read)| range::draw(&anchor, range, read));
+    let over_time = range.or_else(|| diagram::draw(background, &anchor, anomaly, found));
+    let over_time = over_time.map(|diagram| (format!("Operations of {id} over time"), diagram));
+    let operations: Vec<_> = found.iter().take(MAX_ROWS).map(|found| OpRow::with(anomaly, found)).collect();
     AnomalyView {
-        missing: anomaly.operations.iter().copied().filter(|index| run.operation(*index).is_none()).collect(),
-        lanes: lanes::draw(Some(run), &lanes_id(position), Evidence::of(anomaly), around, found.len()),
-        near: focus.as_ref().map(|focus| near::rows(run, focus)).unwrap_or_default(),
-        faults: focus.map(|focus| faults(run, &focus, &found)),
-        has_levels: log.iter().any(|line| !line.level.is_empty()),
-        log,
-        hidden_log,
-        ..base_view(&run.verdict, position, &found, Some(run))
-    }
-}
-
-/// The view without what only the events and logs of a run show.
-fn base_view(verdict: &Verdict, position: usize, found: &[Operation], run: Option<&Run>) -> AnomalyView {
-    let anomaly = &verdict.anomalies[position];
-    let anchor = format!("anomaly-{}", position + 1);
-    let operations: Vec<OpRow> =
-        found.iter().take(MAX_ROWS).map(|operation| OpRow::with(Evidence::of(anomaly), operation)).collect();
-    let is_first = position == 0 && anomaly.explanation == verdict.reason;
-    AnomalyView {
-        id: anomaly.id.clone(),
-        title: clip(anomaly.name(), 100),
-        kind: (anomaly.name() != anomaly.kind).then(|| clip(&anomaly.kind, 100)),
-        meaning: manual::meaning(anomaly.name()),
-        key: anomaly.key.as_deref().map(|key| clip(key, 100)),
-        explanation: if is_first { String::new() } else { clip(&anomaly.explanation, SENTENCE_CHARACTERS) },
-        definition: clip(anomaly.definition.as_deref().unwrap_or_default(), SENTENCE_CHARACTERS),
+        anomaly,
+        anchor,
+        is_reason: position == 0 && anomaly.explanation == verdict.reason,
         has_errors: operations.iter().any(|row| !row.error.is_empty()),
         has_nodes: found.iter().any(|operation| operation.node.is_some()),
+        has_lines: false,
         has_times: found.iter().any(|operation| !operation.is_assumed() && operation.call.line().is_none()),
-        hidden_operations: found.len() - operations.len(),
         operations,
-        drawings: drawings(anomaly, position, &anchor, found, run),
-        details: anomaly.details.iter().take(MAX_DETAILS).map(|line| clip(line, DETAIL_CHARACTERS)).collect(),
-        anchor,
-        ..AnomalyView::default()
+        drawings: cycle.into_iter().chain(over_time).collect(),
+        lanes: around.and_then(|around| lanes::draw(background, &lanes_id, anomaly, around, found.len())),
+        run: InRun::default(),
     }
 }
 
-/// The cycle of transactions, if there is one; the possible range of a counter, or the operations over time; and the messages that
-/// the anomaly is about.
-fn drawings(
+fn in_run<'a>(
+    run: &'a Run,
     anomaly: &Anomaly,
-    position: usize,
-    anchor: &str,
     found: &[Operation],
-    run: Option<&Run>,
-) -> Vec<Labelled> {
-    let cycle = cycle::draw_anomaly(position, anomaly).map(|drawn| Labelled {
-        label: format!("Cycle of {}", anomaly.id),
-        diagram: Diagram { figure: drawn.figure, caption: cycle::CAPTION.to_owned() },
-    });
-    let range = anomaly.range.as_ref().zip(decisive(anomaly, found));
-    let range = range.and_then(|(range, read)| range::draw(anchor, range, read));
-    let faults = run.map(FaultWindows::of).unwrap_or_default();
-    let over_time = range.or_else(|| diagram::draw(faults, anchor, Evidence::of(anomaly), found));
-    let over_time = over_time
-        .map(|diagram| Labelled { label: format!("Operations of {} over time", anomaly.id), diagram });
-    let messages = run.and_then(|run| spread::draw(run, anchor, anomaly));
-    let messages = messages.map(|diagram| Labelled { label: format!("Messages of {}", anomaly.id), diagram });
-    cycle.into_iter().chain(over_time).chain(messages).collect()
+    earlier: &[AnomalyView<'a>],
+) -> InRun<'a> {
+    let missing =
+        anomaly.operations.iter().copied().filter(|index| run.operation(*index).is_none()).collect();
+    let Some(focus) = focus(run, anomaly, found) else { return InRun { missing, ..InRun::default() } };
+    let (log, hidden_log) = logs::near(&run.logs, [focus.from, focus.to], RADIUS, MAX_LOG_LINES);
+    let same = earlier.iter().find(|other| log.iter().all(|line| other.run.log.contains(line)));
+    InRun {
+        missing,
+        near: near::events(run, &focus),
+        faults: Some(faults(run, &focus, found)),
+        has_levels: log.iter().any(|(_, line)| !line.level.is_empty()),
+        hidden_log,
+        same_log: same.filter(|_| !log.is_empty()).map(|other| (&*other.anomaly.id, other.anchor.clone())),
+        log,
+    }
 }
 
 /// The contradiction: the decisive operation or, when the anomaly has no operations, the first run event of its kind. Diverged
@@ -210,28 +162,13 @@ fn focus(run: &Run, anomaly: &Anomaly, operations: &[Operation]) -> Option<Focus
     named.or_else(|| times().next()).map(Focus::at)
 }
 
-fn log(run: &Run, focus: &Focus) -> (Vec<LogRow>, usize) {
-    let (lines, hidden) = near_lines(&run.logs, &[focus.from, focus.to], RADIUS, MAX_LOG_LINES);
-    let row = |near: crate::logs::NearLine<'_>| LogRow {
-        time: format!("{:.3} s", near.line.time as f64 / 1e9),
-        node: clip(near.node, 40),
-        level: clip(&near.line.level, 12),
-        text: near.line.text.clone(),
-    };
-    (lines.into_iter().map(row).collect(), hidden)
-}
-
 /// The faults that were active from two seconds before the first operation to two seconds after the last one.
 fn faults(run: &Run, focus: &Focus, operations: &[Operation]) -> Vec<String> {
-    let ends =
-        || operations.iter().flat_map(|operation| std::iter::once(operation.call).chain(operation.ret));
-    let first = ends().min().map_or(focus.from, |first| first.min(focus.from)).saturating_sub(RADIUS);
-    let last = ends().max().map_or(focus.to, |last| last.max(focus.to)).0.saturating_add(RADIUS.0);
-    let description = |fault: &crate::faults::Fault| {
-        let (from, to) = fault.window(run.end)?;
-        let until =
-            if fault.healed().is_some() { at(to) } else { "the end of the run (not healed)".to_owned() };
-        Some(format!("{}, from {} to {until}", clip(&fault.label(), 120), at(from)))
-    };
-    FaultWindows::of(run).overlapping(first, Nanos(last)).filter_map(description).take(MAX_FAULTS).collect()
+    let ends = operations.iter().flat_map(|operation| [Some(operation.call), operation.ret]).flatten();
+    let (first, last) = (ends.clone().fold(focus.from, Nanos::min), ends.fold(focus.to, Nanos::max));
+    let active = active(&run.faults, first - RADIUS, last + RADIUS).into_iter().map(|(fault, (from, to))| {
+        let until = if fault.healed.is_some() { &at(to) } else { "the end of the run (not healed)" };
+        format!("{}, from {from} to {until}", clip(&fault.label(), 120))
+    });
+    active.take(MAX_FAULTS).collect()
 }

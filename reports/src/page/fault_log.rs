@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 
 use history::{FaultPhase, Nanos, RunEvent};
 
-use crate::faults::{self, Fault, fault_name};
+use crate::faults::{Fault, fault_name};
 use crate::load::Run;
 use crate::metrics::{FaultRow, Metrics, Quantiles};
 use crate::partition::fault_words;
@@ -57,13 +57,12 @@ pub(super) struct EventRow {
 
 /// The faults in the order of the schedule. The second value is the number of omitted faults.
 pub(super) fn faults(run: &Run, metrics: &Metrics) -> (Vec<FaultView>, usize) {
-    let kinds = faults::kinds(&run.faults);
     let worst: Vec<u32> = worst(metrics).iter().map(|row| row.fault).collect();
     let is_listed = |fault: &&Fault| {
         run.faults.len() <= MAX_FAULTS || worst.contains(&fault.id) || fault.reached(FaultPhase::Failed)
     };
     let listed = run.faults.iter().filter(is_listed).take(MAX_FAULTS);
-    let rows: Vec<FaultView> = listed.map(|fault| view(run, &kinds, fault)).collect();
+    let rows: Vec<FaultView> = listed.map(view).collect();
     let hidden = run.faults.len() - rows.len();
     (rows, hidden)
 }
@@ -77,8 +76,8 @@ fn worst(metrics: &Metrics) -> Vec<&FaultRow> {
     rows
 }
 
-fn view(run: &Run, kinds: &[String], fault: &Fault) -> FaultView {
-    let window = fault.window(run.end);
+fn view(fault: &Fault) -> FaultView {
+    let window = fault.window;
     let or_dash =
         |text: String| if text.is_empty() { "–".to_owned() } else { clip(&text, TEXT_CHARACTERS) };
     let phases = [FaultPhase::Skipped, FaultPhase::Failed, FaultPhase::Injected];
@@ -89,12 +88,12 @@ fn view(run: &Run, kinds: &[String], fault: &Fault) -> FaultView {
     }
     FaultView {
         id: fault.id,
-        style: faults::style_of(kinds, &fault.kind),
+        style: fault.style,
         kind: clip(fault_name(&fault.kind), 60),
         nodes: or_dash(fault.node_list()),
         details: or_dash(details.join("; ")),
         from: window.map_or_else(|| "–".to_owned(), |(from, _)| at(from)),
-        to: fault.healed().map_or_else(|| "–".to_owned(), at),
+        to: fault.healed.map_or_else(|| "–".to_owned(), at),
         duration: window.map_or_else(|| "–".to_owned(), |(from, to)| span(to - from)),
         status: status(fault),
         verification: or_dash(fault.details(FaultPhase::Verified)),
@@ -105,9 +104,9 @@ fn view(run: &Run, kinds: &[String], fault: &Fault) -> FaultView {
 fn status(fault: &Fault) -> &'static str {
     if fault.reached(FaultPhase::Failed) {
         "failed"
-    } else if fault.injected().is_none() {
+    } else if fault.window.is_none() {
         "skipped"
-    } else if fault.healed().is_none() {
+    } else if fault.healed.is_none() {
         "not healed"
     } else if !fault.reached(FaultPhase::Verified) {
         "not verified"
@@ -119,7 +118,6 @@ fn status(fault: &Fault) -> &'static str {
 /// Latency and availability during the worst faults, after a row for the time without faults as the baseline. The second value is
 /// the number of omitted faults.
 pub(super) fn behaviour(run: &Run, metrics: &Metrics) -> (Vec<BehaviourRow>, usize) {
-    let kinds = faults::kinds(&run.faults);
     let baseline = BehaviourRow {
         name: format!("no fault{}", metrics.load_rate.remark()),
         style: None,
@@ -131,10 +129,11 @@ pub(super) fn behaviour(run: &Run, metrics: &Metrics) -> (Vec<BehaviourRow>, usi
     let injected = metrics.faults.iter().filter(|row| row.injected_s.is_some()).count();
     let rows = worst.iter().filter_map(|row| {
         let fault = run.faults.iter().find(|fault| fault.id == row.fault)?;
-        let from = fault.injected().map_or_else(String::new, |from| format!(", {}", at(from)));
+        let from =
+            fault.window.map(|(from, _)| from).map_or_else(String::new, |from| format!(", {}", at(from)));
         Some(BehaviourRow {
             name: format!("#{} {}{from}", fault.id, clip(&fault.label(), 80)),
-            style: Some(faults::style_of(&kinds, &fault.kind)),
+            style: Some(fault.style),
             latency: cells(row.quantiles),
             gap: duration(row.longest_without_ok_write_ms),
             recovery: duration(row.recovery_ms),

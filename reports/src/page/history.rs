@@ -5,9 +5,9 @@ use askama::Template;
 use checker::{RunOutcome, Verdict};
 
 use super::context::Fact;
-use super::{MAX_FULL_ANOMALIES, NoResult, Page, WHY_UNKNOWN, anomaly, missing, present};
+use super::{NoResult, Page, WHY_UNKNOWN, anomaly, missing, present};
 use crate::proof::Proof;
-use crate::text::{clip, grouped, printable};
+use crate::text::{self, clip, grouped, printable};
 
 /// How a single history was checked.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -51,7 +51,7 @@ pub(crate) fn render(verdict: &Verdict, info: &HistoryInfo, proof: &Proof) -> Re
         ("anomalies", "Anomalies", !verdict.anomalies.is_empty()),
         ("checks", "Checks", true),
     ];
-    let page = Page::new(verdict, anomaly::history_views(verdict, proof, MAX_FULL_ANOMALIES));
+    let page = Page::new(verdict, anomaly::of_history(verdict, proof));
     let page = Page {
         title: format!("{}: {}", page.outcome, clip(&info.name, 100)),
         facts: facts(verdict, info),

@@ -4,8 +4,9 @@
 
 use history::{Nanos, NodeId, Operation, RunEvent};
 
+use crate::faults::active;
 use crate::load::Run;
-use crate::text::{at, clip, span};
+use crate::text::{clip, span};
 
 /// Events are shown if they are at most this far from the contradiction.
 pub(super) const RADIUS: Nanos = Nanos::from_millis(2000);
@@ -22,20 +23,10 @@ pub(super) struct Focus {
     operation: Option<String>,
 }
 
-/// An event, and how far it was from the contradiction.
-pub(super) struct NearRow {
-    pub(super) time: String,
-    pub(super) text: String,
-    pub(super) distance: String,
-}
-
 impl Focus {
     /// The operation that contradicts the others, with the nodes of all of them.
     pub(super) fn on(decisive: &Operation, operations: &[Operation]) -> Self {
-        let mut nodes: Vec<NodeId> =
-            operations.iter().filter_map(|operation| operation.node.clone()).collect();
-        nodes.sort();
-        nodes.dedup();
+        let nodes = operations.iter().filter_map(|operation| operation.node.clone()).collect();
         let to = decisive.ret.unwrap_or(decisive.call).max(decisive.call);
         Self { from: decisive.call, to, nodes, operation: Some(clip(&decisive.f, 20)) }
     }
@@ -62,64 +53,38 @@ impl Focus {
 }
 
 /// An event before the end of the contradiction.
-struct Event {
-    time: Nanos,
+pub(super) struct Event {
+    pub(super) time: Nanos,
     /// The moment of the event that is nearest to the contradiction.
     nearest: Nanos,
-    text: String,
-    distance: String,
-}
-
-impl Event {
-    fn at(time: Nanos, text: String, focus: &Focus) -> Self {
-        Self { time, nearest: time, text, distance: focus.describe(time) }
-    }
+    pub(super) text: String,
+    /// How far it was from the contradiction, in words.
+    pub(super) distance: String,
 }
 
 /// The nearest events, in the order of time. What came later had no influence.
-pub(super) fn rows(run: &Run, focus: &Focus) -> Vec<NearRow> {
-    let mut near = fault_events(run, focus);
-    near.extend(
-        changes(run).filter_map(|event| Some(Event::at(event.time(), describe(event, focus)?, focus))),
-    );
-    near.retain(|event| event.time <= focus.to && focus.from.saturating_sub(event.nearest) <= RADIUS);
-    near.sort_by_key(|event| focus.from.saturating_sub(event.nearest));
+pub(super) fn events(run: &Run, focus: &Focus) -> Vec<Event> {
+    let instant = |time, text| Event { time, nearest: time, text, distance: focus.describe(time) };
+    let mut near = Vec::new();
+    let begun = active(&run.faults, Nanos(0), focus.to).into_iter();
+    for (fault, (time, to)) in begun.filter(|(fault, _)| focus.involves(&fault.nodes)) {
+        let label = fault.label();
+        let distance =
+            if to > focus.to { "still active".to_owned() } else { format!("ended {}", focus.describe(to)) };
+        // A fault is as near as its end, and those that were active during the contradiction are nearest.
+        near.push(Event { time, nearest: to, text: format!("{label}, until {to}"), distance });
+        near.extend(fault.script().into_iter().map(|(time, step)| instant(time, format!("{label}: {step}"))));
+    }
+    // Only changes of the leader matter.
+    let first = run.events.iter().position(|event| matches!(event, RunEvent::Leader { node: Some(_), .. }));
+    for (_, event) in run.events.iter().enumerate().filter(|(position, _)| Some(*position) != first) {
+        near.extend(describe(event, focus).map(|text| instant(event.time(), text)));
+    }
+    near.retain(|event| event.time <= focus.to && focus.from - event.nearest <= RADIUS);
+    near.sort_by_key(|event| focus.from - event.nearest);
     near.truncate(MAX_EVENTS);
     near.sort_by_key(|event| event.time);
-    let row = |event: Event| NearRow {
-        time: at(event.time),
-        text: clip(&event.text, 300),
-        distance: event.distance,
-    };
-    near.into_iter().map(row).collect()
-}
-
-/// The faults that affected the nodes, and the steps of scenarios. A fault is as near as its end, and those that were active during
-/// the contradiction are nearest.
-fn fault_events(run: &Run, focus: &Focus) -> Vec<Event> {
-    let mut events = Vec::new();
-    for fault in run.faults.iter().filter(|fault| focus.involves(&fault.nodes)) {
-        let Some((from, to)) = fault.window(run.end).filter(|(from, _)| *from <= focus.to) else { continue };
-        let label = fault.label();
-        let until =
-            if to > focus.to { "still active".to_owned() } else { format!("ended {}", focus.describe(to)) };
-        events.push(Event {
-            time: from,
-            nearest: to.min(focus.to),
-            text: format!("{label}, until {}", at(to)),
-            distance: until,
-        });
-        let steps = fault.script().into_iter();
-        events.extend(steps.map(|(time, step)| Event::at(time, format!("{label}: {step}"), focus)));
-    }
-    events
-}
-
-/// The events of a run, without the first leader: only changes matter.
-fn changes(run: &Run) -> impl Iterator<Item = &RunEvent> {
-    let is_leader = |event: &RunEvent| matches!(event, RunEvent::Leader { node: Some(_), .. });
-    let first = run.events.iter().position(is_leader);
-    run.events.iter().enumerate().filter(move |(at, _)| Some(*at) != first).map(|(_, event)| event)
+    near
 }
 
 fn describe(event: &RunEvent, focus: &Focus) -> Option<String> {

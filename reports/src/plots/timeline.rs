@@ -88,7 +88,7 @@ fn rows<'a>(frame: &'a Frame, run: &'a Run, metrics: &'a Metrics, marks: &'a [Ma
         let name = fault_name(&kind).to_owned();
         let draw = move |svg: &mut Svg, y: f64| {
             let of_kind = run.faults.iter().filter(|fault| fault.kind == kind);
-            fault_bars(svg, frame, run.end, of_kind, style % FAULT_STYLES, y);
+            fault_bars(svg, frame, of_kind, style % FAULT_STYLES, y);
         };
         rows.push(Row { name, draw: Box::new(draw) });
     }
@@ -121,14 +121,13 @@ fn bar(svg: &mut Svg, (from, to): (f64, f64), y: f64, class: &str, label: &str, 
 fn fault_bars<'a>(
     svg: &mut Svg,
     frame: &Frame,
-    end: Nanos,
     faults: impl Iterator<Item = &'a Fault>,
     style: usize,
     y: f64,
 ) {
     let mut bars = Bars::default();
     for fault in faults {
-        let Some((from, to)) = fault.window(end) else { continue };
+        let Some((from, to)) = fault.window else { continue };
         let x = (frame.x(from.as_secs_f64()), frame.x(to.as_secs_f64()));
         if !bars.shows(x.0, x.1) {
             continue;
