@@ -14,6 +14,7 @@ mod cycle;
 mod diagram;
 mod error;
 mod errors;
+mod events;
 mod evidence;
 mod expect;
 mod faults;
@@ -86,7 +87,7 @@ pub fn render_with(
     write_plots(dir, &drawings, &mut rendered);
     write_cycles(dir, &run.verdict, &mut rendered);
     write(&mut rendered, dir.junit(), &junit::render(&run).map_err(ReportError::Junit)?)?;
-    let html = page::render(dir, &run, &metrics, &drawings, &rendered.problems).map_err(ReportError::Html)?;
+    let html = page::of_run(dir, &run, &metrics, &drawings, &rendered.problems).map_err(ReportError::Html)?;
     write(&mut rendered, dir.report(), &html)?;
     Ok(rendered)
 }
@@ -96,7 +97,7 @@ pub fn render_with(
 /// # Errors
 /// When the template cannot be rendered.
 pub fn history_page(verdict: &Verdict, info: &HistoryInfo, proof: &Proof) -> Result<String, ReportError> {
-    page::history(verdict, info, proof).map_err(ReportError::Html)
+    page::of_history(verdict, info, proof).map_err(ReportError::Html)
 }
 
 /// Draws the cycles of a verdict's anomalies, as file names and SVG documents.

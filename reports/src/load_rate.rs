@@ -63,11 +63,6 @@ impl LoadRate {
             )
         })
     }
-
-    /// A short form of the warning, to be appended to the name of a row of latencies.
-    pub(crate) fn remark(&self) -> &'static str {
-        if self.kept_up { "" } else { ", including the wait for a free client" }
-    }
 }
 
 #[cfg(test)]

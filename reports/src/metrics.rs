@@ -10,6 +10,7 @@ use checker::{Counts, RunOutcome};
 use history::{Nanos, NodeId, Outcome, RunEvent};
 use serde::Serialize;
 
+use crate::events::leaders;
 use crate::load::{Run, is_inside, is_read, latency, outcome_word, rank};
 use crate::load_rate::LoadRate;
 use crate::traffic::Traffic;
@@ -162,11 +163,7 @@ pub(crate) fn nearest_rank(sorted: &[u64], p: f64) -> u64 {
 /// The number of changes from one known leader to another; `None` if none was ever detected. It does not count a leader that was
 /// lost and detected again.
 fn leader_changes(run: &Run) -> Option<u64> {
-    let leaders = run.events.iter().filter_map(|event| match event {
-        RunEvent::Leader { node, .. } => node.as_ref(),
-        _ => None,
-    });
-    let mut leaders: Vec<&NodeId> = leaders.collect();
+    let mut leaders: Vec<&NodeId> = leaders(&run.events).filter_map(|(_, node, _)| node).collect();
     leaders.dedup();
     (leaders.len() as u64).checked_sub(1)
 }

@@ -1,6 +1,6 @@
 //! The summary of a run in plain text, for terminals and logs.
 
-use checker::{Anomaly, CheckOutcome, RunOutcome, Verdict};
+use checker::{Anomaly, CheckOutcome, FaultTally, RunOutcome, Verdict};
 use history::RunPaths;
 
 use crate::errors::{self, Errors};
@@ -110,6 +110,11 @@ pub(crate) fn check_word(outcome: CheckOutcome) -> &'static str {
         CheckOutcome::Violation => "violation",
         CheckOutcome::Unknown => "unknown",
     }
+}
+
+/// How many faults were planned, skipped, injected, verified and effective.
+pub(crate) fn by_phase(tally: &FaultTally) -> [String; 5] {
+    [tally.planned, tally.skipped, tally.injected, tally.evidenced, tally.effective].map(grouped)
 }
 
 /// The kinds of faults as text.

@@ -3,9 +3,11 @@
 //! Histories, logs and file names are untrusted input. Markup is escaped where it is written (askama for HTML, [`crate::svg`] for
 //! SVG). In addition, [`printable`] escapes control characters and direction overrides in every finished file.
 
+use checker::Counts;
 use history::Nanos;
-pub(crate) use history::text::{grouped, shortened};
 use serde_json::Value;
+
+pub(crate) use history::text::{grouped, shortened};
 
 /// Whether a character is invisible, changes the direction of text, or is not allowed in XML.
 fn is_unprintable(c: char) -> bool {
@@ -67,6 +69,16 @@ pub(crate) fn joined(parts: &[&str], separator: &str) -> String {
 /// A text after a prefix; nothing if the text is empty.
 pub(crate) fn prefixed(prefix: &str, text: &str) -> String {
     if text.is_empty() { String::new() } else { format!("{prefix}{text}") }
+}
+
+/// A cell of a table that may have no value.
+pub(crate) fn or_dash(text: Option<String>) -> String {
+    text.unwrap_or_else(|| "–".to_owned())
+}
+
+/// `1,020 ok, 17 fail, 0 info`.
+pub(crate) fn by_outcome(counts: Counts) -> String {
+    format!("{} ok, {} fail, {} info", grouped(counts.ok), grouped(counts.fail), grouped(counts.info))
 }
 
 /// A system and its version, if the version is known.
@@ -133,16 +145,18 @@ pub(crate) fn span(length: Nanos) -> String {
     }
 }
 
+/// The same for a number of milliseconds from a file, which may be too large for nanoseconds.
+pub(crate) fn span_ms(ms: u64) -> String {
+    span(Nanos::from_millis(ms.min(1 << 40)))
+}
+
 /// Three significant digits below a thousand, and integers above.
 fn three_digits(x: f64) -> String {
-    let decimals = if x < 9.995 {
-        2
-    } else if x < 99.95 {
-        1
-    } else {
-        0
-    };
-    format!("{x:.decimals$}")
+    match x {
+        ..9.995 => format!("{x:.2}"),
+        ..99.95 => format!("{x:.1}"),
+        _ => format!("{x:.0}"),
+    }
 }
 
 /// A size: `512 B`, `1.2 MiB`.

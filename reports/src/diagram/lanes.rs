@@ -8,6 +8,7 @@ use history::{Nanos, Operation, RunEvent};
 use super::Background;
 use super::axis::Axis;
 use super::scene::{BESIDE, Bar, Names, Scene};
+use crate::events;
 use crate::surroundings::Surroundings;
 use crate::svg::{Anchor, Svg, bold_width, text_width};
 use crate::text::{grouped, moment, plural, prefixed, shortened};
@@ -84,15 +85,12 @@ fn subject(operations: &[&Operation]) -> String {
 
 /// The leaders between two times, the first one from the beginning.
 fn leaders(events: &[RunEvent], first: Nanos, last: Nanos) -> Vec<LeaderChange> {
-    let mut leaders: Vec<LeaderChange> = Vec::new();
-    for event in events {
-        let RunEvent::Leader { time, node, .. } = event else { continue };
-        let name = node.as_ref().map(|node| shortened(&node.0, 12));
-        if *time <= first {
-            leaders = vec![(first, name)];
-        } else if *time <= last {
-            leaders.push((*time, name));
+    let mut leaders = Vec::new();
+    for (time, node, _) in events::leaders(events).filter(|(time, ..)| *time <= last) {
+        if time <= first {
+            leaders.clear();
         }
+        leaders.push((time.max(first), node.map(|node| shortened(&node.0, 12))));
     }
     leaders
 }

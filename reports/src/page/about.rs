@@ -25,7 +25,7 @@ fn fact(name: &str, value: &str) -> Fact {
 
 /// Whether a text can be a link. Other schemes than those of the web could run code.
 pub(super) fn is_web_address(text: &str) -> bool {
-    text.starts_with("https://") || text.starts_with("http://")
+    text.split_once("://").is_some_and(|(scheme, _)| matches!(&*scheme.to_lowercase(), "http" | "https"))
 }
 
 #[cfg(test)]

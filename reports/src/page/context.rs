@@ -1,17 +1,18 @@
-//! The configuration, environment and files of a run.
+//! The configuration, availability, environment and files of a run.
 
+use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
 
+use checker::availability::longest_silence;
 use checker::{Counts, RunOutcome};
-use history::{RunInfo, RunPaths};
+use history::{Nanos, RunInfo, RunPaths};
 
 use super::about;
 use crate::load::Run;
 use crate::logs::names;
 use crate::metrics::Metrics;
 use crate::summary::nemesis_words;
-use crate::text::{bytes, clip, grouped, span, versioned, wall};
+use crate::text::{at, by_outcome, bytes, clip, grouped, plural, span, span_ms, versioned, wall};
 
 /// How many files are listed.
 const MAX_FILES: usize = 300;
@@ -21,7 +22,6 @@ const STRIKING: u64 = 20;
 const VALUE_CHARACTERS: usize = 400;
 
 /// A name and a value.
-#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Fact {
     pub(super) name: String,
     pub(super) value: String,
@@ -39,13 +39,6 @@ impl Fact {
     pub(super) fn link(name: &str, value: impl AsRef<str>, url: &str) -> Self {
         Self { url: Some(url.to_owned()), ..Self::new(name, value) }
     }
-}
-
-/// One file of the run directory.
-pub(super) struct FileRow {
-    /// Relative to the directory of the report.
-    pub(super) path: String,
-    pub(super) size: String,
 }
 
 /// The facts at the top of the page.
@@ -79,8 +72,7 @@ fn workload(info: &RunInfo) -> String {
 
 /// The operations by outcome. Many that failed look like a failure of the run, so they are explained if it passed.
 fn operations(run: &Run, counts: Counts) -> String {
-    let all =
-        format!("{} ok, {} fail, {} info", grouped(counts.ok), grouped(counts.fail), grouped(counts.info));
+    let all = by_outcome(counts);
     let is_striking = run.verdict.outcome == RunOutcome::Valid && counts.fail > counts.all() / STRIKING;
     let meaning = "fail: refused, without effect; normal during faults and where followers refuse requests";
     if is_striking { format!("{all}. {meaning}") } else { all }
@@ -104,7 +96,7 @@ pub(super) fn environment(run: &Run) -> Vec<Fact> {
         Fact::new("Target SHA-256", run.origin.build_digest.as_ref().unwrap_or(&info.target_digest)),
         Fact::new("Suite", &info.suite_version),
         Fact::new("Suite SHA-256", &info.suite_digest),
-        Fact::new("Duration of the load", span(history::Nanos::from_millis(info.time_limit_ms.min(1 << 40)))),
+        Fact::new("Duration of the load", span_ms(info.time_limit_ms)),
     ];
     if let Some(upgrade) = &info.upgrade {
         facts.push(Fact::new("Upgraded to", &upgrade.binary));
@@ -118,32 +110,51 @@ pub(super) fn environment(run: &Run) -> Vec<Fact> {
     facts
 }
 
-/// The files of the run directory by path. The generated files have no sizes, because they are written after the page is
-/// rendered.
-pub(super) fn files(dir: &RunPaths) -> Vec<FileRow> {
-    let outputs = ["junit.xml", "metrics.json", "report.html"];
-    let mut rows: Vec<FileRow> = outputs
-        .iter()
-        .map(|name| FileRow { path: (*name).to_owned(), size: "generated".to_owned() })
-        .collect();
-    rows.push(FileRow { path: "plots".to_owned(), size: "directory, generated".to_owned() });
-    for name in
-        ["run.json", "verdict.json", "nemesis.jsonl", "messages.jsonl", "history.jsonl", "history.jsonl.gz"]
-    {
-        rows.extend(row(&dir.dir, name));
-    }
+/// The files of the run directory by their relative paths, with their sizes. The generated files have no sizes, because they
+/// are written after the page is rendered.
+pub(super) fn files(dir: &RunPaths) -> BTreeMap<String, String> {
+    let mut files = BTreeMap::new();
+    files.insert("plots".into(), "directory, generated".into());
+    files.extend(["junit.xml", "metrics.json", "report.html"].map(|name| (name.into(), "generated".into())));
+    let recorded =
+        ["run.json", "verdict.json", "nemesis.jsonl", "messages.jsonl", "history.jsonl", "history.jsonl.gz"];
+    let mut paths = recorded.map(str::to_owned).to_vec();
     for node in names(&dir.nodes()) {
-        for name in names(&dir.nodes().join(&node)) {
-            rows.extend(row(&dir.dir, &format!("nodes/{node}/{name}")));
-        }
+        paths.extend(names(&dir.nodes().join(&node)).iter().map(|name| format!("nodes/{node}/{name}")));
     }
-    rows.truncate(MAX_FILES);
-    rows.sort_by(|a, b| a.path.cmp(&b.path));
-    rows
+    let found = paths.into_iter().filter_map(|path| Some((fs::metadata(dir.dir.join(&path)).ok()?, path)));
+    for (metadata, path) in found.take(MAX_FILES - files.len()) {
+        files.insert(path, if metadata.is_dir() { "directory".to_owned() } else { bytes(metadata.len()) });
+    }
+    files
 }
 
-fn row(dir: &Path, path: &str) -> Option<FileRow> {
-    let metadata = fs::metadata(dir.join(path)).ok()?;
-    let size = if metadata.is_dir() { "directory".to_owned() } else { bytes(metadata.len()) };
-    Some(FileRow { path: path.to_owned(), size })
+/// The facts above the plots.
+pub(super) fn availability(metrics: &Metrics, run: &Run) -> Vec<Fact> {
+    let mut facts = Vec::new();
+    if let Some((from, to)) = metrics.availability.longest {
+        let words = format!("{}, from {from} to {to}", span(to - from));
+        facts.push(Fact::new("Longest time without an acknowledged write", words));
+    }
+    facts.extend(silence(run).map(|words| Fact::new("Silence although a majority was up", words)));
+    facts.push(Fact::new("Acknowledged operations per second", format!("{:.1}", metrics.ok_per_s())));
+    facts.extend(metrics.load_rate.warning().map(|warning| Fact::new("Load", warning)));
+    facts.extend(metrics.traffic.as_ref().map(|traffic| Fact::new("Messages", traffic.words())));
+    facts.extend(metrics.leader_changes.map(|changes| Fact::new("Leader changes", grouped(changes))));
+    let stalls = run.stalls();
+    let total = span(stalls.iter().fold(Nanos(0), |sum, (from, to)| sum + (*to - *from)));
+    let stalled =
+        if stalls.is_empty() { "none" } else { &format!("{total} in {}", plural(stalls.len(), "stall")) };
+    facts.push(Fact::new("Stalls of the test harness", stalled));
+    facts
+}
+
+/// A silence is shown if it lasts longer than this number of election timeouts.
+const SILENT_ELECTIONS: u64 = 3;
+
+/// The longest time in which no operation succeeded although faults left a majority, if it lasted longer than elections do.
+fn silence(run: &Run) -> Option<String> {
+    let (from, to) = longest_silence(run.info.nodes.len(), &run.history, &run.events)?;
+    let is_long = to - from > Nanos(run.election_timeout.0.saturating_mul(SILENT_ELECTIONS));
+    is_long.then(|| format!("{} from {} on: no operation of any client succeeded", span(to - from), at(from)))
 }

@@ -6,6 +6,7 @@
 use checker::Anomaly;
 use history::{Nanos, Operation, RunEvent};
 
+use crate::events::incident;
 use crate::evidence::decisive;
 use crate::faults::{self, Fault, fault_name};
 use crate::load::Run;
@@ -269,24 +270,6 @@ fn affected_writes(svg: &mut Svg, frame: &Frame, anomaly: &Anomaly, y: f64) {
         if x + text_width(&label) > WIDTH { (x - 12.0, Anchor::End) } else { (x, Anchor::Start) };
     svg.text(x, y + 17.0, anchor, "inside strong", &label);
     svg.close();
-}
-
-/// The description of an event that belongs to the row of incidents.
-fn incident(event: &RunEvent) -> Option<String> {
-    match event {
-        RunEvent::Exited { node, status, licensed: false, .. } => {
-            Some(format!("{node} exited unexpectedly: {status}"))
-        }
-        RunEvent::RestartFailed { node, detail, .. } => Some(format!("{node} did not restart: {detail}")),
-        RunEvent::ForbiddenLog { node, text, .. } => Some(format!("{node} logged: {text}")),
-        RunEvent::NotRecovered { limit, .. } => Some(format!("not recovered within {}", span(*limit))),
-        RunEvent::Infrastructure { detail, .. }
-        | RunEvent::Bypass { detail, .. }
-        | RunEvent::Protocol { detail, .. } => Some(detail.clone()),
-        RunEvent::FailedFast { .. } => Some("found a violation; the load was stopped".to_owned()),
-        RunEvent::Interrupted { .. } => Some("interrupted by the user".to_owned()),
-        _ => None,
-    }
 }
 
 fn incidents(svg: &mut Svg, frame: &Frame, run: &Run, y: f64) {

@@ -1,0 +1,144 @@
+//! The tables of a run's page: its coverage, its faults and their impact on clients, and all other events of the cluster.
+//!
+//! A long run has hundreds of faults. The page shows those with the longest time without service, and `nemesis.jsonl` has all.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use checker::{CheckOutcome, Counts, FaultTally, Verdict};
+use history::{FaultPhase, Nanos, RunEvent};
+
+use crate::events::{describe, incident};
+use crate::faults::Fault;
+use crate::load::{Run, is_inside};
+use crate::metrics::{FaultRow, Metrics, Quantiles};
+use crate::partition::fault_words;
+use crate::text::{at, clip, grouped, joined, or_dash, span};
+
+/// How many functions are shown.
+const MAX_FUNCTIONS: usize = 40;
+/// How many faults are compared.
+pub(super) const WORST: usize = 10;
+/// How many faults the log has. With more faults it has only the compared ones, and those that failed.
+const MAX_FAULTS: usize = 100;
+/// How many events are listed.
+const MAX_EVENTS: usize = 300;
+/// The maximum length of a text, in characters.
+const TEXT_CHARACTERS: usize = 500;
+
+/// The rows that a table shows, and the number of the others.
+type Rows<T> = (Vec<T>, usize);
+
+/// The operations of each function, and their total at the end: all of them, and those that started while a fault was active.
+pub(super) fn functions(run: &Run) -> Rows<(String, [Counts; 2])> {
+    let windows = run.fault_windows();
+    let (mut table, mut total) = (BTreeMap::new(), [Counts::default(); 2]);
+    for operation in run.history.operations.iter() {
+        let columns = 1 + usize::from(is_inside(&windows, operation.call));
+        for row in [&mut total, table.entry(operation.f).or_default()] {
+            row[..columns].iter_mut().for_each(|counts| counts.add(operation.outcome));
+        }
+    }
+    let hidden = table.len().saturating_sub(MAX_FUNCTIONS);
+    (table.into_iter().take(MAX_FUNCTIONS).chain([("total".to_owned(), total)]).collect(), hidden)
+}
+
+pub(super) fn with_total(counts: Counts) -> [String; 4] {
+    [counts.ok, counts.fail, counts.info, counts.all()].map(grouped)
+}
+
+/// A warning when a kind of fault was not verified or had no effect.
+pub(super) fn remark(tally: &FaultTally) -> &'static str {
+    match tally {
+        _ if tally.evidenced < tally.injected => "not all verified",
+        FaultTally { injected: 0, .. } => "never injected",
+        FaultTally { effective: 0, .. } => "no effect observed",
+        _ => "",
+    }
+}
+
+pub(super) fn has_remarks(verdict: &Verdict) -> bool {
+    verdict.faults.iter().any(|tally| !remark(tally).is_empty())
+}
+
+pub(super) fn has_notes(verdict: &Verdict) -> bool {
+    verdict.checks.iter().flat_map(|check| &check.note).any(|note| !note.is_empty())
+}
+
+/// Whether a check may have reached a limit, so that its time and memory matter.
+pub(super) fn has_limits(verdict: &Verdict) -> bool {
+    verdict.checks.iter().any(|check| check.outcome == CheckOutcome::Unknown)
+}
+
+/// The injected faults with the longest time without an acknowledged write, the longest first.
+pub(super) fn worst<'a>(run: &'a Run, metrics: &'a Metrics) -> Rows<(&'a Fault, &'a FaultRow)> {
+    let all = run.faults.iter().zip(&metrics.faults);
+    let mut rows: Vec<_> = all.filter(|(fault, _)| fault.window.is_some()).collect();
+    rows.sort_by_key(|(_, row)| Reverse((row.longest_without_ok_write_ms.unwrap_or_default() * 1e3) as u64));
+    let hidden = rows.drain(WORST.min(rows.len())..).count();
+    (rows, hidden)
+}
+
+/// Median, 95 %, 99 % and maximum.
+pub(super) fn latencies(quantiles: &Option<Quantiles>) -> [String; 4] {
+    quantiles.map_or([None; 4], |q| [q.p50_ms, q.p95_ms, q.p99_ms, q.max_ms].map(Some)).map(duration)
+}
+
+pub(super) fn duration(ms: Option<f64>) -> String {
+    or_dash(ms.map(|ms| span(Nanos((ms * 1e6).round() as u64))))
+}
+
+/// The faults in the order of the schedule.
+pub(super) fn faults<'a>(run: &'a Run, metrics: &Metrics) -> Rows<&'a Fault> {
+    let worst: Vec<u32> = worst(run, metrics).0.iter().map(|(fault, _)| fault.id).collect();
+    let is_listed = |fault: &&Fault| {
+        run.faults.len() <= MAX_FAULTS || worst.contains(&fault.id) || fault.reached(FaultPhase::Failed)
+    };
+    let rows: Vec<_> = run.faults.iter().filter(is_listed).take(MAX_FAULTS).collect();
+    let hidden = run.faults.len() - rows.len();
+    (rows, hidden)
+}
+
+/// A cell with a text of any length.
+pub(super) fn cell(text: String) -> String {
+    or_dash((!text.is_empty()).then(|| clip(&text, TEXT_CHARACTERS)))
+}
+
+/// A description of the injected fault, or why it was skipped or failed.
+pub(super) fn details(fault: &Fault) -> String {
+    let phases = [FaultPhase::Skipped, FaultPhase::Failed, FaultPhase::Injected];
+    let [skipped, failed, injected] = phases.map(|phase| fault_words(&fault.kind, &fault.details(phase)));
+    let quorum = if fault.leaves_quorum == Some(false) { "leaves no quorum" } else { "" };
+    cell(joined(&[&skipped, &failed, &injected, quorum], "; "))
+}
+
+/// The start, the end and the duration.
+pub(super) fn times(Fault { window, healed, .. }: &Fault) -> [String; 3] {
+    [window.map(|(from, _)| at(from)), healed.map(at), window.map(|(from, to)| span(to - from))].map(or_dash)
+}
+
+pub(super) fn status(fault: &Fault) -> &'static str {
+    match fault {
+        _ if fault.reached(FaultPhase::Failed) => "failed",
+        Fault { window: None, .. } => "skipped",
+        Fault { healed: None, .. } => "not healed",
+        _ if fault.reached(FaultPhase::Verified) => "healed",
+        _ => "not verified",
+    }
+}
+
+/// All other events in the recorded order, each with its time and whether it indicates a failure. Those are omitted last.
+pub(super) fn events(run: &Run) -> Rows<(Nanos, String, bool)> {
+    let row = |event| {
+        Some((RunEvent::time(event), clip(&describe(event)?, TEXT_CHARACTERS), incident(event).is_some()))
+    };
+    let mut rows: Vec<_> = run.events.iter().filter_map(row).collect();
+    let hidden = rows.len().saturating_sub(MAX_EVENTS);
+    let mut taken = rows.iter().filter(|(.., is_problem)| *is_problem).count();
+    rows.retain(|(.., is_problem)| {
+        taken += usize::from(!is_problem);
+        *is_problem || taken <= MAX_EVENTS
+    });
+    rows.truncate(MAX_EVENTS);
+    (rows, hidden)
+}

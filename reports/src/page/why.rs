@@ -1,0 +1,117 @@
+//! Why a run or a check has no result, and what to do next.
+
+use checker::run_health::failed_start;
+use checker::{RunOutcome, Verdict};
+use history::{FaultPhase, RunEvent};
+
+use super::SENTENCE_CHARACTERS;
+use crate::campaign::Build;
+use crate::errors::{ErrorRow, Errors};
+use crate::load::Run;
+use crate::text::clip;
+
+/// The maximum number of reasons why a run is not `valid`.
+const MAX_REASONS: usize = 50;
+/// The titles for the outcome `unknown`, and for a node that ended by itself.
+const UNKNOWN: &str = "Why the outcome is unknown";
+pub(super) const NOT_STARTED: &str = "Node did not start";
+
+pub(super) struct NoResult {
+    pub(super) title: &'static str,
+    pub(super) reasons: Vec<String>,
+    pub(super) next: String,
+}
+
+pub(super) fn of_history(verdict: &Verdict) -> Option<NoResult> {
+    let next =
+        "If a check ran out of its budget, increase it with --check-time-limit or --check-memory-limit.";
+    let why = NoResult { title: UNKNOWN, reasons: missing(verdict), next: next.to_owned() };
+    (verdict.outcome == RunOutcome::Unknown).then_some(why)
+}
+
+pub(super) fn of_run(run: &Run, errors: &Errors) -> Option<NoResult> {
+    let ((title, next), mut reasons) = match run.verdict.outcome {
+        RunOutcome::Valid | RunOutcome::Violation => return None,
+        RunOutcome::Unknown => ((UNKNOWN, advice(&run.verdict)), missing(&run.verdict)),
+        RunOutcome::Infrastructure => (without_test(run), failures(run)),
+    };
+    if let Some(ErrorRow { share, text, .. }) = errors.rows.first().filter(|_| title == UNKNOWN) {
+        reasons.push(format!("Clients: {}. The most frequent error ({share}): {text}", errors.total()));
+    }
+    reasons.truncate(MAX_REASONS);
+    Some(NoResult { title, reasons, next })
+}
+
+/// What the verdict advises after the missing requirement.
+fn advice(verdict: &Verdict) -> String {
+    let missing = verdict.coverage.missing.first();
+    let advice = missing
+        .and_then(|missing| Some(verdict.reason.split_once(missing)?.1.trim_start_matches('.').trim()));
+    match advice {
+        Some(advice) if !advice.is_empty() => clip(advice, SENTENCE_CHARACTERS),
+        _ => "Increase the duration of the load or the budget of the checker until everything above is met, and repeat \
+              the run."
+            .to_owned(),
+    }
+}
+
+fn missing(verdict: &Verdict) -> Vec<String> {
+    let unknown = verdict.checks.iter().filter(|check| check.outcome == checker::CheckOutcome::Unknown);
+    let notes = unknown.map(|check| {
+        let note = check.note.as_deref().unwrap_or("no reason given");
+        format!("Check {}: {}", check.name, clip(note, SENTENCE_CHARACTERS))
+    });
+    let coverage = verdict.coverage.missing.iter().map(|missing| format!("Coverage: {missing}"));
+    notes.chain(coverage).collect()
+}
+
+/// The distinct failures of the test environment in the events of the run, without the one that the page begins with.
+fn failures(run: &Run) -> Vec<String> {
+    let mut found: Vec<String> = Vec::new();
+    for event in &run.events {
+        let failure = match event {
+            RunEvent::Infrastructure { detail, .. } => detail.clone(),
+            RunEvent::Bypass { detail, .. } => {
+                format!("A connection between nodes bypasses the links: {detail}")
+            }
+            RunEvent::Fault { kind, phase: FaultPhase::Failed, detail, .. } => {
+                format!("Fault {kind}: {detail}")
+            }
+            RunEvent::Interrupted { .. } => "The run was interrupted.".to_owned(),
+            _ => continue,
+        };
+        if !found.contains(&failure) && found.len() < MAX_REASONS {
+            found.push(clip(&failure, SENTENCE_CHARACTERS));
+        }
+    }
+    let reason = run.verdict.reason.to_lowercase();
+    found.retain(|failure| !reason.contains(&failure.to_lowercase()));
+    found
+}
+
+/// Why a run ended without a test, and what to do next: a node did not start, or the test environment failed.
+fn without_test(run: &Run) -> (&'static str, String) {
+    if failed_start(&run.events).is_none() {
+        let next = "This is a failure of the test environment, not of the system under test. Fix the cause above and repeat the run. \
+                    The command shakedown doctor checks what a run needs on this machine.";
+        return ("What failed", next.to_owned());
+    }
+    let command = match &run.origin.target_file {
+        Some(file) => format!("the command in {}", file.rsplit('/').next().unwrap_or(file)),
+        None => "an option of its nodes".to_owned(),
+    };
+    let started = run.origin.campaign.as_ref().and_then(|campaign| campaign.started.as_ref());
+    let before = started.map(|started| format!(" {}", started.compared_with(&build(run), None)));
+    let before = before.unwrap_or_default();
+    (NOT_STARTED, format!("Either this build cannot start, or {command} is wrong.{before}"))
+}
+
+fn build(run: &Run) -> Build {
+    Build {
+        commit: run.origin.about.get("commit").cloned().unwrap_or_default(),
+        version: run.info.target_version.clone(),
+        digest: run.origin.build_digest.clone().unwrap_or_default(),
+        executable: run.info.target_digest.clone(),
+        options: String::new(),
+    }
+}
