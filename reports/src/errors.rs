@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 use checker::{RunOutcome, Verdict};
 use history::{History, Operation, Outcome, RunPaths, read_history};
 
-use crate::text::{grouped, plural, shortened, wrapped};
+use crate::text::{grouped, more, plural, prefixed, shortened, wrapped};
 
 /// The part of a text that is compared and shown, in characters.
 const TEXT_CHARACTERS: usize = 300;
@@ -26,7 +26,7 @@ const CONNECTORS: &str = ".:-_+,/";
 const MARK: char = '\0';
 
 /// The errors of a history, by frequency.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Default)]
 pub(crate) struct Errors {
     /// The number of all operations.
     operations: u64,
@@ -36,7 +36,6 @@ pub(crate) struct Errors {
 }
 
 /// An error, and the operations that had it.
-#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ErrorRow {
     count: u64,
     /// The share of all operations that did not end `ok`: `58 %`.
@@ -111,10 +110,7 @@ impl Errors {
             let places = format!("{}: {}; via {}", row.operations(), row.functions, row.nodes);
             out += &wrapped(&margin, &margin, &places, width);
         }
-        if self.rows.len() > MAX_LINES {
-            out += &format!("  … and {} more in the report\n", self.rows.len() - MAX_LINES);
-        }
-        out
+        out + &prefixed("  ", &more(self.rows.len(), MAX_LINES, "in the report"))
     }
 }
 
@@ -131,13 +127,8 @@ impl Group {
         let text = shape.split(MARK).map(|text| text.to_owned() + parts.next().unwrap_or_default()).collect();
         let percent = 100.0 * self.count as f64 / unsuccessful as f64;
         let share = if percent < 1.0 { "<1 %".to_owned() } else { format!("{percent:.0} %") };
-        ErrorRow {
-            count: self.count,
-            share,
-            text,
-            functions: tally(&self.functions),
-            nodes: tally(&self.nodes),
-        }
+        let [functions, nodes] = [&self.functions, &self.nodes].map(tally);
+        ErrorRow { count: self.count, share, text, functions, nodes }
     }
 }
 
@@ -231,13 +222,8 @@ mod tests {
     use crate::op::example;
 
     fn operation(f: &str, node: usize, error: Option<&str>) -> Operation {
-        Operation {
-            node: Some(NodeId::numbered(node)),
-            f: f.into(),
-            outcome: if error.is_some() { Outcome::Fail } else { Outcome::Ok },
-            error: error.map(str::to_owned),
-            ..example()
-        }
+        let (node, outcome) = (NodeId::numbered(node), error.map_or(Outcome::Ok, |_| Outcome::Fail));
+        Operation { node: Some(node), f: f.into(), outcome, error: error.map(str::to_owned), ..example() }
     }
 
     fn errors(operations: impl IntoIterator<Item = Operation>) -> Errors {

@@ -1,31 +1,20 @@
 //! Compares the outcome of a run with the one that the user expected: `outcome` or `violation:<kind>`.
 
 use checker::{Expect, Verdict};
-use history::RunInfo;
 
 use crate::summary::outcome_words;
 use crate::text::clip;
 
 /// The result of the comparison.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Expectation {
-    /// The run has the expected outcome, with a message.
-    Met(String),
-    /// The run has another outcome, with a message.
-    Missed(String),
-}
-
-impl Expectation {
-    pub(crate) fn message(&self) -> &str {
-        let (Self::Met(message) | Self::Missed(message)) = self;
-        message
-    }
+pub(crate) struct Expectation {
+    pub(crate) is_met: bool,
+    pub(crate) message: String,
 }
 
 /// Compares the outcomes; `None` if no other outcome than `valid` was expected. A run that was expected to find a violation and is
 /// valid does not meet the expectation.
-pub(crate) fn compare(info: &RunInfo, verdict: &Verdict) -> Option<Expectation> {
-    let expected = info.expect.trim();
+pub(crate) fn compare(expected: &str, verdict: &Verdict) -> Option<Expectation> {
+    let expected = expected.trim();
     let is_met = match expected.parse::<Expect>() {
         _ if expected.is_empty() => return None,
         Ok(Expect::Valid) => return None,
@@ -37,45 +26,31 @@ pub(crate) fn compare(info: &RunInfo, verdict: &Verdict) -> Option<Expectation> 
         None => clip(expected, 100),
     };
     let found = outcome_words(verdict.outcome).1;
-    Some(if is_met {
-        Expectation::Met(format!("As expected: {words}"))
-    } else {
-        Expectation::Missed(format!("{found}, but expected: {words}"))
-    })
+    let message =
+        if is_met { format!("As expected: {words}") } else { format!("{found}, but expected: {words}") };
+    Some(Expectation { is_met, message })
 }
 
 #[cfg(test)]
 mod tests {
+    use checker::RunOutcome::{Valid, Violation};
+    use checker::{Anomaly, Counts, decide_counted};
+
     use super::*;
-    use checker::{Anomaly, Counts, RunOutcome};
 
-    fn info(expect: &str) -> RunInfo {
-        RunInfo { expect: expect.into(), ..RunInfo::default() }
-    }
-
-    fn verdict(outcome: RunOutcome, kind: &str) -> Verdict {
-        let anomaly = Anomaly { id: "A1".into(), kind: kind.into(), ..Anomaly::default() };
-        Verdict {
-            outcome,
-            anomalies: vec![anomaly],
-            ..checker::decide_counted(None, Counts::default(), Vec::new())
+    #[test]
+    fn only_a_violation_of_the_expected_kind_meets_the_expectation() {
+        for (expected, outcome, result) in [
+            ("violation:stale", Violation, Some((true, "As expected: violation (stale)"))),
+            ("violation", Violation, Some((true, "As expected: violation"))),
+            ("violation:lost", Violation, Some((false, "violation, but expected: violation (lost)"))),
+            ("violation:stale", Valid, Some((false, "valid, but expected: violation (stale)"))),
+            ("valid", Violation, None),
+        ] {
+            let anomalies = vec![Anomaly { kind: "stale".into(), ..Anomaly::default() }];
+            let verdict = Verdict { outcome, anomalies, ..decide_counted(None, Counts::default(), vec![]) };
+            let found = compare(expected, &verdict);
+            assert_eq!(found.as_ref().map(|found| (found.is_met, found.message.as_str())), result);
         }
-    }
-
-    #[test]
-    fn expected_violation_must_be_of_the_expected_kind() {
-        let stale = verdict(RunOutcome::Violation, "stale");
-        let met = |words: &str| Some(Expectation::Met(format!("As expected: {words}")));
-        assert_eq!(compare(&info("violation:stale"), &stale), met("violation (stale)"));
-        assert_eq!(compare(&info("violation"), &stale), met("violation"));
-        let missed = "violation, but expected: violation (lost)".to_owned();
-        assert_eq!(compare(&info("violation:lost"), &stale), Some(Expectation::Missed(missed)));
-        assert_eq!(compare(&info("valid"), &stale), None);
-    }
-
-    #[test]
-    fn valid_run_does_not_meet_an_expected_violation() {
-        let valid = verdict(RunOutcome::Valid, "stale");
-        assert!(matches!(compare(&info("violation:stale"), &valid), Some(Expectation::Missed(_))));
     }
 }

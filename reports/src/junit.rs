@@ -17,7 +17,7 @@ use crate::expect::{self, Expectation};
 use crate::load::Run;
 use crate::op::OpRow;
 use crate::summary::outcome_words;
-use crate::text::{clip, printable};
+use crate::text::{clip, more, prefixed, printable};
 
 /// The maximum size of the included standard error, for all nodes together.
 const MAX_SYSTEM_ERR_BYTES: usize = 32 << 10;
@@ -32,12 +32,10 @@ pub(crate) fn render(run: &Run) -> Result<String, quick_junit::SerializeError> {
     let verdict = &run.verdict;
     let cell = Cell::new(&verdict.target, &verdict.workload, verdict.nemesis.clone(), run.info.nodes.len());
     let mut case = test_case(&cell, status(run), run.end.into());
-    let logs = system_err(run);
-    if verdict.outcome != RunOutcome::Valid && !logs.is_empty() {
-        case.set_system_err(logs);
-    }
-    if let Some(report) = run.origin.report.as_ref().filter(|_| verdict.outcome != RunOutcome::Valid) {
-        case.set_system_out(printable(&format!("[[ATTACHMENT|{report}]]\n")));
+    if verdict.outcome != RunOutcome::Valid {
+        let attachment = |report| printable(&format!("[[ATTACHMENT|{report}]]\n")).into();
+        case.system_out = run.origin.report.as_ref().map(attachment);
+        case.system_err = Some(system_err(run)).filter(|logs| !logs.is_empty()).map(Into::into);
     }
     let mut suite = TestSuite::new(printable(&format!("{} × {}", verdict.target, verdict.workload)));
     suite.set_time(Duration::from(run.end));
@@ -92,79 +90,56 @@ fn properties(run: &Run) -> Vec<(&'static str, String)> {
 
 fn status(run: &Run) -> TestCaseStatus {
     let verdict = &run.verdict;
-    match expect::compare(&run.info, verdict) {
-        Some(Expectation::Met(_)) => return TestCaseStatus::success(),
-        Some(Expectation::Missed(message)) if verdict.outcome == RunOutcome::Valid => {
+    match expect::compare(&run.info.expect, verdict) {
+        Some(Expectation { is_met: true, .. }) => return TestCaseStatus::success(),
+        Some(Expectation { message, .. }) if verdict.outcome == RunOutcome::Valid => {
             let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
             status.set_type("unexpected-pass").set_message(printable(&message));
             return status;
         }
         _ => {}
     }
-    let (kind, type_) = match verdict.outcome {
-        RunOutcome::Valid => return TestCaseStatus::success(),
-        RunOutcome::Violation => {
-            let kind = verdict.anomalies.first().map_or("violation", |anomaly| anomaly.kind.as_str());
-            (NonSuccessKind::Failure, kind)
+    let outcome = outcome_words(verdict.outcome).1;
+    let (kind, type_) = match (verdict.outcome, verdict.anomalies.first()) {
+        (RunOutcome::Valid, _) => return TestCaseStatus::success(),
+        (RunOutcome::Violation, first) => {
+            (NonSuccessKind::Failure, first.map_or(outcome, |first| &first.kind))
         }
-        RunOutcome::Unknown => (NonSuccessKind::Error, "unknown"),
-        RunOutcome::Infrastructure => (NonSuccessKind::Error, "infrastructure"),
+        _ => (NonSuccessKind::Error, outcome),
     };
     with_finding(TestCaseStatus::non_success(kind), type_, &verdict.reason, &description(run))
 }
 
 fn description(run: &Run) -> String {
     let verdict = &run.verdict;
-    let mut out = String::new();
-    for anomaly in verdict.anomalies.iter().take(MAX_ANOMALIES) {
-        describe(&mut out, run, anomaly);
-    }
-    let more = verdict.anomalies.len().saturating_sub(MAX_ANOMALIES);
-    if more > 0 {
-        let _ = writeln!(out, "… and {more} more in report.html\n");
-    }
+    let first = verdict.anomalies.iter().take(MAX_ANOMALIES);
+    let mut out: String = first.map(|anomaly| describe(run, anomaly)).collect();
+    out += &more(verdict.anomalies.len(), MAX_ANOMALIES, "in report.html\n");
     for missing in &verdict.coverage.missing {
         let _ = writeln!(out, "missing coverage: {}", clip(missing, MAX_CHARACTERS));
     }
     if errors::are_needed(verdict) {
         out += &Errors::of(&run.history).lines(None);
     }
-    for check in verdict.checks.iter().filter(|check| check.note.is_some()) {
-        let note = check.note.as_deref().unwrap_or_default();
+    for (check, note) in verdict.checks.iter().filter_map(|check| Some((check, check.note.as_ref()?))) {
         let _ = writeln!(out, "{}: {}", check.name, clip(note, MAX_CHARACTERS));
     }
-    let _ = writeln!(out, "repeat: {}", verdict.repro);
-    out
+    format!("{out}repeat: {}\n", verdict.repro)
 }
 
-fn describe(out: &mut String, run: &Run, anomaly: &Anomaly) {
-    let key = anomaly.key.as_ref().map_or_else(String::new, |key| format!(" (key {})", clip(key, 60)));
-    let _ =
-        writeln!(out, "{} {}{key}: {}", anomaly.id, anomaly.kind, clip(&anomaly.explanation, MAX_CHARACTERS));
-    for index in anomaly.operations.iter().take(MAX_OPERATIONS) {
-        let _ = match run.operation(*index).as_ref().map(OpRow::of) {
-            Some(row) => writeln!(
-                out,
-                "  #{} process {} {} {}: {} {} -> {} [{}] {} .. {}",
-                row.index,
-                row.process,
-                row.node,
-                row.key,
-                row.function,
-                row.input,
-                row.output,
-                row.outcome,
-                row.start,
-                row.end
-            ),
-            None => writeln!(out, "  #{index} (missing from the history)"),
-        };
+fn describe(run: &Run, Anomaly { id, kind, key, explanation, operations, .. }: &Anomaly) -> String {
+    let key = key.as_ref().map_or_else(String::new, |key| format!(" (key {})", clip(key, 60)));
+    let mut out = format!("{id} {kind}{key}: {}\n", clip(explanation, MAX_CHARACTERS));
+    for index in operations.iter().take(MAX_OPERATIONS) {
+        let line = run.operation(*index).as_ref().map(OpRow::of).map(|row| {
+            let OpRow { process, node, key, function, input, output, outcome, start, end, .. } = row;
+            format!(
+                "process {process} {node} {key}: {function} {input} -> {output} [{outcome}] {start} .. {end}"
+            )
+        });
+        let _ = writeln!(out, "  #{index} {}", line.as_deref().unwrap_or("(missing from the history)"));
     }
-    let more = anomaly.operations.len().saturating_sub(MAX_OPERATIONS);
-    if more > 0 {
-        let _ = writeln!(out, "  … and {more} more operations");
-    }
-    out.push('\n');
+    out + &prefixed("  ", &more(operations.len(), MAX_OPERATIONS, "operations")) + "\n"
 }
 
 /// The last lines of each node's standard error. All nodes have an equal share of the limit.
@@ -180,11 +155,7 @@ fn system_err(run: &Run) -> String {
             size += line.len() + 1;
             size <= share
         });
-        let mut lines: Vec<&String> = fitting.collect();
-        lines.reverse();
-        for line in lines {
-            let _ = writeln!(out, "{line}");
-        }
+        out.extend(log.tail[log.tail.len() - fitting.count()..].iter().flat_map(|line| [line, "\n"]));
     }
     printable(&out)
 }

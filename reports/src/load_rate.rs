@@ -7,10 +7,7 @@
 //! Clients that were blocked by a fault catch up afterwards, which is not an overload. Therefore the criterion is the rate that
 //! the clients could have reached at the speed of the system without faults.
 
-use std::fs;
-
 use checker::coverage::possible_rate;
-use history::RunPaths;
 use serde::{Deserialize, Serialize};
 
 use crate::load::Run;
@@ -45,12 +42,6 @@ impl LoadRate {
         let kept_up =
             actual >= MIN_SHARE * requested || possible.is_none_or(|possible| possible >= requested);
         Self { requested_per_s: requested, actual_per_s: (actual * 10.0).round() / 10.0, kept_up }
-    }
-
-    /// Reads the rates from `metrics.json`; `None` when the file or its field `pace` is missing.
-    pub(crate) fn of_run(dir: &RunPaths) -> Option<Self> {
-        let metrics: serde_json::Value = serde_json::from_slice(&fs::read(dir.metrics()).ok()?).ok()?;
-        serde_json::from_value(metrics.get("pace")?.clone()).ok()
     }
 
     /// A warning about latencies of an overloaded system.

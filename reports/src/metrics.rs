@@ -5,10 +5,11 @@
 //! are counted, but they are not part of latency and availability.
 
 use std::collections::BTreeMap;
+use std::fs;
 
 use checker::{Counts, RunOutcome};
-use history::{Nanos, NodeId, Outcome, RunEvent};
-use serde::Serialize;
+use history::{Nanos, NodeId, Outcome, RunEvent, RunPaths};
+use serde::{Deserialize, Serialize};
 
 use crate::events::leaders;
 use crate::load::{Run, is_inside, is_read, latency, outcome_word, rank};
@@ -44,6 +45,19 @@ pub(crate) struct Metrics {
     pub(crate) traffic: Option<Traffic>,
     stalls: u64,
     stalled_ms: f64,
+}
+
+/// The part of `metrics.json` that the summary of a run shows.
+#[derive(Deserialize)]
+pub(crate) struct Stored {
+    pub(crate) pace: Option<LoadRate>,
+    pub(crate) messages: Option<Traffic>,
+}
+
+impl Stored {
+    pub(crate) fn read(dir: &RunPaths) -> Option<Self> {
+        serde_json::from_slice(&fs::read(dir.metrics()).ok()?).ok()
+    }
 }
 
 /// Latency of one function with one outcome.

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::evidence;
 use crate::load::outcome_word;
-use crate::text::{clip, plural, shortened, span, stamp, value};
+use crate::text::{clip, or_dash, plural, shortened, span, stamp, value};
 
 /// The maximum length of a value in a table, in characters.
 const VALUE_CHARACTERS: usize = 160;
@@ -17,7 +17,6 @@ const TRANSACTION_CHARACTERS: usize = 32;
 const BRIEF_ITEMS: usize = 3;
 
 /// One row of a table of operations.
-#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct OpRow {
     /// The index of the invocation.
     pub(crate) index: u64,
@@ -61,10 +60,8 @@ impl OpRow {
 
     /// The row of an operation.
     pub(crate) fn of(operation: &Operation) -> Self {
-        let shown =
-            |v: &Value| if v.is_null() { "–".to_owned() } else { clip(&value(v), VALUE_CHARACTERS) };
         let is_assumed = operation.is_assumed();
-        let or_dash = |is_known: bool, text: String| if is_known { text } else { "–".to_owned() };
+        let recorded = |text: Option<String>| or_dash(text.filter(|_| !is_assumed));
         let output = match operation.outcome {
             _ if is_assumed => "the initial value".to_owned(),
             Outcome::Ok if observes(operation) => clip(&value(&operation.output), VALUE_CHARACTERS),
@@ -74,20 +71,19 @@ impl OpRow {
         };
         Self {
             index: operation.index,
-            process: or_dash(!is_assumed, operation.process.to_string()),
-            node: operation.node.as_ref().map_or_else(|| "–".to_owned(), |node| clip(&node.0, 40)),
+            process: recorded(Some(operation.process.to_string())),
+            node: or_dash(operation.node.as_ref().map(|node| clip(&node.0, 40))),
             function: clip(&operation.f, 40),
-            key: operation.key.as_deref().map_or_else(|| "–".to_owned(), |key| clip(key, 60)),
-            input: shown(&operation.input),
+            key: or_dash(operation.key.as_deref().map(|key| clip(key, 60))),
+            input: or_dash(
+                (!operation.input.is_null()).then(|| clip(&value(&operation.input), VALUE_CHARACTERS)),
+            ),
             output,
-            observed: operation.outcome == Outcome::Ok && observes(operation),
+            observed: observes(operation),
             is_wrong: false,
-            start: or_dash(!is_assumed, stamp(operation.call)),
-            end: or_dash(!is_assumed, operation.ret.map_or_else(|| "unknown".to_owned(), stamp)),
-            duration: operation
-                .ret
-                .filter(|_| !is_assumed)
-                .map_or_else(|| "–".to_owned(), |ret| span(ret.saturating_sub(operation.call))),
+            start: recorded(Some(stamp(operation.call))),
+            end: recorded(Some(operation.ret.map_or_else(|| "unknown".to_owned(), stamp))),
+            duration: recorded(operation.ret.map(|ret| span(ret - operation.call))),
             outcome: outcome_word(operation.outcome),
             error: operation.error.as_deref().map_or_else(String::new, |error| clip(error, VALUE_CHARACTERS)),
             is_final: operation.is_final,
@@ -97,9 +93,9 @@ impl OpRow {
     }
 }
 
-/// Whether an acknowledged operation returned a value.
+/// Whether an operation was acknowledged and returned a value.
 fn observes(operation: &Operation) -> bool {
-    !operation.output.is_null() || operation.input.is_null()
+    operation.outcome == Outcome::Ok && (!operation.output.is_null() || operation.input.is_null())
 }
 
 /// An operation and its result for a terminal: `write 15`, `read → 12`, `cas 1 → 2, not matched`.
@@ -134,7 +130,13 @@ pub(crate) fn describe(operation: &Operation) -> String {
 pub(crate) fn label(operation: &Operation, with_key: bool) -> String {
     let key = operation.key.as_deref().filter(|_| with_key);
     let key = key.map_or_else(String::new, |key| format!("{}: ", shortened(key, 10)));
-    format!("{key}{}", body(operation))
+    let outcome = match operation.outcome {
+        _ if operation.is_assumed() => " (assumed)",
+        Outcome::Ok => "",
+        Outcome::Fail => " failed",
+        Outcome::Info => " ?",
+    };
+    format!("{key}{}{outcome}", body(operation))
 }
 
 /// A value for a label. Of a long list only the end remains, where elements are appended.
@@ -147,37 +149,22 @@ fn brief(of: &Value) -> String {
     }
 }
 
-fn body(operation: &Operation) -> String {
+fn body(operation @ Operation { input, output, .. }: &Operation) -> String {
     let short = |v: &Value| shortened(&brief(v), 14);
-    if let ("cas", Value::Array(pair)) = (operation.f.as_str(), &operation.input)
-        && let [expected, new] = &pair[..]
-    {
-        let mark = match &operation.output {
-            Value::Bool(true) => " ✓",
-            Value::Bool(false) => " ✗",
-            _ => "",
-        };
-        return format!("cas {}→{}{mark}{}", short(expected), short(new), outcome_suffix(operation));
-    }
-    if is_transaction(operation) {
-        return format!(
-            "{}{}",
-            shortened(&transaction(operation, brief), TRANSACTION_CHARACTERS),
-            outcome_suffix(operation)
-        );
-    }
-    let f = match operation.f.as_str() {
-        "read" => "r".to_owned(),
-        "write" => "w".to_owned(),
-        other => shortened(other, 14),
+    let f = match (operation.f.as_str(), input) {
+        ("cas", Value::Array(pair)) if pair.len() == 2 => {
+            let mark = output.as_bool().map_or("", |matched| if matched { " ✓" } else { " ✗" });
+            return format!("cas {}→{}{mark}", short(&pair[0]), short(&pair[1]));
+        }
+        _ if is_transaction(operation) => {
+            return shortened(&transaction(operation, brief), TRANSACTION_CHARACTERS);
+        }
+        ("read", _) => "r",
+        ("write", _) => "w",
+        (other, _) => &shortened(other, 14),
     };
-    let input =
-        if operation.input.is_null() { String::new() } else { format!(" {}", short(&operation.input)) };
-    let output = match operation.outcome {
-        Outcome::Ok if observes(operation) => format!(" → {}", short(&operation.output)),
-        _ => String::new(),
-    };
-    format!("{f}{input}{output}{}", outcome_suffix(operation))
+    let call = if input.is_null() { f.to_owned() } else { format!("{f} {}", short(input)) };
+    if observes(operation) { format!("{call} → {}", short(output)) } else { call }
 }
 
 /// Whether an operation is a list of micro-operations. Assumed initial values of several keys are one too.
@@ -204,25 +191,11 @@ fn transaction(operation: &Operation, shown: fn(&Value) -> String) -> String {
     steps.join(", ")
 }
 
-fn outcome_suffix(operation: &Operation) -> &'static str {
-    match operation.outcome {
-        _ if operation.is_assumed() => " (assumed)",
-        Outcome::Ok => "",
-        Outcome::Fail => " failed",
-        Outcome::Info => " ?",
-    }
-}
-
 /// An acknowledged read of nothing. Tests change what matters to them.
 #[cfg(test)]
 pub(crate) fn example() -> Operation {
-    Operation {
-        process: history::Process(1),
-        f: "read".into(),
-        ret: Some(history::Nanos(1)),
-        outcome: Outcome::Ok,
-        ..Operation::default()
-    }
+    let (process, ret) = (history::Process(1), Some(history::Nanos(1)));
+    Operation { process, f: "read".into(), ret, outcome: Outcome::Ok, ..Operation::default() }
 }
 
 #[cfg(test)]

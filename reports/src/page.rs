@@ -111,15 +111,15 @@ impl<'a> Page<'a> {
     /// The heading: the outcome, compared with the expected one, or what happened in its place.
     fn heading(&self) -> &str {
         let failed = self.why.as_ref().map(|why| why.title).filter(|title| *title == why::NOT_STARTED);
-        let expected = self.expectation.as_ref().map(|expectation| expectation.message());
+        let expected = self.expectation.as_ref().map(|expectation| expectation.message.as_str());
         failed.or(expected).unwrap_or(self.outcome)
     }
 
     /// The outcome whose colour and symbol the page has: a run that ended as expected has passed.
     fn colour(&self) -> &'static str {
         match self.expectation {
-            Some(Expectation::Met(_)) => "valid",
-            Some(Expectation::Missed(_)) if self.outcome == "valid" => "violation",
+            Some(Expectation { is_met: true, .. }) => "valid",
+            Some(_) if self.outcome == "valid" => "violation",
             _ => self.outcome,
         }
     }
@@ -150,7 +150,7 @@ pub(crate) fn of_run(
     page.title =
         format!("{}: {} × {}, seed {}", page.outcome, verdict.target, verdict.workload, verdict.seed);
     page.promise = run.promise.as_ref();
-    page.expectation = expect::compare(&run.info, verdict);
+    page.expectation = expect::compare(&run.info.expect, verdict);
     page.facts = context::facts(run, metrics);
     page.problems = problems;
     (page.repeat, page.repro) = ("Repeat this run", &verdict.repro);

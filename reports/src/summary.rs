@@ -1,14 +1,16 @@
 //! The summary of a run in plain text, for terminals and logs.
 
+use std::iter::once;
+use std::ops::Range;
+
 use checker::{Anomaly, CheckOutcome, FaultTally, RunOutcome, Verdict};
 use history::RunPaths;
 
 use crate::errors::{self, Errors};
 use crate::faults::fault_name;
-use crate::load_rate::LoadRate;
+use crate::metrics::Stored;
 use crate::proof::{self, Proof};
-use crate::text::{bytes, clip, grouped, printable, wrapped};
-use crate::traffic::Traffic;
+use crate::text::{by_outcome, bytes, clip, grouped, more, prefixed, printable, wrapped};
 
 /// How many anomalies are shown.
 const MAX_ANOMALIES: usize = 5;
@@ -35,62 +37,44 @@ pub fn summary_with(
     proof: &Proof,
     width: Option<usize>,
 ) -> String {
-    let mut out = Output { text: String::new(), width };
-    head(&mut out, verdict);
-    if let Some(warning) = dir.and_then(LoadRate::of_run).and_then(|rate| rate.warning()) {
-        out.wrapped("load    ", "        ", &warning);
+    let labelled = |label: &str, text: &str| wrapped(&format!("{label:8}"), "        ", text, width);
+    let Verdict { run_id, target, workload, nemesis, seed, operations, anomalies, coverage, .. } = verdict;
+    let mut out = reason(verdict, width);
+    if !target.is_empty() {
+        let run = format!("{run_id}: {target} × {workload}, nemesis {}, seed {seed}", nemesis_words(nemesis));
+        out += &format!("\n{}", labelled("run", &run));
     }
-    if let Some(traffic) = dir.and_then(Traffic::of_run) {
-        out.wrapped("network ", "        ", &traffic.words());
+    out += &format!("clients {} operations: {}\n", grouped(operations.all()), by_outcome(*operations));
+    if let Some(Stored { pace, messages }) = dir.and_then(Stored::read) {
+        out.extend(pace.and_then(|rate| rate.warning()).map(|warning| labelled("load", &warning)));
+        out.extend(messages.map(|traffic| labelled("network", &traffic.words())));
     }
-    anomalies(&mut out, verdict, proof);
+    out.extend(anomalies.iter().take(MAX_ANOMALIES).map(|found| anomaly(verdict, found, proof, width)));
+    out += &prefixed("\n   ", &more(anomalies.len(), MAX_ANOMALIES, "in the report"));
     // After a failure of the test environment missing coverage is only a consequence.
-    if verdict.outcome != RunOutcome::Infrastructure {
-        list(&mut out, "Missing coverage:", &verdict.coverage.missing);
+    if verdict.outcome != RunOutcome::Infrastructure && !coverage.missing.is_empty() {
+        out += "\nMissing coverage:\n";
+        out.extend(coverage.missing.iter().map(|missing| wrapped("  - ", "    ", missing, width)));
     }
     if let Some(dir) = dir.filter(|_| errors::are_needed(verdict)) {
-        let errors = Errors::of_run(dir).lines(width);
-        out.text += &if errors.is_empty() { errors } else { format!("\n{errors}") };
+        out += &prefixed("\n", &Errors::of_run(dir).lines(width));
     }
-    checks(&mut out, verdict);
-    faults(&mut out, verdict);
-    if let Some(dir) = dir {
-        out.line(&format!("\nreport  {}", dir.report().display()));
-    }
+    out += &checks_and_faults(verdict, width);
+    out.extend(dir.map(|dir| format!("\nreport  {}\n", dir.report().display())));
     if !verdict.repro.is_empty() {
-        out.line(&format!("repeat  {}", verdict.repro));
+        out += &format!("repeat  {}\n", verdict.repro);
     }
-    printable(&out.text)
-}
-
-/// The text, and the width to which sentences are wrapped.
-struct Output {
-    text: String,
-    width: Option<usize>,
-}
-
-impl Output {
-    fn line(&mut self, line: &str) {
-        self.text += line;
-        self.text.push('\n');
-    }
-
-    /// Appends a text with `first` before its first line and `next` before the others.
-    fn wrapped(&mut self, first: &str, next: &str, text: &str) {
-        self.text += &wrapped(first, next, text, self.width);
-    }
+    printable(&out)
 }
 
 /// Only the outcome and its reason.
 pub fn headline(verdict: &Verdict) -> String {
-    let mut out = Output { text: String::new(), width: None };
-    reason(&mut out, verdict);
-    printable(&out.text)
+    printable(&reason(verdict, None))
 }
 
-fn reason(out: &mut Output, verdict: &Verdict) {
+fn reason(verdict: &Verdict, width: Option<usize>) -> String {
     let (mark, word) = outcome_words(verdict.outcome);
-    out.wrapped(&format!("{mark} {}: ", word.to_uppercase()), "  ", &verdict.reason);
+    wrapped(&format!("{mark} {}: ", word.to_uppercase()), "  ", &verdict.reason, width)
 }
 
 /// A symbol for an outcome, and its name. The symbols can be distinguished without colours.
@@ -123,86 +107,29 @@ pub(crate) fn nemesis_words(kinds: &[String]) -> String {
     if names.is_empty() { "none".to_owned() } else { names.join(", ") }
 }
 
-fn head(out: &mut Output, verdict: &Verdict) {
-    reason(out, verdict);
-    if !verdict.target.is_empty() {
-        let run = format!(
-            "{}: {} × {}, nemesis {}, seed {}",
-            verdict.run_id,
-            verdict.target,
-            verdict.workload,
-            nemesis_words(&verdict.nemesis),
-            verdict.seed
-        );
-        out.line("");
-        out.wrapped("run     ", "        ", &run);
+/// An anomaly with a table of the operations that prove it, or only their indices if the history is not available.
+fn anomaly(verdict: &Verdict, anomaly: &Anomaly, proof: &Proof, width: Option<usize>) -> String {
+    let key = anomaly.key.as_ref().map_or_else(String::new, |key| format!(", key {}", clip(key, 60)));
+    let kind = if anomaly.name() == anomaly.kind { "" } else { &format!(" ({})", anomaly.kind) };
+    let mut out = format!("\n{} {}{kind}{key}\n", anomaly.id, anomaly.name());
+    // The reason of the verdict is already in the first line.
+    if anomaly.explanation != verdict.reason {
+        out += &wrapped("   ", "   ", &clip(&anomaly.explanation, EXPLANATION_CHARACTERS), width);
     }
-    let counts = &verdict.operations;
-    let all = counts.all();
-    out.line(&format!(
-        "clients {} operations: {} ok, {} fail, {} info",
-        grouped(all),
-        grouped(counts.ok),
-        grouped(counts.fail),
-        grouped(counts.info)
-    ));
-}
-
-fn anomalies(out: &mut Output, verdict: &Verdict, proof: &Proof) {
-    let anomalies = &verdict.anomalies;
-    for anomaly in anomalies.iter().take(MAX_ANOMALIES) {
-        let key = anomaly.key.as_ref().map_or_else(String::new, |key| format!(", key {}", clip(key, 60)));
-        let name = anomaly.name();
-        let kind = if name == anomaly.kind { String::new() } else { format!(" ({})", anomaly.kind) };
-        out.line(&format!("\n{} {name}{kind}{key}", anomaly.id));
-        // The reason of the verdict is already in the first line.
-        if anomaly.explanation != verdict.reason {
-            out.wrapped("   ", "   ", &clip(&anomaly.explanation, EXPLANATION_CHARACTERS));
-        }
-        operations(out, anomaly, proof);
-    }
-    if anomalies.len() > MAX_ANOMALIES {
-        out.line(&format!("\n   … and {} more in the report", anomalies.len() - MAX_ANOMALIES));
-    }
-}
-
-/// A table of the operations that prove an anomaly, or only their indices if the history is not available.
-fn operations(out: &mut Output, anomaly: &Anomaly, proof: &Proof) {
     let rows: Vec<_> = proof.operations(anomaly).take(MAX_OPERATIONS).map(|found| proof.row(found)).collect();
     if rows.is_empty() && !anomaly.operations.is_empty() {
         let numbers = anomaly.operations.iter().take(MAX_OPERATIONS).map(|index| format!(" #{index}"));
-        out.line(&format!("   operations{}", numbers.collect::<String>()));
+        out += &format!("   operations{}\n", numbers.collect::<String>());
     }
-    let is_used = |column: &usize| rows.iter().any(|row| !row[*column].is_empty());
-    let columns: Vec<usize> = (0..proof::TITLES.len()).filter(is_used).collect();
-    let titles: Vec<&str> = columns.iter().map(|column| proof::TITLES[*column]).collect();
-    let cells = rows.iter().map(|row| columns.iter().map(|column| row[*column].clone()).collect());
-    if !rows.is_empty() {
-        let mut lines = Output { text: String::new(), width: None };
-        table(&mut lines, &titles, cells.collect(), &[]);
-        lines.text.lines().for_each(|line| out.line(format!("   {line}").trim_end()));
-    }
-    if anomaly.operations.len() > MAX_OPERATIONS {
-        let more = anomaly.operations.len() - MAX_OPERATIONS;
-        out.line(&format!("   … and {more} more in the report"));
-    }
+    let used = || (0..proof::TITLES.len()).filter(|column| rows.iter().any(|row| !row[*column].is_empty()));
+    let titles: Vec<&str> = used().map(|column| proof::TITLES[column]).collect();
+    let cells = rows.iter().map(|row| used().map(|column| row[column].clone()).collect());
+    out.extend(table(&titles, cells.collect(), 0..0, None).lines().map(|line| prefixed("   ", line) + "\n"));
+    out + &prefixed("   ", &more(anomaly.operations.len(), MAX_OPERATIONS, "in the report"))
 }
 
-fn list(out: &mut Output, title: &str, items: &[String]) {
-    if items.is_empty() {
-        return;
-    }
-    out.line(&format!("\n{title}"));
-    for item in items {
-        out.wrapped("  - ", "    ", item);
-    }
-}
-
-fn checks(out: &mut Output, verdict: &Verdict) {
-    if verdict.checks.is_empty() {
-        return;
-    }
-    let rows = verdict.checks.iter().map(|check| {
+fn checks_and_faults(verdict: &Verdict, width: Option<usize>) -> String {
+    let checks = verdict.checks.iter().map(|check| {
         vec![
             check.name.clone(),
             check_word(check.outcome).to_owned(),
@@ -212,51 +139,27 @@ fn checks(out: &mut Output, verdict: &Verdict) {
             check.note.clone().unwrap_or_default(),
         ]
     });
-    table(out, &["check", "outcome", "examined", "time", "memory", ""], rows.collect(), &[2, 3, 4]);
+    let faults = verdict.faults.iter().map(|tally| once(tally.kind.clone()).chain(by_phase(tally)).collect());
+    let phases = ["fault", "planned", "skipped", "injected", "verified", "effective"];
+    table(&["check", "outcome", "examined", "time", "memory", ""], checks.collect(), 2..5, width)
+        + &table(&phases, faults.collect(), 1..6, width)
 }
 
-fn faults(out: &mut Output, verdict: &Verdict) {
-    if verdict.faults.is_empty() {
-        return;
+/// A table after an empty line; nothing without rows. The columns `right` are aligned to the right. The last column is wrapped.
+fn table(titles: &[&str], mut rows: Vec<Vec<String>>, right: Range<usize>, width: Option<usize>) -> String {
+    if rows.is_empty() {
+        return String::new();
     }
-    let rows = verdict.faults.iter().map(|tally| {
-        let mut row = vec![tally.kind.clone()];
-        row.extend(
-            [tally.planned, tally.skipped, tally.injected, tally.evidenced, tally.effective].map(grouped),
-        );
-        row
-    });
-    let titles = ["fault", "planned", "skipped", "injected", "verified", "effective"];
-    table(out, &titles, rows.collect(), &[1, 2, 3, 4, 5]);
-}
-
-/// Writes a table. The columns `right` are aligned to the right. The last column is wrapped to the width of the output.
-fn table(out: &mut Output, titles: &[&str], rows: Vec<Vec<String>>, right: &[usize]) {
-    let rows: Vec<Vec<String>> = rows
-        .into_iter()
-        .map(|row| row.iter().map(|cell| printable(&cell.replace('\n', " "))).collect())
-        .collect();
-    let width = |column: usize| {
-        let cells = rows.iter().map(|row| row[column].chars().count());
-        cells.chain([titles[column].len()]).max().unwrap_or_default()
-    };
-    let widths: Vec<usize> = (0..titles.len()).map(width).collect();
-    out.line("");
-    let mut line = |cells: &[String]| {
-        let padded = cells.iter().enumerate().map(|(column, cell)| {
-            let width = widths[column];
-            if right.contains(&column) { format!("{cell:>width$}") } else { format!("{cell:<width$}") }
-        });
-        let (last, before) = cells.split_last().expect("invariant: a table has columns");
-        let before: String = padded.take(before.len()).map(|cell| cell + "  ").collect();
-        let last = if right.contains(&(cells.len() - 1)) {
-            format!("{last:>width$}", width = widths[cells.len() - 1])
-        } else {
-            last.clone()
-        };
-        let margin = " ".repeat(before.chars().count());
-        out.wrapped(&before, &margin, &last);
-    };
-    line(&titles.iter().map(|title| (*title).to_owned()).collect::<Vec<_>>());
-    rows.iter().for_each(|row| line(row));
+    rows.insert(0, titles.iter().map(|title| (*title).to_owned()).collect());
+    rows.iter_mut().flatten().for_each(|cell| *cell = printable(&cell.replace('\n', " ")));
+    for column in 0..titles.len() {
+        let size = rows.iter().map(|row| row[column].chars().count()).max().unwrap_or_default();
+        for cell in rows.iter_mut().map(|row| &mut row[column]) {
+            *cell = if right.contains(&column) { format!("{cell:>size$}") } else { format!("{cell:size$}") };
+        }
+    }
+    rows.iter().filter_map(|row| row.split_last()).fold("\n".to_owned(), |out, (last, before)| {
+        let before: String = before.iter().flat_map(|cell| [cell, "  "]).collect();
+        out + &wrapped(&before, &" ".repeat(before.chars().count()), last, width)
+    })
 }

@@ -44,19 +44,15 @@ pub fn wrapped(first: &str, next: &str, text: &str, width: Option<usize>) -> Str
     if !text.contains('\n') && whole.chars().count() <= limit {
         return whole.trim_end().to_owned() + "\n";
     }
-    let (mut out, mut line, mut is_empty) = (String::new(), first.to_owned(), true);
-    for word in text.split_whitespace() {
-        if !is_empty && line.chars().count() + 1 + word.chars().count() > limit {
-            out += line.trim_end();
-            out.push('\n');
-            next.clone_into(&mut line);
-            is_empty = true;
+    let mut words = text.split_whitespace();
+    let (mut out, mut line) = (String::new(), format!("{first}{}", words.next().unwrap_or_default()));
+    for word in words {
+        if line.chars().count() + 1 + word.chars().count() > limit {
+            out.extend([&line, "\n"]);
+            line = format!("{next}{word}");
+        } else {
+            line.extend([" ", word]);
         }
-        if !is_empty {
-            line.push(' ');
-        }
-        line.push_str(word);
-        is_empty = false;
     }
     out + line.trim_end() + "\n"
 }
@@ -69,6 +65,11 @@ pub(crate) fn joined(parts: &[&str], separator: &str) -> String {
 /// A text after a prefix; nothing if the text is empty.
 pub(crate) fn prefixed(prefix: &str, text: &str) -> String {
     if text.is_empty() { String::new() } else { format!("{prefix}{text}") }
+}
+
+/// The last line of a list that shows only some of its items: `… and 3 more runs`; nothing if it shows all.
+pub(crate) fn more(all: usize, shown: usize, what: &str) -> String {
+    if all > shown { format!("… and {} more {what}\n", all - shown) } else { String::new() }
 }
 
 /// A cell of a table that may have no value.

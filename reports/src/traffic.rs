@@ -2,9 +2,8 @@
 //! Maelstrom's challenges.
 
 use std::collections::{BTreeMap, HashSet};
-use std::fs;
 
-use history::{Nanos, Operation, Outcome, RunEvent, RunPaths};
+use history::{Nanos, Operation, Outcome, RunEvent};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -52,12 +51,6 @@ impl Traffic {
             broadcast_median_ms: quantile(0.5),
             broadcast_max_ms: quantile(1.0),
         })
-    }
-
-    /// Reads it from `metrics.json`.
-    pub(crate) fn of_run(dir: &RunPaths) -> Option<Self> {
-        let metrics: Value = serde_json::from_slice(&fs::read(dir.metrics()).ok()?).ok()?;
-        serde_json::from_value(metrics.get("messages")?.clone()).ok()
     }
 
     /// The measures in words.

@@ -12,7 +12,7 @@ use super::finding::{Finding, Topic, Words, findings, repro, sentence};
 use super::summary::{by_cell, group_by};
 use super::{Row, Status, Summary};
 use crate::junit::{test_case, with_finding};
-use crate::text::{clip, joined, printable};
+use crate::text::{clip, joined, more, printable};
 
 /// How many runs a test case describes.
 const MAX_RUNS: usize = 10;
@@ -86,8 +86,5 @@ fn description(rows: &[&Row]) -> String {
         let _ = writeln!(text, "  repeat: {}", repro(row));
         text.extend(row.report().map(|report| format!("  report: {report}\n")));
     }
-    if rows.len() > MAX_RUNS {
-        let _ = writeln!(text, "… and {} more runs", rows.len() - MAX_RUNS);
-    }
-    text
+    text + &more(rows.len(), MAX_RUNS, "runs")
 }
