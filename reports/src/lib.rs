@@ -38,10 +38,14 @@ mod text;
 mod traffic;
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use checker::Verdict;
 use history::{History, RunPaths, Truncation};
+
+use crate::load::Run;
+use crate::metrics::Metrics;
+use crate::plots::Drawing;
 
 pub use error::ReportError;
 pub use page::HistoryInfo;
@@ -50,15 +54,9 @@ pub use proof::Proof;
 pub use summary::{headline, summary_with, summary_within};
 pub use text::{printable, wrapped};
 
-use crate::load::Run;
-use crate::metrics::Metrics;
-use crate::plots::Drawing;
-
 /// The result of [`render`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Rendered {
-    /// The written files, in order.
-    pub files: Vec<PathBuf>,
     /// Descriptions of what could not be read, drawn or written. The report contains them too.
     pub problems: Vec<String>,
 }
@@ -79,17 +77,19 @@ pub fn render_with(
     dir: &RunPaths,
     history: Option<(History, Option<Truncation>)>,
 ) -> Result<Rendered, ReportError> {
-    let run = Run::load(dir, history)?;
+    let mut run = Run::load(dir, history)?;
     let metrics = Metrics::of(&run);
     let drawings = plots::draw_all(&run, &metrics);
-    let mut rendered = Rendered { problems: run.problems.clone(), ..Rendered::default() };
-    write(&mut rendered, dir.metrics(), &metrics.to_json().map_err(ReportError::Metrics)?)?;
-    write_plots(dir, &drawings, &mut rendered);
-    write_cycles(dir, &run.verdict, &mut rendered);
-    write(&mut rendered, dir.junit(), &junit::render(&run).map_err(ReportError::Junit)?)?;
-    let html = page::of_run(dir, &run, &metrics, &drawings, &rendered.problems).map_err(ReportError::Html)?;
-    write(&mut rendered, dir.report(), &html)?;
-    Ok(rendered)
+    write(dir.metrics(), &(serde_json::to_string_pretty(&metrics).map_err(ReportError::Metrics)? + "\n"))?;
+    run.problems.extend(drawings.iter().filter_map(|Drawing { name, svg, .. }| match svg {
+        Ok(svg) => write_plot(dir, &format!("{name}.svg"), &plots::as_file(svg)).err(),
+        Err(reason) => Some(format!("the plot {name} could not be drawn: {reason}")),
+    }));
+    let cycles = cycles(&run.verdict);
+    run.problems.extend(cycles.iter().filter_map(|(name, text)| write_plot(dir, name, text).err()));
+    write(dir.junit(), &junit::render(&run).map_err(ReportError::Junit)?)?;
+    write(dir.report(), &page::of_run(dir, &run, &metrics, &drawings).map_err(ReportError::Html)?)?;
+    Ok(Rendered { problems: run.problems })
 }
 
 /// Renders the page of a single history. Like `report.html` it needs no other files.
@@ -103,44 +103,15 @@ pub fn history_page(verdict: &Verdict, info: &HistoryInfo, proof: &Proof) -> Res
 /// Draws the cycles of a verdict's anomalies, as file names and SVG documents.
 pub fn cycles(verdict: &Verdict) -> Vec<(String, String)> {
     let drawn = (0..).zip(&verdict.anomalies).filter_map(|(at, anomaly)| cycle::draw_anomaly(at, anomaly));
-    drawn.filter_map(|(name, diagram)| Some((name + ".svg", plots::as_file(&diagram.wide)?))).collect()
+    drawn.map(|(name, diagram)| (name + ".svg", plots::as_file(&diagram.wide))).collect()
 }
 
-fn write(rendered: &mut Rendered, path: PathBuf, text: &str) -> Result<(), ReportError> {
-    fs::write(&path, text).map_err(|source| ReportError::Write { path: path.clone(), source })?;
-    rendered.files.push(path);
-    Ok(())
+fn write(path: PathBuf, text: &str) -> Result<(), ReportError> {
+    fs::write(&path, text).map_err(|source| ReportError::Write { path, source })
 }
 
-/// Plots are part of `report.html` too, so a file that cannot be written is not an error.
-fn write_plots(dir: &RunPaths, drawings: &[Drawing], rendered: &mut Rendered) {
-    for drawing in drawings {
-        let path = dir.plots().join(format!("{}.svg", drawing.name));
-        let written = match (&drawing.svg, drawing.file()) {
-            (Err(reason), _) => Err(format!("the plot {} could not be drawn: {reason}", drawing.name)),
-            (Ok(_), Some(text)) => write_plot(&path, &text).map(|()| rendered.files.push(path)),
-            (Ok(_), None) => Err(format!("the plot {} is not an SVG document", drawing.name)),
-        };
-        rendered.problems.extend(written.err());
-    }
-}
-
-fn write_cycles(dir: &RunPaths, verdict: &Verdict, rendered: &mut Rendered) {
-    for (name, text) in cycles(verdict) {
-        let path = dir.plots().join(name);
-        match write_plot(&path, &text) {
-            Ok(()) => rendered.files.push(path),
-            Err(problem) => rendered.problems.push(problem),
-        }
-    }
-}
-
-fn write_plot(path: &Path, text: &str) -> Result<(), String> {
-    let written = path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(path, text));
-    written.map_err(|error| {
-        format!(
-            "{} could not be written: {error}",
-            path.file_name().map_or_else(String::new, |name| format!("plots/{}", name.display()))
-        )
-    })
+/// Plots are part of `report.html` too, so a file that cannot be written is only a problem that the report names.
+fn write_plot(dir: &RunPaths, name: &str, text: &str) -> Result<(), String> {
+    let written = fs::create_dir_all(dir.plots()).and_then(|()| fs::write(dir.plots().join(name), text));
+    written.map_err(|error| format!("plots/{name} could not be written: {error}"))
 }

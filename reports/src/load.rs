@@ -81,7 +81,7 @@ pub(crate) struct Run {
     pub(crate) logs: Vec<Log>,
     /// The messages between nodes that concern anomalies, by the value of the anomaly.
     pub(crate) messages: Vec<(String, Vec<Message>)>,
-    /// Descriptions of what could not be read.
+    /// Descriptions of what could not be read, drawn or written.
     pub(crate) problems: Vec<String>,
     /// The end of the time axis.
     pub(crate) end: Nanos,

@@ -147,11 +147,6 @@ impl Metrics {
         }
     }
 
-    /// The text of `metrics.json`.
-    pub(crate) fn to_json(&self) -> Result<String, serde_json::Error> {
-        serde_json::to_string_pretty(self).map(|text| text + "\n")
-    }
-
     /// Acknowledged operations per second during the load.
     pub(crate) fn ok_per_s(&self) -> f64 {
         self.ok_per_s

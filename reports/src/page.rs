@@ -141,7 +141,6 @@ pub(crate) fn of_run(
     run: &Run,
     metrics: &Metrics,
     drawings: &[Drawing],
-    problems: &[String],
 ) -> askama::Result<String> {
     let (verdict, errors) = (&run.verdict, Errors::of(&run.history));
     let is_shown = |log: &&Log| verdict.outcome != RunOutcome::Valid && !log.tail.is_empty();
@@ -152,7 +151,7 @@ pub(crate) fn of_run(
     page.promise = run.promise.as_ref();
     page.expectation = expect::compare(&run.info.expect, verdict);
     page.facts = context::facts(run, metrics);
-    page.problems = problems;
+    page.problems = &run.problems;
     (page.repeat, page.repro) = ("Repeat this run", &verdict.repro);
     page.sections.push(("behaviour", "Behaviour over time"));
     page.sections.extend([("coverage", "Coverage"), ("faults", "Faults")]);

@@ -1,6 +1,7 @@
 //! The data of the plots: a reduced set of scatter points, and aggregates per time interval.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cmp::{Reverse, min_by_key};
+use std::collections::BTreeMap;
 
 use history::{Nanos, Outcome};
 
@@ -21,26 +22,19 @@ pub(crate) struct Point {
     pub(crate) outcome: Outcome,
 }
 
-#[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Scatter {
-    /// At most [`MAX_POINTS`] points.
-    pub(crate) points: Vec<Point>,
-    /// The number of operations with a completion.
-    pub(crate) total: usize,
+/// The operations with a completion.
+fn points(run: &Run) -> impl Iterator<Item = Point> {
+    run.history.operations.iter().filter_map(|operation| {
+        let time = operation.intended.min(operation.call);
+        Some(Point { time, latency: latency(&operation)?, outcome: operation.outcome })
+    })
 }
 
 /// Latency over time. If there are too many operations, only one is kept of those with the same outcome and nearly the same
 /// position. It is chosen by a hash, to avoid a visible grid. The slowest operation of every column and outcome is always kept.
-pub(crate) fn scatter(run: &Run) -> Scatter {
-    let point = |operation: history::Operation| {
-        Some(Point {
-            time: operation.intended.min(operation.call),
-            latency: latency(&operation)?,
-            outcome: operation.outcome,
-        })
-    };
-    let all: Vec<Point> = run.history.operations.iter().filter_map(point).collect();
-    let total = all.len();
+/// Returns at most [`MAX_POINTS`] points, and the number of all.
+pub(crate) fn scatter(run: &Run) -> (Vec<Point>, usize) {
+    let all: Vec<Point> = points(run).collect();
     let mut columns = 512;
     let mut points = all.clone();
     while points.len() > MAX_POINTS && columns >= 8 {
@@ -49,7 +43,7 @@ pub(crate) fn scatter(run: &Run) -> Scatter {
     }
     points.sort_by_key(|p| (p.time, p.latency, rank(p.outcome)));
     points.truncate(MAX_POINTS);
-    Scatter { points, total }
+    (points, all.len())
 }
 
 /// One point for each cell of a grid and outcome, and the slowest one of each column. The grid has `columns` in time and a 32nd
@@ -57,29 +51,17 @@ pub(crate) fn scatter(run: &Run) -> Scatter {
 fn sample(points: &[Point], end: Nanos, columns: u64) -> Vec<Point> {
     let width = (end.0 / columns).max(1);
     let rows_per_decade = columns as f64 / 32.0;
-    let mut cells: BTreeMap<(u64, u64, usize), Point> = BTreeMap::new();
-    let mut slowest: BTreeMap<(u64, usize), Point> = BTreeMap::new();
+    let row = |point: &Point| ((point.latency.0.max(1) as f64).log10() * rows_per_decade) as u64;
+    let cell = |point: &Point, row: u64| (point.time.0 / width, row, rank(point.outcome));
+    let (mut cells, mut slowest) = (BTreeMap::new(), BTreeMap::new());
     for point in points {
-        let (column, outcome) = (point.time.0 / width, rank(point.outcome));
-        let row = ((point.latency.0.max(1) as f64).log10() * rows_per_decade) as u64;
-        keep(&mut cells, (column, row, outcome), point, |kept| hash(point) < hash(kept));
-        keep(&mut slowest, (column, outcome), point, |kept| point.latency > kept.latency);
+        let kept = cells.entry(cell(point, row(point))).or_insert(*point);
+        *kept = min_by_key(*kept, *point, hash);
+        let kept = slowest.entry(cell(point, 0)).or_insert(*point);
+        *kept = min_by_key(*kept, *point, |point| Reverse(point.latency));
     }
-    let mut kept: Vec<Point> = cells.into_values().collect();
-    let known: BTreeSet<(Nanos, Nanos, usize)> = kept.iter().map(identity).collect();
-    kept.extend(slowest.into_values().filter(|point| !known.contains(&identity(point))));
-    kept
-}
-
-fn keep<K: Ord>(cells: &mut BTreeMap<K, Point>, cell: K, point: &Point, better: impl Fn(&Point) -> bool) {
-    let kept = cells.entry(cell).or_insert(*point);
-    if better(kept) {
-        *kept = *point;
-    }
-}
-
-fn identity(point: &Point) -> (Nanos, Nanos, usize) {
-    (point.time, point.latency, rank(point.outcome))
+    let others = slowest.values().filter(|point| cells[&cell(point, row(point))] != **point);
+    cells.values().chain(others).copied().collect()
 }
 
 /// A hash of a point (the finalizer of SplitMix64).
@@ -102,18 +84,9 @@ pub(crate) struct Buckets {
 impl Buckets {
     /// The shortest intervals that [`MAX_BUCKETS`] allows, but at least a millisecond.
     pub(crate) fn over(end: Nanos) -> Self {
-        let mut width = 1_000_000u64;
-        let mut factor = [2, 5, 10].into_iter().cycle();
-        let mut base = width;
-        while end.0 / width >= MAX_BUCKETS {
-            let step = factor.next().expect("invariant: a cycle never ends");
-            width = base.saturating_mul(step);
-            if step == 10 {
-                base = width;
-            }
-        }
-        let count = usize::try_from(end.0 / width).expect("invariant: at most MAX_BUCKETS") + 1;
-        Self { width: Nanos(width), count }
+        let mut widths = (6..19).flat_map(|power| [1, 2, 5].map(|factor| factor * 10u64.pow(power)));
+        let width = widths.find(|width| end.0 / width < MAX_BUCKETS).expect("invariant: the widest fits");
+        Self { width: Nanos(width), count: (end.0 / width) as usize + 1 }
     }
 
     /// The bucket that contains a point in time. Later times belong to the last bucket.
@@ -125,40 +98,22 @@ impl Buckets {
     pub(crate) fn start_s(&self, index: usize) -> f64 {
         index as f64 * self.width.as_secs_f64()
     }
-
-    /// The middle of a bucket, in seconds.
-    pub(crate) fn middle_s(&self, index: usize) -> f64 {
-        (index as f64 + 0.5) * self.width.as_secs_f64()
-    }
 }
 
-/// Quantiles of the latency of acknowledged operations in one bucket, in milliseconds.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) struct BucketQuantiles {
-    /// The middle of the bucket.
-    pub(crate) time_s: f64,
-    /// Median, 95 %, 99 % and maximum.
-    pub(crate) ms: [f64; 4],
-}
-
-/// Quantiles per bucket; `None` for buckets without acknowledged operations. An operation belongs to the bucket of its intended
-/// start.
-pub(crate) fn quantiles(run: &Run, buckets: Buckets) -> Vec<Option<BucketQuantiles>> {
+/// Median, 95 %, 99 % and maximum of the latency of acknowledged operations per bucket, in milliseconds, after the middle of the
+/// bucket in seconds; `None` for buckets without any. An operation belongs to the bucket of its intended start.
+pub(crate) fn quantiles(run: &Run, buckets: Buckets) -> Vec<Option<(f64, [f64; 4])>> {
     let mut samples: Vec<Vec<u64>> = vec![Vec::new(); buckets.count];
-    for operation in run.history.operations.iter().filter(|o| o.outcome == Outcome::Ok) {
-        if let Some(latency) = latency(&operation) {
-            samples[buckets.index(operation.intended.min(operation.call))].push(latency.0);
-        }
+    for point in points(run).filter(|point| point.outcome == Outcome::Ok) {
+        samples[buckets.index(point.time)].push(point.latency.0);
     }
-    let of = |(index, sample): (usize, &mut Vec<u64>)| {
-        if sample.is_empty() {
-            return None;
-        }
+    let of = |(index, mut sample): (usize, Vec<u64>)| {
         sample.sort_unstable();
-        let ms = [0.5, 0.95, 0.99, 1.0].map(|p| nearest_rank(sample, p) as f64 / 1e6);
-        Some(BucketQuantiles { time_s: buckets.middle_s(index), ms })
+        let middle_s = (index as f64 + 0.5) * buckets.width.as_secs_f64();
+        let ms = |p| nearest_rank(&sample, p) as f64 / 1e6;
+        (!sample.is_empty()).then(|| (middle_s, [0.5, 0.95, 0.99, 1.0].map(ms)))
     };
-    samples.iter_mut().enumerate().map(of).collect()
+    samples.into_iter().enumerate().map(of).collect()
 }
 
 /// Operations per second by outcome (ok, fail, info) in each bucket. An operation belongs to the bucket of its completion, or of

@@ -10,8 +10,8 @@ use self::paint::paint;
 
 use crate::text::printable;
 
-/// An SVG document. Units are CSS pixels at full width.
-#[derive(Debug)]
+/// An SVG document. Units are CSS pixels at full width. The default is a part for [`Svg::append`].
+#[derive(Default)]
 pub(crate) struct Svg {
     id: String,
     out: String,
@@ -39,6 +39,11 @@ impl Svg {
         let _ = writeln!(out, "<title id=\"t-{id}\">{}</title>", escape(title));
         let _ = writeln!(out, "<desc id=\"d-{id}\">{}</desc>", escape(desc));
         Self { id: id.to_owned(), out }
+    }
+
+    /// Draws a part that was made before the size of the document was known.
+    pub(crate) fn append(&mut self, part: &Self) {
+        self.out += &part.out;
     }
 
     /// Draws a rectangle.
@@ -135,18 +140,8 @@ pub(crate) fn swatch(style: &usize) -> String {
 
 /// Escapes a text for use between tags and in attributes, and makes invisible characters visible.
 pub(crate) fn escape(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for c in printable(text).chars() {
-        match c {
-            '&' => out.push_str("&amp;"),
-            '<' => out.push_str("&lt;"),
-            '>' => out.push_str("&gt;"),
-            '"' => out.push_str("&quot;"),
-            '\'' => out.push_str("&#39;"),
-            c => out.push(c),
-        }
-    }
-    out
+    let text = printable(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+    text.replace('"', "&quot;").replace('\'', "&#39;")
 }
 
 /// The approximate width of a text in a 12 px sans-serif font.

@@ -190,7 +190,7 @@ fn cycle_of_transactions_is_in_the_page_and_in_a_file() {
     verdict["anomalies"][1]["cycle"] = json!({"steps": steps});
     fs::write(run.dir.verdict(), verdict.to_string()).unwrap();
     let file = run.dir.plots().join("cycle-2.svg");
-    assert!(run.render().files.contains(&file));
+    run.render();
     let drawn = fs::read_to_string(file).unwrap();
     assert!(drawn.contains("#9 ended before process 1 started #7") && drawn.contains("<style>"));
     assert_escaped(&drawn, "cycle-2.svg");

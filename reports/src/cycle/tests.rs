@@ -110,7 +110,7 @@ fn drawings_match_the_stored_files() {
     let made = [("five", long(5, 0)), ("long", long(12, 0)), ("shortened", long(7, 30)), ("log", of_a_log())];
     let made = made.map(|(name, cycle)| (name.to_owned(), cycle));
     for (name, cycle) in found.chain(made) {
-        let drawn = as_file(&draw(&name, &cycle).unwrap().wide).unwrap();
+        let drawn = as_file(&draw(&name, &cycle).unwrap().wide);
         expect_test::expect_file![crate_directory().join(format!("tests/cycles/{name}.svg"))]
             .assert_eq(&drawn);
     }
