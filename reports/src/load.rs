@@ -24,6 +24,8 @@ use crate::{ReportError, spread};
 
 /// The time in which a system notices a failed leader, if the run did not record it.
 const ELECTION_TIMEOUT: Nanos = Nanos::from_millis(1000);
+/// The names of outcomes, by [`rank`].
+pub(crate) const OUTCOMES: [&str; 3] = ["ok", "fail", "info"];
 
 /// `run.json`, with keys that only reports read.
 #[derive(Debug, Deserialize)]
@@ -199,7 +201,7 @@ pub(crate) fn rank(outcome: Outcome) -> usize {
 
 /// The name of an outcome.
 pub(crate) fn outcome_word(outcome: Outcome) -> &'static str {
-    ["ok", "fail", "info"][rank(outcome)]
+    OUTCOMES[rank(outcome)]
 }
 
 fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, ReportError> {

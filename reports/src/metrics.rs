@@ -5,19 +5,20 @@
 //! are counted, but they are not part of latency and availability.
 
 use std::collections::BTreeMap;
-use std::fs;
+use std::{fs, mem};
 
 use checker::{Counts, RunOutcome};
 use history::{Nanos, NodeId, Outcome, RunEvent, RunPaths};
 use serde::{Deserialize, Serialize};
 
 use crate::events::leaders;
-use crate::load::{Run, is_inside, is_read, latency, outcome_word, rank};
+use crate::faults::Fault;
+use crate::load::{OUTCOMES, Run, is_inside, is_read, latency, rank};
 use crate::load_rate::LoadRate;
 use crate::traffic::Traffic;
 
 /// The content of `metrics.json`.
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Serialize)]
 pub(crate) struct Metrics {
     schema: u32,
     run_id: String,
@@ -29,7 +30,7 @@ pub(crate) struct Metrics {
     operations: Counts,
     final_operations: u64,
     /// Operations per second during the load, without the final phase.
-    ok_per_s: f64,
+    pub(crate) ok_per_s: f64,
     fail_per_s: f64,
     info_per_s: f64,
     #[serde(rename = "pace")]
@@ -61,7 +62,7 @@ impl Stored {
 }
 
 /// Latency of one function with one outcome.
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Serialize)]
 pub(crate) struct LatencyRow {
     pub(crate) function: String,
     pub(crate) outcome: &'static str,
@@ -81,7 +82,7 @@ pub(crate) struct Quantiles {
 }
 
 /// The times at which the system acknowledged no writes.
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Serialize)]
 pub(crate) struct Availability {
     /// The longest interval of the load without an acknowledged write; `null` when no client tried to write.
     pub(crate) longest_without_ok_write_ms: Option<f64>,
@@ -98,7 +99,7 @@ pub(crate) struct Availability {
 }
 
 /// The impact of a fault on clients.
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Serialize)]
 pub(crate) struct FaultRow {
     pub(crate) fault: u32,
     pub(crate) kind: String,
@@ -114,16 +115,55 @@ pub(crate) struct FaultRow {
     pub(crate) quantiles: Option<Quantiles>,
 }
 
+/// What is measured of the operations.
+#[derive(Default)]
+struct Samples {
+    /// The operations before the final phase.
+    load: Counts,
+    /// Their number and their latencies, by function and [`rank`] of the outcome.
+    by_function: BTreeMap<(String, usize), (u64, Vec<u64>)>,
+    /// The start and the latency of those that were acknowledged, in ascending order.
+    latencies: Vec<(Nanos, u64)>,
+    /// The times at which writes were acknowledged, in ascending order; `None` when no client tried to write.
+    writes: Option<Vec<Nanos>>,
+}
+
+impl Samples {
+    fn of(run: &Run) -> Self {
+        let mut samples = Self::default();
+        for operation in run.history.operations.iter() {
+            let is_ok = operation.outcome == Outcome::Ok;
+            if !is_read(&operation) {
+                samples.writes.get_or_insert_default().extend(operation.ret.filter(|_| is_ok));
+            }
+            if !operation.is_final {
+                let latency = latency(&operation).map(|latency| latency.0);
+                samples.load.add(operation.outcome);
+                samples.latencies.extend(is_ok.then_some(operation.call).zip(latency));
+                let group = samples.by_function.entry((operation.f, rank(operation.outcome))).or_default();
+                group.0 += 1;
+                group.1.extend(latency);
+            }
+        }
+        samples.latencies.sort_unstable();
+        samples.writes.iter_mut().for_each(|writes| writes.sort_unstable());
+        samples
+    }
+}
+
 impl Metrics {
     /// Measures a run.
     pub(crate) fn of(run: &Run) -> Self {
-        let counts = Counts::of(&run.history);
-        let by_phase = load_counts(run);
+        let (counts, mut samples) = (Counts::of(&run.history), Samples::of(run));
+        let latency =
+            mem::take(&mut samples.by_function).into_iter().map(|((function, rank), (count, all))| {
+                LatencyRow { function, outcome: OUTCOMES[rank], count, quantiles: Quantiles::of(all) }
+            });
+        let latency = latency.collect();
+        let intervals = samples.writes.as_ref().map(|times| intervals(times, tried(run))).unwrap_or_default();
         let load_s = run.load.1.saturating_sub(run.load.0).as_secs_f64();
         let per_s = |n: u64| if load_s > 0.0 { thousandths(n as f64 / load_s) } else { 0.0 };
         let stalls = run.stalls();
-        let stalled: u64 = stalls.iter().fold(0, |sum, (from, to)| sum.saturating_add(to.0 - from.0));
-        let (writes, latencies) = (ok_writes(run), ok_latencies(run));
         Self {
             schema: 1,
             run_id: run.info.run_id.clone(),
@@ -132,24 +172,19 @@ impl Metrics {
             load_start_s: seconds(run.load.0),
             load_end_s: seconds(run.load.1),
             operations: counts,
-            final_operations: run.history.operations.iter().filter(|o| o.is_final).count() as u64,
-            ok_per_s: per_s(by_phase.ok),
-            fail_per_s: per_s(by_phase.fail),
-            info_per_s: per_s(by_phase.info),
+            final_operations: counts.all() - samples.load.all(),
+            ok_per_s: per_s(samples.load.ok),
+            fail_per_s: per_s(samples.load.fail),
+            info_per_s: per_s(samples.load.info),
             load_rate: LoadRate::measure(run),
-            latency: latency_rows(run),
-            availability: availability(run, &writes, &latencies),
-            faults: fault_rows(run, &writes, &latencies),
+            latency,
+            availability: availability(run, &samples, &intervals),
+            faults: run.faults.iter().map(|fault| fault_row(run, &samples, &intervals, fault)).collect(),
             leader_changes: leader_changes(run),
             traffic: Traffic::measure(run),
             stalls: stalls.len() as u64,
-            stalled_ms: ms(Nanos(stalled)),
+            stalled_ms: ms(stalls.iter().fold(Nanos(0), |sum, (from, to)| sum + (*to - *from))),
         }
-    }
-
-    /// Acknowledged operations per second during the load.
-    pub(crate) fn ok_per_s(&self) -> f64 {
-        self.ok_per_s
     }
 }
 
@@ -191,46 +226,10 @@ fn seconds(nanos: Nanos) -> f64 {
     thousandths(nanos.as_secs_f64())
 }
 
-fn load_counts(run: &Run) -> Counts {
-    let mut counts = [0; 3];
-    for operation in run.history.operations.iter().filter(|o| !o.is_final) {
-        counts[rank(operation.outcome)] += 1;
-    }
-    Counts { ok: counts[0], fail: counts[1], info: counts[2] }
-}
-
-fn latency_rows(run: &Run) -> Vec<LatencyRow> {
-    let mut groups: BTreeMap<(String, usize), (u64, Vec<u64>, Outcome)> = BTreeMap::new();
-    for operation in run.history.operations.iter().filter(|o| !o.is_final) {
-        let group = groups
-            .entry((operation.f.clone(), rank(operation.outcome)))
-            .or_insert_with(|| (0, Vec::new(), operation.outcome));
-        group.0 += 1;
-        group.1.extend(latency(&operation).map(|latency| latency.0));
-    }
-    let row = |((function, _), (count, sample, outcome)): ((String, usize), (u64, Vec<u64>, Outcome))| {
-        LatencyRow { function, outcome: outcome_word(outcome), count, quantiles: Quantiles::of(sample) }
-    };
-    groups.into_iter().map(row).collect()
-}
-
-/// The times at which writes were acknowledged, in ascending order; `None` when no client tried to write.
-fn ok_writes(run: &Run) -> Option<Vec<Nanos>> {
-    let writes = || run.history.operations.iter().filter(|operation| !is_read(operation));
-    writes().next()?;
-    let mut times: Vec<Nanos> =
-        writes().filter(|o| o.outcome == Outcome::Ok).filter_map(|operation| operation.ret).collect();
-    times.sort_unstable();
-    Some(times)
-}
-
 /// The time in which the system was asked to write: the load and, if it did not recover afterwards, the wait for it.
 fn tried(run: &Run) -> (Nanos, Nanos) {
-    let given_up = run.events.iter().filter_map(|event| match event {
-        RunEvent::NotRecovered { time, .. } => Some(*time),
-        _ => None,
-    });
-    (run.load.0, given_up.fold(run.load.1, Nanos::max))
+    let given_up = run.events.iter().filter(|event| matches!(event, RunEvent::NotRecovered { .. }));
+    (run.load.0, given_up.map(RunEvent::time).fold(run.load.1, Nanos::max))
 }
 
 /// The intervals between acknowledged writes, from the start of the load to its end.
@@ -248,9 +247,11 @@ fn longest(intervals: &[(Nanos, Nanos)]) -> Option<(Nanos, Nanos)> {
 /// The minimum length of an interval without an acknowledged write in the timeline.
 const MIN_GAP: Nanos = Nanos::from_millis(100);
 
-fn availability(run: &Run, writes: &Option<Vec<Nanos>>, latencies: &[(Nanos, u64)]) -> Availability {
-    let all = writes.as_ref().map(|times| intervals(times, tried(run))).unwrap_or_default();
-    let found = longest(&all).filter(|(from, to)| to > from);
+fn availability(run: &Run, samples: &Samples, all: &[(Nanos, Nanos)]) -> Availability {
+    let windows = run.fault_windows();
+    let outside = samples.latencies.iter().filter(|(start, _)| !is_inside(&windows, *start));
+    let outside_faults = Quantiles::of(outside.map(|(_, latency)| *latency).collect());
+    let found = longest(all).filter(|(from, to)| to > from);
     let mut lengths: Vec<u64> = all.iter().map(|(from, to)| to.0 - from.0).collect();
     lengths.sort_unstable();
     let median = if lengths.is_empty() { 0 } else { nearest_rank(&lengths, 0.5) };
@@ -260,62 +261,35 @@ fn availability(run: &Run, writes: &Option<Vec<Nanos>>, latencies: &[(Nanos, u64
         from_s: found.map(|(from, _)| seconds(from)),
         to_s: found.map(|(_, to)| seconds(to)),
         longest: found,
-        gaps: all.into_iter().filter(|(from, to)| to.0 - from.0 >= floor).collect(),
-        outside_faults: outside(run, latencies),
+        gaps: all.iter().copied().filter(|(from, to)| to.0 - from.0 >= floor).collect(),
+        outside_faults,
     }
 }
 
-fn outside(run: &Run, latencies: &[(Nanos, u64)]) -> Option<Quantiles> {
-    let windows = run.fault_windows();
-    let outside = latencies.iter().filter(|(start, _)| !is_inside(&windows, *start));
-    Quantiles::of(outside.map(|(_, latency)| *latency).collect())
-}
-
-/// The start and the latency of each acknowledged operation, in ascending order.
-fn ok_latencies(run: &Run) -> Vec<(Nanos, u64)> {
-    let acknowledged = run.history.operations.iter().filter(|o| !o.is_final && o.outcome == Outcome::Ok);
-    let mut latencies: Vec<_> = acknowledged.filter_map(|o| Some((o.call, latency(&o)?.0))).collect();
-    latencies.sort_unstable();
-    latencies
-}
-
 /// A long run has thousands of faults and millions of operations, so binary searches find the operations of each fault.
-fn fault_rows(run: &Run, writes: &Option<Vec<Nanos>>, latencies: &[(Nanos, u64)]) -> Vec<FaultRow> {
-    let all = writes.as_ref().map(|times| intervals(times, tried(run))).unwrap_or_default();
-    let inside = |(from, to)| {
-        let [first, end] = [from, to].map(|time| latencies.partition_point(|(start, _)| *start < time));
-        latencies[first..end].iter().map(|(_, latency)| *latency).collect()
-    };
-    let row = |fault: &crate::faults::Fault| {
-        let window = fault.window;
-        let overlapping: Vec<(Nanos, Nanos)> = window.map_or_else(Vec::new, |(from, to)| {
-            let first = all.partition_point(|gap| gap.1 <= from);
-            all[first..].iter().copied().take_while(|gap| gap.0 < to).collect()
-        });
-        FaultRow {
-            fault: fault.id,
-            kind: fault.kind.clone(),
-            nodes: fault.nodes.iter().map(|node| node.0.clone()).collect(),
-            injected_s: fault.window.map(|(from, _)| from).map(seconds),
-            healed_s: fault.healed.map(seconds),
-            recovery_ms: fault.healed.and_then(|healed| recovery(run, writes, healed)).map(ms),
-            longest_without_ok_write_ms: longest(&overlapping).map(|(from, to)| ms(to - from)),
-            quantiles: window.and_then(|window| Quantiles::of(inside(window))),
-        }
-    };
-    run.faults.iter().map(row).collect()
+fn fault_row(run: &Run, samples: &Samples, intervals: &[(Nanos, Nanos)], fault: &Fault) -> FaultRow {
+    let (from, to) = fault.window.unwrap_or_default();
+    let [first, end] = [from, to].map(|time| samples.latencies.partition_point(|(start, _)| *start < time));
+    let later = &intervals[intervals.partition_point(|gap| gap.1 <= from)..];
+    let overlapping = &later[..later.partition_point(|gap| gap.0 < to)];
+    FaultRow {
+        fault: fault.id,
+        kind: fault.kind.clone(),
+        nodes: fault.nodes.iter().map(|node| node.0.clone()).collect(),
+        injected_s: fault.window.map(|_| seconds(from)),
+        healed_s: fault.healed.map(seconds),
+        recovery_ms: fault.healed.and_then(|healed| Some(ms(recovered(run, samples, healed)? - healed))),
+        longest_without_ok_write_ms: longest(overlapping).map(|(from, to)| ms(to - from)),
+        quantiles: Quantiles::of(samples.latencies[first..end].iter().map(|(_, latency)| *latency).collect()),
+    }
 }
 
-/// The time from the heal to the first acknowledged write. If the fault was healed at the end of the load, it is the result of
-/// the recovery check.
-fn recovery(run: &Run, writes: &Option<Vec<Nanos>>, healed: Nanos) -> Option<Nanos> {
-    let write = writes.as_ref().and_then(|times| times.get(times.partition_point(|time| *time < healed)));
-    write.map(|time| *time - healed).or_else(|| {
-        run.events.iter().find_map(|event| match event {
-            RunEvent::Recovered { time, .. } if *time >= healed => Some(*time - healed),
-            _ => None,
-        })
-    })
+/// The first acknowledged write after a heal. If the fault was healed at the end of the load, it is that of the recovery check.
+fn recovered(run: &Run, samples: &Samples, healed: Nanos) -> Option<Nanos> {
+    let writes = samples.writes.as_deref().unwrap_or_default();
+    let checks = run.events.iter().filter(|event| matches!(event, RunEvent::Recovered { .. }));
+    let later = &writes[writes.partition_point(|time| *time < healed)..];
+    later.iter().copied().chain(checks.map(RunEvent::time)).find(|time| *time >= healed)
 }
 
 #[cfg(test)]

@@ -82,7 +82,7 @@ fn load(run: &Run, metrics: &Metrics) -> String {
     let info = &run.info;
     let rate = if info.rate > 0.0 { format!("{}/s requested", info.rate) } else { "unthrottled".to_owned() };
     let length = span(run.load.1.saturating_sub(run.load.0));
-    format!("{length}, {} workers, {:.0} ok/s ({rate})", info.concurrency, metrics.ok_per_s())
+    format!("{length}, {} workers, {:.0} ok/s ({rate})", info.concurrency, metrics.ok_per_s)
 }
 
 /// Versions, digests, limits, and the recorded properties of the machine.
@@ -137,7 +137,7 @@ pub(super) fn availability(metrics: &Metrics, run: &Run) -> Vec<Fact> {
         facts.push(Fact::new("Longest time without an acknowledged write", words));
     }
     facts.extend(silence(run).map(|words| Fact::new("Silence although a majority was up", words)));
-    facts.push(Fact::new("Acknowledged operations per second", format!("{:.1}", metrics.ok_per_s())));
+    facts.push(Fact::new("Acknowledged operations per second", format!("{:.1}", metrics.ok_per_s)));
     facts.extend(metrics.load_rate.warning().map(|warning| Fact::new("Load", warning)));
     facts.extend(metrics.traffic.as_ref().map(|traffic| Fact::new("Messages", traffic.words())));
     facts.extend(metrics.leader_changes.map(|changes| Fact::new("Leader changes", grouped(changes))));
