@@ -9,8 +9,8 @@ use std::path::Path;
 
 use checker::{Anomaly, Verdict};
 use history::{
-    History, Message, Nanos, Operation, Outcome, RunEvent, RunInfo, RunPaths, Truncation, read_history,
-    read_run_events,
+    History, Message, Nanos, Operation, Outcome, ReadError, RunEvent, RunInfo, RunPaths, Truncation,
+    read_history, read_run_events,
 };
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -22,25 +22,11 @@ use crate::logs::{self, Log};
 use crate::text::grouped;
 use crate::{ReportError, spread};
 
-/// The time in which a system notices a failed leader, if the run did not record it.
-const ELECTION_TIMEOUT: Nanos = Nanos::from_millis(1000);
 /// The names of outcomes, by [`rank`].
 pub(crate) const OUTCOMES: [&str; 3] = ["ok", "fail", "info"];
 
-/// `run.json`, with keys that only reports read.
-#[derive(Debug, Deserialize)]
-struct Record {
-    #[serde(flatten)]
-    info: RunInfo,
-    #[serde(default)]
-    promise: Value,
-    election_timeout_ms: Option<u64>,
-    #[serde(flatten)]
-    origin: Origin,
-}
-
-/// Which build a run tested, and what it belongs to. Older runs did not record it.
-#[derive(Debug, Default, Deserialize)]
+/// The keys of `run.json` that only reports read: which build a run tested, and what it belongs to. Older runs lack them.
+#[derive(Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Origin {
     /// `commit`, `branch`, `job` and what `--about` adds.
@@ -52,10 +38,13 @@ pub(crate) struct Origin {
     pub(crate) report: Option<String>,
     /// The file that describes the system.
     pub(crate) target_file: Option<String>,
+    /// The time in which the system notices a failed leader.
+    pub(crate) election_timeout_ms: Option<u64>,
+    promise: Value,
 }
 
 /// The promise of the system that the run tested, as its description states it.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Deserialize)]
 pub(crate) struct Promise {
     pub(crate) text: String,
     /// Where the system documents it.
@@ -69,8 +58,6 @@ pub(crate) struct Run {
     pub(crate) info: RunInfo,
     pub(crate) promise: Option<Promise>,
     pub(crate) origin: Origin,
-    /// The time in which the system notices a failed leader.
-    pub(crate) election_timeout: Nanos,
     /// `verdict.json`.
     pub(crate) verdict: Verdict,
     /// The history, empty when it cannot be read.
@@ -97,31 +84,28 @@ impl Run {
         dir: &RunPaths,
         history: Option<(History, Option<Truncation>)>,
     ) -> Result<Self, ReportError> {
-        let Record { info, promise, election_timeout_ms, origin } = read_json(&dir.run())?;
-        let election_timeout =
-            election_timeout_ms.map_or(ELECTION_TIMEOUT, |ms| Nanos(ms.saturating_mul(1_000_000)));
+        let (info, mut origin): (RunInfo, Origin) = (read_json(&dir.run())?, read_json(&dir.run())?);
+        let promise = serde_json::from_value(origin.promise.take()).ok();
         let verdict: Verdict = read_json(&dir.verdict())?;
         let messages = spread::read(dir, &verdict);
-        let mut problems = Vec::new();
-        let history = load_history(dir, history, &mut problems);
-        let events = load_events(dir, &mut problems);
-        let wall_origin_ms = history
-            .header
-            .as_ref()
-            .map(|header| header.wall_origin_ms)
-            .filter(|ms| *ms > 0)
-            .unwrap_or(info.started_wall_ms);
-        let (logs, log_problems) = logs::read_all(dir, wall_origin_ms);
-        problems.extend(log_problems);
+        let (path, mut problems) = (dir.history(), Vec::new());
+        let history = history.map_or_else(|| read_history(&path), Ok);
+        let (history, damage) = or_empty(history, "The history", dir, &mut problems);
+        problems.extend(damage.map(|damage| {
+            let count = grouped(history.operations.len() as u64);
+            damaged(&path, damage) + &format!(" The report uses the {count} operations before that line.")
+        }));
+        let (events, damage) =
+            or_empty(read_run_events(&dir.nemesis()), "The run events", dir, &mut problems);
+        problems.extend(damage.map(|damage| damaged(&dir.nemesis(), damage)));
+        let wall_origin_ms = history.header.as_ref().map(|header| header.wall_origin_ms).filter(|ms| *ms > 0);
+        let logs = logs::read_all(dir, wall_origin_ms.unwrap_or(info.started_wall_ms), &mut problems);
         let end = axis_end(&history, &events);
-        let faults = faults::collect(&events, end);
-        let load = load_window(&history, &events, end);
-        let promise = serde_json::from_value(promise).ok();
+        let (faults, load) = (faults::collect(&events, end), load_window(&history, &events, end));
         Ok(Self {
             info,
             promise,
             origin,
-            election_timeout,
             verdict,
             history,
             events,
@@ -209,51 +193,22 @@ fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, ReportError> {
     serde_json::from_slice(&text).map_err(|source| ReportError::Json { path: path.to_owned(), source })
 }
 
-fn file_name(path: &Path) -> String {
-    path.file_name().map_or_else(String::new, |name| name.to_string_lossy().into_owned())
-}
-
-fn load_history(
+/// What was read of a file. Its error is a problem, without the path of the run directory, because a report must not depend on it.
+fn or_empty<T: Default>(
+    read: Result<T, ReadError>,
+    what: &str,
     dir: &RunPaths,
-    history: Option<(History, Option<Truncation>)>,
     problems: &mut Vec<String>,
-) -> History {
-    let path = dir.history();
-    match history.map_or_else(|| read_history(&path), Ok) {
-        Ok((history, None)) => history,
-        Ok((history, Some(Truncation { line, reason }))) => {
-            problems.push(format!(
-                "{} is damaged at line {line}: {reason}. The report uses the {} operations before that line.",
-                file_name(&path),
-                grouped(history.operations.len() as u64),
-            ));
-            history
-        }
-        Err(error) => {
-            problems.push(format!("The history could not be read: {}", relative(dir, &error.to_string())));
-            History::default()
-        }
-    }
+) -> T {
+    read.unwrap_or_else(|error| {
+        let error = error.to_string().replace(&format!("{}/", dir.dir.display()), "");
+        problems.push(format!("{what} could not be read: {error}"));
+        T::default()
+    })
 }
 
-fn load_events(dir: &RunPaths, problems: &mut Vec<String>) -> Vec<RunEvent> {
-    match read_run_events(&dir.nemesis()) {
-        Ok((events, truncation)) => {
-            if let Some(Truncation { line, reason }) = truncation {
-                problems.push(format!("nemesis.jsonl is damaged at line {line}: {reason}."));
-            }
-            events
-        }
-        Err(error) => {
-            problems.push(format!("The run events could not be read: {}", relative(dir, &error.to_string())));
-            Vec::new()
-        }
-    }
-}
-
-/// Removes the path of the run directory from a message, because a report must not depend on it.
-fn relative(dir: &RunPaths, message: &str) -> String {
-    message.replace(&format!("{}/", dir.dir.display()), "")
+fn damaged(path: &Path, Truncation { line, reason }: Truncation) -> String {
+    format!("{} is damaged at line {line}: {reason}.", path.file_name().unwrap_or_default().display())
 }
 
 fn axis_end(history: &History, events: &[RunEvent]) -> Nanos {

@@ -9,10 +9,12 @@ use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
 
 use history::{Nanos, RunPaths};
-use jiff::{Timestamp, civil::DateTime, tz::TimeZone};
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::tz::TimeZone;
 use serde_json::Value;
 
-use crate::text::clip;
+use crate::text::{clip, unquoted};
 
 /// How much is read from the end of each log.
 const SCAN_BYTES: u64 = 8 << 20;
@@ -29,7 +31,6 @@ const LEVEL_WORDS: usize = 4;
 const MAX_NODES: usize = 64;
 
 /// One log file of a node.
-#[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Log {
     /// The name of the node's directory.
     pub(crate) node: String,
@@ -52,21 +53,20 @@ pub(crate) struct TimedLine {
     pub(crate) text: String,
 }
 
-/// Reads the logs of all nodes, by ascending node name. The second list describes logs that could not be read.
-pub(crate) fn read_all(dir: &RunPaths, wall_origin_ms: u64) -> (Vec<Log>, Vec<String>) {
+/// Reads the logs of all nodes, by ascending node name. Those that cannot be read are problems.
+pub(crate) fn read_all(dir: &RunPaths, wall_origin_ms: u64, problems: &mut Vec<String>) -> Vec<Log> {
     let mut logs = Vec::new();
-    let mut problems = Vec::new();
     for node in names(&dir.nodes()).into_iter().take(MAX_NODES) {
         for file in ["stdout.log", "stderr.log"] {
             let path = dir.nodes().join(&node).join(file);
             match read_end(&path) {
-                Ok(None) => {}
-                Ok(Some(text)) => logs.push(parse(&node, file, &text, wall_origin_ms)),
+                Ok(text) => logs.push(parse(&node, file, &text, wall_origin_ms)),
+                Err(_) if !path.exists() => {}
                 Err(error) => problems.push(format!("nodes/{node}/{file} cannot be read: {error}")),
             }
         }
     }
-    (logs, problems)
+    logs
 }
 
 /// The sorted names in a directory; none if it cannot be read.
@@ -77,24 +77,14 @@ pub(crate) fn names(dir: &Path) -> Vec<String> {
     names
 }
 
-/// The end of a file as text, or `None` when there is no file.
-fn read_end(path: &Path) -> std::io::Result<Option<String>> {
-    if !path.exists() {
-        return Ok(None);
-    }
-    let mut file = File::open(path)?;
-    let length = file.metadata()?.len();
-    let skipped = length.saturating_sub(SCAN_BYTES);
-    file.seek(SeekFrom::Start(skipped))?;
-    let mut bytes = Vec::new();
+/// The end of a file as text.
+fn read_end(path: &Path) -> std::io::Result<String> {
+    let (mut file, mut bytes) = (File::open(path)?, Vec::new());
+    let skipped = file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(SCAN_BYTES)))?;
     file.take(SCAN_BYTES).read_to_end(&mut bytes)?;
-    let text = String::from_utf8_lossy(&bytes).into_owned();
+    let text = String::from_utf8_lossy(&bytes);
     // If the beginning was skipped the first line is incomplete.
-    Ok(Some(if skipped > 0 {
-        text.split_once('\n').map_or(String::new(), |(_, rest)| rest.to_owned())
-    } else {
-        text
-    }))
+    Ok(if skipped > 0 { text.split_once('\n').unwrap_or_default().1.to_owned() } else { text.into_owned() })
 }
 
 fn parse(node: &str, file: &'static str, text: &str, wall_origin_ms: u64) -> Log {
@@ -167,19 +157,8 @@ fn json_line(line: &str) -> Option<(f64, String, String)> {
 }
 
 fn take_text(fields: &mut serde_json::Map<String, Value>, names: &[&str]) -> String {
-    for name in names {
-        if let Some(Value::String(text)) = fields.get(*name) {
-            let text = text.clone();
-            fields.remove(*name);
-            return text;
-        }
-    }
-    String::new()
-}
-
-/// A value as text, without quotation marks if it is a string.
-fn unquoted(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+    let name = names.iter().find(|name| fields.get(**name).is_some_and(Value::is_string));
+    name.and_then(|name| fields.remove(*name)).as_ref().map(unquoted).unwrap_or_default()
 }
 
 /// The name of a node, and a line of its log.

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::evidence;
 use crate::load::outcome_word;
-use crate::text::{clip, or_dash, plural, shortened, span, stamp, value};
+use crate::text::{clip, or_dash, plural, shortened, span, stamp, unquoted, value};
 
 /// The maximum length of a value in a table, in characters.
 const VALUE_CHARACTERS: usize = 160;
@@ -177,13 +177,12 @@ fn is_transaction(operation: &Operation) -> bool {
 
 /// The micro-operations of a transaction, with what they returned if known: `r x 3, append y 7`, `send p 7 → 2, poll → []`.
 fn transaction(operation: &Operation, shown: fn(&Value) -> String) -> String {
-    let word = |word: &Value| word.as_str().map_or_else(|| value(word), str::to_owned);
     let step = |(position, step): (usize, &Value)| {
         let result = &operation.output[position];
         // A result is the step with the value that it read, or stands alone.
         let is_step = result[0] == step[0];
         let parts = if is_step { result } else { step }.as_array().map_or(&[][..], Vec::as_slice);
-        let text = |(part, of): (usize, &Value)| if part < 2 { word(of) } else { shown(of) };
+        let text = |(part, of): (usize, &Value)| if part < 2 { unquoted(of) } else { shown(of) };
         let text = parts.iter().enumerate().map(text).collect::<Vec<_>>().join(" ");
         if is_step || result.is_null() { text } else { format!("{text} → {}", shown(result)) }
     };

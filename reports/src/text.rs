@@ -102,6 +102,11 @@ pub(crate) fn value(value: &Value) -> String {
     value.to_string()
 }
 
+/// A value as text, without quotation marks if it is a string.
+pub(crate) fn unquoted(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
 /// `1 operation`, `2 operations`.
 pub(crate) fn plural(n: usize, word: &str) -> String {
     format!("{} {word}{}", grouped(n as u64), if n == 1 { "" } else { "s" })

@@ -151,10 +151,13 @@ pub(super) fn availability(metrics: &Metrics, run: &Run) -> Vec<Fact> {
 
 /// A silence is shown if it lasts longer than this number of election timeouts.
 const SILENT_ELECTIONS: u64 = 3;
+/// The time in which a system notices a failed leader, if the run did not record it.
+const ELECTION_TIMEOUT_MS: u64 = 1000;
 
 /// The longest time in which no operation succeeded although faults left a majority, if it lasted longer than elections do.
 fn silence(run: &Run) -> Option<String> {
     let (from, to) = longest_silence(run.info.nodes.len(), &run.history, &run.events)?;
-    let is_long = to - from > Nanos(run.election_timeout.0.saturating_mul(SILENT_ELECTIONS));
+    let election_ms = run.origin.election_timeout_ms.unwrap_or(ELECTION_TIMEOUT_MS);
+    let is_long = to - from > Nanos(election_ms.saturating_mul(SILENT_ELECTIONS * 1_000_000));
     is_long.then(|| format!("{} from {} on: no operation of any client succeeded", span(to - from), at(from)))
 }
