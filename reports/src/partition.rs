@@ -1,6 +1,6 @@
 //! Describes a partition by its groups, `n1 n3 | n2 n4 n5`, or by the nodes that cannot receive from others.
 
-use std::collections::{BTreeMap, BTreeSet};
+use crate::text::joined;
 
 /// Precedes the list of blocked links in the details of a fault.
 const LINKS: &str = "links ";
@@ -8,7 +8,7 @@ const LINKS: &str = "links ";
 const CLIENTS: &str = "clients";
 
 /// The blocked links: sender and receiver.
-type Cut<'a> = BTreeSet<(&'a str, &'a str)>;
+type Cut<'a> = [(&'a str, &'a str)];
 
 /// The details of a fault, with the groups of a partition in place of its blocked links.
 pub fn fault_words(kind: &str, detail: &str) -> String {
@@ -21,7 +21,7 @@ pub fn fault_words(kind: &str, detail: &str) -> String {
 /// The groups of a partition, from the details of the fault; `None` for other faults.
 pub fn partition_shape(kind: &str, detail: &str) -> Option<String> {
     let links = links(detail).filter(|_| matches!(kind, "partition" | "black-hole"))?;
-    let cut: Option<Cut<'_>> = links.split(' ').map(|link| link.split_once('→')).collect();
+    let cut: Option<Vec<_>> = links.split(' ').map(|link| link.split_once('→')).collect();
     cut.map(|cut| shape(&cut))
 }
 
@@ -31,42 +31,40 @@ fn links(detail: &str) -> Option<&str> {
 }
 
 fn shape(cut: &Cut<'_>) -> String {
-    let (of_clients, between_nodes): (Cut<'_>, Cut<'_>) =
+    let (of_clients, between_nodes): (Vec<_>, Vec<_>) =
         cut.iter().partition(|(from, to)| *from == CLIENTS || *to == CLIENTS);
     let nodes = groups(&between_nodes).unwrap_or_else(|| one_way(&between_nodes));
-    let parts = [nodes, one_way(&of_clients)];
-    parts.iter().filter(|part| !part.is_empty()).cloned().collect::<Vec<_>>().join(", ")
+    joined(&[&nodes, &one_way(&of_clients)], ", ")
+}
+
+/// Distinct items in ascending order.
+fn sorted<T: Ord>(mut items: Vec<T>) -> Vec<T> {
+    items.sort_unstable();
+    items.dedup();
+    items
 }
 
 /// The groups without connection to each other; `None` when the blocked links do not separate groups. A node without blocked
 /// links belongs to no group.
 fn groups(cut: &Cut<'_>) -> Option<String> {
-    let nodes: BTreeSet<&str> = cut.iter().flat_map(|(from, to)| [*from, *to]).collect();
-    let is_cut = |one: &str, other: &str| cut.iter().any(|link| *link == (one, other));
+    let nodes = sorted(cut.iter().flat_map(|(from, to)| [*from, *to]).collect());
     // If there are groups, the group of a node consists of the nodes from which it receives.
-    let group_of = |node: &str| -> BTreeSet<&str> {
-        nodes.iter().copied().filter(|other| *other == node || !is_cut(other, node)).collect()
-    };
-    let groups: BTreeSet<BTreeSet<&str>> = nodes.iter().map(|node| group_of(node)).collect();
-    let is_split = groups.iter().map(BTreeSet::len).sum::<usize>() == nodes.len() && groups.len() > 1;
-    let named = |group: BTreeSet<&str>| group.into_iter().collect::<Vec<_>>().join(" ");
-    is_split.then(|| groups.into_iter().map(named).collect::<Vec<_>>().join(" | "))
+    let group_of =
+        |node| nodes.iter().copied().filter(move |from| *from == node || !cut.contains(&(from, node)));
+    let groups: Vec<Vec<&str>> = sorted(nodes.iter().map(|node| group_of(*node).collect()).collect());
+    let is_split = groups.iter().map(Vec::len).sum::<usize>() == nodes.len() && groups.len() > 1;
+    is_split.then(|| groups.iter().map(|group| group.join(" ")).collect::<Vec<_>>().join(" | "))
 }
 
 /// `n1 cannot receive from n2 n3`. Receivers with the same blocked senders are combined.
 fn one_way(cut: &Cut<'_>) -> String {
-    let mut blocked: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for (from, to) in cut {
-        blocked.entry(to).or_default().push(from);
-    }
-    let mut receivers: BTreeMap<Vec<&str>, Vec<&str>> = BTreeMap::new();
-    for (receiver, senders) in blocked {
-        receivers.entry(senders).or_default().push(receiver);
-    }
-    let describe = |(senders, receivers): (Vec<&str>, Vec<&str>)| {
-        format!("{} cannot receive from {}", receivers.join(" "), senders.join(" "))
-    };
-    receivers.into_iter().map(describe).collect::<Vec<_>>().join(", ")
+    let receivers = sorted(cut.iter().map(|(_, to)| *to).collect());
+    let senders = |to: &str| sorted(cut.iter().filter(|link| link.1 == to).map(|link| link.0).collect());
+    let parts = sorted(receivers.iter().map(|to| senders(to)).collect()).into_iter().map(|from| {
+        let to: Vec<&str> = receivers.iter().copied().filter(|to| senders(to) == from).collect();
+        format!("{} cannot receive from {}", to.join(" "), from.join(" "))
+    });
+    parts.collect::<Vec<_>>().join(", ")
 }
 
 #[cfg(test)]

@@ -1,7 +1,5 @@
 //! The operations around the contradiction of an anomaly, on the same key, so that a reader can check the proof.
 
-use std::collections::BTreeSet;
-
 use checker::Anomaly;
 use history::{NameId, Nanos, Operation, Operations, Outcome, ValueId};
 
@@ -41,9 +39,7 @@ fn of(history: &Operations, anomaly: &Anomaly) -> Surroundings {
         anomaly.operations.iter().filter_map(|index| history.position_of(*index)).collect();
     proof.sort_unstable();
     let named = anomaly.contradiction.and_then(|index| history.position_of(index));
-    let (Some(first), Some(last)) = (proof.first().copied(), proof.last().copied()) else {
-        return Surroundings::default();
-    };
+    let Some((&first, &last)) = proof.first().zip(proof.last()) else { return Surroundings::default() };
     let centre = named.unwrap_or(last);
     let object = Object::of(history, anomaly, &proof);
     let (mut before, mut after) = (centre, centre);
@@ -51,18 +47,11 @@ fn of(history: &Operations, anomaly: &Anomaly) -> Surroundings {
     let end = history.ret(centre).unwrap_or(history.call(centre));
     // What came before explains more than what followed.
     let later_by = |at: usize| Nanos(history.call(at).saturating_sub(end).0.saturating_mul(3));
-    while found.len() < MAX_OPERATIONS
-        && (found.len() < MIN_OPERATIONS || before > first || after < last)
-        && (before > 0 || after + 1 < history.len())
-    {
+    while found.len() < MAX_OPERATIONS && (found.len() < MIN_OPERATIONS || before > first || after < last) {
         let earlier =
             before.checked_sub(1).map(|at| (history.call(centre).saturating_sub(history.call(at)), at));
         let later = (after + 1 < history.len()).then(|| (later_by(after + 1), after + 1));
-        let at = match (earlier, later) {
-            (Some(earlier), Some(later)) if earlier.0 <= later.0 => earlier.1,
-            (Some((_, at)), None) | (_, Some((_, at))) => at,
-            (None, None) => break,
-        };
+        let Some((_, at)) = earlier.into_iter().chain(later).min() else { break };
         (before, after) = (before.min(at), after.max(at));
         found.extend(object.has(history, at).then_some(at));
     }
@@ -77,14 +66,19 @@ fn of(history: &Operations, anomaly: &Anomaly) -> Surroundings {
 /// What the operations of an anomaly are about.
 enum Object {
     /// All operations on a key. Without a key only those of the same functions, because other objects may have none either.
-    Key(NameId, BTreeSet<NameId>),
+    Key(NameId, Vec<NameId>),
     /// Transactions with one of these keys.
-    Transactions(BTreeSet<ValueId>),
+    Transactions(Vec<ValueId>),
 }
 
 impl Object {
     fn of(history: &Operations, anomaly: &Anomaly, proof: &[usize]) -> Self {
-        let functions: BTreeSet<NameId> = proof.iter().map(|at| history.function(*at)).collect();
+        let mut functions = Vec::new();
+        for function in proof.iter().map(|at| history.function(*at)) {
+            if !functions.contains(&function) {
+                functions.push(function);
+            }
+        }
         let is_transaction = |function: &NameId| history.names().get(*function) == Some("txn");
         if !functions.iter().any(is_transaction) {
             return Self::Key(history.key(proof[0]), functions);
@@ -126,17 +120,9 @@ mod tests {
     use crate::op::example;
 
     fn operation(index: u64, key: Option<&str>, f: &str, input: Value) -> Operation {
-        Operation {
-            index,
-            f: f.into(),
-            key: key.map(str::to_owned),
-            input,
-            intended: Nanos(10 * index),
-            call: Nanos(10 * index),
-            ret: Some(Nanos(10 * index + 5)),
-            outcome: if index == 1 { Outcome::Info } else { Outcome::Ok },
-            ..example()
-        }
+        let (key, call) = (key.map(str::to_owned), Nanos(10 * index));
+        let outcome = if index == 1 { Outcome::Info } else { Outcome::Ok };
+        Operation { index, f: f.into(), key, input, call, ret: Some(call + Nanos(5)), outcome, ..example() }
     }
 
     fn anomaly(operations: &[u64]) -> Anomaly {

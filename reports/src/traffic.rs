@@ -18,7 +18,7 @@ const CHALLENGES: &str = " Challenge 3d allows 30 messages, 400 ms and 600 ms; c
 const MAX_PAIRS: usize = 50_000_000;
 
 /// The messages of a run, as in `metrics.json`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 pub(crate) struct Traffic {
     nodes: usize,
     between_nodes: u64,
@@ -71,23 +71,18 @@ impl Traffic {
 /// For each acknowledged broadcast the time until the last read that lacked it began, in nanoseconds.
 fn broadcast_times(mut operations: Vec<Operation>) -> Vec<u64> {
     operations.retain(|operation| operation.outcome == Outcome::Ok);
-    let (mut reads, broadcasts): (Vec<Operation>, Vec<Operation>) =
-        operations.into_iter().partition(|operation| operation.f == "read");
-    // The message, its acknowledgement, and the last read without it.
-    let of = |operation: Operation| {
-        let known = (operation.f == "broadcast").then_some(operation.ret).flatten()?;
-        Some((operation.input.as_i64()?, (known, known)))
-    };
-    let mut times: BTreeMap<i64, (Nanos, Nanos)> = broadcasts.into_iter().filter_map(of).collect();
-    if times.len().saturating_mul(reads.len()) > MAX_PAIRS {
+    let of = |f| operations.iter().filter(move |operation| operation.f == f);
+    // The acknowledgement of each message, and the last read without it.
+    let mut times = BTreeMap::new();
+    times.extend(of("broadcast").filter_map(|sent| Some((sent.input.as_i64()?, (sent.ret?, sent.ret?)))));
+    if times.len().saturating_mul(of("read").count()) > MAX_PAIRS {
         return Vec::new();
     }
-    reads.sort_by_key(|read| read.call);
-    for read in &reads {
+    for read in of("read") {
         let seen: HashSet<i64> =
             read.output.as_array().into_iter().flatten().filter_map(Value::as_i64).collect();
-        for (message, (known, lacking)) in &mut times {
-            if *known < read.call && !seen.contains(message) {
+        for (message, (_, lacking)) in &mut times {
+            if *lacking < read.call && !seen.contains(message) {
                 *lacking = read.call;
             }
         }
@@ -103,14 +98,9 @@ mod tests {
 
     #[test]
     fn broadcast_lasts_until_the_last_read_without_it() {
-        let operation = |f: &str, call: u64, input: Value, output: Value| Operation {
-            f: f.to_owned(),
-            input,
-            output,
-            call: Nanos(call),
-            ret: Some(Nanos(call + 1)),
-            outcome: Outcome::Ok,
-            ..Operation::default()
+        let operation = |f: &str, call: u64, input: Value, output: Value| {
+            let (call, ret) = (Nanos(call), Some(Nanos(call + 1)));
+            Operation { f: f.to_owned(), input, output, call, ret, ..crate::op::example() }
         };
         let operations = vec![
             operation("broadcast", 0, json!(7), Value::Null),
