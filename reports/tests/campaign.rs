@@ -1,11 +1,17 @@
-//! The reports of campaigns.
+//! The reports of campaigns, and over several nights: since when a failure is there, and what became of those that are gone.
 
 use std::collections::BTreeMap;
 
 use checker::RunOutcome;
 use checker::run_health::NOT_STARTED;
+use expect_test::expect;
+use jiff::ToSpan;
+use jiff::civil::{Date, date};
 use proptest::prelude::*;
-use reports::campaign::{Build, RunResult, Started, Status, Summary, annotations, headline, render};
+use reports::campaign::{
+    Build, Cell, Gone, PlanHeader, PlannedRun, RunResult, Started, Status, Summary, annotations, headline,
+    render,
+};
 
 use crate::campaigns::campaign;
 
@@ -44,9 +50,7 @@ proptest! {
 #[test]
 fn worst_of_different_results_counts_and_is_flaky() {
     let (header, planned, mut results) = campaign(1);
-    results.push(results[0].clone());
-    results[1].outcome = RunOutcome::Violation;
-    results[1].code = 1;
+    results.push(lost_write(&results[0]));
     let summary = Summary::of(&header, &planned, results.clone());
     assert_eq!((summary.outcome, summary.runs[0].flaky), (Status::Failed, true));
     results.reverse();
@@ -78,13 +82,8 @@ fn known_failure_is_tolerated_only_in_its_cell_with_its_kind_until_its_date() {
 #[test]
 fn names_of_test_cases_do_not_depend_on_seeds() {
     let names = |text: &str| -> Vec<String> {
-        text.lines()
-            .filter(|line| line.contains("<testcase "))
-            .map(|line| {
-                let name = line.split("time=").next().unwrap_or_default();
-                name.trim().to_owned()
-            })
-            .collect()
+        let cases = text.lines().filter(|line| line.contains("<testcase "));
+        cases.map(|line| line.split("time=").next().unwrap().to_owned()).collect()
     };
     let (header, mut planned, results) = campaign(100);
     let first = render(&Summary::of(&header, &planned, results), "").unwrap().junit;
@@ -148,22 +147,12 @@ fn failures_do_not_refer_to_operations_that_only_their_report_lists() {
 
 #[test]
 fn names_of_violations_are_explained_on_the_page() {
-    let (header, planned, mut results) = campaign(1);
-    results[0] = RunResult {
-        code: 1,
-        outcome: RunOutcome::Violation,
-        kind: Some("lost".into()),
-        title: Some("lost write".into()),
-        ..results[0].clone()
-    };
-    let page = render(&Summary::of(&header, &planned, results), "").unwrap().html;
-    assert!(page.contains(r##"<a class="tag" href="#name-lost-write">lost write</a>"##), "{page}");
-    assert!(
-        page.contains(
-            r#"<div id="name-lost-write"><dt>lost write</dt><dd class="meaning">an acknowledged write"#
-        ),
-        "{page}"
-    );
+    let (header, planned, results) = campaign(1);
+    let page = render(&Summary::of(&header, &planned, [lost_write(&results[0])]), "").unwrap().html;
+    let lines: Vec<&str> = page.lines().filter(|line| line.contains("name-lost-write")).collect();
+    expect![[r##"
+        <h3>etcd: register, kill, 3 nodes <a class="tag" href="#name-lost-write">lost write</a></h3>
+        <div id="name-lost-write"><dt>lost write</dt><dd class="meaning">an acknowledged write is gone for good.</dd></div>"##]].assert_eq(&lines.join("\n"));
 }
 
 #[test]
@@ -188,10 +177,150 @@ fn earlier_start_is_a_sentence_of_its_own() {
 #[test]
 fn headline_counts_every_status() {
     let summary = report(100, &[(1..=100).collect()]).0;
-    let line = headline(&summary);
-    assert!(line.starts_with("100 runs: ") && line.contains("1 not run"), "{line}");
-    assert!(line.contains("cells fail, all new since 2026-12-19. "), "{line}");
-    let parts = line.rsplit(". ").next().unwrap().split(", ");
-    let numbers = parts.map(|part| part.split(' ').next().unwrap().parse::<usize>().unwrap());
-    assert_eq!(numbers.sum::<usize>(), 100);
+    expect!["100 runs: 6 cells fail, all new since 2026-12-19. 6 failed, 1 infrastructure, 1 not run, 3 unknown, 1 known to fail, 88 passed"].assert_eq(&headline(&summary));
+}
+
+/// The build that a night tests, how many of its runs fail, and how many it has.
+type Tested = (u8, u32, u32);
+
+/// A campaign of one cell after another campaign.
+fn night(before: Option<&Summary>, date: Date, option: &str, (build, failed, runs): Tested) -> Summary {
+    let (header, mut planned, results) = campaign(runs);
+    let (nights, past) =
+        before.map(|last| (last.plan.nights.clone(), last.plan.past.clone())).unwrap_or_default();
+    let about = [("commit".into(), format!("c{build}"))].into();
+    for run in &mut planned {
+        (run.cell, run.earlier) = (Cell::new("mykv", "set", Vec::new(), 3), None);
+        run.arguments[1] = option.into();
+    }
+    let passed = RunResult { build_digest: Some(format!("digest {build}")), ..results[0].clone() };
+    let lost = RunResult { kinds: vec!["lost".into(), "stale".into()], ..lost_write(&passed) };
+    let results =
+        (1..=runs).map(|run| RunResult { run, ..if run <= failed { &lost } else { &passed }.clone() });
+    Summary::of(&PlanHeader { date, about, nights, past, ..header }, &planned, results)
+}
+
+/// A result with a violation.
+fn lost_write(result: &RunResult) -> RunResult {
+    let (kind, title) = (Some("lost".into()), Some("lost write".into()));
+    RunResult { code: 1, outcome: RunOutcome::Violation, kind, title, ..result.clone() }
+}
+
+/// The campaigns of consecutive nights.
+fn nights(all: &[Tested]) -> Vec<Summary> {
+    let mut summaries: Vec<Summary> = Vec::new();
+    for (day, tested) in (0i64..).zip(all) {
+        let date = date(2026, 12, 20) + day.days();
+        summaries.push(night(summaries.last(), date, "--nodes=3", *tested));
+    }
+    summaries
+}
+
+/// What became of lost writes, in the last campaign.
+fn gone(summary: &Summary) -> Option<(Gone, String)> {
+    let all = summary.plan.past.gone(summary.plan.commit(), &summary.runs);
+    let lost = all.into_iter().find(|(failure, _, _)| failure.kind == "lost")?;
+    Some((lost.1, lost.2))
+}
+
+#[test]
+fn failure_is_new_in_its_first_night_and_then_has_a_date() {
+    let all = nights(&[(1, 0, 3), (2, 2, 3), (3, 3, 3)]);
+    assert!(!headline(&all[0]).contains("new"), "there is nothing to compare with");
+    let texts = |summary: &Summary| {
+        let files = render(summary, "report").unwrap();
+        [files.html, files.markdown, files.junit, annotations(summary)]
+    };
+    expect!["3 runs: 1 cell fails, new since 2026-12-20. 2 failed, 1 passed"].assert_eq(&headline(&all[1]));
+    expect!["3 runs: 1 cell fails, none of them new. 3 failed"].assert_eq(&headline(&all[2]));
+    for text in texts(&all[1]) {
+        assert!(text.contains("new") && !text.contains("since 2026-12-21"), "{text}");
+    }
+    for text in texts(&all[2]) {
+        assert!(text.replace("%2C", ",").contains("since 2026-12-21, 2 nights"), "{text}");
+    }
+    for text in texts(&all[2]).into_iter().take(2) {
+        assert!(text.contains("passed on 2026-12-20 with c1"), "{text}");
+    }
+}
+
+#[test]
+fn fixed_failure_is_not_flaky_and_a_flaky_one_is_not_fixed() {
+    let fixed = nights(&[(1, 3, 3), (2, 0, 6)]);
+    assert_eq!(gone(&fixed[1]).unwrap().0, Gone::Fixed);
+    expect!["6 runs: 2 failures fixed. 6 passed"].assert_eq(&headline(&fixed[1]));
+    let flaky = nights(&[(1, 3, 3), (1, 0, 60)]);
+    assert_eq!(gone(&flaky[1]).unwrap().0, Gone::Flaky);
+    let not_seen = nights(&[(1, 2, 6), (2, 0, 6)]);
+    let (state, words) = gone(&not_seen[1]).unwrap();
+    assert_eq!(state, Gone::NotSeen);
+    expect!["before: 2 of 6 runs; another build passed 6 runs; if 5 runs more pass, it counts as fixed"]
+        .assert_eq(&words);
+    let options = night(Some(&flaky[0]), date(2026, 12, 21), "--nodes=5", (2, 0, 60));
+    let (state, words) = gone(&options).unwrap();
+    assert_eq!(state, Gone::NotSeen);
+    expect!["before: 3 of 3 runs; the builds cannot be compared: the runs have other options than before"]
+        .assert_eq(&words);
+}
+
+#[test]
+fn failure_that_comes_back_after_it_was_fixed_is_new() {
+    let all = nights(&[(1, 3, 3), (2, 0, 6), (2, 0, 6), (3, 1, 3)]);
+    let page = |night: usize| render(&all[night], "").unwrap().html;
+    assert_eq!([1, 2].map(|night| page(night).contains("id=\"fixed\"")), [true, false], "it is news once");
+    expect!["3 runs: 1 cell fails, new since 2026-12-22. 1 failed, 2 passed"].assert_eq(&headline(&all[3]));
+    assert!(page(3).contains("counted as fixed since 2026-12-21"), "{}", page(3));
+}
+
+proptest! {
+    /// Only another build can be fixed, and only the same one can be flaky.
+    #[test]
+    fn state_of_a_failure_agrees_with_its_builds(
+        all in prop::collection::vec((0..3u8, 0..3u32, 1..12u32), 2..10),
+    ) {
+        let all: Vec<Tested> = all.into_iter().map(|(build, failed, runs)| (build, failed.min(runs), runs)).collect();
+        let summaries = nights(&all);
+        for (n, summary) in summaries.iter().enumerate() {
+            let last = all[..=n].iter().rposition(|(_, failed, _)| *failed > 0);
+            let state = gone(summary).map(|(state, _)| state);
+            let Some(last) = last.filter(|last| *last < n) else {
+                prop_assert_eq!(state, None);
+                continue;
+            };
+            let (build, failing) = (all[n].0, all[last].0);
+            let others = all[last + 1..=n].iter().filter(|(other, ..)| *other != failing);
+            let passed: u32 = others.map(|(.., runs)| runs).sum();
+            match state.unwrap() {
+                Gone::Fixed => prop_assert!(passed >= 2, "{} runs passed", passed),
+                Gone::Flaky => prop_assert_eq!(build, failing),
+                Gone::NotSeen => prop_assert_ne!(build, failing),
+            }
+        }
+    }
+}
+
+/// A summary as versions before `past` wrote it.
+const OLD: &str = include_str!("campaigns/summary-1.json");
+
+#[test]
+fn summary_of_an_older_version_is_complete_and_can_be_continued() {
+    let old: Summary = serde_json::from_str(OLD).unwrap();
+    let written = serde_json::to_string(&old).unwrap();
+    assert_eq!(written + "\n", OLD, "nothing is lost or added");
+    let page = render(&old, "").unwrap().html;
+    assert!(page.contains("Element 896 is lost.") && page.contains("class=\"tag\">lost<"), "{page}");
+
+    let mut header = old.plan.clone();
+    header.date = date(2026, 12, 22);
+    header.past.add(old.plan.date, old.plan.commit(), &old.runs);
+    let planned: Vec<PlannedRun> = old.runs.iter().map(|row| row.planned.clone()).collect();
+    let again = Summary::of(&header, &planned, old.runs.iter().filter_map(|row| row.result.clone()));
+    expect!["4 runs: 1 cell fails, none of them new. 1 failed, 1 unknown, 2 passed"]
+        .assert_eq(&headline(&again));
+    let page = render(&again, "").unwrap().html;
+    assert!(page.contains("since 2026-12-20, 3 nights"), "{page}");
+    let passed = old.runs.iter().filter_map(|row| row.result.clone()).filter(|result| result.run != 1);
+    let summary = Summary::of(&header, &planned, passed);
+    let (state, words) = gone(&summary).unwrap();
+    assert!(state == Gone::NotSeen && words.contains("cannot be compared"), "{words}");
 }

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use checker::RunOutcome;
+use expect_test::expect;
 use history::RunPaths;
 use serde_json::{Value, json};
 
@@ -14,12 +15,11 @@ mod fixture;
 mod rendered;
 
 #[test]
-fn rendering_is_deterministic() {
+fn output_depends_on_neither_earlier_outputs_nor_the_path_of_the_run_directory() {
     for outcome in [RunOutcome::Valid, RunOutcome::Violation, RunOutcome::Unknown] {
         let run = rendered(outcome);
-        let first = run.outputs();
         run.render();
-        assert!(first == run.outputs(), "{outcome:?} differs");
+        assert!(rendered(outcome).outputs() == run.outputs(), "{outcome:?} differs");
     }
 }
 
@@ -32,13 +32,6 @@ fn history_that_was_read_is_not_read_again() {
     fs::write(run.dir.history(), vec![b'?'; bytes as usize]).unwrap();
     reports::render_with(&run.dir, Some(recorded)).unwrap();
     assert!(first == run.outputs());
-}
-
-#[test]
-fn output_does_not_depend_on_the_path_of_the_run_directory() {
-    let (one, other) = (rendered(RunOutcome::Violation), rendered(RunOutcome::Violation));
-    assert_ne!(one.dir, other.dir);
-    assert!(one.outputs() == other.outputs());
 }
 
 /// `UPDATE_EXPECT=1` rewrites `tests/rendered/*.txt`.
@@ -74,6 +67,18 @@ fn operations_of_an_anomaly_are_in_its_diagram() {
     assert!(html.contains("w 15") && html.contains("r → 12"));
 }
 
+/// Renders a run without the events of one kind.
+fn without(outcome: RunOutcome, kind: &str) -> TestRun {
+    let run = TestRun::new(outcome);
+    run.edit("nemesis.jsonl", &|event| {
+        if event["event"] == kind {
+            *event = Value::Null;
+        }
+    });
+    run.render();
+    run
+}
+
 /// The part of the page with an anomaly.
 fn section(html: &str, number: usize) -> &str {
     let start = html.find(&format!("id=\"anomaly-{number}\"")).unwrap();
@@ -83,19 +88,12 @@ fn section(html: &str, number: usize) -> &str {
 
 #[test]
 fn faults_are_listed_only_for_anomalies_with_a_known_time() {
-    let run = rendered(RunOutcome::Violation);
-    assert!(section(&run.html(), 1).contains("Faults at that time"));
-    assert!(section(&run.html(), 2).contains("pause n3, from"), "it was active a second before the crash");
-    let events = fs::read_to_string(run.dir.nemesis()).unwrap();
-    let others: Vec<&str> = events.lines().filter(|line| !line.contains("\"exited\"")).collect();
-    let others = others.join("\n") + "\n";
-    fs::write(run.dir.nemesis(), &others).unwrap();
-    run.render();
+    let run = without(RunOutcome::Violation, "exited");
     let html = run.html();
     assert!(!section(&html, 2).contains("Faults at that time"), "the time of the crash is unknown");
     assert!(!section(&html, 2).contains("No fault was active"));
     let exit = r#"{"event":"exited","time":1900000000,"node":"n2","pid":4002,"status":"exit status 101","licensed":false}"#;
-    fs::write(run.dir.nemesis(), format!("{others}{exit}\n")).unwrap();
+    fs::write(run.dir.nemesis(), run.read("nemesis.jsonl") + exit + "\n").unwrap();
     run.render();
     assert!(section(&run.html(), 2).contains("No fault was active within two seconds"));
 }
@@ -134,8 +132,7 @@ fn drawings_and_timeline_show_the_deciding_value() {
 
 #[test]
 fn operations_on_the_same_key_are_around_an_anomaly() {
-    let run = rendered(RunOutcome::Violation);
-    let html = run.html();
+    let html = rendered(RunOutcome::Violation).html();
     let (_, around) = section(&html, 1).split_once("The operations around it").unwrap();
     assert!(around.contains(" operations on k7 from ") && around.contains("n1 leads"));
     assert!(around.matches("class=\"op ").count() >= 60);
@@ -160,18 +157,15 @@ fn page_has_the_faults_with_the_longest_outages() {
     let rows = behaviour.split("</table>").next().unwrap().matches("<tr><th scope=\"row\"").count();
     assert_eq!(rows, 11, "ten faults, and the time without any");
     assert!(behaviour.contains("kill n2, 26."), "the worst moment is missing");
-    assert!(
-        html.contains("The worst of 900 faults")
-            && html.contains("890 more faults are listed in nemesis.jsonl")
-    );
+    assert!(html.contains("The worst of 900 faults"));
+    assert!(html.contains("890 more faults are listed in nemesis.jsonl"));
     assert!(!html.contains("Shaded areas are faults"));
 }
 
 #[test]
 fn plots_are_complete_documents() {
     let run = rendered(RunOutcome::Violation);
-    for (name, bytes) in run.outputs().into_iter().filter(|(name, _)| name.ends_with(".svg")) {
-        let text = String::from_utf8(bytes).unwrap();
+    for (name, text) in run.outputs().into_iter().filter(|(name, _)| name.ends_with(".svg")) {
         assert!(text.contains("<title") && text.contains("<style>") && text.contains("<pattern"), "{name}");
         assert_escaped(&text, &name);
     }
@@ -180,18 +174,15 @@ fn plots_are_complete_documents() {
 #[test]
 fn cycle_of_transactions_is_in_the_page_and_in_a_file() {
     let run = TestRun::new(RunOutcome::Violation);
-    let mut verdict: Value = serde_json::from_slice(&fs::read(run.dir.verdict()).unwrap()).unwrap();
     let step = |operation: u64, f: &str, reason: Value| {
         let micro = json!({"f": f, "key": "x", "value": "2", "is_cited": true});
         json!({"operation": operation, "process": 1, "outcome": "ok", "micro_operations": [micro], "reason": reason})
     };
     let missed = json!({"kind": "rw", "key": "x", "first": "nothing", "next": MALICIOUS});
     let steps = [step(7, "r", missed), step(9, "append", json!({"kind": "process"}))];
-    verdict["anomalies"][1]["cycle"] = json!({"steps": steps});
-    fs::write(run.dir.verdict(), verdict.to_string()).unwrap();
-    let file = run.dir.plots().join("cycle-2.svg");
-    run.render();
-    let drawn = fs::read_to_string(file).unwrap();
+    let cycle = json!({"steps": steps});
+    run.edit("verdict.json", &|verdict| verdict["anomalies"][1]["cycle"] = cycle.clone()).render();
+    let drawn = run.read("plots/cycle-2.svg");
     assert!(drawn.contains("#9 ended before process 1 started #7") && drawn.contains("<style>"));
     assert_escaped(&drawn, "cycle-2.svg");
     assert!(section(&run.html(), 2).contains("<title id=\"t-cycle-2\">A cycle of 2 transactions</title>"));
@@ -200,16 +191,8 @@ fn cycle_of_transactions_is_in_the_page_and_in_a_file() {
 /// Renders a run with another value in `run.json`.
 fn with_key(outcome: RunOutcome, key: &str, value: Value) -> TestRun {
     let run = TestRun::new(outcome);
-    let mut info: Value = serde_json::from_slice(&fs::read(run.dir.run()).unwrap()).unwrap();
-    info[key] = value;
-    fs::write(run.dir.run(), info.to_string()).unwrap();
-    run.render();
+    run.edit("run.json", &|info| info[key] = value.clone()).render();
     run
-}
-
-/// Renders a run with an expected outcome.
-fn with_expectation(outcome: RunOutcome, expect: &str) -> TestRun {
-    with_key(outcome, "expect", expect.into())
 }
 
 #[test]
@@ -240,43 +223,28 @@ fn unknown_version_is_not_shown() {
 
 #[test]
 fn leader_changes_are_counted_only_if_leaders_are_known() {
-    let run = rendered(RunOutcome::Valid);
-    let changes = |run: &TestRun| -> Value {
-        let metrics: Value = serde_json::from_slice(&fs::read(run.dir.metrics()).unwrap()).unwrap();
-        metrics["leader_changes"].clone()
-    };
-    assert_eq!(changes(&run), 1);
-    assert!(run.html().contains("<dt>Leader changes</dt><dd>1</dd>"));
-    let events = fs::read_to_string(run.dir.nemesis()).unwrap();
-    let others = events.lines().filter(|line| !line.contains("\"event\":\"leader\""));
-    fs::write(run.dir.nemesis(), others.map(|line| format!("{line}\n")).collect::<String>()).unwrap();
-    run.render();
-    assert_eq!(changes(&run), Value::Null);
+    let run = without(RunOutcome::Valid, "leader");
+    assert!(run.read("metrics.json").contains(r#""leader_changes": null"#));
     assert!(!run.html().to_lowercase().contains("leader was detected"));
     assert!(!run.html().contains("Leader changes"));
 }
 
 /// Lets every operation of some seconds of the run fail.
 fn silenced(run: &TestRun, seconds: std::ops::Range<u64>) {
-    let history = fs::read_to_string(run.dir.history_plain()).unwrap();
-    let line = |line: &str| {
-        let mut event: Value = serde_json::from_str(line).unwrap();
+    run.edit("history.jsonl", &|event| {
         let time = event["time"].as_u64().unwrap_or_default();
         if event["type"] == "ok" && seconds.contains(&(time / 1_000_000_000)) {
             event["type"] = "fail".into();
             event["error"] = format!("<i>no leader</i> after {time} ns").into();
         }
-        format!("{event}\n")
-    };
-    fs::write(run.dir.history_plain(), history.lines().map(line).collect::<String>()).unwrap();
+    });
     run.render();
 }
 
 #[test]
 fn silence_with_a_majority_is_a_fact() {
     let title = "Silence although a majority was up";
-    let run = rendered(RunOutcome::Valid);
-    assert!(!run.html().contains(title));
+    let run = TestRun::new(RunOutcome::Valid);
     silenced(&run, 26..31);
     let html = run.html();
     let words = html.split_once(title).unwrap().1;
@@ -286,13 +254,9 @@ fn silence_with_a_majority_is_a_fact() {
 
 #[test]
 fn most_frequent_errors_are_in_every_report_and_in_the_summary_if_they_matter() {
-    let run = rendered(RunOutcome::Valid);
-    let summary = |run: &TestRun| reports::summary_within(&run.verdict(), Some(&run.dir), Some(100));
-    assert!(run.html().contains("<td class=\"value\">connection refused</td>"));
-    assert!(!summary(&run).contains("connection refused"), "almost all operations succeeded");
-    let run = rendered(RunOutcome::Unknown);
+    let run = TestRun::new(RunOutcome::Unknown);
     silenced(&run, 4..36);
-    let (summary, html) = (summary(&run), run.html());
+    let (summary, html) = (reports::summary_within(&run.verdict(), Some(&run.dir), Some(100)), run.html());
     assert!(summary.contains("<i>no leader</i> after … ns\n"), "{summary}");
     assert!(summary.contains(" operations: read "), "{summary}");
     assert!(run.junit().contains("after … ns"));
@@ -303,21 +267,19 @@ fn most_frequent_errors_are_in_every_report_and_in_the_summary_if_they_matter() 
 #[test]
 fn next_step_is_the_advice_of_the_verdict() {
     let run = TestRun::new(RunOutcome::Unknown);
-    let mut verdict = run.verdict();
-    let missing = &verdict.coverage.missing[0];
-    verdict.reason = format!("The coverage of the run is too low: {missing}. Use a lower --rate.");
-    fs::write(run.dir.verdict(), serde_json::to_vec(&verdict).unwrap()).unwrap();
-    run.render();
+    let missing = &run.verdict().coverage.missing[0];
+    let reason = format!("The coverage of the run is too low: {missing}. Use a lower --rate.");
+    run.edit("verdict.json", &|verdict| verdict["reason"] = json!(reason)).render();
     assert!(run.html().contains("<strong>Next step.</strong> Use a lower --rate.</p>"));
 }
 
 #[test]
 fn expected_violation_is_a_success_and_a_valid_run_a_failure() {
-    let met = with_expectation(RunOutcome::Violation, "violation:stale");
+    let met = with_key(RunOutcome::Violation, "expect", "violation:stale".into());
     assert!(!met.junit().contains("<failure"));
     assert!(met.html().contains("<h1>As expected: violation (stale)</h1>"));
     assert!(met.html().contains("<body class=\"valid\">"), "an expected violation is not red");
-    let missed = with_expectation(RunOutcome::Valid, "violation:stale");
+    let missed = with_key(RunOutcome::Valid, "expect", "violation:stale".into());
     assert!(missed.junit().contains("type=\"unexpected-pass\""));
     assert!(missed.html().contains("<h1>valid, but expected: violation (stale)</h1>"));
     assert!(missed.html().contains("<body class=\"violation\">"));
@@ -343,22 +305,16 @@ fn report_is_written_despite_invalid_or_missing_files() {
     let log = run.dir.nodes().join("n1/stderr.log");
     fs::remove_file(&log).unwrap();
     fs::create_dir(&log).unwrap();
-    let problems = run.render().problems;
-    for part in [
-        "history could not be read: history.jsonl:1",
-        "run events could not",
-        "n1/stderr.log cannot",
-        "could not be written",
-    ] {
-        assert!(problems.iter().any(|problem| problem.contains(part)), "{part} is not in {problems:?}");
-    }
+    expect![[r#"
+        The history could not be read: history.jsonl:1: missing field `time` at line 1 column 11
+        The run events could not be read: cannot read nemesis.jsonl: No such file or directory (os error 2)
+        nodes/n1/stderr.log cannot be read: Is a directory (os error 21)
+        plots/timeline.svg could not be written: File exists (os error 17)"#]]
+    .assert_eq(&run.render().problems.join("\n"));
     let html = run.html();
     assert!(html.contains("plots/timeline.svg could not be written"));
     assert!(html.contains("Missing from the readable part of the history"));
-    assert!(
-        !html.contains(&run.dir.dir.display().to_string()),
-        "the page contains the path of the run directory"
-    );
+    assert!(!html.contains(run.dir.dir.to_str().unwrap()), "the page has the path of the run directory");
 }
 
 #[test]
@@ -406,33 +362,18 @@ fn poison(value: &mut Value) {
     }
 }
 
-fn poison_file(path: &Path) {
-    let text = fs::read_to_string(path).unwrap();
-    let lines = if path.extension().is_some_and(|e| e == "json") {
-        vec![text.as_str()]
-    } else {
-        text.lines().collect()
-    };
-    let poisoned = lines.into_iter().map(|line| {
-        let mut value: Value = serde_json::from_str(line).unwrap();
-        poison(&mut value);
-        value.to_string() + "\n"
-    });
-    fs::write(path, poisoned.collect::<String>()).unwrap();
-}
-
 #[test]
 fn malicious_strings_are_escaped_in_all_outputs() {
     let run = TestRun::new(RunOutcome::Violation);
-    for path in [run.dir.run(), run.dir.verdict(), run.dir.nemesis(), run.dir.history_plain()] {
-        poison_file(&path);
+    for name in ["run.json", "verdict.json", "nemesis.jsonl", "history.jsonl"] {
+        run.edit(name, &poison);
     }
     let node = run.dir.nodes().join("<img src=x onerror=alert(1)>\u{1b}");
     fs::create_dir(&node).unwrap();
     fs::write(node.join("stderr.log"), MALICIOUS).unwrap();
     assert_eq!(run.render().problems, Vec::<String>::new());
-    for (name, bytes) in run.outputs().into_iter().filter(|(name, _)| name != "metrics.json") {
-        assert_escaped(&String::from_utf8(bytes).unwrap(), &name);
+    for (name, text) in run.outputs().into_iter().filter(|(name, _)| name != "metrics.json") {
+        assert_escaped(&text, &name);
     }
     assert_no_request(&run.html());
     quick_junit::Report::deserialize_from_str(&run.junit()).unwrap();

@@ -24,11 +24,7 @@ fn header(runs: u32) -> PlanHeader {
         date: jiff::civil::date(2026, 12, day),
         digest: format!("{day:064}"),
         commit: format!("{day:040x}"),
-        counts: BTreeMap::from([
-            (Status::Failed, (day % 5) as u32),
-            (Status::Unknown, 1),
-            (Status::Passed, 40),
-        ]),
+        counts: [(Status::Failed, (day % 5) as u32), (Status::Unknown, 1), (Status::Passed, 40)].into(),
     };
     let known = |cell: &str, kind: &str, until: &str, absent| Known {
         issue: "https://example.org/issues/20418".into(),
@@ -85,28 +81,11 @@ fn result(planned: &PlannedRun) -> Option<RunResult> {
     let run = planned.run;
     let (outcome, code, kind, reason) = match run {
         _ if run % 97 == 96 => return None,
-        _ if run % 23 == 2 => (
-            RunOutcome::Violation,
-            1,
-            Some("nonlinearizable"),
-            "key k51: process 7 (via n2) completed `read 25896` at 77.331 s, which contradicts the other results",
-        ),
-        _ if run % 61 == 9 => (
-            RunOutcome::Violation,
-            1,
-            Some("lost"),
-            "the acknowledged element 812 is missing from all final reads",
-        ),
-        _ if run % 41 == 5 => (
-            RunOutcome::Unknown,
-            3,
-            None,
-            "The coverage of the run is too low: only 0 `read` operations ended ok, at least 2 needed",
-        ),
-        _ if run % 89 == 17 => {
-            (RunOutcome::Infrastructure, 5, None, "node n2 did not start: address already in use")
-        }
-        _ => (RunOutcome::Valid, 0, None, "every check was satisfied"),
+        _ if run % 23 == 2 => (RunOutcome::Violation, 1, Some("nonlinearizable"), "Key k51 returned 25896."),
+        _ if run % 61 == 9 => (RunOutcome::Violation, 1, Some("lost"), "Element 812 is lost."),
+        _ if run % 41 == 5 => (RunOutcome::Unknown, 3, None, "The coverage of the run is too low."),
+        _ if run % 89 == 17 => (RunOutcome::Infrastructure, 5, None, "Node n2 did not start."),
+        _ => (RunOutcome::Valid, 0, None, "Every check was satisfied."),
     };
     let seconds = 34.0 + f64::from(run * 7 % 13);
     Some(RunResult {

@@ -4,6 +4,7 @@ use std::fs;
 
 use checker::{RunOutcome, Verdict};
 use history::RunPaths;
+use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::fixture::{Scenario, write};
@@ -28,12 +29,28 @@ impl TestRun {
         reports::render(&self.dir).unwrap()
     }
 
+    pub(crate) fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.dir.dir.join(name)).unwrap()
+    }
+
+    /// Changes every JSON value of a file. Those that become `null` are removed.
+    pub(crate) fn edit(&self, name: &str, change: &dyn Fn(&mut Value)) -> &Self {
+        let text = self.read(name);
+        let lines = serde_json::Deserializer::from_str(&text).into_iter().map(|value| {
+            let mut value = value.unwrap();
+            change(&mut value);
+            if value.is_null() { String::new() } else { format!("{value}\n") }
+        });
+        fs::write(self.dir.dir.join(name), lines.collect::<String>()).unwrap();
+        self
+    }
+
     pub(crate) fn html(&self) -> String {
-        fs::read_to_string(self.dir.report()).unwrap()
+        self.read("report.html")
     }
 
     pub(crate) fn junit(&self) -> String {
-        fs::read_to_string(self.dir.junit()).unwrap()
+        self.read("junit.xml")
     }
 
     pub(crate) fn verdict(&self) -> Verdict {
@@ -41,12 +58,11 @@ impl TestRun {
     }
 
     /// The names and contents of all generated files.
-    pub(crate) fn outputs(&self) -> Vec<(String, Vec<u8>)> {
+    pub(crate) fn outputs(&self) -> Vec<(String, String)> {
         let plots =
             ["timeline", "latency-raw", "latency-quantiles", "rate"].map(|name| format!("plots/{name}.svg"));
         let others = ["report.html", "junit.xml", "metrics.json"].map(str::to_owned);
-        let names = others.into_iter().chain(plots);
-        names.map(|name| (name.clone(), fs::read(self.dir.dir.join(name)).unwrap())).collect()
+        others.into_iter().chain(plots).map(|name| (name.clone(), self.read(&name))).collect()
     }
 }
 
@@ -72,17 +88,8 @@ pub(crate) fn without_drawings(html: &str) -> String {
 /// Checks that no input is interpreted as markup.
 pub(crate) fn assert_escaped(text: &str, what: &str) {
     let lower = text.to_lowercase();
-    for forbidden in [
-        "<script",
-        "<img",
-        "javascript:",
-        " onerror=alert(1)>\"",
-        "src=\"",
-        "<link",
-        "<iframe",
-        "@import",
-        "<b on",
-    ] {
+    let tags = ["<script", "<img", "<link", "<iframe", "<b on"];
+    for forbidden in tags.into_iter().chain(["javascript:", " onerror=alert(1)>\"", "src=\"", "@import"]) {
         let found = lower.find(forbidden);
         assert!(found.is_none(), "{what} contains {forbidden}: {:?}", found.map(|at| lower.get(at..at + 80)));
     }
@@ -93,14 +100,7 @@ pub(crate) fn assert_escaped(text: &str, what: &str) {
 /// Checks that the page loads no other files.
 pub(crate) fn assert_no_request(html: &str) {
     assert!(html.contains("default-src 'none'; style-src 'unsafe-inline'; img-src data:"));
-    for attribute in ["href=\"", "url("] {
-        for (at, _) in html.match_indices(attribute) {
-            let target = &html[at + attribute.len()..];
-            assert!(
-                target.starts_with('#') || target.starts_with("./"),
-                "refers to another file: {}",
-                &target[..40]
-            );
-        }
+    for target in ["href=\"", "url("].into_iter().flat_map(|attribute| html.split(attribute).skip(1)) {
+        assert!(target.starts_with('#') || target.starts_with("./"), "refers to another file: {target:.40}");
     }
 }
