@@ -216,6 +216,20 @@ fn promise_is_shown_with_a_link_to_its_source() {
 }
 
 #[test]
+fn unknown_version_of_a_node_that_did_not_start_is_not_another_build() {
+    let run = TestRun::new(RunOutcome::Infrastructure);
+    let exit = r#"{"event":"exited","time":1,"node":"n2","pid":7,"status":"exit status 3","licensed":false}"#;
+    fs::write(run.dir.nemesis(), format!("{exit}\n")).unwrap();
+    run.edit("run.json", &|info| {
+        let started = json!({"date": "2026-12-20", "build": {"version": "1.0", "digest": "7"}});
+        info["campaign"] = json!({"name": "nightly", "page": "index.html", "started": started});
+        (info["target_version"], info["build_digest"]) = ("unknown".into(), "7".into());
+    });
+    run.render();
+    assert!(run.html().contains("Same build on 2026-12-20: started."));
+}
+
+#[test]
 fn unknown_version_is_not_shown() {
     let html = with_key(RunOutcome::Valid, "target_version", "unknown".into()).html();
     assert!(html.contains("<dt>Target</dt><dd>raft</dd>"));

@@ -43,17 +43,22 @@ pub enum Change {
 impl Build {
     /// The build of a run. `commit` is that of its campaign.
     pub fn of(planned: &PlannedRun, result: &RunResult, commit: &str) -> Self {
-        let version = &result.target_version;
         let counts = |option: &&String| !IGNORED.iter().any(|ignored| option.starts_with(ignored));
         let options: Vec<&str> =
             planned.arguments.iter().skip(1).filter(counts).map(String::as_str).collect();
+        let build = Self::new(commit, &result.target_version, &result.build_digest, &result.target_digest);
+        Self { options: options.join(" "), ..build }
+    }
+
+    /// A build as a run recorded it, without options.
+    pub(crate) fn new(commit: &str, version: &str, digest: &Option<String>, executable: &str) -> Self {
         Self {
             // A CI system that has not resolved the commit yet names the branch.
             commit: if commit == "HEAD" { String::new() } else { commit.to_owned() },
-            version: if version == "unknown" { String::new() } else { version.clone() },
-            digest: result.build_digest.clone().unwrap_or_default(),
-            executable: result.target_digest.clone(),
-            options: options.join(" "),
+            version: if version == "unknown" { String::new() } else { version.to_owned() },
+            digest: digest.clone().unwrap_or_default(),
+            executable: executable.to_owned(),
+            options: String::new(),
         }
     }
 

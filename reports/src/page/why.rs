@@ -106,12 +106,7 @@ fn without_test(run: &Run) -> (&'static str, String) {
     (NOT_STARTED, format!("Either this build cannot start, or {command} is wrong.{before}"))
 }
 
-fn build(run: &Run) -> Build {
-    Build {
-        commit: run.origin.about.get("commit").cloned().unwrap_or_default(),
-        version: run.info.target_version.clone(),
-        digest: run.origin.build_digest.clone().unwrap_or_default(),
-        executable: run.info.target_digest.clone(),
-        options: String::new(),
-    }
+fn build(Run { info, origin, .. }: &Run) -> Build {
+    let commit = origin.about.get("commit").map_or("", String::as_str);
+    Build::new(commit, &info.target_version, &origin.build_digest, &info.target_digest)
 }
