@@ -2,42 +2,32 @@
 
 use std::os::unix::fs::symlink;
 use std::path::Path;
-use std::process::{Command, Output};
 
-use crate::common::{SHAKEDOWN, said};
+use crate::folder::{Folder, assert_has, ended};
 
 /// Runs the doctor with a search path that contains its own tools, and no server.
-fn ask(names: &[&str]) -> Output {
-    let path = tempfile::tempdir().expect("a directory");
+fn ask(code: i32, names: &str) -> String {
+    let dir = Folder::new();
     for program in ["sh", "sleep"] {
-        symlink(Path::new("/bin").join(program), path.path().join(program)).expect("a link");
+        symlink(Path::new("/bin").join(program), dir.join(program)).unwrap();
     }
-    Command::new(SHAKEDOWN).arg("doctor").args(names).env("PATH", path.path()).output().expect("it starts")
+    println!("$ doctor {names}");
+    ended(code, &dir.command(&format!("doctor {names}")).env("PATH", dir.path()).output().unwrap())
 }
 
 #[test]
 fn exit_code_is_0_only_if_everything_that_was_named_works() {
-    let table: [(&[&str], i32); 8] = [
-        (&[], 0),
-        (&["raft"], 0),
-        (&["raft", "kill", "pause"], 0),
-        (&["kill:became-leader"], 0),
-        (&["etcd"], 5),
-        (&["etcd", "clock"], 5),
-        (&["raft", "etcd"], 5),
-        (&["etdc"], 2),
-    ];
-    for (names, code) in table {
-        let output = ask(names);
-        assert_eq!(output.status.code(), Some(code), "{names:?}: {}", said(&output));
+    for names in ["", "raft", "raft kill pause", "kill:became-leader"] {
+        ask(0, names);
     }
+    ask(5, "etcd");
+    ask(5, "raft etcd");
+    ask(2, "etdc");
 }
 
 #[test]
 fn only_named_targets_and_faults_are_shown() {
-    let output = ask(&["etcd", "clock"]);
-    let shown = String::from_utf8_lossy(&output.stdout);
-    assert!(shown.contains("no   etcd") && shown.contains("install etcd-server"), "{}", said(&output));
-    assert!(shown.contains("  clock  "), "{}", said(&output));
-    assert!(!shown.contains("disks (FUSE)") && !shown.contains("  raft  "), "{}", said(&output));
+    let shown = ask(5, "etcd clock");
+    assert_has(&shown, &["no   etcd", "install etcd-server", "  clock  "]);
+    assert!(!shown.contains("disks (FUSE)") && !shown.contains("  raft  "), "{shown}");
 }

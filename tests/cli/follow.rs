@@ -1,55 +1,37 @@
 //! Checking histories while they are being written: `check --follow` and `run --fail-fast`.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::Write;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::Output;
 
-use crate::common::{SHAKEDOWN, latest, said, shakedown, typed, verdict};
 use checker::{RunOutcome, Verdict};
 use history::{RunEvent, read_run_events};
+use rustix::process::Signal;
 
-/// A simulated history, and its lines.
-fn generated(dir: &Path, model: &str, violations: &str) -> (PathBuf, Vec<String>) {
-    let path = dir.join(format!("{model}-{violations}.jsonl"));
+use crate::common::{latest, said, typed, verdict, wait_for};
+use crate::folder::{Folder, ended, signal};
+
+/// Writes a simulated history to `h.jsonl`, and returns its lines.
+fn generated(dir: &Folder, model: &str, violations: u32) -> Vec<String> {
     let size = "--operations 20000 --concurrency 8 --keys 20 --unknown 1 --seed 5";
-    let history = format!("--model {model} --violations {violations} --out {}", path.display());
-    let made = typed(dir, &format!("generate {size} {history}"));
-    assert!(made.status.success(), "{}", said(&made));
-    let lines = std::fs::read_to_string(&path).unwrap().lines().map(|line| format!("{line}\n")).collect();
-    (path, lines)
+    dir.run(0, &format!("generate {size} --model {model} --violations {violations} --out h.jsonl"));
+    dir.read("h.jsonl").split_inclusive('\n').map(str::to_owned).collect()
 }
 
-/// Starts `check --follow --json`.
-fn follow(path: &Path, more: &[&str]) -> Child {
-    Command::new(SHAKEDOWN)
-        .args(["check", "--follow", "--json"])
-        .args(more)
-        .arg(path)
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap()
-}
-
-fn parsed(output: &Output) -> Verdict {
-    serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {}", said(output)))
-}
-
-/// A growing file.
-fn growing(path: &Path) -> File {
-    OpenOptions::new().create(true).append(true).open(path).unwrap()
+/// The verdict of a check that must end with this code.
+fn parsed(code: i32, output: &Output) -> Verdict {
+    let text = ended(code, output);
+    serde_json::from_slice(&output.stdout).expect(&text)
 }
 
 #[test]
 fn violation_ends_the_check_of_a_growing_file() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = Folder::new();
     for model in ["register", "set"] {
-        let (_, lines) = generated(dir.path(), model, "1");
-        let path = dir.path().join(format!("{model}-growing.jsonl"));
-        let mut file = growing(&path);
+        let lines = generated(&dir, model, 1);
+        let mut file = File::create(dir.join("growing.jsonl")).unwrap();
         file.write_all(lines[0].as_bytes()).unwrap();
-        let mut child = follow(&path, &[]);
+        let mut child = dir.command("check --follow --json growing.jsonl").spawn().unwrap();
         // There is no other condition for its end, so only a violation can end it.
         for part in lines[1..].chunks(500) {
             file.write_all(part.concat().as_bytes()).unwrap();
@@ -57,9 +39,7 @@ fn violation_ends_the_check_of_a_growing_file() {
                 break;
             }
         }
-        let output = child.wait_with_output().unwrap();
-        assert_eq!(output.status.code(), Some(1), "{model}: {}", said(&output));
-        let verdict = parsed(&output);
+        let verdict = parsed(1, &child.wait_with_output().unwrap());
         assert_eq!(verdict.outcome, RunOutcome::Violation);
         assert!(verdict.anomalies[0].operations.len() > 1, "it is explained: {:?}", verdict.anomalies[0]);
     }
@@ -67,13 +47,11 @@ fn violation_ends_the_check_of_a_growing_file() {
 
 #[test]
 fn file_that_stops_growing_gets_the_verdict_of_the_whole_file() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = Folder::new();
     for model in ["register", "versioned-register", "mutex", "append-list"] {
-        let (path, lines) = generated(dir.path(), model, "0");
-        let output = follow(&path, &["--until-idle", "300ms"]).wait_with_output().unwrap();
-        assert_eq!(output.status.code(), Some(0), "{model}: {}", said(&output));
-        let whole = shakedown(dir.path(), &["check", "--json", path.to_str().unwrap()]);
-        let (followed, whole) = (parsed(&output), parsed(&whole));
+        let lines = generated(&dir, model, 0);
+        let checks = ["check --json h.jsonl --follow --until-idle 300ms", "check --json h.jsonl"];
+        let [followed, whole] = checks.map(|line| parsed(0, &typed(dir.path(), line)));
         assert_eq!((followed.outcome, followed.operations), (whole.outcome, whole.operations), "{model}");
         assert_eq!(followed.workload, whole.workload);
         assert_eq!(followed.operations.ok + followed.operations.info, (lines.len() as u64 - 1).div_ceil(2));
@@ -82,37 +60,31 @@ fn file_that_stops_growing_gets_the_verdict_of_the_whole_file() {
 
 #[test]
 fn interrupt_prints_the_verdict_of_the_present_file() {
-    let dir = tempfile::tempdir().unwrap();
-    let (_, lines) = generated(dir.path(), "register", "0");
-    let path = dir.path().join("growing.jsonl");
+    let dir = Folder::new();
+    let lines = generated(&dir, "register", 0);
+    let path = dir.path().canonicalize().unwrap().join("growing.jsonl");
     // The last line is incomplete.
-    growing(&path).write_all(lines[..2001].concat().trim_end().trim_end_matches('}').as_bytes()).unwrap();
-    let child = follow(&path, &[]);
+    std::fs::write(&path, lines[..2001].concat().trim_end().trim_end_matches('}')).unwrap();
+    let child = dir.command("check --follow --json growing.jsonl").spawn().unwrap();
     // The check has started when the file is open.
     let descriptors = format!("/proc/{}/fd", child.id());
-    let reads = || {
-        let mut entries = std::fs::read_dir(&descriptors).into_iter().flatten().flatten();
-        entries.any(|entry| entry.path().read_link().is_ok_and(|link| link == path))
-    };
-    while !reads() {
-        std::thread::yield_now();
-    }
-    let pid = rustix::process::Pid::from_child(&child);
-    rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
+    wait_for("the check", || {
+        let mut entries = std::fs::read_dir(&descriptors).ok()?.flatten();
+        entries.find(|entry| entry.path().read_link().is_ok_and(|link| link == path))
+    });
+    signal(&child, Signal::INT);
     let output = child.wait_with_output().unwrap();
-    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
-    let judged = parsed(&output).operations;
+    let judged = parsed(0, &output).operations;
     assert!(judged.ok + judged.info >= 999, "{judged:?}");
     assert!(String::from_utf8_lossy(&output.stderr).contains("growing.jsonl:2001"), "{}", said(&output));
 }
 
 #[test]
 fn run_with_fail_fast_ends_at_the_first_violation() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = Folder::new();
     // Local reads are sometimes stale even without faults.
     let line = "run --read-consistency local --nemesis none --time-limit 10m --seed 1 --fail-fast --expect violation";
-    let output = typed(dir.path(), line);
-    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
+    dir.run(0, line);
     let paths = latest(dir.path());
     assert_eq!(verdict(&paths).outcome, RunOutcome::Violation);
     let (events, _) = read_run_events(&paths.nemesis()).unwrap();

@@ -1,32 +1,19 @@
-//! `shakedown generate`: readable histories, and the same bytes for the same arguments.
+//! `shakedown generate` and `export`: readable histories with the requested verdict, and the same bytes for the same arguments.
 
-use std::path::Path;
-use std::process::Output;
-
-use crate::common::{said, shakedown, typed};
 use checker::simulation::SimulatedModel;
 use history::{HistoryReader, read_history};
 
-/// Runs `shakedown generate` with these arguments.
-fn generate(dir: &Path, arguments: &str) -> Output {
-    typed(dir, &format!("generate {arguments}"))
-}
-
-/// Generates successfully; returns what was said.
-fn generated(dir: &Path, arguments: &str) -> String {
-    let output = generate(dir, arguments);
-    assert_eq!(output.status.code(), Some(0), "{arguments}: {}", said(&output));
-    String::from_utf8_lossy(&output.stderr).into_owned()
-}
+use crate::common::typed;
+use crate::folder::{Folder, assert_has};
 
 #[test]
 fn history_of_every_model_is_readable() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = Folder::new();
     for model in SimulatedModel::ALL {
-        let arguments = format!("--model {model} --operations 500 --unknown 5 --keys 2 --out h.jsonl");
-        let words = generated(dir.path(), &arguments);
+        let line = format!("generate --model {model} --operations 500 --unknown 5 --keys 2 --out h.jsonl");
+        let words = dir.run(0, &line);
         assert!(words.contains(&format!("{model}: 500 operations")), "{words}");
-        let path = dir.path().join("h.jsonl");
+        let path = dir.join("h.jsonl");
         let header = HistoryReader::open(&path).unwrap().header().cloned().unwrap();
         let claim = if model.has_transactions() { "strict-serializable" } else { "linearizable" };
         assert_eq!((header.workload.as_str(), header.claim.as_str()), (model.name(), claim));
@@ -39,12 +26,12 @@ fn history_of_every_model_is_readable() {
 
 #[test]
 fn same_arguments_give_the_same_bytes_in_files_and_on_stdout() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = Folder::new();
     let generate = |out: &str, seed: u64| {
-        let arguments = format!("--model kv --operations 300 --violations 1 --seed {seed} --out {out}");
-        generate(dir.path(), &arguments).stdout
+        let line = format!("generate --model kv --operations 300 --violations 1 --seed {seed} --out {out}");
+        typed(dir.path(), &line).stdout
     };
-    let read = |name: &str| std::fs::read(dir.path().join(name)).unwrap();
+    let read = |name: &str| std::fs::read(dir.join(name)).unwrap();
     generate("a.jsonl", 3);
     generate("b.jsonl", 3);
     generate("other.jsonl", 4);
@@ -62,21 +49,18 @@ fn same_arguments_give_the_same_bytes_in_files_and_on_stdout() {
 
 #[test]
 fn register_has_a_violation_only_on_request() {
-    let dir = tempfile::tempdir().unwrap();
-    for (violations, code) in [("0", 0), ("1", 1)] {
-        let out = format!("{violations}.jsonl.gz");
-        let arguments =
-            format!("--model register --operations 3000 --unknown 2 --violations {violations} --out {out}");
-        let words = generated(dir.path(), &arguments);
-        assert_eq!(words.matches("violation: a read returns").count(), code, "{words}");
-        let judged = shakedown(dir.path(), &["check", &out]);
-        assert_eq!(judged.status.code(), i32::try_from(code).ok(), "{}", said(&judged));
+    let dir = Folder::new();
+    for violations in [0, 1] {
+        let history = format!("--model register --operations 3000 --unknown 2 --violations {violations}");
+        let words = dir.run(0, &format!("generate {history} --out h.jsonl.gz"));
+        assert_eq!(words.matches("violation: a read returns").count(), violations, "{words}");
+        dir.run(violations as i32, "check h.jsonl.gz");
     }
 }
 
 #[test]
 fn simulated_databases_with_bugs_violate_their_claims() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = Folder::new();
     for model in ["list-append", "rw-register"] {
         for (isolation, code) in [
             ("strict-serializable", 0),
@@ -90,12 +74,23 @@ fn simulated_databases_with_bugs_violate_their_claims() {
             ("lost-update", 1),
             ("stale-replica", 1),
         ] {
-            let made =
-                format!("generate --model {model} --isolation {isolation} --operations 4000 --out h.jsonl");
-            let output = typed(dir.path(), &made);
-            assert_eq!(output.status.code(), Some(0), "{model} {isolation}: {}", said(&output));
-            let output = shakedown(dir.path(), &["check", "h.jsonl"]);
-            assert_eq!(output.status.code(), Some(code), "{model} {isolation}: {}", said(&output));
+            let history = format!("--model {model} --isolation {isolation} --operations 4000");
+            dir.run(0, &format!("generate {history} --out h.jsonl"));
+            dir.run(code, "check h.jsonl");
         }
+    }
+}
+
+#[test]
+fn exported_history_has_the_verdict_of_the_original() {
+    let models =
+        ["register", "cas-register", "versioned-register", "kv", "set", "counter", "queue", "stack", "mutex"];
+    for (model, violations) in models.iter().flat_map(|model| [(model, 0), (model, 1)]) {
+        let dir = Folder::new();
+        let size = "--operations 1000 --concurrency 4 --keys 7 --unknown 2";
+        dir.run(0, &format!("generate --model {model} --violations {violations} {size} --out h.jsonl.gz"));
+        assert_has(&dir.run(0, "export h.jsonl.gz --out h.edn"), &["exported: 1000 operations, 2000 events"]);
+        dir.run(violations, "check h.jsonl.gz");
+        dir.run(violations, &format!("check h.edn --model {model}"));
     }
 }

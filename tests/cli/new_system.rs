@@ -2,32 +2,32 @@
 
 use std::fs;
 
-use crate::common::{said, shakedown};
+use expect_test::expect;
+
+use crate::folder::{Folder, assert_has};
 
 #[test]
 fn files_of_a_new_system_are_complete_and_never_overwritten() {
-    let dir = tempfile::tempdir().unwrap();
-    let output = shakedown(dir.path(), &["new", "demo"]);
-    assert!(output.status.success(), "{}", said(&output));
-    assert!(said(&output).contains("shakedown try demo/demo.toml"), "{}", said(&output));
+    let dir = Folder::new();
+    assert_has(&dir.run(0, "new demo"), &["shakedown try demo/demo.toml"]);
     // This starts the client program.
-    let output = shakedown(dir.path(), &["list", "workloads", "demo/demo.toml"]);
-    assert!(output.status.success(), "{}", said(&output));
+    dir.run(0, "list workloads demo/demo.toml");
 
-    fs::write(dir.path().join("demo/client.py"), "my own").unwrap();
-    fs::remove_file(dir.path().join("demo/demo.toml")).unwrap();
-    let output = shakedown(dir.path(), &["new", "demo"]);
-    assert_eq!(output.status.code(), Some(2), "{}", said(&output));
-    assert_eq!(fs::read_to_string(dir.path().join("demo/client.py")).unwrap(), "my own");
-    assert!(!dir.path().join("demo/demo.toml").exists());
+    fs::write(dir.join("demo/client.py"), "my own").unwrap();
+    fs::remove_file(dir.join("demo/demo.toml")).unwrap();
+    expect![[r#"
+        2> error: demo/client.py exists and is not overwritten; choose another name
+    "#]]
+    .assert_eq(&dir.run(2, "new demo"));
+    assert_eq!(dir.read("demo/client.py"), "my own");
+    assert!(!dir.join("demo/demo.toml").exists());
 }
 
 #[test]
 fn name_that_is_a_path_or_a_target_is_rejected() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = Folder::new();
     for name in ["../demo", "Demo", "raft", ""] {
-        let output = shakedown(dir.path(), &["new", name]);
-        assert_eq!(output.status.code(), Some(2), "{}", said(&output));
+        dir.run(2, &format!("new {name}"));
     }
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
 }

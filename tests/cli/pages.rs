@@ -1,10 +1,8 @@
 //! The proof of an anomaly in a history without a run: on the terminal, in JSON, and in the report.
 
-use std::fs;
-use std::path::Path;
+use expect_test::expect;
 
-use crate::common::{said, shakedown};
-use crate::transcripts::save;
+use crate::folder::{Folder, assert_has};
 
 /// A write of 5, one of 7, and a read that returns 5, as tools write them that know no clock.
 const WITHOUT_TIMES: [(&str, &[&str]); 4] = [
@@ -32,22 +30,18 @@ const WITHOUT_TIMES: [(&str, &[&str]); 4] = [
 ];
 
 /// The report of a history.
-fn page(folder: &Path, name: &str) -> String {
-    let output = shakedown(folder, &["report", name]);
-    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
+fn page(dir: &Folder, name: &str) -> String {
     let page = format!("{name}.html");
-    assert!(said(&output).contains(&page), "{}", said(&output));
-    fs::read_to_string(folder.join(page)).unwrap()
+    assert_has(&dir.run(0, &format!("report {name}")), &[&page]);
+    dir.read(&page)
 }
 
 #[test]
 fn lines_replace_times_if_a_file_has_none() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = Folder::new();
     for (name, lines) in WITHOUT_TIMES {
-        save(folder.path(), name, lines);
-        let output = shakedown(folder.path(), &["check", name]);
-        assert_eq!(output.status.code(), Some(1), "{name}: {}", said(&output));
-        let (terminal, page) = (said(&output), page(folder.path(), name));
+        dir.save(name, lines);
+        let (terminal, page) = (dir.run(1, &format!("check {name}")), page(&dir, name));
         for shown in [&terminal, &page] {
             assert!(!shown.contains("0.000") && shown.contains("line 5"), "{name}: {shown}");
         }
@@ -59,28 +53,20 @@ fn lines_replace_times_if_a_file_has_none() {
 
 #[test]
 fn events_of_one_line_are_distinguished() {
-    let folder = tempfile::tempdir().unwrap();
-    let (name, lines) = WITHOUT_TIMES[0];
-    save(folder.path(), name, lines);
-    let text = fs::read_to_string(folder.path().join(name)).unwrap();
-    fs::write(folder.path().join(name), format!("[{}]", text.replace('\n', " "))).unwrap();
-    let output = shakedown(folder.path(), &["check", name]);
-    assert_eq!(output.status.code(), Some(1), "{}", said(&output));
-    assert!(said(&output).contains("line 1 (event 5)"), "{}", said(&output));
+    let dir = Folder::new();
+    dir.save("h.edn", WITHOUT_TIMES[0].1);
+    dir.save("h.edn", &[&format!("[{}]\\", dir.read("h.edn").replace('\n', " "))]);
+    expect!["✗ VIOLATION: The register returned 5, but held 7. Process 1 had completed write 7 at line 1 (event 4), before the read by process 2 began at line 1 (event 5). The value 7 was never returned, so it may be lost."].assert_eq(dir.run(1, "check h.edn").lines().next().unwrap());
 }
 
 #[test]
 fn assumed_initial_value_is_marked_in_every_output() {
-    let folder = tempfile::tempdir().unwrap();
-    save(folder.path(), "history.log", &["~4 read nil -> 0", "~3 cas [0 2] -> [0 2]", "~4 read nil -> 0"]);
-    let terminal = said(&shakedown(folder.path(), &["check", "history.log"]));
-    assert!(terminal.contains("write 0, the assumed initial value"), "{terminal}");
-    let json = said(&shakedown(folder.path(), &["check", "--json", "history.log"]));
-    assert!(
-        json.contains("\"is_assumed\": true") && json.contains("write 0 (assumed initial value)"),
-        "{json}"
-    );
-    let page = page(folder.path(), "history.log");
+    let dir = Folder::new();
+    dir.save("history.log", &["~4 read nil -> 0", "~3 cas [0 2] -> [0 2]", "~4 read nil -> 0"]);
+    let [terminal, json] = ["check history.log", "check --json history.log"].map(|line| dir.run(1, line));
+    assert_has(&terminal, &["write 0, the assumed initial value"]);
+    assert_has(&json, &["\"is_assumed\": true", "write 0 (assumed initial value)"]);
+    let page = page(&dir, "history.log");
     assert!(page.contains("w 0 (assumed)") && page.contains("<span class=\"quiet\">assumed</span>"));
     for shown in [terminal, json, page] {
         assert!(!shown.contains("4294967295") && !shown.contains("0.000"), "{shown}");
@@ -89,47 +75,29 @@ fn assumed_initial_value_is_marked_in_every_output() {
 
 #[test]
 fn report_overwrites_only_reports() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = Folder::new();
     let (name, lines) = WITHOUT_TIMES[0];
-    save(folder.path(), name, lines);
-    let first = page(folder.path(), name);
-    assert!(page(folder.path(), name).len().abs_diff(first.len()) < 20, "it is written again");
-    let other = folder.path().join("notes.html");
-    fs::write(&other, "<!doctype html>my notes").unwrap();
-    let refused = shakedown(folder.path(), &["report", name, "--out", "notes.html"]);
-    assert_eq!(refused.status.code(), Some(2), "{}", said(&refused));
-    assert!(said(&refused).contains("--out"), "{}", said(&refused));
-    assert_eq!(fs::read_to_string(other).unwrap(), "<!doctype html>my notes");
-    let output = shakedown(folder.path(), &["report", name, "--out", "pages"]);
-    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
-    assert!(folder.path().join("pages/no-times.edn.html").is_file());
+    dir.save(name, lines);
+    let first = page(&dir, name);
+    assert!(page(&dir, name).len().abs_diff(first.len()) < 20, "it is written again");
+    dir.save("notes.html", &["<!doctype html>my notes"]);
+    expect![[r#"
+        2> error: notes.html exists and is not a report; choose another file with --out
+    "#]]
+    .assert_eq(&dir.run(2, "report no-times.edn --out notes.html"));
+    assert_eq!(dir.read("notes.html"), "<!doctype html>my notes\n");
+    dir.run(0, "report no-times.edn --out pages");
+    assert!(dir.join("pages/no-times.edn.html").is_file());
 }
 
 #[test]
 fn values_of_a_history_are_escaped_in_html() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = Folder::new();
     let nasty = "</title></svg><script>alert(1)</script>\\\"'><img src=x onerror=alert(1)>\\u202e\\u001b[31m";
-    let event = |index: u64, kind: &str, process: u64, f: &str, value: &str| {
-        format!(
-            "{{\"index\":{index},\"time\":{},\"type\":\"{kind}\",\"process\":{process},\"f\":\"{f}\",\"key\":\"{nasty}\",\
-             \"node\":\"{nasty}\",\"value\":{value}}}\n",
-            index * 1_000_000
-        )
-    };
-    let text = format!("\"{nasty}\"");
-    let events = [
-        event(0, "invoke", 0, "write", &text),
-        event(1, "ok", 0, "write", "null"),
-        event(2, "invoke", 1, "write", "7"),
-        event(3, "ok", 1, "write", "null"),
-        event(4, "invoke", 2, "read", "null"),
-        event(5, "ok", 2, "read", &text),
-    ];
-    fs::write(folder.path().join("<b>.jsonl"), events.concat()).unwrap();
-    let output = shakedown(folder.path(), &["report", "<b>.jsonl"]);
-    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
-    let page = fs::read_to_string(folder.path().join("<b>.jsonl.html")).unwrap();
-    for shown in [&page, &said(&output)] {
+    dir.save("h.jsonl", &[r#"~write@K "V" -> null"#, "~write@K 7 -> null", r#"~read@K null -> "V""#]);
+    dir.save("<b>.jsonl", &[dir.read("h.jsonl").replace('K', r#"V","node":"V"#).replace('V', nasty).trim()]);
+    let (terminal, page) = (dir.run(0, "report <b>.jsonl"), dir.read("<b>.jsonl.html"));
+    for shown in [&page, &terminal] {
         assert!(shown.chars().all(|c| (!c.is_control() || c == '\n') && c != '\u{202e}'));
     }
     for markup in ["<script", "<img", "<b>"] {

@@ -3,11 +3,12 @@
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Output;
 
 use flate2::read::GzDecoder;
 
-use crate::common::{SHAKEDOWN, folder, latest, said, script, verdict};
+use crate::common::{latest, said, verdict};
+use crate::folder::Folder;
 
 const DESCRIPTION: &str = r#"
 name = "kv"
@@ -59,13 +60,11 @@ ThreadingHTTPServer((sys.argv[1], 8001), Handler).serve_forever()
 "##;
 
 /// Runs the store, which first does something in the directory of its node.
-fn run(dir: &Path, preparation: &str) -> Output {
-    fs::write(dir.join("kv.toml"), DESCRIPTION).unwrap();
-    script(&dir.join("server.py"), &SERVER.replace("PREPARATION", preparation));
-    let options = ["--nemesis", "none", "--net", "links", "--time-limit", "1s", "--extend", "0"];
-    let mut command = Command::new(SHAKEDOWN);
-    command.args(["run", "./kv.toml"]).args(options);
-    command.current_dir(dir).env("KV_TOKEN", TOKEN).output().unwrap()
+fn run(dir: &Folder, preparation: &str) -> Output {
+    dir.save("kv.toml", &[DESCRIPTION]);
+    dir.save("server.py", &[&SERVER.replace("PREPARATION", preparation)]);
+    let line = "run ./kv.toml --nemesis none --net links --time-limit 1s --extend 0";
+    dir.command(line).env("KV_TOKEN", TOKEN).output().unwrap()
 }
 
 /// All files below a directory.
@@ -82,8 +81,8 @@ fn assert_has_no_secrets(place: &str, text: &str) {
 
 #[test]
 fn no_file_of_a_run_has_secrets_in_any_notation() {
-    let dir = folder();
-    let output = run(dir.path(), "");
+    let dir = Folder::in_memory();
+    let output = run(&dir, "");
     let paths = latest(dir.path());
     assert!(verdict(&paths).operations.ok > 0, "{}", said(&output));
     assert_has_no_secrets("the terminal", &said(&output));
@@ -103,9 +102,9 @@ fn no_file_of_a_run_has_secrets_in_any_notation() {
 
 #[test]
 fn file_that_keeps_its_secrets_is_deleted_after_the_verdict() {
-    let dir = folder();
+    let dir = Folder::in_memory();
     // The copy without secrets cannot be written.
-    let output = run(dir.path(), "os.makedirs('own.redacted/full'); open('own.log', 'w').write(token)");
+    let output = run(&dir, "os.makedirs('own.redacted/full'); open('own.log', 'w').write(token)");
     let paths = latest(dir.path());
     assert!(verdict(&paths).operations.ok > 0 && paths.report().exists(), "{}", said(&output));
     assert!(said(&output).contains("nodes/n1/own.log was deleted"), "{}", said(&output));
