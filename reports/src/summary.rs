@@ -152,7 +152,8 @@ fn table(titles: &[&str], mut rows: Vec<Vec<String>>, right: Range<usize>, width
     }
     rows.insert(0, titles.iter().map(|title| (*title).to_owned()).collect());
     rows.iter_mut().flatten().for_each(|cell| *cell = printable(&cell.replace('\n', " ")));
-    for column in 0..titles.len() {
+    // Blanks after the last column would count when it is wrapped, and a note may be longer than any width that Rust can format.
+    for column in (0..titles.len()).filter(|column| column + 1 < titles.len() || right.contains(column)) {
         let size = rows.iter().map(|row| row[column].chars().count()).max().unwrap_or_default();
         for cell in rows.iter_mut().map(|row| &mut row[column]) {
             *cell = if right.contains(&column) { format!("{cell:>size$}") } else { format!("{cell:size$}") };
@@ -162,4 +163,16 @@ fn table(titles: &[&str], mut rows: Vec<Vec<String>>, right: Range<usize>, width
         let before: String = before.iter().flat_map(|cell| [cell, "  "]).collect();
         out + &wrapped(&before, &" ".repeat(before.chars().count()), last, width)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_note_does_not_change_the_other_rows_of_a_table() {
+        let rows = vec![vec!["a".into(), "two  blanks".into()], vec!["b".into(), "x".repeat(70_000)]];
+        let text = table(&["check", ""], rows, 0..0, Some(80));
+        assert_eq!(text.lines().nth(2), Some("a      two  blanks"));
+    }
 }
