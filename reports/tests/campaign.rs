@@ -156,6 +156,16 @@ fn names_of_violations_are_explained_on_the_page() {
 }
 
 #[test]
+fn time_of_detection_is_listed_only_with_a_kind_of_anomaly() {
+    let (header, planned, results) = campaign(1);
+    let unnamed = RunResult { detected_s: Some(1.0), ..results[0].clone() };
+    for (result, is_listed) in [(lost_write(&unnamed), true), (unnamed, false)] {
+        let page = render(&Summary::of(&header, &planned, [result]), "").unwrap().html;
+        assert_eq!(page.contains("to the first anomaly"), is_listed);
+    }
+}
+
+#[test]
 fn earlier_start_is_a_sentence_of_its_own() {
     let (mut header, planned, mut results) = campaign(1);
     let started = Started { date: header.date, build: Build::default() };

@@ -203,7 +203,7 @@ fn detection(summary: &Summary) -> Vec<(&str, [String; 4])> {
         let Some(result) = &row.result else { return "" };
         result.title.iter().chain(&result.kind).chain(&result.kinds).next().map_or("", String::as_str)
     });
-    let rows = kinds.into_iter().filter_map(|(kind, rows)| {
+    let rows = kinds.into_iter().filter(|(kind, _)| !kind.is_empty()).filter_map(|(kind, rows)| {
         let mut times: Vec<f64> = rows.iter().filter_map(|row| row.result.as_ref()?.detected_s).collect();
         times.sort_by(f64::total_cmp);
         let last = times.len().checked_sub(1)?;
