@@ -170,9 +170,10 @@ pub(super) fn by_cell<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Groups<'a>
 fn row(plan: &PlanHeader, planned: &PlannedRun, results: Vec<RunResult>) -> Row {
     let is_ambiguous = results.iter().any(|result| result.outcome != results[0].outcome);
     // The text decides between equally grave results, so that their order does not.
-    let result = results.into_iter().min_by_key(|result| {
+    let order = |result: &RunResult| {
         (Status::of(plan, planned, Some(result)), serde_json::to_string(result).unwrap_or_default())
-    });
+    };
+    let result = results.into_iter().min_by(|one, other| order(one).cmp(&order(other)));
     let status = Status::of(plan, planned, result.as_ref());
     let passed_again = status == Status::Passed && had_failed(plan, planned, result.as_ref());
     Row { planned: planned.clone(), status, flaky: is_ambiguous || passed_again, result }
