@@ -26,7 +26,9 @@ pub(super) struct Focus {
 impl Focus {
     /// The operation that contradicts the others, with the nodes of all of them.
     pub(super) fn on(decisive: &Operation, operations: &[Operation]) -> Self {
-        let nodes = operations.iter().filter_map(|operation| operation.node.clone()).collect();
+        let mut nodes: Vec<_> = operations.iter().filter_map(|operation| operation.node.clone()).collect();
+        nodes.sort_unstable();
+        nodes.dedup();
         let to = decisive.ret.unwrap_or(decisive.call).max(decisive.call);
         Self { from: decisive.call, to, nodes, operation: Some(clip(&decisive.f, 20)) }
     }
