@@ -5,7 +5,7 @@ use std::net::TcpListener;
 
 use expect_test::expect;
 
-use crate::folder::{Folder, assert_has, ended};
+use crate::folder::{Folder, assert_has, ended, stderr};
 
 #[test]
 fn nothing_is_stored_for_a_run_that_was_never_planned() {
@@ -56,7 +56,8 @@ fn node_reports_a_port_that_is_in_use() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
     let places = format!("--client {address} --peer 127.0.0.1:0 --cluster n1=127.0.0.1:1");
-    assert_has(&Folder::new().run(5, &format!("node --id n1 --data data {places}")), &[&address, "in use"]);
+    let text = Folder::new().run(5, &format!("node --id n1 --data data {places}"));
+    assert_has(&stderr(&text), &[&address, "in use"]);
 }
 
 const HISTORY: &str = r#"{"shakedown_history":1,"claim":"linearizable","workload":"register","clock":"CLOCK_MONOTONIC"}
@@ -77,7 +78,7 @@ fn torn_history_is_checked_up_to_its_last_complete_line() {
         // The violation needs the last line. Without it there is one successful write, and before that none.
         let text = dir.run([3, 3, 3, 0, 0, 1][lines], "check torn.jsonl --workload register");
         let is_torn = end > 0 && !kept.ends_with('\n') && !lost.starts_with('\n');
-        assert_eq!(text.contains("checked on the whole lines"), is_torn, "at byte {end}: {text}");
+        assert_eq!(stderr(&text).contains("checked on the whole lines"), is_torn, "at byte {end}: {text}");
     }
 }
 
@@ -91,7 +92,7 @@ fn torn_compressed_history_is_checked() {
     for (end, code) in (0..=10).map(|end| (end, 3)).chain([(bytes.len() / 2, 3), (bytes.len() - 1, 1)]) {
         std::fs::write(dir.join("torn.jsonl.gz"), &bytes[..end]).unwrap();
         let text = dir.run(code, "check torn.jsonl.gz --workload register");
-        assert!(end == 0 || text.contains("checked on the whole lines"), "at byte {end}: {text}");
+        assert!(end == 0 || stderr(&text).contains("checked on the whole lines"), "at byte {end}: {text}");
     }
 }
 

@@ -10,7 +10,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::common::{SHAKEDOWN, wait_for};
-use crate::folder::{Folder, Running, assert_has, ended, signal};
+use crate::folder::{Folder, Running, assert_has, ended, signal, stdout};
 
 /// Free addresses. They stay free, because their host is unique and connections come from 127.0.0.1.
 fn free_addresses(count: usize) -> Vec<String> {
@@ -64,7 +64,7 @@ impl Cluster {
     }
 
     fn text(&self, arguments: &[&str]) -> String {
-        ctl(self.all(), 0, &[&["--timeout", "30s"], arguments].concat())
+        stdout(&ctl(self.all(), 0, &[&["--timeout", "30s"], arguments].concat()))
     }
 
     /// The position of the leader.

@@ -3,7 +3,7 @@
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
-use crate::folder::{Folder, assert_has, ended};
+use crate::folder::{Folder, assert_has, ended, stdout};
 
 /// Runs the doctor with a search path that contains its own tools, and no server.
 fn ask(code: i32, names: &str) -> String {
@@ -27,7 +27,7 @@ fn exit_code_is_0_only_if_everything_that_was_named_works() {
 
 #[test]
 fn only_named_targets_and_faults_are_shown() {
-    let shown = ask(5, "etcd clock");
+    let shown = stdout(&ask(5, "etcd clock"));
     assert_has(&shown, &["no   etcd", "install etcd-server", "  clock  "]);
     assert!(!shown.contains("disks (FUSE)") && !shown.contains("  raft  "), "{shown}");
 }

@@ -67,7 +67,17 @@ impl Folder {
 pub(crate) fn ended(code: i32, output: &Output) -> String {
     assert_eq!(output.status.code(), Some(code), "{}", said(output));
     let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
-    stderr.lines().fold(stdout.into_owned(), |text, line| format!("{text}2> {}\n", line.trim()))
+    stderr.lines().fold(stdout.into_owned(), |text, line| format!("{text}2> {line}\n"))
+}
+
+/// The standard output in a text of [`ended`].
+pub(crate) fn stdout(text: &str) -> String {
+    text.split_inclusive('\n').filter(|line| !line.starts_with("2> ")).collect()
+}
+
+/// The standard error in a text of [`ended`].
+pub(crate) fn stderr(text: &str) -> String {
+    text.split_inclusive('\n').filter_map(|line| line.strip_prefix("2> ")).collect()
 }
 
 /// Looks for fragments in a text that has times or addresses.

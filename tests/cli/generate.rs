@@ -4,14 +4,14 @@ use checker::simulation::SimulatedModel;
 use history::{HistoryReader, read_history};
 
 use crate::common::typed;
-use crate::folder::{Folder, assert_has};
+use crate::folder::{Folder, assert_has, stderr};
 
 #[test]
 fn history_of_every_model_is_readable() {
     let dir = Folder::new();
     for model in SimulatedModel::ALL {
         let line = format!("generate --model {model} --operations 500 --unknown 5 --keys 2 --out h.jsonl");
-        let words = dir.run(0, &line);
+        let words = stderr(&dir.run(0, &line));
         assert!(words.contains(&format!("{model}: 500 operations")), "{words}");
         let path = dir.join("h.jsonl");
         let header = HistoryReader::open(&path).unwrap().header().cloned().unwrap();
@@ -52,7 +52,7 @@ fn register_has_a_violation_only_on_request() {
     let dir = Folder::new();
     for violations in [0, 1] {
         let history = format!("--model register --operations 3000 --unknown 2 --violations {violations}");
-        let words = dir.run(0, &format!("generate {history} --out h.jsonl.gz"));
+        let words = stderr(&dir.run(0, &format!("generate {history} --out h.jsonl.gz")));
         assert_eq!(words.matches("violation: a read returns").count(), violations, "{words}");
         dir.run(violations as i32, "check h.jsonl.gz");
     }

@@ -1,6 +1,6 @@
 //! `shakedown rerun`.
 
-use crate::folder::{Folder, assert_has};
+use crate::folder::{Folder, assert_has, stderr};
 
 const EXITS: &[&str] = &["#!/bin/sh", "exit 3"];
 
@@ -11,7 +11,8 @@ fn attempts_before_one_that_cannot_start_are_reported() {
     dir.save("other", &["#!/bin/sh", &format!("rm '{}'", dir.join("other").display()), "exit 3"]);
     dir.run(5, "run --nodes 1 --time-limit 1s --binary ./server");
     let text = dir.run(2, "rerun store/latest --times 3 --binary ./other");
-    assert_has(&text, &["1 of 1 reproduced", "check --binary"]);
+    assert_has(&text, &["1 of 1 reproduced"]);
+    assert_has(&stderr(&text), &["check --binary"]);
 }
 
 #[test]
@@ -19,7 +20,7 @@ fn upgrade_build_of_a_run_with_upgrades_is_replaced() {
     let dir = Folder::new();
     dir.save("server", EXITS);
     dir.save("newer", EXITS);
-    let rerun = |code, path: &str| dir.run(code, &format!("rerun store/latest --upgrade-to {path}"));
+    let rerun = |code, path: &str| stderr(&dir.run(code, &format!("rerun store/latest --upgrade-to {path}")));
     dir.run(5, "run --nodes 3 --time-limit 9s --binary ./server");
     assert_has(&rerun(2, "./newer"), &["no fault `upgrade`"]);
 
