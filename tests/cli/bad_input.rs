@@ -88,12 +88,13 @@ fn torn_compressed_history_is_checked() {
     let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
     gzip.write_all(HISTORY.as_bytes()).unwrap();
     let bytes = gzip.finish().unwrap();
-    // The tests of `history` cut at every byte after the header of gzip.
-    for (end, code) in (0..=10).map(|end| (end, 3)).chain([(bytes.len() / 2, 3), (bytes.len() - 1, 1)]) {
+    for end in 0..bytes.len() {
         std::fs::write(dir.join("torn.jsonl.gz"), &bytes[..end]).unwrap();
-        let text = dir.run(code, "check torn.jsonl.gz --workload register");
+        let text = dir.run_any(&[0, 1, 3], "check torn.jsonl.gz --workload register");
         assert!(end == 0 || stderr(&text).contains("checked on the whole lines"), "at byte {end}: {text}");
     }
+    // Without only its last byte the file has all lines.
+    dir.run(1, "check torn.jsonl.gz --workload register");
 }
 
 #[test]

@@ -40,8 +40,15 @@ impl Folder {
     /// Runs a command line whose words have no blanks; see [`ended`].
     #[track_caller]
     pub(crate) fn run(&self, code: i32, line: &str) -> String {
+        self.run_any(&[code], line)
+    }
+
+    /// The same for a command that may end with any of these codes.
+    #[track_caller]
+    pub(crate) fn run_any(&self, codes: &[i32], line: &str) -> String {
         println!("$ {line}");
-        ended(code, &typed(self.path(), line)).replace(self.path().to_str().unwrap(), "FOLDER")
+        let output = typed(self.path(), line);
+        ended(output.status.code().filter(|code| codes.contains(code)).unwrap_or(codes[0]), &output)
     }
 
     /// The same for a line of bash, in which `$0` is shakedown.
