@@ -1,5 +1,7 @@
 //! The exit codes, and errors that choose one.
 
+use std::fmt::Display;
+
 use checker::{Expect, RunOutcome, Verdict};
 use reports::campaign::Status;
 
@@ -23,12 +25,17 @@ pub(crate) const INTERRUPTED: u8 = 130;
 #[error("{message}")]
 pub(crate) struct Failure {
     pub(crate) code: u8,
-    pub(crate) message: String,
+    message: String,
+}
+
+/// An error that ends the command with this code.
+pub(crate) fn with(code: u8, message: impl Display) -> anyhow::Error {
+    Failure { code, message: format!("{message:#}") }.into()
 }
 
 /// Wrong usage or unreadable input.
-pub(crate) fn usage(message: impl std::fmt::Display) -> anyhow::Error {
-    Failure { code: USAGE, message: message.to_string() }.into()
+pub(crate) fn usage(message: impl Display) -> anyhow::Error {
+    with(USAGE, message)
 }
 
 /// For `--help` and the README.

@@ -11,6 +11,7 @@ mod campaign;
 mod cli;
 mod digest;
 mod exit;
+mod files;
 mod interrupts;
 mod judge;
 mod plan;

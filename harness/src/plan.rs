@@ -309,7 +309,7 @@ impl Plan {
         let program = self.binary.as_ref().filter(|_| self.net() == Net::Router);
         let target = match (self.target.system(), program) {
             (Some(system), _) => typed(system),
-            (None, Some(program)) => quoted(&program.to_string_lossy()),
+            (None, Some(program)) => quoted_path(program),
             (None, None) => self.target.name().to_owned(),
         };
         let mut command = format!(
@@ -327,7 +327,7 @@ impl Plan {
         let binary = self.binary.as_ref().filter(|_| program.is_none());
         for (option, path) in [("--binary", binary), ("--upgrade-to", self.upgrade_to.as_ref())] {
             if let Some(path) = path {
-                command += &format!(" {option} {}", quoted(&path.to_string_lossy()));
+                command += &format!(" {option} {}", quoted_path(path));
             }
         }
         if self.target.system().is_some_and(|system| system.addresses().is_none()) && self.net() == Net::Links
@@ -372,4 +372,9 @@ pub(crate) fn quoted(word: &str) -> String {
         return word.to_owned();
     }
     format!("'{}'", word.replace('\'', r"'\''"))
+}
+
+/// The same for a path.
+pub(crate) fn quoted_path(path: &Path) -> String {
+    quoted(&path.to_string_lossy())
 }

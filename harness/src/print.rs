@@ -53,6 +53,16 @@ pub(crate) fn status(word: &str, text: &str, width: Option<usize>) -> String {
     lines.trim_end().to_owned()
 }
 
+/// Prints a status word and its text, wrapped to the terminal.
+pub(crate) fn line(word: &str, text: &str) {
+    out(format_args!("{}\n", status(word, text, width(io::stdout()))));
+}
+
+/// The same to standard error.
+pub(crate) fn notice(word: &str, text: &str) {
+    err(format_args!("{}\n", status(word, text, width(io::stderr()))));
+}
+
 /// An error with its causes. A cause that is already part of the message is not repeated.
 pub(crate) fn with_causes(error: &anyhow::Error) -> String {
     let mut text = String::new();

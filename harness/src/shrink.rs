@@ -168,7 +168,7 @@ pub(crate) mod tests {
     use nemesis::Kind;
 
     use super::*;
-    use crate::plan::arguments::planned;
+    use crate::plan::arguments::tests::plan_of;
 
     fn fault(second: u64, kind: &str) -> ScheduledFault {
         let (at, duration) = (Nanos::from_millis(second * 1000), Nanos::from_millis(500));
@@ -180,7 +180,7 @@ pub(crate) mod tests {
         let line = "raft --workload register --rate 800 --time-limit 20s --extend 0 --seed 1";
         let kinds = ["kill", "pause", "partition"];
         let schedule = (1..18).map(|at| fault(at, kinds[at as usize % 3])).collect();
-        Plan { schedule, ..planned(&line.split(' ').map(str::to_owned).collect::<Vec<_>>()).unwrap() }
+        Plan { schedule, ..plan_of(line).unwrap() }
     }
 
     /// A system whose violation needs two particular faults, some time after them, a few clients and one key.

@@ -5,7 +5,7 @@ pub(crate) mod system_files;
 
 use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
@@ -15,6 +15,8 @@ use flate2::write::GzEncoder;
 use history::{NodeId, RunPaths};
 use rustix::fs::{FallocateFlags, SeekFrom, fallocate, seek};
 use rustix::io::Errno;
+
+use crate::files;
 
 /// The maximum size of the kept data directories of a run, in bytes. Larger ones are removed, with a note.
 pub(crate) const DATA_LIMIT_BYTES: u64 = 256 << 20;
@@ -27,13 +29,9 @@ pub(crate) fn history_by_now(path: &Path) -> PathBuf {
         return path.to_owned();
     }
     let dir = path.parent().unwrap_or(path);
-    let ended =
-        dir.to_str().and_then(|dir| dir.strip_suffix(PARTIAL)).map_or_else(|| dir.to_owned(), PathBuf::from);
-    [dir.to_owned(), ended]
-        .into_iter()
-        .map(|dir| RunPaths::new(dir).history())
-        .find(|history| history.exists())
-        .unwrap_or_else(|| path.to_owned())
+    let ended = dir.to_str().and_then(|dir| dir.strip_suffix(PARTIAL)).map_or(dir, Path::new);
+    let histories = [dir, ended].map(|dir| RunPaths::new(dir).history());
+    histories.into_iter().find(|history| history.exists()).unwrap_or_else(|| path.to_owned())
 }
 
 /// The suffix of the directory of an unfinished run.
@@ -119,10 +117,8 @@ impl OpenRun {
         let _absent = fs::remove_file(self.paths.dir.join(LOCK));
         fs::rename(&self.paths.dir, &whole)
             .with_context(|| format!("cannot rename {} to {}", self.paths.dir.display(), whole.display()))?;
-        let pointed = linked.and_then(|()| fs::rename(&link, &latest));
-        if pointed.is_err() {
-            let _absent = fs::remove_file(&link);
-        }
+        let pointed =
+            linked.and_then(|()| fs::rename(&link, &latest)).inspect_err(|_| _ = fs::remove_file(&link));
         Ok((RunPaths::new(whole), pointed.err().map(|error| cannot(&error))))
     }
 }
@@ -130,11 +126,8 @@ impl OpenRun {
 /// Compresses the recorded history and the traces of the nodes.
 pub(crate) fn compress(paths: &RunPaths, nodes: &[NodeId]) -> io::Result<()> {
     compress_file(&paths.history_plain(), &paths.history_compressed())?;
-    for node in nodes {
-        let plain = paths.trace_plain(node);
-        if plain.exists() {
-            compress_file(&plain, &paths.trace_compressed(node))?;
-        }
+    for node in nodes.iter().filter(|node| paths.trace_plain(node).exists()) {
+        compress_file(&paths.trace_plain(node), &paths.trace_compressed(node))?;
     }
     Ok(())
 }
@@ -149,10 +142,7 @@ fn compress_file(plain: &Path, compressed: &Path) -> io::Result<()> {
         gzip.finish()?.flush()?;
         fs::rename(&unfinished, compressed)
     };
-    if let Err(error) = compress() {
-        let _absent = fs::remove_file(&unfinished);
-        return Err(error);
-    }
+    compress().inspect_err(|_| _ = fs::remove_file(&unfinished))?;
     fs::remove_file(plain)
 }
 
@@ -182,11 +172,9 @@ pub(crate) fn prune_data(paths: &RunPaths, nodes: &[NodeId], outcome: RunOutcome
 
 /// The size of the data in a file, or in all files below a directory.
 fn size_bytes(path: &Path) -> u64 {
-    use std::os::unix::fs::MetadataExt;
     let Ok(metadata) = fs::symlink_metadata(path) else { return 0 };
     if metadata.is_dir() {
-        let entries = fs::read_dir(path).into_iter().flatten().flatten();
-        return entries.map(|entry| size_bytes(&entry.path())).sum();
+        return files::entries(path).iter().map(|entry| size_bytes(entry)).sum();
     }
     if metadata.is_file() {
         // Not every file system supports this.
@@ -215,13 +203,7 @@ fn give_back_reserved(path: &Path) -> io::Result<()> {
 
 /// Writes a value as formatted JSON. If that fails, an existing file is unchanged.
 pub(crate) fn write_json(path: &Path, value: &impl serde::Serialize) -> anyhow::Result<()> {
-    let mut text = serde_json::to_vec_pretty(value).context("cannot serialize")?;
-    text.push(b'\n');
-    let new = path.with_extension("json.new");
-    fs::write(&new, text).and_then(|()| fs::rename(&new, path)).or_else(|error| {
-        let _absent = fs::remove_file(&new);
-        Err(error).with_context(|| format!("cannot write {}", path.display()))
-    })
+    files::write(path, &(serde_json::to_string_pretty(value).context("cannot serialize")? + "\n"))
 }
 
 /// Reads a JSON file.
@@ -232,17 +214,11 @@ pub(crate) fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::
 
 /// The verdicts of other runs with the same plan. If they differ, the plan is flaky.
 pub(crate) fn other_verdicts(store: &Path, plan_id: &str, but: &str) -> Vec<Verdict> {
-    let Ok(entries) = fs::read_dir(store) else { return Vec::new() };
-    let mut verdicts: Vec<Verdict> = entries
-        .flatten()
-        .filter(|entry| {
-            let name = entry.file_name().to_string_lossy().into_owned();
-            name != but && name.rsplit_once('-').is_some_and(|(plan, _)| plan == plan_id)
-        })
-        .filter_map(|entry| read_json(&RunPaths::new(entry.path()).verdict()).ok())
-        .collect();
-    verdicts.sort_by(|a, b| a.run_id.cmp(&b.run_id));
-    verdicts
+    let is_other = |name: &str| name != but && name.rsplit_once('-').is_some_and(|(plan, _)| plan == plan_id);
+    let mut runs = files::entries(store);
+    runs.retain(|run| is_other(files::name(run)));
+    runs.sort();
+    runs.iter().filter_map(|run| read_json(&RunPaths::new(run).verdict()).ok()).collect()
 }
 
 #[cfg(test)]
@@ -278,13 +254,8 @@ mod tests {
         fs::write(paths.history_plain(), "a\nb\n").unwrap();
         compress(&paths, &[]).unwrap();
         assert!(!paths.history_plain().exists());
-        let mut text = String::new();
-        io::Read::read_to_string(
-            &mut flate2::read::GzDecoder::new(fs::File::open(paths.history()).unwrap()),
-            &mut text,
-        )
-        .unwrap();
-        assert_eq!(text, "a\nb\n");
+        let gzip = flate2::read::GzDecoder::new(fs::File::open(paths.history()).unwrap());
+        assert_eq!(io::read_to_string(gzip).unwrap(), "a\nb\n");
     }
 
     #[test]
@@ -295,14 +266,11 @@ mod tests {
         fs::create_dir(paths.history_compressed()).unwrap();
         assert!(compress(&paths, &[]).is_err());
         fs::remove_dir(paths.history_compressed()).unwrap();
-        let left: Vec<PathBuf> =
-            fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().path()).collect();
-        assert_eq!(left, [paths.history_plain()]);
+        assert_eq!(files::entries(dir.path()), [paths.history_plain()]);
     }
 
     #[test]
     fn preallocated_space_does_not_count() {
-        use std::os::unix::fs::MetadataExt;
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("0.wal");
         let mut file = fs::File::create(&path).unwrap();

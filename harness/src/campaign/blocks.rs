@@ -1,6 +1,7 @@
 //! `campaign.toml`: blocks of cells, each the product of its targets, workloads, faults and cluster sizes.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::path::Path;
 
 use nemesis::Kind;
@@ -9,6 +10,7 @@ use serde::Deserialize;
 use toml::Value;
 
 use crate::exit::usage;
+use crate::files;
 
 /// The content of the file.
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -72,14 +74,9 @@ impl<T: Clone> Names<T> {
 impl Campaign {
     /// Reads a file.
     pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
-        let text = std::fs::read_to_string(path)
-            .map_err(|error| usage(format!("cannot read {}: {error}", path.display())))?;
-        let campaign: Self =
-            toml::from_str(&text).map_err(|error| usage(format!("{}: {error}", path.display())))?;
-        if campaign.cells.is_empty() {
-            return Err(usage(format!("{}: it has no [[cells]]", path.display())));
-        }
-        Ok(campaign)
+        let wrong = |why: &dyn Display| usage(format!("{}: {why}", path.display()));
+        let campaign: Self = toml::from_str(&files::read_input(path)?).map_err(|error| wrong(&error))?;
+        if campaign.cells.is_empty() { Err(wrong(&"it has no [[cells]]")) } else { Ok(campaign) }
     }
 }
 

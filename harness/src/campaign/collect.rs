@@ -11,8 +11,8 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::directory;
-use crate::store::read_json;
-use crate::{exit, run};
+use crate::store::{PARTIAL, read_json};
+use crate::{exit, files, run};
 
 /// The longest part of the output of a run that is read for its last error, in bytes.
 const OUTPUT_BYTES: usize = 4096;
@@ -28,25 +28,22 @@ struct Record {
 /// The result of a run that has ended, if its store has one. `elapsed` is the time that it took, if known.
 pub(crate) fn result(campaign: &Path, planned: &PlannedRun, elapsed: Option<Duration>) -> Option<RunResult> {
     let store = directory::store(planned);
-    let name = ended(&campaign.join(&store))?;
-    let (result, _) = of_run(&RunPaths::new(campaign.join(&store).join(&name)), &planned.expect, elapsed)?;
+    let is_complete =
+        |run: &PathBuf| !files::name(run).ends_with(PARTIAL) && RunPaths::new(run).verdict().exists();
+    let first = files::folders(&campaign.join(&store)).filter(is_complete).min()?;
+    let (name, result) = (files::name(&first), of_run(&RunPaths::new(&first), &planned.expect, elapsed)?);
     Some(RunResult { run: planned.run, directory: Some(format!("{store}/{name}")), ..result })
 }
 
 /// The run in a directory, or all runs of a store.
 pub(crate) fn runs(path: &Path) -> Vec<Row> {
-    if let Some(run) = alone(path) {
-        return vec![run];
-    }
-    let entries = fs::read_dir(path).into_iter().flatten().flatten();
-    let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
-    folders.filter_map(|folder| alone(&folder.path())).collect()
+    alone(path).map_or_else(|| files::folders(path).filter_map(|run| alone(&run)).collect(), |run| vec![run])
 }
 
 /// A run that belongs to no campaign.
 fn alone(path: &Path) -> Option<Row> {
     let info: RunInfo = read_json(&RunPaths::new(path).run()).ok()?;
-    let (result, status) = of_run(&RunPaths::new(path), &info.expect, None)?;
+    let result = of_run(&RunPaths::new(path), &info.expect, None)?;
     let planned = PlannedRun {
         run: 1,
         cell: Cell::new(&info.target, &info.workload, info.nemesis, info.nodes.len()),
@@ -56,7 +53,7 @@ fn alone(path: &Path) -> Option<Row> {
         expect: info.expect,
         earlier: None,
     };
-    Some(Row { planned, status, flaky: false, result: Some(result) })
+    Some(Row { planned, status: Status::of_code(result.code), flaky: false, result: Some(result) })
 }
 
 /// The options of a command as a plan has them: `--nodes=3`.
@@ -64,7 +61,7 @@ fn arguments(command: &str) -> Vec<String> {
     command.split(" --").map(|option| format!("--{}", option.replacen(' ', "=", 1))).collect()
 }
 
-fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<(RunResult, Status)> {
+fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<RunResult> {
     let verdict: Verdict = read_json(&paths.verdict()).ok()?;
     let Record { info, build_digest } = read_json(&paths.run()).ok()?;
     let metrics: Value = read_json(&paths.metrics()).unwrap_or_default();
@@ -72,14 +69,11 @@ fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<(
     let mut kinds: Vec<String> = verdict.anomalies.iter().map(|anomaly| anomaly.kind.clone()).collect();
     kinds.sort();
     kinds.dedup();
-    let detected_s = match kinds.is_empty() {
-        true => None,
-        // It reads the history.
-        false => run::first_anomaly(paths, &verdict).map(rounded),
-    };
+    // It reads the history.
+    let detected_s = if kinds.is_empty() { None } else { run::first_anomaly(paths, &verdict).map(rounded) };
     let (kind, title) = shown_failure(paths, &verdict).unzip();
     let recorded = metrics["run_s"].as_f64().unwrap_or_default();
-    let result = RunResult {
+    Some(RunResult {
         run: 1,
         outcome: verdict.outcome,
         code,
@@ -96,8 +90,7 @@ fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<(
         figures: figures(&verdict, &metrics),
         repro: verdict.repro,
         reason: verdict.reason,
-    };
-    Some((result, Status::of_code(code)))
+    })
 }
 
 /// The kind of the failure that the verdict begins with, and its name in words.
@@ -139,23 +132,11 @@ pub(crate) fn broken(campaign: &Path, planned: &PlannedRun, elapsed: Duration, h
     }
 }
 
-/// The name of the first run directory that is complete.
-fn ended(store: &Path) -> Option<String> {
-    let is_ended = |entry: &fs::DirEntry| {
-        let is_directory = entry.file_type().is_ok_and(|kind| kind.is_dir());
-        is_directory && RunPaths::new(entry.path()).verdict().exists()
-    };
-    let entries = fs::read_dir(store).ok()?.flatten().filter(is_ended);
-    let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
-    names.filter(|name| !name.ends_with(".partial")).min()
-}
-
 /// Removes what an interrupted run has left.
 pub(crate) fn clear(store: PathBuf) {
-    let Ok(entries) = fs::read_dir(&store) else { return };
-    for entry in entries.flatten() {
+    for entry in files::entries(&store) {
         // What cannot be removed does no harm: the next run has a directory of its own.
-        let _kept = fs::remove_dir_all(entry.path()).or_else(|_| fs::remove_file(entry.path()));
+        let _kept = fs::remove_dir_all(&entry).or_else(|_| fs::remove_file(&entry));
     }
 }
 

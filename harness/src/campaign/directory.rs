@@ -91,11 +91,6 @@ pub(crate) fn store(run: &PlannedRun) -> String {
     format!("runs/{:04}-{}", run.run, name.trim_matches('-'))
 }
 
-/// The plan of a directory.
-pub(crate) fn plan(path: &Path) -> anyhow::Result<CampaignPlan> {
-    CampaignPlan::read(&path.join(PLAN))
-}
-
 /// The results of a directory, in the order in which the runs ended.
 pub(crate) fn results(path: &Path) -> anyhow::Result<Vec<RunResult>> {
     let file = path.join(RESULTS);

@@ -4,32 +4,28 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use reports::campaign::{Row, Status, Summary, annotations, headline};
+use reports::campaign::{Status, Summary, annotations, headline};
 
-use super::directory;
+use super::directory::{self, PLAN, SHARD};
+use super::plan::CampaignPlan;
 use crate::exit::usage;
+use crate::files;
 use crate::plan::about;
-
-/// The folders of a run that its report does not link to.
-const DATA: [&str; 2] = ["data", "disk"];
 
 /// The directories, and the shards that a job scheduler has left in them. A task that ended before it had a plan left no results.
 pub(crate) fn with_shards(directories: &[PathBuf]) -> Vec<PathBuf> {
-    let shards = |folder: &PathBuf| -> Vec<PathBuf> {
-        let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-        let named = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(directory::SHARD));
-        named.map(|entry| entry.path()).filter(|path| path.join(directory::PLAN).is_file()).collect()
-    };
-    directories.iter().flat_map(|folder| [vec![folder.clone()], shards(folder)].concat()).collect()
+    let is_shard = |path: &PathBuf| files::name(path).starts_with(SHARD) && path.join(PLAN).is_file();
+    let shards = |folder: &PathBuf| files::entries(folder).into_iter().filter(is_shard);
+    directories.iter().flat_map(|folder| std::iter::once(folder.clone()).chain(shards(folder))).collect()
 }
 
 /// The summary of the campaign whose directories these are.
 pub(crate) fn summary(directories: &[impl AsRef<Path>]) -> anyhow::Result<Summary> {
     let first = directories.first().ok_or_else(|| usage("name the directories of a campaign"))?.as_ref();
-    let plan = directory::plan(first)?;
+    let plan = CampaignPlan::read(&first.join(PLAN))?;
     let mut results = Vec::new();
     for path in directories.iter().map(AsRef::as_ref) {
-        if directory::plan(path)?.header.digest != plan.header.digest {
+        if CampaignPlan::read(&path.join(PLAN))?.header.digest != plan.header.digest {
             let (first, path) = (first.display(), path.display());
             return Err(usage(format!(
                 "{first} and {path} have different plans, so they are different campaigns"
@@ -42,47 +38,31 @@ pub(crate) fn summary(directories: &[impl AsRef<Path>]) -> anyhow::Result<Summar
 
 /// Writes the report to a directory, with the reports of all runs that did not pass.
 pub(crate) fn write(summary: &Summary, directories: &[impl AsRef<Path>], out: &Path) -> anyhow::Result<()> {
-    fs::create_dir_all(out).with_context(|| format!("cannot create {}", out.display()))?;
-    for row in summary.runs.iter().filter(|row| row.status != Status::Passed || row.flaky) {
-        bring(row, directories, out)?;
+    files::create_folder(out)?;
+    let shown = summary.runs.iter().filter(|row| row.status != Status::Passed || row.flaky);
+    for name in shown.filter_map(|row| row.result.as_ref()?.directory.as_ref()) {
+        let (mut places, to) = (directories.iter().map(|path| path.as_ref().join(name)), out.join(name));
+        if let Some(from) = places.find(|from| from.is_dir() && !to.exists()) {
+            link(&from, &to)
+                .with_context(|| format!("cannot copy {} to {}", from.display(), to.display()))?;
+        }
     }
-    let files = reports::campaign::render(summary, &about::place(out))?;
+    let rendered = reports::campaign::render(summary, &about::place(out))?;
     let json = serde_json::to_string(summary).context("cannot serialize the summary")? + "\n";
-    for (name, text) in [
-        ("summary.json", &json),
-        ("junit.xml", &files.junit),
-        ("summary.md", &files.markdown),
-        ("index.html", &files.html),
-    ] {
-        let (path, new) = (out.join(name), out.join(format!("{name}.new")));
-        fs::write(&new, text)
-            .and_then(|()| fs::rename(&new, &path))
-            .with_context(|| format!("cannot write {}", path.display()))?;
-    }
-    Ok(())
+    files::write(&out.join("summary.json"), &json)?;
+    files::write(&out.join("junit.xml"), &rendered.junit)?;
+    files::write(&out.join("summary.md"), &rendered.markdown)?;
+    files::write(&out.join("index.html"), &rendered.html)
 }
 
-/// Links the files of a run into `out`, or copies them from another disk.
-fn bring(row: &Row, directories: &[impl AsRef<Path>], out: &Path) -> anyhow::Result<()> {
-    let Some(name) = row.result.as_ref().and_then(|result| result.directory.as_ref()) else { return Ok(()) };
-    let to = out.join(name);
-    let Some(from) = directories.iter().map(|path| path.as_ref().join(name)).find(|from| from.is_dir())
-    else {
-        return Ok(());
-    };
-    if to.exists() {
-        return Ok(());
-    }
-    link(&from, &to).with_context(|| format!("cannot copy {} to {}", from.display(), to.display()))
-}
-
+/// Links the files of a run, or copies them from another disk. Its report does not need the data of the nodes.
 fn link(from: &Path, to: &Path) -> std::io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
         let (source, target) = (entry.path(), to.join(entry.file_name()));
         let kind = entry.file_type()?;
-        if kind.is_dir() && !DATA.iter().any(|data| entry.file_name() == *data) {
+        if kind.is_dir() && !files::DATA_FOLDERS.contains(&files::name(&source)) {
             link(&source, &target)?;
         } else if kind.is_file() {
             fs::hard_link(&source, &target).or_else(|_| fs::copy(&source, &target).map(|_| ()))?;

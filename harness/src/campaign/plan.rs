@@ -6,16 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-use anyhow::Context;
 use jiff::Timestamp;
 use jiff::civil::Date;
 use jiff::tz::Offset;
 use reports::campaign::{Earlier, Known, Night, Past, PlanHeader, PlannedRun, SCHEMA};
 
 use super::cells::PlannedCell;
-use crate::digest;
 use crate::exit::usage;
 use crate::plan::about::About;
+use crate::{digest, files};
 
 /// The most runs that repeat an earlier failure.
 const MAX_EARLIER: usize = 100;
@@ -108,27 +107,17 @@ impl CampaignPlan {
     pub(crate) fn write(&self, path: &Path) -> anyhow::Result<()> {
         let text = self.text();
         match fs::read_to_string(path) {
-            Ok(old) if old == text => return Ok(()),
+            Ok(old) if old == text => Ok(()),
             Ok(_) => {
-                let path = path.display();
-                return Err(usage(format!("{path} has another plan; choose another file with --out")));
+                Err(usage(format!("{} has another plan; choose another file with --out", path.display())))
             }
-            Err(_) => {}
+            Err(_) => files::write(path, &text),
         }
-        let new = path.with_extension("jsonl.new");
-        let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-        folder
-            .map_or(Ok(()), fs::create_dir_all)
-            .and_then(|()| fs::write(&new, text))
-            .and_then(|()| fs::rename(&new, path))
-            .with_context(|| format!("cannot write {}", path.display()))
     }
 
     /// Reads the file.
     pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
-        let shown = path.display();
-        let text =
-            fs::read_to_string(path).map_err(|error| usage(format!("cannot read {shown}: {error}")))?;
+        let (shown, text) = (path.display(), files::read_input(path)?);
         let mut lines = text.lines();
         let wrong = |error: serde_json::Error| usage(format!("{shown} is not a plan: {error}"));
         let header: PlanHeader = serde_json::from_str(lines.next().unwrap_or_default()).map_err(wrong)?;

@@ -1,6 +1,5 @@
 //! What a new plan takes from the campaign before: failures that come first, known failures, and the trend.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use jiff::ToSpan;
@@ -9,6 +8,7 @@ use reports::campaign::{Earlier, Known, REMEMBERED_DAYS, Row, Status, Summary};
 
 use super::plan::Inputs;
 use crate::exit::usage;
+use crate::files;
 use crate::store::read_json;
 
 /// Reads `summary.json`, or that of a directory.
@@ -24,10 +24,10 @@ pub(crate) fn newest(own: &Path) -> Option<PathBuf> {
         let name = path.file_name()?.to_str()?;
         Some(name.get(..name.len().checked_sub(SUFFIX)?)?.to_owned())
     };
-    let beside = fs::read_dir(own.parent()?).ok()?.flatten().map(|entry| entry.path());
-    let others = beside.filter(|path| path.as_path() != own && name(path) == name(own));
+    let others =
+        files::entries(own.parent()?).into_iter().filter(|path| path != own && name(path) == name(own));
     let summaries = others.map(|path| path.join("summary.json"));
-    let dated = summaries.filter_map(|path| Some((path.metadata().ok()?.modified().ok()?, path)));
+    let dated = summaries.filter_map(|path| Some((files::modified(&path)?, path)));
     dated.max().map(|(_, path)| path)
 }
 

@@ -14,6 +14,7 @@ use checker::RunOutcome;
 use history::RunPaths;
 use serde::Deserialize;
 
+use crate::files;
 use crate::store::{LOCK, PARTIAL, is_being_written, read_json};
 
 /// How deep runs are below the given directory: `campaigns/NAME/runs/0001-…/RUN`.
@@ -59,22 +60,17 @@ struct Ended {
 
 /// All runs below a directory, except those that are being written.
 pub(crate) fn runs(path: &Path) -> Vec<Stored> {
-    let mut found = Vec::new();
-    search(path, DEPTH, &mut found);
-    found
+    search(path, DEPTH)
 }
 
-fn search(path: &Path, depth: usize, found: &mut Vec<Stored>) {
+fn search(path: &Path, depth: usize) -> Vec<Stored> {
     let run = RunPaths::new(path);
     let has_suffix = |suffix: &str| path.as_os_str().as_encoded_bytes().ends_with(suffix.as_bytes());
     let (is_removed, is_partial) = (has_suffix(REMOVED), has_suffix(PARTIAL));
     if is_removed || is_partial || run.run().exists() {
-        found.extend(stored(&run, is_removed, is_partial));
-    } else if depth > 0 {
-        let entries = fs::read_dir(path).into_iter().flatten().flatten();
-        let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
-        folders.for_each(|folder| search(&folder.path(), depth - 1, found));
+        return stored(&run, is_removed, is_partial).into_iter().collect();
     }
+    files::folders(path).filter(|_| depth > 0).flat_map(|folder| search(&folder, depth - 1)).collect()
 }
 
 fn stored(run: &RunPaths, is_removed: bool, is_partial: bool) -> Option<Stored> {
@@ -86,8 +82,7 @@ fn stored(run: &RunPaths, is_removed: bool, is_partial: bool) -> Option<Stored> 
         Err(_) if is_partial => (State::Killed, run.dir.clone()),
         Err(_) => return None,
     };
-    let ended = fs::metadata(changed).and_then(|file| file.modified()).ok()?;
-    Some(Stored { path: run.dir.clone(), state, bytes: size(&run.dir), ended })
+    Some(Stored { path: run.dir.clone(), state, bytes: size(&run.dir), ended: files::modified(&changed)? })
 }
 
 /// Whether a directory has files of a run, or none at all. Other programs may use the same suffixes.
@@ -101,9 +96,8 @@ fn is_of_run(run: &RunPaths) -> bool {
 fn size(path: &Path) -> u64 {
     use std::os::unix::fs::MetadataExt;
     let Ok(metadata) = fs::symlink_metadata(path) else { return 0 };
-    let inside = if metadata.is_dir() { fs::read_dir(path).ok() } else { None };
-    let inside = inside.into_iter().flatten().flatten().map(|entry| size(&entry.path()));
-    metadata.blocks() * 512 + inside.sum::<u64>()
+    let inside = if metadata.is_dir() { files::entries(path) } else { Vec::new() };
+    metadata.blocks() * 512 + inside.iter().map(|entry| size(entry)).sum::<u64>()
 }
 
 /// The runs to remove so that the others stay within the limits. Killed runs only have a limit of age.

@@ -4,7 +4,7 @@
 //! nodes. The signal is sent when the *thread* that started a process ends, so each thread waits for its run.
 
 use std::collections::VecDeque;
-use std::fs::{self, File};
+use std::fs::File;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
@@ -22,7 +22,7 @@ use super::directory::Directory;
 use super::plan::OVERHEAD_MS;
 use super::shard::Shard;
 use crate::run::progress::Progress;
-use crate::{exit, interrupts};
+use crate::{exit, files, interrupts};
 
 /// How often a running process is looked at.
 const POLL: Duration = Duration::from_millis(50);
@@ -200,9 +200,9 @@ impl<'a> Work<'a> {
     fn start(&self, run: &PlannedRun, spare: Duration) -> anyhow::Result<Child> {
         let store = self.directory.store(run);
         collect::clear(store.clone());
-        fs::create_dir_all(&store).with_context(|| format!("cannot create {}", store.display()))?;
+        files::create_folder(&store)?;
         let output = File::create(store.join("output.log")).context("cannot create the log of a run")?;
-        let mut command = Command::new(std::env::current_exe().context("cannot find this executable")?);
+        let mut command = Command::new(files::this_executable()?);
         command.args(["planned-run", "--parent", &std::process::id().to_string()]);
         let header = &self.directory.plan.header;
         let about = header.about.iter().map(|(key, value)| format!("--about={key}={value}"));

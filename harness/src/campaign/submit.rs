@@ -13,7 +13,8 @@ use serde_json::{Value, json};
 use super::directory::{PLAN, SHARD};
 use super::plan::CampaignPlan;
 use crate::exit::{self, usage};
-use crate::plan::quoted;
+use crate::files;
+use crate::plan::quoted_path;
 
 /// The exit codes of a shard that has done its work, or never will. Kubernetes does not start it again.
 const FINAL_CODES: [u8; 4] = [exit::VIOLATION, exit::USAGE, exit::UNKNOWN, exit::INFRASTRUCTURE];
@@ -41,19 +42,15 @@ impl Job {
     pub(crate) fn submit_to_slurm(&self, folder: &Path, wait: bool) -> anyhow::Result<()> {
         self.plan.write(&folder.join(PLAN))?;
         let folder = folder.canonicalize().with_context(|| format!("cannot open {}", folder.display()))?;
-        let own = std::env::current_exe().context("cannot find this executable")?;
+        let own = files::this_executable()?;
         self.check_shards(&folder)?;
-        let [array, merge] = [("array.sh", self.array(&own, &folder)), ("merge.sh", merge(&own, &folder))]
-            .map(|(name, text)| {
-                let path = folder.join(name);
-                fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
-                anyhow::Ok(path)
-            });
-        let array = sbatch(&[], &array?)?;
+        files::write(&folder.join("array.sh"), &self.array(&own, &folder))?;
+        files::write(&folder.join("merge.sh"), &merge(&own, &folder))?;
+        let array = sbatch(&[], &folder.join("array.sh"))?;
         let mut options = vec![format!("--dependency=afterany:{array}")];
         options.extend(wait.then(|| "--wait".to_owned()));
         println!("{:>12} {} shards as job {array}, then the merge", "Submitted", self.shards);
-        sbatch(&options, &merge?)?;
+        sbatch(&options, &folder.join("merge.sh"))?;
         Ok(())
     }
 
@@ -72,14 +69,14 @@ impl Job {
 
     /// The script of the array. `sbatch` reads its options from the comments.
     fn array(&self, own: &Path, folder: &Path) -> String {
-        let (plan, shard) = (word(&folder.join(PLAN)), word(&folder.join(SHARD)));
+        let (plan, shard) = (quoted_path(&folder.join(PLAN)), quoted_path(&folder.join(SHARD)));
         format!(
             "#!/bin/sh\n#SBATCH --job-name=shakedown\n{ARRAY}{}\n#SBATCH --cpus-per-task={}\n#SBATCH --requeue\n\
              #SBATCH --open-mode=append\n#SBATCH --output=shard-%a.log\n\
              exec {} campaign run {plan} --shard auto --jobs {} --out {shard}\"$SLURM_ARRAY_TASK_ID\"\n",
             self.shards,
             self.jobs,
-            word(own),
+            quoted_path(own),
             self.jobs
         )
     }
@@ -129,13 +126,9 @@ impl Job {
 fn merge(own: &Path, folder: &Path) -> String {
     format!(
         "#!/bin/sh\n#SBATCH --job-name=shakedown-merge\n#SBATCH --output=merge.log\nexec {} campaign merge {}\n",
-        word(own),
-        word(folder)
+        quoted_path(own),
+        quoted_path(folder)
     )
-}
-
-fn word(path: &Path) -> String {
-    quoted(&path.to_string_lossy())
 }
 
 /// Submits a script, which runs in its own folder. Returns the number of the job.

@@ -12,13 +12,13 @@ use history::RunPaths;
 use history::import::{CasResult, Choices, Format, Unsuccessful};
 use serde_json::json;
 
-use super::usage;
-use crate::judge::check_progress;
+use crate::exit::{self, usage};
 use crate::judge::models::{Model, Own};
-use crate::judge::{self, CAS_RESULTS, NilReadMeaning, ORDERS, Reading, UNSUCCESSFUL};
+use crate::judge::{
+    self, CAS_RESULTS, CheckReport, NilReadMeaning, ORDERS, Reading, UNSUCCESSFUL, check_progress,
+};
 use crate::plan::arguments::duration;
 use crate::run::progress::Progress;
-use crate::{exit, judge::CheckReport};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -153,7 +153,7 @@ impl Args {
         if RunPaths::containing(file).is_some() {
             reading.format = reading.format.or(Some(Format::Jsonl));
         }
-        check(&[file.to_owned()], &reading, &budget).map_err(|error| usage(format!("{error:#}")))
+        check(&[file.to_owned()], &reading, &budget).map_err(usage)
     }
 }
 
@@ -210,7 +210,7 @@ fn standard_input() -> anyhow::Result<PathBuf> {
 
 /// Checks one file, or all files as one.
 fn one(files: &[PathBuf], reading: &Reading, budget: &Budget, args: &Args) -> anyhow::Result<u8> {
-    let checked = check(files, reading, budget).map_err(|error| usage(format!("{error:#}")))?;
+    let checked = check(files, reading, budget).map_err(usage)?;
     if let Some(folder) = &args.draw {
         draw(&checked.verdict, folder)?;
     }

@@ -7,7 +7,6 @@ use std::ffi::{OsStr, OsString};
 use std::io::{self, Write};
 use std::path::Path;
 
-use anyhow::Context;
 use clap::{Arg, Command, CommandFactory};
 use clap_complete::engine::{ArgValueCompleter, CompletionCandidate, PathCompleter, ValueCompleter};
 use clap_complete::env::{Bash, CompleteEnv, EnvCompleter, Fish, Shells, Zsh};
@@ -19,9 +18,9 @@ use targets::maelstrom::Maelstrom;
 
 use super::Cli;
 use super::list::{self, Rows};
-use crate::exit;
 use crate::plan::Listed;
 use crate::store::read_json;
+use crate::{exit, files};
 
 /// The variable with which the scripts ask for completions.
 const VARIABLE: &str = "SHAKEDOWN_COMPLETE";
@@ -53,7 +52,7 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let typed = std::env::args_os().next().and_then(|name| name.into_string().ok());
     let program = match typed.filter(|name| !name.contains('/')) {
         Some(name) => name,
-        None => std::env::current_exe().context("cannot find this executable")?.display().to_string(),
+        None => files::this_executable()?.display().to_string(),
     };
     let mut script = Vec::new();
     shell.write_registration(VARIABLE, NAME, NAME, &program, &mut script)?;
@@ -125,10 +124,8 @@ fn fault(typed: &OsStr) -> Vec<CompletionCandidate> {
     let row = |kind: Kind| {
         // Some have no meaning without an argument or an event.
         let begins = |mark: &&str| kind.usage().starts_with(&format!("{kind}{mark}"));
-        (
-            format!("{kind}{}", [":", "@"].into_iter().find(begins).unwrap_or_default()),
-            kind.summary().to_owned(),
-        )
+        let mark = [":", "@"].into_iter().find(begins).unwrap_or_default();
+        (format!("{kind}{mark}"), kind.summary().to_owned())
     };
     let words = [("none", "no faults"), ("all", "all that the target survives")];
     let words = words.map(|(name, text)| (name.to_owned(), text.to_owned()));
@@ -151,15 +148,9 @@ fn settings() -> Rows {
 fn run(typed: &OsStr) -> Vec<CompletionCandidate> {
     let text = typed.to_string_lossy();
     let folder = text.rfind('/').map_or("store/", |slash| &text[..=slash]);
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
-    let mut runs: Vec<_> = entries
-        .filter_map(|entry| {
-            let run = RunPaths::new(entry.path());
-            let changed = run.run().metadata().and_then(|file| file.modified()).ok()?;
-            Some((Reverse(changed), entry.file_name() != "latest", run))
-        })
-        .collect();
-    runs.sort_by_key(|(changed, is_named, _)| (*changed, *is_named));
+    let mut runs: Vec<RunPaths> = files::entries(Path::new(folder)).into_iter().map(RunPaths::new).collect();
+    runs.retain(|run| run.run().exists());
+    runs.sort_by_cached_key(|run| (Reverse(files::modified(&run.run())), !run.dir.ends_with("latest")));
     let row = |run: &RunPaths| {
         let verdict: Value = read_json(&run.verdict()).unwrap_or_default();
         let outcome = verdict["outcome"].as_str().unwrap_or("not ended");
@@ -167,7 +158,7 @@ fn run(typed: &OsStr) -> Vec<CompletionCandidate> {
     };
     let mut others = PathCompleter::any().complete(typed);
     others.retain(|other| !RunPaths::new(other.get_value()).run().exists());
-    joined(beginning_with(typed, runs.iter().map(|(_, _, run)| row(run))), others)
+    joined(beginning_with(typed, runs.iter().map(row)), others)
 }
 
 /// Bash, which takes the parts of a word around `=` and `:` for words of their own.

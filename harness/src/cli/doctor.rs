@@ -8,10 +8,9 @@ use nemesis::doctor::Probe;
 use targets::shipped::Shipped;
 use targets::{Executable, Target};
 
-use super::usage;
-use crate::plan::binary;
-use crate::plan::{Listed, quoted};
-use crate::{exit, spelling};
+use crate::exit::{self, usage};
+use crate::plan::{Listed, binary, quoted};
+use crate::{files, spelling};
 
 /// The arguments of `doctor`.
 #[derive(Debug, clap::Args)]
@@ -59,7 +58,7 @@ impl Subjects {
 
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let subjects = Subjects::find(&args.names)?;
-    let own = std::env::current_exe().context("cannot find this executable")?;
+    let own = files::this_executable()?;
     let guardian = || {
         let mut guardian = Command::new(&own);
         guardian.arg("guardian");

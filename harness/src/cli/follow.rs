@@ -9,7 +9,8 @@ use history::RunPaths;
 use history::import::Format;
 use tokio::sync::watch;
 
-use super::{check, usage};
+use super::check;
+use crate::exit::usage;
 use crate::judge::follow::{Follow, Followed, Progress};
 use crate::judge::{self, CheckReport, Reading};
 use crate::{interrupts, run, store};
@@ -21,7 +22,7 @@ pub(super) fn main(
     until_idle: Option<Duration>,
     as_json: bool,
 ) -> anyhow::Result<u8> {
-    let path = history_of(file).map_err(|error| usage(format!("{error:#}")))?;
+    let path = history_of(file).map_err(usage)?;
     let full_check = || judge::file(&store::history_by_now(&path), reading, budget);
     let follow = Follow {
         path: &path,

@@ -10,10 +10,9 @@ use targets::search::find_in_path;
 use targets::system::System;
 use targets::{Executable, Target};
 
-use super::{Failure, usage};
-use crate::plan::Named;
-use crate::plan::binary;
-use crate::{exit, print};
+use crate::exit::{self, usage};
+use crate::plan::{Named, binary};
+use crate::print;
 
 /// The programs that install packages for all users.
 const OF_ROOT: [&str; 7] = ["apt-get", "apt", "dnf", "yum", "zypper", "pacman", "apk"];
@@ -91,7 +90,7 @@ pub(super) fn install(
     is_wanted: bool,
 ) -> anyhow::Result<u8> {
     let Some((what, lines)) = missing() else { return Ok(exit::VALID) };
-    println!("{}", print::status("install:", &what, print::width(io::stdout())));
+    print::line("install:", &what);
     let is_root = rustix::process::geteuid().is_root();
     let ways = ways(&lines, is_root, |program| find_in_path(program).is_some());
     // Each line is whole, so that it can be copied.
@@ -107,7 +106,7 @@ pub(super) fn install(
         let why =
             if status.success() { String::new() } else { format!(", because a line failed ({status})") };
         let message = format!("{name}: still {what}{why}");
-        return Err(Failure { code: exit::INFRASTRUCTURE, message }.into());
+        return Err(exit::with(exit::INFRASTRUCTURE, message));
     }
     println!("{:>12} {name}", "installed:");
     Ok(exit::VALID)

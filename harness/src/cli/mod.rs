@@ -33,10 +33,10 @@ mod try_file;
 
 use clap::{Parser, Subcommand};
 
-use crate::exit::{Failure, usage};
+use crate::exit::{self, Failure, usage};
 use crate::plan::arguments::{Arguments, wrong_value};
+use crate::print;
 use crate::server::{self, Server};
-use crate::{exit, print};
 
 /// Tests distributed systems for consistency violations under faults: starts the real server processes on this machine, runs
 /// concurrent clients, injects faults, and checks the recorded history.
@@ -114,7 +114,7 @@ pub fn main(server: Server) -> u8 {
     let result = parse().and_then(perform);
     let code = result.unwrap_or_else(|error| {
         let text = print::with_causes(&error);
-        eprintln!("{}", print::status("error:", &text, print::width(std::io::stderr())));
+        print::notice("error:", &text);
         error.downcast_ref::<Failure>().map_or(exit::INFRASTRUCTURE, |failure| failure.code)
     });
     match print::refused() {

@@ -1,14 +1,13 @@
 //! `shakedown new`: writes the description of a system and a client program, both to be completed by the user.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use targets::shipped::{Shipped, write_file};
 use targets::system::check_name;
 
-use super::usage;
-use crate::{exit, print, spelling};
+use crate::exit::{self, usage};
+use crate::{files, print, spelling};
 
 /// The description; `NAME` stands for the name of the system.
 const DESCRIPTION: &str = include_str!("new/system.toml");
@@ -44,15 +43,12 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
             existing.display()
         )));
     }
-    fs::create_dir_all(folder).with_context(|| format!("cannot create {name}"))?;
+    files::create_folder(folder)?;
     for (path, text) in &files {
         write_file(path, text).with_context(|| format!("cannot write {}", path.display()))?;
     }
     if args.from.is_some() {
-        println!(
-            "{}",
-            print::status("Created", &format!("the files in {name}/"), print::width(std::io::stdout()))
-        );
+        print::line("Created", &format!("the files in {name}/"));
         println!("{:>12} shakedown run {name}/{name}.toml", "Next");
         return Ok(exit::VALID);
     }
@@ -61,9 +57,8 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
          `read` and `write`, or use a client without code (see the end of {name}.toml)\n3. shakedown try {name}/{name}.toml: starts \
          the cluster and tests the client\n4. shakedown run {name}/{name}.toml: tests your system under faults"
     );
-    let width = print::width(std::io::stdout());
-    println!("{}", print::status("Created", &format!("{name}/{name}.toml and {name}/client.py"), width));
-    println!("{}", print::status("Next", &next, width));
+    print::line("Created", &format!("{name}/{name}.toml and {name}/client.py"));
+    print::line("Next", &next);
     Ok(exit::VALID)
 }
 

@@ -10,10 +10,9 @@ use history::RunPaths;
 use targets::Target;
 use targets::system::System;
 
-use super::{check, usage};
-use crate::exit;
-use crate::judge::CheckReport;
-use crate::judge::{self, check_progress};
+use super::check;
+use crate::exit::{self, usage};
+use crate::judge::{self, CheckReport, check_progress};
 use crate::plan::Named;
 use crate::run::progress::Progress;
 use crate::store::system_files::SystemFiles;
@@ -64,7 +63,7 @@ fn of_run(paths: &RunPaths) -> anyhow::Result<u8> {
         let checked = check_progress::with_progress(&Progress::new(), Budget::default(), |budget| {
             judge::run_as(paths, None, budget, &[])
         });
-        let (checked, recorded) = checked.map_err(|error| usage(format!("{error:#}")))?;
+        let (checked, recorded) = checked.map_err(usage)?;
         check::tell_remarks(&checked);
         // A run that was killed still has its secrets.
         let target = described(paths).map_err(|error| {

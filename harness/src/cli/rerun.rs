@@ -9,14 +9,13 @@ use std::time::{Duration, Instant};
 use checker::{Expect, RunOutcome, Verdict};
 use history::{RunInfo, RunPaths, ScheduledFault, read_run_events};
 
-use super::usage;
-use crate::exit::most_severe;
+use crate::exit::{self, most_severe, usage};
 use crate::plan::arguments::duration;
-use crate::plan::{Plan, addresses, of_the_load, quoted};
-use crate::run::Outcome;
-use crate::shrink::{Probe, Seen};
+use crate::plan::{Plan, addresses, of_the_load, quoted_path};
+use crate::print;
+use crate::run::{self, Outcome};
+use crate::shrink::{self, Probe, Seen};
 use crate::store::read_json;
-use crate::{exit, print, run, shrink};
 
 /// The attempts per smaller run.
 const SHRINK_TIMES: u32 = 3;
@@ -57,9 +56,9 @@ pub(super) struct Args {
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let dir = args.run_dir.canonicalize().map_err(|e| usage(format!("{}: {e}", args.run_dir.display())))?;
     let paths = RunPaths::new(&dir);
-    let info: RunInfo = read_json(&paths.run()).map_err(|e| usage(format!("{e:#}")))?;
-    let before: Verdict = read_json(&paths.verdict()).map_err(|e| usage(format!("{e:#}")))?;
-    let mut plan = Plan::of_run(&paths.run()).map_err(|e| usage(format!("{e:#}")))?;
+    let info: RunInfo = read_json(&paths.run()).map_err(usage)?;
+    let before: Verdict = read_json(&paths.verdict()).map_err(usage)?;
+    let mut plan = Plan::of_run(&paths.run()).map_err(usage)?;
     addresses::check(&plan, args.yes)?;
     plan.binary = args.binary.clone().or(plan.binary);
     if args.upgrade_to.is_some() && plan.upgrade_to.is_none() {
@@ -164,7 +163,7 @@ fn shrink(args: &Args, plan: Plan, before: &Verdict, out: &Path) -> anyhow::Resu
         let what = reports::fault_words(&fault.kind, &fault.selector);
         println!("{:>12} at {at:.3} s for {duration:.3} s: {} {what}", "", fault.kind);
     }
-    println!("{:>12} shakedown rerun {} --times {times}", "repeat:", shown(&outcome.paths.dir));
+    println!("{:>12} shakedown rerun {} --times {times}", "repeat:", quoted_path(&outcome.paths.dir));
     Ok(outcome.code)
 }
 
@@ -214,7 +213,7 @@ impl Probes {
             format!("try {}", self.number),
             shrink::size(plan),
             if kept { "kept" } else { "not kept" },
-            shown(&last)
+            quoted_path(&last)
         );
         self.number += 1;
         let Some(outcome) = violating.pop().filter(|_| kept) else { return Ok(Probe::Holds) };
@@ -225,11 +224,6 @@ impl Probes {
         self.smallest = Some((plan.clone(), outcome));
         Ok(Probe::Violates(Seen { after, key }))
     }
-}
-
-/// The path as it can be typed.
-fn shown(path: &Path) -> String {
-    quoted(&path.to_string_lossy())
 }
 
 /// Whether the outcome is the same. For a violation: whether its first kind of anomaly occurs again, on any key.

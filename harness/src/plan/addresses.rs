@@ -45,17 +45,12 @@ pub(crate) fn load(plan: &Plan) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::arguments::planned;
+    use crate::plan::arguments::{planned, tests::description};
 
     /// The plan of a run with nodes at these addresses, or why there is none. Nothing is connected.
     fn plan_of(nodes: &str, options: &[&str]) -> Result<Plan, String> {
         let dir = tempfile::tempdir().unwrap();
-        let file = dir.path().join("kv.toml");
-        let text = format!(
-            "name = 'kv'\nnodes = [{nodes}]\n[client.redis]\nread = 'GET {{key}}'\nwrite = 'SET {{key}} {{value}}'\n\
-             [fault.restart]\nstart = ['true']"
-        );
-        std::fs::write(&file, text).unwrap();
+        let file = description(dir.path(), &format!("nodes = [{nodes}]\n[fault.restart]\nstart = ['true']"));
         let words = [&[file.to_str().unwrap()], options].concat();
         let words: Vec<String> = words.into_iter().map(str::to_owned).collect();
         planned(&words).map_err(|error| error.to_string())

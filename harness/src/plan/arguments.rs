@@ -14,14 +14,13 @@ use nemesis::Nemesis;
 use targets::{Executable, Target};
 use workloads::Workload;
 
+use super::about::Labels;
 use super::faults::{self, every_fault, is_program, wants_all};
 use super::{
     CONCURRENCY_LIMIT, NODE_LIMIT, Named, Net, Options, Plan, ROUTED_NODE_LIMIT, Verbatim, addresses,
-    applicable, events, separated,
+    applicable, binary, events, own_workload, separated,
 };
 use crate::exit::usage;
-use crate::plan::about::Labels;
-use crate::plan::{binary, own_workload};
 
 /// The longest run; longer ones belong into several.
 const TIME_LIMIT: Duration = Duration::from_secs(24 * 3600);
@@ -349,12 +348,26 @@ pub(crate) fn typed_time(milliseconds: u64) -> String {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
+    use std::path::Path;
+
     use history::ScheduledFault;
     use nemesis::Kind;
 
     use super::*;
-    use crate::plan::{Missing, parse_nemeses};
+    use crate::plan::{Missing, names};
+
+    /// Writes the description of a system with these keys to a folder.
+    pub(crate) fn description(folder: &Path, keys: &str) -> PathBuf {
+        let client = "[client.redis]\nread = 'GET {key}'\nwrite = 'SET {key} {value}'";
+        std::fs::write(folder.join("kv.toml"), format!("name = 'kv'\n{keys}\n{client}")).unwrap();
+        folder.join("kv.toml")
+    }
+
+    /// The plan of arguments that are separated by blanks.
+    pub(crate) fn plan_of(line: &str) -> anyhow::Result<Plan> {
+        planned(&line.split_whitespace().map(str::to_owned).collect::<Vec<_>>())
+    }
 
     #[test]
     fn shell_takes_the_command_that_repeats_a_run_for_the_same_plan() {
@@ -377,16 +390,8 @@ mod tests {
     #[test]
     fn command_names_a_scenario_of_a_system_by_its_place_beside_the_description() {
         let dir = tempfile::tempdir().unwrap();
-        let file = dir.path().join("kv.toml");
-        let text = r#"name = "kv"
-command = ["true"]
-port = 8001
-peers = { each = "{peer.ip}:8002" }
-peer_ports = [8002]
-[client.http]
-read = { send = "GET /{key}", value = "body" }
-write = { send = "PUT /{key}", body = "{value}" }"#;
-        std::fs::write(&file, text).unwrap();
+        let keys = "command = ['true']\nport = 8001\npeers.each = '{peer.ip}:8002'\npeer_ports = [8002]";
+        let file = description(dir.path(), keys);
         std::fs::write(dir.path().join("own.scenario"), "pick follower as F\nkill F\nsleep 1 unit\n")
             .unwrap();
         let scenario = "scenario:{here}/own.scenario";
@@ -436,8 +441,7 @@ write = { send = "PUT /{key}", body = "{value}" }"#;
         let added = |operations| {
             let missing = Missing { kinds: Vec::new(), operations };
             let of_seed = |seed: u32| {
-                let line = ["", "--nodes", "3", "--seed", &seed.to_string()];
-                let planned = plan(Line::parse_from(line).run).unwrap();
+                let planned = plan_of(&format!("--nodes 3 --seed {seed}")).unwrap();
                 let all = planned.extended_schedule(Duration::ZERO, &missing).unwrap();
                 all.into_iter().skip(planned.schedule.len()).collect::<Vec<ScheduledFault>>()
             };
@@ -458,50 +462,36 @@ write = { send = "PUT /{key}", body = "{value}" }"#;
 
     #[test]
     fn faults_by_default_are_possible_with_any_number_of_nodes() {
-        let names =
-            |text: &str| parse_nemeses(&text.split(',').map(str::to_owned).collect::<Vec<_>>()).unwrap();
         for (arguments, nemesis) in [
-            (["", "raft", "--nodes=1"], "kill,pause,power@acked"),
-            (["", "raft", "--nodes=2"], "kill,pause,partition,power@acked"),
-            (["", "raft", "--nodes=9"], "kill,pause,partition,idle,black-hole,power@acked"),
-            (["", "raft", "--time-limit=5s"], "kill,pause,partition,power@acked"),
-            (["", "raft", "--quorum=never"], "kill,pause,partition,power@acked"),
-            (["", "etcd", "--nodes=1"], "kill,pause,power@acked"),
-            (["", "postgres", "--nodes=1"], "kill,pause,power@acked"),
+            ("raft --nodes=1", "kill,pause,power@acked"),
+            ("raft --nodes=2", "kill,pause,partition,power@acked"),
+            ("raft --nodes=9", "kill,pause,partition,idle,black-hole,power@acked"),
+            ("raft --time-limit=5s", "kill,pause,partition,power@acked"),
+            ("raft --quorum=never", "kill,pause,partition,power@acked"),
+            ("etcd --nodes=1", "kill,pause,power@acked"),
+            ("postgres --nodes=1", "kill,pause,power@acked"),
         ] {
-            let planned = plan(Line::parse_from(arguments).run).unwrap();
-            assert_eq!(planned.nemesis, names(nemesis), "{arguments:?}");
+            assert_eq!(names::joined(&plan_of(arguments).unwrap().nemesis), nemesis, "{arguments}");
         }
     }
 
     #[test]
     fn all_faults_are_those_that_the_target_survives() {
-        let names = |arguments: &[&str]| {
-            let typed = [&["", "--nemesis", "all", "--time-limit", "3m"], arguments].concat();
-            plan(Line::parse_from(typed).run)
-                .unwrap()
-                .nemesis
-                .iter()
-                .map(Nemesis::to_string)
-                .collect::<Vec<_>>()
+        let all = |line: &str| {
+            names::joined(&plan_of(&format!("{line} --nemesis all --time-limit 3m")).unwrap().nemesis)
         };
-        let raft = names(&["raft"]);
-        let has = |faults: &[String], name: &str| faults.iter().any(|fault| fault == name);
-        assert!(
-            ["kill", "partition", "wipe", "message", "clock", "power@acked"]
-                .iter()
-                .all(|name| has(&raft, name)),
-            "{raft:?}"
-        );
+        let has = |faults: &str, name: &str| faults.split(',').any(|fault| fault == name);
+        let (raft, late) = (all("raft"), "scenario:late-acknowledgements");
+        let survived = ["kill", "partition", "wipe", "message", "clock", "power@acked", late];
+        assert!(survived.iter().all(|name| has(&raft, name)), "{raft}");
         let never = ["damage", "clock-monotonic", "command", "scenario", "upgrade", "packet"];
-        assert!(!never.iter().any(|name| has(&raft, name)), "{raft:?}");
-        let late = "scenario:late-acknowledgements";
-        assert!(has(&raft, late) && !has(&names(&["raft", "--nodes=2"]), late));
-        assert!(has(&names(&["etcd"]), "operation:compact"));
-        assert!(has(&names(&["etcd", "--net", "switch"]), "packet"));
-        assert!(!has(&names(&["postgres"]), "partition"));
-        let program = ["../examples/maelstrom/broadcast.py", "--workload", "broadcast"];
-        assert_eq!(names(&program), ["partition", "latency", "pause"], "it keeps its state in memory");
+        assert!(!never.iter().any(|name| has(&raft, name)), "{raft}");
+        assert!(!has(&all("raft --nodes=2"), late));
+        assert!(has(&all("etcd"), "operation:compact"));
+        assert!(has(&all("etcd --net switch"), "packet"));
+        assert!(!has(&all("postgres"), "partition"));
+        let program = "../examples/maelstrom/broadcast.py --workload broadcast";
+        assert_eq!(all(program), "partition,latency,pause", "it keeps its state in memory");
     }
 
     #[test]

@@ -3,14 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use nemesis::Kind;
-pub(crate) use targets::search::find_in_path;
 use targets::search::is_executable;
 use targets::system::{Missing, System};
 use targets::{Executable, Target};
 
-use crate::exit;
-use crate::exit::{Failure, usage};
-use crate::plan::Plan;
+use super::Plan;
+use crate::exit::{self, usage};
+pub(crate) use targets::search::find_in_path;
 
 /// A program in the search path, or else in the newest version of a directory with one folder per version.
 pub(crate) fn find_installed(name: &str, versions: Option<&str>) -> Option<PathBuf> {
@@ -73,7 +72,7 @@ pub(crate) fn installed(system: &System) -> anyhow::Result<()> {
 
 /// The error about what is missing.
 pub(crate) fn not_installed(target: &dyn Target, missing: &Missing) -> anyhow::Error {
-    Failure { code: exit::INFRASTRUCTURE, message: format!("{}: {missing}", target.name()) }.into()
+    exit::with(exit::INFRASTRUCTURE, format!("{}: {missing}", target.name()))
 }
 
 /// The executable that an option names.
@@ -107,7 +106,7 @@ fn resolve(target: &dyn Target, given: Option<&Path>) -> anyhow::Result<PathBuf>
             let message = format!(
                 "{name} not found in PATH: install {package} (`apt-get install {package}` on Debian), or name an executable with --binary PATH"
             );
-            Failure { code: exit::INFRASTRUCTURE, message }.into()
+            exit::with(exit::INFRASTRUCTURE, message)
         }),
     }
 }

@@ -11,11 +11,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use targets::Target;
-use targets::system::System;
 
-use crate::digest;
-use crate::plan::binary;
+use super::binary;
 use crate::store::system_files::SystemFiles;
+use crate::{digest, files};
 
 /// Programs that run what other words of their command name.
 const INTERPRETERS: [&str; 14] = [
@@ -34,15 +33,11 @@ const FILE_LIMIT: usize = 2000;
 
 /// The digest of a target that is described by a file; `None` for the others, and if its command does not say which files it runs.
 pub(crate) fn of_target(target: &dyn Target) -> anyhow::Result<Option<String>> {
-    target.system().map_or(Ok(None), |system| of(system, &SystemFiles::of(system)?))
-}
-
-/// The digest of a system whose files are known.
-pub(crate) fn of(system: &System, files: &SystemFiles) -> anyhow::Result<Option<String>> {
+    let Some(system) = target.system() else { return Ok(None) };
+    let described = SystemFiles::of(system)?.digest();
     let words = system.command_words();
     let program = words.first().map(String::as_str).unwrap_or_default();
-    let name = Path::new(program).file_name().and_then(OsStr::to_str).unwrap_or_default();
-    let name = name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
+    let name = files::name(Path::new(program)).trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
     if TOOLS.contains(&name) || words.is_empty() {
         return Ok(None);
     }
@@ -55,7 +50,6 @@ pub(crate) fn of(system: &System, files: &SystemFiles) -> anyhow::Result<Option<
     binary::located(program).map_or(Ok(()), |program| named.add(&program))?;
     // In the order of their digests, because paths differ between machines.
     let contents: BTreeSet<String> = named.digests.into_values().collect();
-    let described = files.digest();
     let all = contents.iter().map(String::as_str).chain([described.as_str()]);
     Ok(Some(digest::hex(&digest::of_texts(all))))
 }
@@ -85,9 +79,8 @@ impl NamedFiles {
         if path.is_dir() {
             // A link may lead back to it.
             self.digests.insert(path.clone(), String::new());
-            let entries = fs::read_dir(&path).into_iter().flatten().flatten();
             let is_kept = |path: &PathBuf| !path.ends_with("__pycache__");
-            return entries.map(|entry| entry.path()).filter(is_kept).try_for_each(|path| self.add(&path));
+            return files::entries(&path).into_iter().filter(is_kept).try_for_each(|path| self.add(&path));
         }
         if !path.is_file() {
             return Ok(());
@@ -110,14 +103,12 @@ impl NamedFiles {
             let rest = name.split_once('/').map_or(name, |(_, rest)| rest);
             let module = format!("{}.{ending}", name.trim_start_matches('.').replace('.', "/"));
             let forms = [name.to_owned(), rest.to_owned(), format!("{name}.{ending}"), module];
-            for path in folders.iter().flat_map(|folder| forms.iter().map(|form| folder.join(form))) {
-                if path.is_file() {
-                    found.insert(path);
-                }
-            }
+            let paths = folders.iter().flat_map(|folder| forms.iter().map(|form| folder.join(form)));
+            found.extend(paths.filter(|path| path.is_file()));
             let package = name.trim_matches(['.', '/']).replace('.', "/");
-            if !package.is_empty() {
-                found.extend(modules(&self.root.join(package), ending));
+            if !package.is_empty() && !ending.is_empty() {
+                let is_module = |path: &PathBuf| path.extension().is_some_and(|own| own == ending);
+                found.extend(files::entries(&self.root.join(package)).into_iter().filter(is_module));
             }
         }
         found
@@ -134,36 +125,19 @@ fn text_of(path: &Path) -> Option<String> {
     (has_ending || text.starts_with("#!")).then_some(text)
 }
 
-/// The scripts with the same ending directly in a folder.
-fn modules(folder: &Path, ending: &str) -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
-    entries.filter(|path| !ending.is_empty() && path.extension().is_some_and(|own| own == ending)).collect()
-}
-
 #[cfg(test)]
 mod tests {
+    use targets::system::System;
+
     use super::*;
+    use crate::plan::arguments::tests::description;
 
     /// The digest of a system with this command, and these files beside its description.
     fn digest(command: &str, files: &[(&str, &str)]) -> Option<String> {
         let dir = tempfile::tempdir().unwrap();
-        let description = format!(
-            r#"
-            name = "kv"
-            command = {command}
-            port = 80
-            [client.redis]
-            read = "GET {{key}}"
-            write = "SET {{key}} {{value}}"
-            "#
-        );
-        for (name, text) in files.iter().copied().chain([("kv.toml", description.as_str())]) {
-            let path = dir.path().join(name);
-            fs::create_dir_all(path.parent().unwrap()).unwrap();
-            fs::write(path, text).unwrap();
-        }
-        let system = System::read(&dir.path().join("kv.toml"), None).unwrap();
-        of(&system, &SystemFiles::of(&system).unwrap()).unwrap()
+        files.iter().for_each(|(name, text)| files::write(&dir.path().join(name), text).unwrap());
+        let file = description(dir.path(), &format!("command = {command}\nport = 80"));
+        of_target(&System::read(&file, None).unwrap()).unwrap()
     }
 
     #[test]

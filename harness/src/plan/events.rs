@@ -6,11 +6,11 @@ use anyhow::Context;
 use nemesis::{Event, Nemesis};
 
 use super::{Net, Plan, applicable};
-use crate::exit::{self, Failure};
+use crate::{exit, files};
 
 /// The guardian, to test a mechanism of this machine with it.
 pub(crate) fn guardian() -> anyhow::Result<Command> {
-    let own = std::env::current_exe().context("cannot find this executable")?;
+    let own = files::this_executable()?;
     let mut guardian = Command::new(own);
     guardian.arg("guardian");
     Ok(guardian)
@@ -62,7 +62,7 @@ pub(super) fn leave_out_impossible(plan: &mut Plan) -> anyhow::Result<()> {
     let (kept, left_out): (Vec<Nemesis>, Vec<Nemesis>) = plan.nemesis.iter().cloned().partition(is_possible);
     let message = format!("{}: it needs simulated disks: {reason}", super::names::joined(&left_out));
     if kept.is_empty() {
-        return Err(Failure { code: exit::INFRASTRUCTURE, message: format!("--nemesis {message}") }.into());
+        return Err(exit::with(exit::INFRASTRUCTURE, format!("--nemesis {message}")));
     }
     eprintln!("{:>12} {message}", "Left out");
     plan.nemesis = kept;

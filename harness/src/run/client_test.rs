@@ -34,8 +34,7 @@ use self::tested::TestedClient;
 use super::cluster::RunCluster;
 use crate::plan::binary::Binaries;
 use crate::plan::{Plan, SHARED_SET, quoted, typed};
-use crate::store::OpenRun;
-use crate::store::redact;
+use crate::store::{OpenRun, redact};
 use crate::{exit, interrupts, print};
 
 /// The keys and values of [`functions`] are smaller.
@@ -62,7 +61,7 @@ pub(crate) fn run(plan: Plan) -> anyhow::Result<u8> {
         let kept = directory.keep();
         redact::directory(&kept, &system.secrets()).context("cannot remove secrets from the logs")?;
         let logs = format!("the logs of nodes and clients are kept in {}", kept.display());
-        eprintln!("{}", print::status("Logs", &logs, print::width(std::io::stderr())));
+        print::notice("Logs", &logs);
     }
     result
 }

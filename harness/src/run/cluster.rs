@@ -36,6 +36,7 @@ use workloads::{Client, Request};
 use self::network::{AddressBlock, ListenAddresses, Network};
 use self::ready::{ReadyLogs, own_requests};
 use super::logs;
+use crate::files;
 use crate::plan::binary::Binaries;
 use crate::plan::{Net, Options, Plan, guardian};
 
@@ -166,7 +167,7 @@ impl RunCluster {
         for (node, launch) in &self.launches {
             let directory = self.paths.node(node);
             let command = self.target.command(launch);
-            write_files(&directory, &command.files)?;
+            command.files.iter().try_for_each(|(name, text)| files::write(&directory.join(name), text))?;
             let command = SpawnCommand {
                 executable,
                 arguments: self.arguments(command.args),
@@ -184,8 +185,7 @@ impl RunCluster {
             self.processes.set_stop(node, stop(&*self.target));
             if disks {
                 let backing = self.paths.node(node).join("disk");
-                std::fs::create_dir(&backing)
-                    .with_context(|| format!("cannot create {}", backing.display()))?;
+                files::create_folder(&backing)?;
                 self.processes.set_disk(node, Disk::new(launch.data.clone(), backing, promises));
             }
             if !self.clocks.is_empty() {
@@ -464,17 +464,6 @@ fn programs(
     command(&first)?;
     let command = move |node: &NodeId| command(node).expect("invariant: it does not depend on the node");
     Some(ClientPrograms::new(target.request_timeout(), offer, command))
-}
-
-/// Writes the files of a node that its target describes.
-fn write_files(directory: &Path, files: &BTreeMap<PathBuf, String>) -> anyhow::Result<()> {
-    for (name, text) in files {
-        let path = directory.join(name);
-        let folder = path.parent().unwrap_or(directory);
-        let written = std::fs::create_dir_all(folder).and_then(|()| std::fs::write(&path, text));
-        written.with_context(|| format!("cannot write {}", path.display()))?;
-    }
-    Ok(())
 }
 
 fn stop(target: &dyn Target) -> NodeSignal {

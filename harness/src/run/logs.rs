@@ -21,6 +21,7 @@ use targets::system::System;
 use tokio::task::block_in_place;
 
 use super::log_cause::{self, Message};
+use crate::files;
 use crate::store::redact;
 
 /// The maximum number of findings per log.
@@ -41,7 +42,7 @@ fn output(paths: &RunPaths, node: &NodeId) -> [PathBuf; 2] {
 pub(crate) fn of_node(paths: &RunPaths, node: &NodeId, system: Option<&System>) -> Vec<PathBuf> {
     let directory = paths.node(node);
     // Only the nodes see a simulated disk that is mounted at `data`. Its files are in `disk`.
-    let own = ["data", "disk"].into_iter().flat_map(|data| {
+    let own = files::DATA_FOLDERS.into_iter().flat_map(|data| {
         system.map(|system| system.own_logs(node, &directory, &directory.join(data))).unwrap_or_default()
     });
     let mut known = BTreeSet::new();
@@ -253,6 +254,7 @@ mod tests {
     use proptest::sample::select;
 
     use super::*;
+    use crate::plan::arguments::tests::description;
 
     /// Colours, a cleared line, and a link.
     const ESCAPES: &[&str] = &[
@@ -265,17 +267,22 @@ mod tests {
         "\x1b]8;;http://a\x1b\\",
     ];
 
+    fn run_with_node() -> (tempfile::TempDir, RunPaths, NodeId) {
+        let (dir, node) = (tempfile::tempdir().unwrap(), NodeId::numbered(2));
+        let paths = RunPaths::new(dir.path().join("run"));
+        std::fs::create_dir_all(paths.node(&node)).unwrap();
+        (dir, paths, node)
+    }
+
     #[test]
     fn last_written_log_that_is_not_empty_explains_an_error() {
-        let dir = tempfile::tempdir().unwrap();
-        let (paths, node) = (RunPaths::new(dir.path()), NodeId::numbered(2));
+        let (_dir, paths, node) = run_with_node();
         let write = |file, text: &str, seconds| {
             let path = paths.node(&node).join(file);
             std::fs::write(&path, text).unwrap();
             let modified = std::time::UNIX_EPOCH + std::time::Duration::from_secs(seconds);
             File::options().append(true).open(path).unwrap().set_modified(modified).unwrap();
         };
-        std::fs::create_dir_all(paths.node(&node)).unwrap();
         write("stderr.log", "WARNING: an option is deprecated\n", 1);
         write("stdout.log", "started\nERROR no such file\n", 2);
         assert_eq!(end(&paths, &node, None), "nodes/n2/stdout.log ends with: started\nERROR no such file");
@@ -292,9 +299,7 @@ mod tests {
     #[test]
     fn other_tasks_go_on_while_a_log_is_read() {
         for read in [end, last_words] {
-            let dir = tempfile::tempdir().unwrap();
-            let (paths, node) = (RunPaths::new(dir.path()), NodeId::numbered(2));
-            std::fs::create_dir_all(paths.node(&node)).unwrap();
+            let (_dir, paths, node) = run_with_node();
             // Reading a pipe takes until the other task has written to it.
             let log = paths.node(&node).join("stderr.log");
             rustix::fs::mkfifoat(rustix::fs::CWD, &log, rustix::fs::Mode::RWXU).unwrap();
@@ -312,9 +317,7 @@ mod tests {
 
     #[test]
     fn last_line_explains_an_exit_without_an_exception() {
-        let dir = tempfile::tempdir().unwrap();
-        let (paths, node, time) = (RunPaths::new(dir.path()), NodeId::numbered(2), Nanos(1));
-        std::fs::create_dir_all(paths.node(&node)).unwrap();
+        let ((_dir, paths, node), time) = (run_with_node(), Nanos(1));
         std::fs::write(paths.node(&node).join("stderr.log"), "started\ntoken too long\n\n").unwrap();
         let found = |status: &str| {
             let (node, status) = (node.clone(), status.to_owned());
@@ -333,9 +336,7 @@ mod tests {
 
     #[test]
     fn crash_is_explained_only_by_what_its_process_wrote() {
-        let dir = tempfile::tempdir().unwrap();
-        let (paths, node, time) = (RunPaths::new(dir.path()), NodeId::numbered(2), Nanos(1));
-        std::fs::create_dir_all(paths.node(&node)).unwrap();
+        let ((_dir, paths, node), time) = (run_with_node(), Nanos(1));
         let log = paths.node(&node).join("stderr.log");
         let mut written = String::new();
         for output in ["FATAL: tolerated\n", "started\nno space\n", "", "FATAL: later\n"] {
@@ -365,31 +366,13 @@ mod tests {
 
     /// A node whose server panics in colours, with these keys in its description.
     fn searched(keys: &str, tolerated: impl Fn(&Path) -> Vec<Range<u64>>) -> Vec<(String, u64, String)> {
-        let dir = tempfile::tempdir().unwrap();
-        let (paths, node) = (RunPaths::new(dir.path().join("run")), NodeId::numbered(2));
-        let write = |file: &str, text: &str| {
-            let path = paths.node(&node).join(file);
-            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-            std::fs::write(path, text).unwrap();
-        };
+        let (dir, paths, node) = run_with_node();
+        let write = |file: &str, text: &str| files::write(&paths.node(&node).join(file), text).unwrap();
         write("stderr.log", "fine\n\x1b[1;31mthread 'main'\x1b[0m panicked \x1b[2mat\x1b[0m x\n");
         write("log/server.log", "panicked at start, retrying\nfine\npanicked at y\n");
         std::os::unix::fs::symlink("server.log", paths.node(&node).join("log/current.log")).unwrap();
-        let file = dir.path().join("kv.toml");
-        let text = format!(
-            r#"
-            name = "kv"
-            command = ["kv"]
-            port = 80
-            forbidden_log = ["panicked at"]
-            {keys}
-            [client.redis]
-            read = "GET {{key}}"
-            write = "SET {{key}} {{value}}"
-            "#
-        );
-        std::fs::write(&file, text).unwrap();
-        let system = System::read(&file, None).unwrap();
+        let keys = format!("command = ['kv']\nport = 80\nforbidden_log = ['panicked at']\n{keys}");
+        let system = System::read(&description(dir.path(), &keys), None).unwrap();
         let events = search(&paths, std::slice::from_ref(&node), &system, tolerated, Nanos(1));
         let (last, found) = events.split_last().unwrap();
         assert!(matches!(last, RunEvent::LogsSearched { lines: 2 | 5, .. }), "{last:?}");
@@ -431,11 +414,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let log = dir.path().join("init.log");
         let write = |lines: usize| {
-            std::fs::write(
-                &log,
-                (1..=lines).map(|line| format!("\x1b[31m{line}\x1b[0m\n")).collect::<String>(),
-            )
-            .unwrap();
+            let text: String = (1..=lines).map(|line| format!("\x1b[31m{line}\x1b[0m\n")).collect();
+            std::fs::write(&log, text).unwrap();
             both_ends(&log).replace('\n', " ")
         };
         assert_eq!(write(0), "(empty)");

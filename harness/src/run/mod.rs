@@ -34,16 +34,14 @@ use history::{History, Nanos, RunEvent, RunInfo, RunPaths, UpgradeInfo, read_his
 use targets::system::System;
 use tokio::sync::watch;
 
+use self::progress::Progress;
+use self::record::{Facts, Record};
 use crate::judge::{self, check_progress};
 use crate::plan::binary::Binaries;
-use crate::plan::build_digest;
-use crate::plan::{self, Net, Plan, addresses};
-use crate::store::redact;
+use crate::plan::{self, Net, Plan, addresses, build_digest};
 use crate::store::system_files::SystemFiles;
-use crate::store::{self, OpenRun};
-use crate::{digest, exit, interrupts, print};
-use progress::Progress;
-use record::{Facts, Record};
+use crate::store::{self, OpenRun, redact};
+use crate::{digest, exit, files, interrupts, print};
 
 /// The time limit for the version of the target.
 const VERSION_LIMIT: Duration = Duration::from_secs(5);
@@ -85,7 +83,7 @@ fn with(plan: Plan, store: &Path, progress: Progress) -> anyhow::Result<Outcome>
         );
     })?;
     let binaries = Binaries::find(&plan)?;
-    let suite = std::env::current_exe().context("cannot find this executable")?;
+    let suite = files::this_executable()?;
     let suite_digest = digest::of_file(&suite)?;
     let digest_of =
         |file: &Path| if file == suite { Ok(suite_digest.clone()) } else { digest::of_file(file) };
@@ -159,7 +157,7 @@ fn conclude(
 ) -> anyhow::Result<Outcome> {
     let paths = open.paths.clone();
     let kept = || {
-        let dir = plan::quoted(&paths.dir.to_string_lossy());
+        let dir = plan::quoted_path(&paths.dir);
         format!("the recorded files are kept in {dir}; `shakedown report {dir}` completes the report")
     };
     let checked = check_progress::with_progress(progress, Budget::default(), |budget| {
@@ -299,7 +297,7 @@ fn repro(plan: &Plan, store: &Path, run_id: &str) -> String {
     if planned.is_ok_and(|planned| planned.schedule == plan.schedule) {
         return plan.repro();
     }
-    format!("shakedown rerun {}", plan::quoted(&store.join(run_id).to_string_lossy()))
+    format!("shakedown rerun {}", plan::quoted_path(&store.join(run_id)))
 }
 
 /// What the target prints about its version: nothing if it fails, and `None` if it does not end in time.

@@ -15,14 +15,12 @@ use base64::prelude::BASE64_STANDARD_NO_PAD;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::print;
+use crate::{files, print};
 
 /// What stands in place of a secret.
 const REMOVED: &[u8] = b"[removed]";
 /// Shorter values occur by chance.
 const LEAST_CHARS: usize = 4;
-/// The folders of nodes whose files are data.
-const DATA: [&str; 2] = ["data", "disk"];
 /// Characters with a name in XML.
 const ENTITIES: [(&str, char); 5] = [("amp", '&'), ("lt", '<'), ("gt", '>'), ("quot", '"'), ("apos", '\'')];
 /// The length of the longest of them, and of a number in its place.
@@ -62,7 +60,7 @@ pub(crate) fn directory(directory: &Path, secrets: &[&str]) -> io::Result<()> {
     let mut kept = Vec::new();
     for file in unredacted {
         match file.discard(directory) {
-            Ok(note) => eprintln!("{}", print::status("note:", &note, print::width(io::stderr()))),
+            Ok(note) => print::notice("note:", &note),
             Err(reason) => kept.push(reason),
         }
     }
@@ -93,7 +91,7 @@ fn visit(directory: &Path, patterns: &Patterns, unredacted: &mut Vec<Unredacted>
     for entry in entries {
         let (path, kind) = (entry.path(), entry.file_type());
         if kind.as_ref().is_ok_and(fs::FileType::is_dir) {
-            if !DATA.iter().any(|data| entry.file_name() == *data) {
+            if !files::DATA_FOLDERS.contains(&files::name(&path)) {
                 visit(&path, patterns, unredacted);
             }
         } else if kind.is_ok_and(|kind| kind.is_file())
@@ -110,10 +108,7 @@ fn clean_file(path: &Path, patterns: &Patterns) -> io::Result<()> {
     let new = path.with_extension("redacted");
     let cleaned = write_clean(path, &new, patterns);
     let replaced = cleaned.and_then(|has_secrets| if has_secrets { fs::rename(&new, path) } else { Ok(()) });
-    if replaced.is_err() {
-        let _absent = fs::remove_file(&new);
-    }
-    replaced
+    replaced.inspect_err(|_| _ = fs::remove_file(&new))
 }
 
 /// Writes a copy without secrets, and returns true, if the file has any.

@@ -10,8 +10,7 @@ use targets::http::RESERVED;
 use tokio::time::timeout;
 
 use super::nodes::{Answer, Kind, Nodes, accepted, refused, word};
-use crate::exit;
-use crate::exit::{Failure, usage};
+use crate::exit::{self, Failure, usage};
 
 /// The time without a line after which a stream is aborted. The server sends a heartbeat every second.
 const SILENCE_LIMIT: Duration = Duration::from_secs(5);
@@ -151,7 +150,7 @@ pub(super) async fn watch(nodes: &Nodes, prefix: &str, exact: bool, from: Option
         let status = response.status().as_u16();
         let text = response.text().await.unwrap_or_default();
         let message = format!("{address} refuses with {status}: {}", text.trim());
-        return Err(Failure { code: exit::USAGE, message }.into());
+        return Err(usage(message));
     }
     let (mut text, mut printed) = (Vec::new(), None);
     let broke_off = |printed: Option<u64>, why: &str| {
@@ -189,7 +188,7 @@ fn print_bytes(bytes: &[u8]) -> anyhow::Result<bool> {
 }
 
 fn not_as_expected(message: String) -> anyhow::Error {
-    Failure { code: exit::VIOLATION, message }.into()
+    exit::with(exit::VIOLATION, message)
 }
 
 fn encode(text: &str) -> String {

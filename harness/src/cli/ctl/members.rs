@@ -6,8 +6,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::nodes::{Answer, Kind, NoAnswer, Nodes, accepted, refused};
-use crate::exit;
-use crate::exit::Failure;
+use crate::exit::{self, usage};
 
 /// A new member, and its peer address.
 #[derive(Clone, Debug)]
@@ -81,7 +80,7 @@ async fn members(nodes: &Nodes) -> anyhow::Result<Value> {
         Ok(answer) => accepted(&answer),
         Err(NoAnswer::NotConnected(why) | NoAnswer::Broken(why)) => {
             let message = format!("{leader} was the leader, but does not answer: {why}; try again");
-            Err(Failure { code: exit::INFRASTRUCTURE, message }.into())
+            Err(exit::with(exit::INFRASTRUCTURE, message))
         }
     }
 }
@@ -127,7 +126,7 @@ pub(super) async fn replace(nodes: &Nodes, old: &str, new: &NewMember, json: boo
         let message = format!(
             "{old} is not a member; `members` lists them, `add` and `promote` add one without replacing another"
         );
-        return Err(Failure { code: exit::USAGE, message }.into());
+        return Err(usage(message));
     }
     if !before.has(&new.id) {
         change_when_possible(nodes, &json!({ "add": { &new.id: new.address } })).await?;

@@ -9,8 +9,7 @@ use serde_json::Value;
 use targets::http;
 use tokio::time::{Instant, sleep};
 
-use crate::exit;
-use crate::exit::Failure;
+use crate::exit::{self, usage};
 
 /// The pause before all nodes are asked again.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -239,16 +238,16 @@ pub(super) fn accepted(answer: &Answer) -> anyhow::Result<Value> {
 
 /// The server rejected the request, which had no effect.
 pub(super) fn refused(answer: &Answer) -> anyhow::Error {
-    Failure { code: exit::USAGE, message: describe(answer) }.into()
+    usage(describe(answer))
 }
 
 fn unreachable(message: String) -> anyhow::Error {
-    Failure { code: exit::INFRASTRUCTURE, message }.into()
+    exit::with(exit::INFRASTRUCTURE, message)
 }
 
 fn unknown(address: &str, why: &str) -> anyhow::Error {
     let message = format!("{address}: {why}; the outcome is unknown: check it before you retry");
-    Failure { code: exit::UNKNOWN, message }.into()
+    exit::with(exit::UNKNOWN, message)
 }
 
 fn no_answer(error: reqwest::Error) -> NoAnswer {

@@ -19,7 +19,7 @@ pub(super) struct Output<'a> {
 impl Output<'_> {
     /// A status word and its text.
     pub(super) fn line(&self, word: &str, text: &str) {
-        println!("{}", print::status(word, &self.without_secrets(text), print::width(std::io::stdout())));
+        print::line(word, &self.without_secrets(text));
     }
 
     /// A text that can be shown on a terminal.

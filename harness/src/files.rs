@@ -1,0 +1,54 @@
+//! Operations on files whose errors name the file.
+
+use std::ffi::OsStr;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use anyhow::Context;
+
+use crate::exit::usage;
+
+/// The folders of a node whose files are its data. With a simulated disk they are in `disk`.
+pub(crate) const DATA_FOLDERS: [&str; 2] = ["data", "disk"];
+
+pub(crate) fn this_executable() -> anyhow::Result<PathBuf> {
+    std::env::current_exe().context("cannot find this executable")
+}
+
+/// Everything in a folder; nothing if it cannot be read.
+pub(crate) fn entries(folder: &Path) -> Vec<PathBuf> {
+    fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()).collect()
+}
+
+/// The folders among them, without links such as `latest`.
+pub(crate) fn folders(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    entries(folder).into_iter().filter(|path| path.symlink_metadata().is_ok_and(|entry| entry.is_dir()))
+}
+
+/// The last part of a path; empty if it is not text.
+pub(crate) fn name(path: &Path) -> &str {
+    path.file_name().and_then(OsStr::to_str).unwrap_or_default()
+}
+
+pub(crate) fn modified(path: &Path) -> Option<SystemTime> {
+    path.metadata().ok()?.modified().ok()
+}
+
+pub(crate) fn create_folder(path: &Path) -> anyhow::Result<()> {
+    fs::create_dir_all(path).with_context(|| format!("cannot create {}", path.display()))
+}
+
+/// Reads a file that the user has named.
+pub(crate) fn read_input(path: &Path) -> anyhow::Result<String> {
+    fs::read_to_string(path).map_err(|error| usage(format!("cannot read {}: {error}", path.display())))
+}
+
+/// Writes a file, and creates its folder. If that fails, an existing file is unchanged.
+pub(crate) fn write(path: &Path, text: &str) -> anyhow::Result<()> {
+    let new = path.with_file_name(format!("{}.new", name(path)));
+    let folder = path.parent().map_or(Ok(()), fs::create_dir_all);
+    let written = folder.and_then(|()| fs::write(&new, text)).and_then(|()| fs::rename(&new, path));
+    let written = written.inspect_err(|_| _ = fs::remove_file(&new));
+    written.with_context(|| format!("cannot write {}", path.display()))
+}
