@@ -1,16 +1,17 @@
 //! Reading, writing and watching.
 
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, ErrorKind, Write};
 use std::time::Duration;
 
 use anyhow::Context;
 use percent_encoding::percent_encode;
+use reqwest::Method;
 use serde_json::{Value, json};
 use targets::http::RESERVED;
 use tokio::time::timeout;
 
-use super::nodes::{Answer, Kind, Nodes, accepted, refused, word};
-use crate::exit::{self, Failure, usage};
+use super::nodes::{Answer, Nodes};
+use crate::exit::{self, usage};
 
 /// The time without a line after which a stream is aborted. The server sends a heartbeat every second.
 const SILENCE_LIMIT: Duration = Duration::from_secs(5);
@@ -40,18 +41,16 @@ impl Expectation {
     }
 }
 
-pub(super) async fn get(nodes: &Nodes, key: &str, local: bool, json: bool) -> anyhow::Result<u8> {
+pub(super) fn get(nodes: &Nodes, key: &str, local: bool, json: bool) -> anyhow::Result<u8> {
     let consistency = if local { "local" } else { "linearizable" };
     let path = format!("/kv/{}?consistency={consistency}", encode(key));
     // The first reachable node answers a local read.
-    let answer = nodes.ask_leader(Kind::Read, |http, at| http.get(format!("{at}{path}"))).await?;
+    let answer = nodes.ask_leader(Method::GET, &path, None)?;
     match answer.status {
         200 if json => println!("{}", described(key, &answer)),
-        200 => {
-            print_bytes(&[&answer.body[..], b"\n"].concat())?;
-        }
-        404 if word(&answer) == "absent" => return Err(not_as_expected(format!("{key} is absent"))),
-        _ => return Err(refused(&answer)),
+        200 => _ = print_bytes(&[&answer.body[..], b"\n"].concat())?,
+        404 if answer.json()["error"] == "absent" => return Err(not_as_expected(format!("{key} is absent"))),
+        _ => return Err(usage(answer.error())),
     }
     Ok(exit::VALID)
 }
@@ -75,31 +74,18 @@ fn described(key: &str, answer: &Answer) -> Value {
     })
 }
 
-pub(super) async fn put(
+/// Writes a value, or deletes the key.
+pub(super) fn write(
     nodes: &Nodes,
     key: &str,
-    value: String,
+    value: Option<&str>,
     expectation: &Expectation,
     json: bool,
 ) -> anyhow::Result<u8> {
-    let path = format!("/kv/{}{}", encode(key), expectation.query());
-    let build = |http: &reqwest::Client, at: &str| http.put(format!("{at}{path}")).body(value.clone());
-    written(&nodes.ask_leader(Kind::Write, build).await?, key, json)
-}
-
-pub(super) async fn delete(
-    nodes: &Nodes,
-    key: &str,
-    expectation: &Expectation,
-    json: bool,
-) -> anyhow::Result<u8> {
-    let path = format!("/kv/{}{}", encode(key), expectation.query());
-    let answer = nodes.ask_leader(Kind::Write, |http, at| http.delete(format!("{at}{path}"))).await?;
-    written(&answer, key, json)
-}
-
-fn written(answer: &Answer, key: &str, json: bool) -> anyhow::Result<u8> {
-    let body = accepted(answer)?;
+    let method = if value.is_some() { Method::PUT } else { Method::DELETE };
+    let body = nodes
+        .ask_leader(method, &format!("/kv/{}{}", encode(key), expectation.query()), value)?
+        .accepted()?;
     if json {
         println!("{body}");
     } else if body["matched"] == true {
@@ -112,19 +98,14 @@ fn written(answer: &Answer, key: &str, json: bool) -> anyhow::Result<u8> {
     }
 }
 
-pub(super) async fn transact(nodes: &Nodes, transaction: &str, json: bool) -> anyhow::Result<u8> {
+pub(super) fn transact(nodes: &Nodes, transaction: &str, json: bool) -> anyhow::Result<u8> {
     let text = match transaction {
-        "-" => {
-            let mut text = String::new();
-            io::stdin().read_to_string(&mut text).context("cannot read standard input")?;
-            text
-        }
+        "-" => io::read_to_string(io::stdin()).context("cannot read standard input")?,
         text => text.to_owned(),
     };
     let body: Value = serde_json::from_str(&text)
         .map_err(|error| usage(format!("the transaction is not JSON: {error}")))?;
-    let build = |http: &reqwest::Client, at: &str| http.post(format!("{at}/txn")).json(&body);
-    let answer = accepted(&nodes.ask_leader(Kind::Write, build).await?)?;
+    let answer = nodes.post("/txn", &body)?.accepted()?;
     let has_else = body["else"].as_array().is_some_and(|steps| !steps.is_empty());
     let is_refused = answer["matched"] == false && !has_else;
     if json {
@@ -149,27 +130,23 @@ pub(super) async fn watch(nodes: &Nodes, prefix: &str, exact: bool, from: Option
     if response.status() != 200 {
         let status = response.status().as_u16();
         let text = response.text().await.unwrap_or_default();
-        let message = format!("{address} refuses with {status}: {}", text.trim());
-        return Err(usage(message));
+        return Err(usage(format!("{address} refuses with {status}: {}", text.trim())));
     }
     let (mut text, mut printed) = (Vec::new(), None);
     let broke_off = |printed: Option<u64>, why: &str| {
         let next = printed.map_or(String::new(), |printed| format!("; continue with --from {}", printed + 1));
-        let message = format!("{address} ended the stream: {why}{next}");
-        Failure { code: exit::INFRASTRUCTURE, message }
+        exit::with(exit::INFRASTRUCTURE, format!("{address} ended the stream: {why}{next}"))
     };
     loop {
         let chunk = timeout(SILENCE_LIMIT, response.chunk()).await;
         let chunk = chunk.map_err(|_| broke_off(printed, "no heartbeat"))?;
-        let Some(chunk) = chunk.map_err(|error| broke_off(printed, &error.to_string()))? else {
-            return Err(broke_off(printed, "the stream ended unexpectedly").into());
-        };
-        text.extend_from_slice(&chunk);
+        let chunk = chunk.map_err(|error| broke_off(printed, &error.to_string()))?;
+        text.extend_from_slice(&chunk.ok_or_else(|| broke_off(printed, "the stream ended unexpectedly"))?);
         while let Some(end) = text.iter().position(|byte| *byte == b'\n') {
             let line: Vec<u8> = text.drain(..=end).collect();
             let parsed: Value = serde_json::from_slice(&line).context("a line of the stream is not JSON")?;
             if let Some(why) = parsed["end"].as_str() {
-                return Err(broke_off(printed, why).into());
+                return Err(broke_off(printed, why));
             }
             printed = parsed["revision"].as_u64().or(parsed["progress"].as_u64()).or(printed);
             if parsed["revision"].is_u64() && !print_bytes(&line)? {

@@ -2,11 +2,18 @@
 
 use std::net::SocketAddr;
 
-use serde::Deserialize;
+use anyhow::{anyhow, ensure};
 use serde_json::{Value, json};
 
-use super::nodes::{Answer, Kind, NoAnswer, Nodes, accepted, refused};
+use super::nodes::{Nodes, cause};
 use crate::exit::{self, usage};
+
+/// The lists of members in the answer of the server, and what one of each is called.
+const KINDS: [(&str, &str); 3] =
+    [("voters", "voter"), ("outgoing", "leaving voter"), ("learners", "learner")];
+
+/// The answer of the server, and the same in words.
+type Done = (Value, String);
 
 /// A new member, and its peer address.
 #[derive(Clone, Debug)]
@@ -23,34 +30,14 @@ pub(super) fn new_member(text: &str) -> Result<NewMember, String> {
     Ok(NewMember { id: id.to_owned(), address: Some(parsed) })
 }
 
-#[derive(Debug, Deserialize)]
-struct Members {
-    voters: Vec<String>,
-    outgoing: Vec<String>,
-    learners: Vec<String>,
-}
-
-impl Members {
-    fn has(&self, id: &str) -> bool {
-        [&self.voters, &self.outgoing, &self.learners].into_iter().flatten().any(|member| member == id)
-    }
-
-    fn votes(&self, id: &str) -> bool {
-        self.outgoing.is_empty() && self.voters.iter().any(|member| member == id)
-    }
-}
-
-pub(super) async fn status(nodes: &Nodes, json: bool) -> anyhow::Result<u8> {
-    let mut rows = Vec::new();
-    for address in nodes.addresses() {
-        let answer = nodes.ask(address, |http, at| http.get(format!("{at}/status"))).await;
-        let status = answer.ok().and_then(|answer| serde_json::from_slice::<Value>(&answer.body).ok());
-        rows.push((address, status));
-    }
+pub(super) fn status(nodes: &Nodes, json: bool) -> anyhow::Result<u8> {
+    let status = |at: &str| serde_json::from_slice::<Value>(&nodes.get(at, "/status").ok()?.body).ok();
+    let rows: Vec<_> = nodes.at.iter().map(|at| (at, status(at))).collect();
     if json {
-        let rows: Vec<Value> =
-            rows.iter().map(|(at, status)| json!({ "at": at, "status": status })).collect();
-        println!("{}", json!(rows));
+        println!(
+            "{}",
+            Value::from_iter(rows.iter().map(|(at, status)| json!({ "at": at, "status": status })))
+        );
     } else {
         let columns = ["id", "role", "term", "leader", "commit", "applied", "revision"];
         println!("{:<28} {}", "at", columns.map(|column| format!("{column:<10}")).join(" ").trim_end());
@@ -74,118 +61,70 @@ fn cell(value: &Value) -> String {
 }
 
 /// The members that the leader reports.
-async fn members(nodes: &Nodes) -> anyhow::Result<Value> {
-    let leader = nodes.leader().await?;
-    match nodes.ask(leader, |http, at| http.get(format!("{at}/members"))).await {
-        Ok(answer) => accepted(&answer),
-        Err(NoAnswer::NotConnected(why) | NoAnswer::Broken(why)) => {
-            let message = format!("{leader} was the leader, but does not answer: {why}; try again");
-            Err(exit::with(exit::INFRASTRUCTURE, message))
-        }
-    }
+fn members(nodes: &Nodes) -> anyhow::Result<Value> {
+    let leader = nodes.leader()?;
+    let silent = |error| format!("{leader} was the leader, but does not answer: {}; try again", cause(error));
+    nodes.get(&leader, "/members").map_err(|error| anyhow!(silent(error)))?.accepted()
 }
 
-pub(super) async fn list(nodes: &Nodes, json: bool) -> anyhow::Result<u8> {
-    let members = members(nodes).await?;
-    if json {
-        println!("{members}");
-        return Ok(exit::VALID);
-    }
-    for (kind, name) in [("voters", "voter"), ("outgoing", "leaving voter"), ("learners", "learner")] {
-        for id in members[kind].as_array().into_iter().flatten().filter_map(Value::as_str) {
+/// The names of the members of one kind.
+fn names<'a>(members: &'a Value, kind: &str) -> Vec<&'a str> {
+    members[kind].as_array().into_iter().flatten().filter_map(Value::as_str).collect()
+}
+
+pub(super) fn list(nodes: &Nodes) -> anyhow::Result<Done> {
+    let (members, mut lines) = (members(nodes)?, Vec::new());
+    for (kind, name) in KINDS {
+        for id in names(&members, kind) {
             let address = members["addresses"][id].as_str().unwrap_or("from --cluster");
-            println!("{id:<16} {name:<14} {address}");
+            lines.push(format!("{id:<16} {name:<14} {address}"));
         }
     }
-    Ok(exit::VALID)
+    Ok((members, lines.join("\n")))
 }
 
-pub(super) async fn add(nodes: &Nodes, new: &NewMember, json: bool) -> anyhow::Result<u8> {
-    let answer = change_when_possible(nodes, &json!({ "add": { &new.id: new.address } })).await?;
-    done(&answer, json, &format!("{} is a learner; `promote {}` makes it a voter", new.id, new.id))
-}
-
-pub(super) async fn promote(nodes: &Nodes, id: &str, json: bool) -> anyhow::Result<u8> {
-    let answer = change_when_possible(nodes, &json!({ "promote": [id] })).await?;
-    done(&answer, json, &format!("{id} votes"))
-}
-
-pub(super) async fn remove(nodes: &Nodes, id: &str, json: bool) -> anyhow::Result<u8> {
-    let answer = change_when_possible(nodes, &json!({ "remove": [id] })).await?;
-    done(&answer, json, &format!("{id} was removed; its process can be stopped"))
+pub(super) fn add(nodes: &Nodes, NewMember { id, address }: &NewMember) -> anyhow::Result<Done> {
+    let said = format!("{id} is a learner; `promote {id}` makes it a voter");
+    Ok((change(nodes, &json!({ "add": { id: address } }))?, said))
 }
 
 /// Continues an earlier attempt where it ended.
-pub(super) async fn replace(nodes: &Nodes, old: &str, new: &NewMember, json: bool) -> anyhow::Result<u8> {
-    let before: Members = serde_json::from_value(members(nodes).await?)?;
-    let said = format!("{} has replaced {old}, whose process can be stopped", new.id);
-    if before.votes(&new.id) && !before.has(old) {
-        return done(&json!({ "changed": false }), json, &said);
+pub(super) fn replace(nodes: &Nodes, old: &str, new: &NewMember) -> anyhow::Result<Done> {
+    let (before, id) = (members(nodes)?, new.id.as_str());
+    let is_member = |id| KINDS.iter().any(|(kind, _)| names(&before, kind).contains(&id));
+    let votes = names(&before, "outgoing").is_empty() && names(&before, "voters").contains(&id);
+    let said = format!("{id} has replaced {old}, whose process can be stopped");
+    if !is_member(old) {
+        let advice = "`members` lists them, `add` and `promote` add one without replacing another";
+        ensure!(votes, usage(format!("{old} is not a member; {advice}")));
+        return Ok((json!({ "changed": false }), said));
     }
-    if !before.has(old) {
-        let message = format!(
-            "{old} is not a member; `members` lists them, `add` and `promote` add one without replacing another"
-        );
-        return Err(usage(message));
+    if !is_member(id) {
+        add(nodes, new)?;
     }
-    if !before.has(&new.id) {
-        change_when_possible(nodes, &json!({ "add": { &new.id: new.address } })).await?;
-    }
-    let swap = if before.votes(&new.id) {
-        json!({ "remove": [old] })
-    } else {
-        json!({ "promote": [new.id], "remove": [old] })
-    };
-    done(&change_when_possible(nodes, &swap).await?, json, &said)
+    let swap = if votes { json!({ "remove": [old] }) } else { json!({ "promote": [id], "remove": [old] }) };
+    Ok((change(nodes, &swap)?, said))
 }
 
-pub(super) async fn transfer(nodes: &Nodes, id: Option<String>, json: bool) -> anyhow::Result<u8> {
-    if let Some(id) = id.as_ref()
-        && leader_id(nodes).await?.as_ref() == Some(id)
+pub(super) fn transfer(nodes: &Nodes, id: Option<&str>) -> anyhow::Result<Done> {
+    if let Some(id) = id
+        && let Ok(status) = nodes.get(&nodes.leader()?, "/status")
+        && status.accepted()?["id"] == id
     {
-        return done(&json!({ "transferred": false }), json, &format!("{id} is already the leader"));
+        return Ok((json!({ "transferred": false }), format!("{id} is already the leader")));
     }
-    let answer = order(nodes, "leader", &json!({ "to": id })).await?;
-    done(&answer, json, "leadership was transferred")
-}
-
-async fn leader_id(nodes: &Nodes) -> anyhow::Result<Option<String>> {
-    let leader = nodes.leader().await?;
-    let answer = nodes.ask(leader, |http, at| http.get(format!("{at}/status"))).await.ok();
-    let status = answer.map(|answer| accepted(&answer)).transpose()?;
-    Ok(status.and_then(|status| status["id"].as_str().map(str::to_owned)))
-}
-
-async fn order(nodes: &Nodes, path: &str, body: &Value) -> anyhow::Result<Value> {
-    accepted(&ordered(nodes, path, body).await?)
-}
-
-async fn ordered(nodes: &Nodes, path: &str, body: &Value) -> anyhow::Result<Answer> {
-    nodes.ask_leader(Kind::Write, |http, at| http.post(format!("{at}/{path}")).json(body)).await
+    Ok((nodes.post("/leader", &json!({ "to": id }))?.accepted()?, "leadership was transferred".to_owned()))
 }
 
 /// Requests a change, and retries while the cluster is not ready for it.
-async fn change_when_possible(nodes: &Nodes, change: &Value) -> anyhow::Result<Value> {
+pub(super) fn change(nodes: &Nodes, change: &Value) -> anyhow::Result<Value> {
     loop {
-        let answer = ordered(nodes, "members", change).await?;
-        let body: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
-        let is_early = matches!(body["reason"].as_str(), Some("behind" | "pending" | "too-early"));
-        if !is_early {
-            return accepted(&answer);
+        let answer = nodes.post("/members", change)?;
+        if !matches!(answer.json()["reason"].as_str(), Some("behind" | "pending" | "too-early")) {
+            return answer.accepted();
         }
-        if !nodes.may_try_again().await {
-            return Err(refused(&answer).context("gave up after --timeout"));
-        }
+        ensure!(nodes.may_try_again(), usage(answer.error()).context("gave up after --timeout"));
     }
-}
-
-fn done(answer: &Value, json: bool, said: &str) -> anyhow::Result<u8> {
-    if json {
-        println!("{answer}");
-    } else {
-        println!("{said}");
-    }
-    Ok(exit::VALID)
 }
 
 #[cfg(test)]

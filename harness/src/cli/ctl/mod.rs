@@ -9,10 +9,11 @@ mod nodes;
 
 use std::time::Duration;
 
-use anyhow::Context;
 use clap::Subcommand;
+use serde_json::json;
 
 use self::nodes::Nodes;
+use crate::exit;
 use crate::plan::arguments::duration;
 
 /// For `--help`.
@@ -118,26 +119,29 @@ enum Command {
     },
 }
 
-pub(super) fn main(args: Args) -> anyhow::Result<u8> {
-    let Args { at, json, timeout, command } = args;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.context("cannot start the runtime")?.block_on(async {
-        let nodes = Nodes::new(at, timeout)?;
-        match command {
-            Command::Status => members::status(&nodes, json).await,
-            Command::Members => members::list(&nodes, json).await,
-            Command::Add { member } => members::add(&nodes, &member, json).await,
-            Command::Promote { id } => members::promote(&nodes, &id, json).await,
-            Command::Remove { id } => members::remove(&nodes, &id, json).await,
-            Command::Replace { old, new } => members::replace(&nodes, &old, &new, json).await,
-            Command::Transfer { id } => members::transfer(&nodes, id, json).await,
-            Command::Get { key, local } => data::get(&nodes, &key, local, json).await,
-            Command::Put { key, value, expectation } => {
-                data::put(&nodes, &key, value, &expectation, json).await
-            }
-            Command::Delete { key, expectation } => data::delete(&nodes, &key, &expectation, json).await,
-            Command::Txn { transaction } => data::transact(&nodes, &transaction, json).await,
-            Command::Watch { prefix, exact, from } => data::watch(&nodes, &prefix, exact, from).await,
+pub(super) fn main(Args { at, json, timeout, command }: Args) -> anyhow::Result<u8> {
+    let nodes = &Nodes::new(at, timeout)?;
+    let change = |kind: &str, id: &str| members::change(nodes, &json!({ kind: [id] }));
+    let (answer, said) = match &command {
+        Command::Members => members::list(nodes)?,
+        Command::Add { member } => members::add(nodes, member)?,
+        Command::Promote { id } => (change("promote", id)?, format!("{id} votes")),
+        Command::Remove { id } => {
+            (change("remove", id)?, format!("{id} was removed; its process can be stopped"))
         }
-    })
+        Command::Replace { old, new } => members::replace(nodes, old, new)?,
+        Command::Transfer { id } => members::transfer(nodes, id.as_deref())?,
+        Command::Status => return members::status(nodes, json),
+        Command::Get { key, local } => return data::get(nodes, key, *local, json),
+        Command::Put { key, value, expectation } => {
+            return data::write(nodes, key, Some(value), expectation, json);
+        }
+        Command::Delete { key, expectation } => return data::write(nodes, key, None, expectation, json),
+        Command::Txn { transaction } => return data::transact(nodes, transaction, json),
+        Command::Watch { prefix, exact, from } => {
+            return nodes.runtime.block_on(data::watch(nodes, prefix, *exact, *from));
+        }
+    };
+    println!("{}", if json { answer.to_string() } else { said });
+    Ok(exit::VALID)
 }

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::Context;
-use reqwest::{Client, RequestBuilder, Response};
+use anyhow::{Context, anyhow, ensure};
+use reqwest::{Client, Method, Response};
 use serde_json::Value;
 use targets::http;
+use tokio::runtime::{Builder, Runtime};
 use tokio::time::{Instant, sleep};
 
 use crate::exit::{self, usage};
@@ -16,16 +17,10 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// The time limit of one exchange: slightly longer than that of the server.
 const EXCHANGE_LIMIT: Duration = Duration::from_secs(6);
 
-/// Whether a request can be resent when its outcome is unknown.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
-    Read,
-    Write,
-}
-
 /// A whole answer.
-#[derive(Debug)]
 pub(super) struct Answer {
+    /// The address of the node.
+    pub(super) from: String,
     pub(super) status: u16,
     pub(super) body: Vec<u8>,
     headers: reqwest::header::HeaderMap,
@@ -41,25 +36,38 @@ impl Answer {
         self.header(name)?.parse().ok()
     }
 
-    fn json(&self) -> Value {
+    pub(super) fn json(&self) -> Value {
         serde_json::from_slice(&self.body).unwrap_or_default()
+    }
+
+    /// Whether the request had no effect and can be retried.
+    fn is_momentary(&self, is_read: bool) -> bool {
+        let is_busy = matches!(self.json()["error"].as_str(), Some("overloaded" | "too-many-connections"));
+        is_busy || is_read && self.status == 503
+    }
+
+    /// The error code and the description of the server.
+    pub(super) fn error(&self) -> String {
+        let body = self.json();
+        match (body["error"].as_str(), body["detail"].as_str()) {
+            (Some(word), Some(detail)) => format!("{word}: {detail}"),
+            (Some(word), None) => word.to_owned(),
+            _ => format!("status {}: {}", self.status, String::from_utf8_lossy(&self.body)),
+        }
+    }
+
+    /// The body of a success. A refusal, which had no effect, becomes an error.
+    pub(super) fn accepted(&self) -> anyhow::Result<Value> {
+        ensure!(self.status == 200, usage(self.error()));
+        serde_json::from_slice(&self.body).context("the answer is not JSON; is this a node of shakedown?")
     }
 }
 
-/// Why there is no answer.
-#[derive(Debug)]
-pub(super) enum NoAnswer {
-    /// Nothing was sent.
-    NotConnected(String),
-    /// Something may have been sent.
-    Broken(String),
-}
-
 /// The nodes to ask.
-#[derive(Debug)]
 pub(super) struct Nodes {
+    pub(super) runtime: Runtime,
     http: Client,
-    at: Vec<String>,
+    pub(super) at: Vec<String>,
     timeout: Duration,
     deadline: Instant,
 }
@@ -77,33 +85,36 @@ pub(super) fn address(text: &str) -> Result<String, String> {
 
 impl Nodes {
     pub(super) fn new(at: Vec<String>, timeout: Duration) -> anyhow::Result<Self> {
+        let runtime =
+            Builder::new_current_thread().enable_all().build().context("cannot start the runtime")?;
         let http = http::client(EXCHANGE_LIMIT.min(timeout)).context("cannot set up the HTTP client")?;
-        Ok(Self { http, at, timeout, deadline: Instant::now() + timeout })
-    }
-
-    pub(super) fn addresses(&self) -> &[String] {
-        &self.at
+        Ok(Self { runtime, http, at, timeout, deadline: Instant::now() + timeout })
     }
 
     /// Whether there is time for another attempt; waits before it.
-    pub(super) async fn may_try_again(&self) -> bool {
+    pub(super) fn may_try_again(&self) -> bool {
         let may = Instant::now() + PAUSE < self.deadline;
         if may {
-            sleep(PAUSE).await;
+            self.runtime.block_on(async { sleep(PAUSE).await });
         }
         may
     }
 
     /// Asks one node.
-    pub(super) async fn ask(
-        &self,
-        address: &str,
-        build: impl Fn(&Client, &str) -> RequestBuilder,
-    ) -> Result<Answer, NoAnswer> {
-        let response = build(&self.http, address).send().await.map_err(no_answer)?;
-        let (status, headers) = (response.status().as_u16(), response.headers().clone());
-        let body = response.bytes().await.map_err(no_answer)?.to_vec();
-        Ok(Answer { status, body, headers })
+    fn ask(&self, address: &str, method: Method, path: &str, body: Option<&str>) -> reqwest::Result<Answer> {
+        let is_json = method == Method::POST;
+        let request = self.http.request(method, format!("{address}{path}"));
+        let request = if is_json { request.header("content-type", "application/json") } else { request };
+        let request = if let Some(body) = body { request.body(body.to_owned()) } else { request };
+        self.runtime.block_on(async {
+            let response = request.send().await?;
+            let (status, headers) = (response.status().as_u16(), response.headers().clone());
+            Ok(Answer { from: address.to_owned(), status, headers, body: response.bytes().await?.to_vec() })
+        })
+    }
+
+    pub(super) fn get(&self, address: &str, path: &str) -> reqwest::Result<Answer> {
+        self.ask(address, Method::GET, path, None)
     }
 
     /// Opens a stream at the first node that accepts it.
@@ -115,158 +126,84 @@ impl Nodes {
                 self.http.get(format!("{address}{path}")).timeout(Duration::from_secs(u32::MAX.into()));
             match request.send().await {
                 Ok(response) => return Ok((address.clone(), response)),
-                Err(error) => failed = format!("cannot reach {address}: {}", innermost(&error)),
+                Err(error) => failed = format!("cannot reach {address}: {}", cause(error)),
             }
         }
-        Err(unreachable(failed))
+        Err(exit::with(exit::INFRASTRUCTURE, failed))
     }
 
-    /// Sends a request to the leader.
-    pub(super) async fn ask_leader(
+    /// Sends a request to the leader. Only a `GET` is resent when its outcome is unknown.
+    pub(super) fn ask_leader(
         &self,
-        kind: Kind,
-        build: impl Fn(&Client, &str) -> RequestBuilder,
+        method: Method,
+        path: &str,
+        body: Option<&str>,
     ) -> anyhow::Result<Answer> {
-        self.answered_by(kind, build).await.map(|(_, answer)| answer)
+        let is_read = method == Method::GET;
+        let why = loop {
+            // The leaders that the nodes name, and the last error.
+            let (mut hints, mut failed) = (BTreeSet::new(), None);
+            for address in &self.at {
+                match self.ask(address, method.clone(), path, body) {
+                    Ok(answer) if answer.status == 421 => {
+                        hints.extend(answer.header("x-raft-leader").map(str::to_owned));
+                    }
+                    Ok(answer) if answer.is_momentary(is_read) => failed = Some(answer.error()),
+                    Ok(answer) if answer.status == 503 => return Err(unknown(address, &answer.error())),
+                    Ok(answer) => return Ok(answer),
+                    // Nothing was sent.
+                    Err(error) if error.is_connect() => {
+                        failed = Some(format!("cannot reach {address}: {}", cause(error)))
+                    }
+                    Err(error) if is_read => {
+                        failed = Some(format!("no answer from {address}: {}", cause(error)))
+                    }
+                    Err(error) => return Err(unknown(address, &format!("no answer: {}", cause(error)))),
+                }
+            }
+            let named_by_all = hints.first().filter(|_| hints.len() == 1 && failed.is_none());
+            if let Some(leader) = named_by_all.filter(|leader| self.is_elsewhere(leader)) {
+                let all = self.at.join(", ");
+                break format!(
+                    "the leader {leader} is at none of the addresses {all}; add its address to --at"
+                );
+            }
+            if !self.may_try_again() {
+                let silent = hints.first().map(|leader| format!("the leader {leader} does not answer"));
+                let why = failed.or(silent).unwrap_or_else(|| "there is no leader".to_owned());
+                let advice = "is a majority running? `status` shows which nodes answer";
+                break format!("no leader within {:?}: {why}; {advice}", self.timeout);
+            }
+        };
+        Err(exit::with(exit::INFRASTRUCTURE, why))
+    }
+
+    /// Sends JSON to the leader.
+    pub(super) fn post(&self, path: &str, body: &Value) -> anyhow::Result<Answer> {
+        self.ask_leader(Method::POST, path, Some(&body.to_string()))
     }
 
     /// The address of the leader: only a leader that a majority has just confirmed answers a linearizable read.
-    pub(super) async fn leader(&self) -> anyhow::Result<&str> {
-        let (address, answer) =
-            self.answered_by(Kind::Read, |http, at| http.get(format!("{at}/kv/shakedown"))).await?;
-        if [200, 404].contains(&answer.status) { Ok(address) } else { Err(refused(&answer)) }
+    pub(super) fn leader(&self) -> anyhow::Result<String> {
+        let answer = self.ask_leader(Method::GET, "/kv/shakedown", None)?;
+        if [200, 404].contains(&answer.status) { Ok(answer.from) } else { Err(usage(answer.error())) }
     }
 
-    async fn answered_by(
-        &self,
-        kind: Kind,
-        build: impl Fn(&Client, &str) -> RequestBuilder,
-    ) -> anyhow::Result<(&str, Answer)> {
-        loop {
-            let mut round = Round::default();
-            for address in &self.at {
-                match self.ask(address, &build).await {
-                    Ok(answer) if answer.status == 421 => {
-                        round.hints.extend(answer.header("x-raft-leader").map(str::to_owned));
-                    }
-                    Ok(answer) if is_momentary(kind, &answer) => round.failed = describe(&answer),
-                    Ok(answer) if answer.status == 503 => return Err(unknown(address, &describe(&answer))),
-                    Ok(answer) => return Ok((address, answer)),
-                    Err(NoAnswer::NotConnected(why)) => {
-                        round.failed = format!("cannot reach {address}: {why}");
-                    }
-                    Err(NoAnswer::Broken(why)) if kind == Kind::Write => {
-                        return Err(unknown(address, &format!("no answer: {why}")));
-                    }
-                    Err(NoAnswer::Broken(why)) => round.failed = format!("no answer from {address}: {why}"),
-                }
-            }
-            if let Some(leader) = self.leader_elsewhere(&round).await {
-                return Err(unreachable(format!(
-                    "the leader {leader} is at none of the addresses {}; add its address to --at",
-                    self.at.join(", ")
-                )));
-            }
-            if !self.may_try_again().await {
-                return Err(self.gave_up(round));
-            }
-        }
+    /// Whether all nodes answer, and none has this name.
+    fn is_elsewhere(&self, name: &str) -> bool {
+        let is_other = |status: Answer| status.json()["id"].as_str().is_some_and(|id| id != name);
+        self.at.iter().all(|address| self.get(address, "/status").is_ok_and(is_other))
     }
-
-    /// The leader that all nodes name, if all have answered and none of them is it.
-    async fn leader_elsewhere(&self, round: &Round) -> Option<String> {
-        let leader = round.hints.first().filter(|_| round.hints.len() == 1 && round.failed.is_empty())?;
-        for address in &self.at {
-            let status = self.ask(address, |http, at| http.get(format!("{at}/status"))).await.ok()?;
-            if status.json()["id"].as_str()? == leader {
-                return None;
-            }
-        }
-        Some(leader.clone())
-    }
-
-    fn gave_up(&self, round: Round) -> anyhow::Error {
-        let why = match (round.hints.first(), round.failed.is_empty()) {
-            (_, false) => round.failed,
-            (Some(leader), true) => format!("the leader {leader} does not answer"),
-            (None, true) => "there is no leader".to_owned(),
-        };
-        let timeout = self.timeout;
-        unreachable(format!(
-            "no leader within {timeout:?}: {why}; is a majority running? `status` shows which nodes answer"
-        ))
-    }
-}
-
-/// The result of asking every node once.
-#[derive(Default)]
-struct Round {
-    /// The leaders that they name.
-    hints: BTreeSet<String>,
-    /// The last error.
-    failed: String,
-}
-
-/// Whether the request had no effect and can be retried.
-fn is_momentary(kind: Kind, answer: &Answer) -> bool {
-    let word = word(answer);
-    word == "overloaded" || word == "too-many-connections" || kind == Kind::Read && answer.status == 503
-}
-
-/// The error code of the server.
-pub(super) fn word(answer: &Answer) -> String {
-    answer.json()["error"].as_str().unwrap_or_default().to_owned()
-}
-
-/// The error code and the description of the server.
-pub(super) fn describe(answer: &Answer) -> String {
-    let body = answer.json();
-    match (body["error"].as_str(), body["detail"].as_str()) {
-        (Some(word), Some(detail)) => format!("{word}: {detail}"),
-        (Some(word), None) => word.to_owned(),
-        _ => format!("status {}: {}", answer.status, String::from_utf8_lossy(&answer.body)),
-    }
-}
-
-/// The body of a success; a refusal becomes an error.
-pub(super) fn accepted(answer: &Answer) -> anyhow::Result<Value> {
-    if answer.status != 200 {
-        return Err(refused(answer));
-    }
-    serde_json::from_slice(&answer.body).context("the answer is not JSON; is this a node of shakedown?")
-}
-
-/// The server rejected the request, which had no effect.
-pub(super) fn refused(answer: &Answer) -> anyhow::Error {
-    usage(describe(answer))
-}
-
-fn unreachable(message: String) -> anyhow::Error {
-    exit::with(exit::INFRASTRUCTURE, message)
 }
 
 fn unknown(address: &str, why: &str) -> anyhow::Error {
-    let message = format!("{address}: {why}; the outcome is unknown: check it before you retry");
-    exit::with(exit::UNKNOWN, message)
-}
-
-fn no_answer(error: reqwest::Error) -> NoAnswer {
-    if error.is_connect() {
-        NoAnswer::NotConnected(innermost(&error))
-    } else if error.is_timeout() {
-        NoAnswer::Broken("timeout".to_owned())
-    } else {
-        NoAnswer::Broken(innermost(&error))
-    }
+    exit::with(exit::UNKNOWN, format!("{address}: {why}; the outcome is unknown: check it before you retry"))
 }
 
 /// The operating system's words instead of a chain of wrappers.
-fn innermost(error: &dyn std::error::Error) -> String {
-    let mut cause = error;
-    while let Some(next) = cause.source() {
-        cause = next;
-    }
-    cause.to_string()
+pub(super) fn cause(error: reqwest::Error) -> String {
+    let is_late = error.is_timeout() && !error.is_connect();
+    if is_late { "timeout".to_owned() } else { anyhow!(error).root_cause().to_string() }
 }
 
 #[cfg(test)]
