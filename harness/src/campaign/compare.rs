@@ -11,8 +11,7 @@ use jiff::civil::Date;
 use reports::campaign::{Failure, Figures, Gone, Past, Row, Status};
 use serde::Serialize;
 
-use crate::exit;
-use crate::spelling;
+use crate::{exit, spelling};
 
 /// Smaller values count as this one, because zero has no logarithm.
 const LEAST: f64 = 1e-3;
@@ -250,43 +249,28 @@ fn t(free: usize) -> f64 {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use checker::RunOutcome;
     use expect_test::expect;
-    use reports::campaign::{Cell, PlannedRun, RunResult};
+    use reports::campaign::{Cell, RunResult};
 
     use super::*;
+    use crate::campaign::collect;
+    use crate::campaign::plan::{CampaignPlan, tests::inputs};
 
-    fn row(workload: &str, ok_per_s: f64, kind: Option<&str>) -> Row {
-        let planned = PlannedRun {
-            run: 1,
-            cell: Cell::new("etcd", workload, Vec::new(), 3),
-            seed: 1,
-            arguments: Vec::new(),
-            time_limit_ms: 1,
-            expect: "valid".into(),
-            earlier: None,
-        };
+    /// A run of a workload, with an anomaly of this kind or without any.
+    pub(crate) fn row(workload: &str, ok_per_s: f64, kind: Option<&str>) -> Row {
+        let mut planned = CampaignPlan::new(&inputs(1, &[(1, 1)], &[])).runs.remove(0);
+        (planned.cell, planned.arguments) = (Cell::new("etcd", workload, Vec::new(), 3), Vec::new());
         let result = RunResult {
-            run: 1,
             outcome: if kind.is_some() { RunOutcome::Violation } else { RunOutcome::Valid },
             code: u8::from(kind.is_some()),
-            reason: String::new(),
-            kind: None,
-            title: None,
+            kind: kind.map(str::to_owned),
             kinds: kind.into_iter().map(str::to_owned).collect(),
-            started_ms: 0,
-            seconds: 1.0,
-            detected_s: None,
-            directory: None,
-            target_version: String::new(),
-            target_digest: String::new(),
-            build_digest: None,
-            repro: String::new(),
             figures: Figures { ok_per_s: Some(ok_per_s), ..Figures::default() },
+            ..collect::broken("".as_ref(), &planned, std::time::Duration::ZERO, "")
         };
-        let status = if kind.is_some() { Status::Failed } else { Status::Passed };
-        Row { planned, status, flaky: false, result: Some(result) }
+        Row { planned, status: Status::of_code(result.code), flaky: false, result: Some(result) }
     }
 
     fn side(runs: Vec<Row>) -> Side {

@@ -10,25 +10,26 @@ mod score;
 mod table;
 
 use std::num::NonZeroUsize;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use workloads::Workload;
 
-use self::score::{Effort, Measurement};
+use self::score::Effort;
 use self::table::{Table, Variant};
-use super::usage;
 use crate::campaign::cells::PlannedCell;
 use crate::campaign::directory::Directory;
 use crate::campaign::merge;
 use crate::campaign::plan::CampaignPlan;
 use crate::campaign::runner::{self, Settings};
+use crate::exit::{self, usage};
 use crate::plan::arguments::duration;
 use crate::plan::{Named, parse_nemeses, separated};
-use crate::{exit, server};
+use crate::server;
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, clap::Parser)]
 pub(super) struct Args {
     /// The mutants, separated by commas [default: all]
     #[arg(long, alias = "mutants", value_name = "IDS", value_delimiter = ',')]
@@ -71,6 +72,12 @@ pub(super) struct Args {
     out: PathBuf,
 }
 
+impl Args {
+    fn seeds(&self) -> Range<u64> {
+        self.seed..self.seed.saturating_add(self.seeds)
+    }
+}
+
 /// The default of `--time-limit`.
 const TIME_LIMIT: Duration = Duration::from_secs(3600);
 /// An option for every second seed.
@@ -91,21 +98,10 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
         println!("{:>12} no mutant was selected", "nothing:");
         return Ok(exit::NOTHING_SELECTED);
     }
-    let seeds = args.seed..args.seed.saturating_add(args.seeds);
     if let Some(file) = &args.score {
-        let processors = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
-        return score::measure(&Measurement {
-            file,
-            page: args.page.as_deref(),
-            efforts: &args.effort,
-            variants: &variants,
-            shown: &all_variants(),
-            seeds,
-            jobs: args.jobs.map_or(2 * processors, NonZeroUsize::get),
-            time_limit: args.time_limit,
-        });
+        return score::measure(&args, file, &variants, &all_variants());
     }
-    let runs = seeds.flat_map(|seed| variants.iter().map(move |variant| (variant, seed)));
+    let runs = args.seeds().flat_map(|seed| variants.iter().map(move |variant| (variant, seed)));
     let cells = runs.map(|(variant, seed)| Ok((cell(&args, variant, seed)?, seed)));
     let plan = CampaignPlan::of_runs("selftest", &cells.collect::<anyhow::Result<Vec<_>>>()?);
     let folder = args.out.join(Timestamp::now().strftime("selftest-%Y%m%dT%H%M%S%.3fZ").to_string());
@@ -114,9 +110,9 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
     let ended = runner::run(&directory, Settings { jobs, budget, shard: None }, &|_, _| Ok(()));
     // The results so far took long, so they are printed even after an error.
     let summary = merge::summary(&[&folder])?;
-    let table = Table::of(variants, &summary.runs, &folder);
+    let table = Table::of(&variants, &summary.runs);
     if args.json {
-        println!("{}", serde_json::to_string_pretty(&table.json())?);
+        println!("{:#}", table.json(&folder));
     } else {
         table.print();
         println!("{:>12} {}", "report:", folder.join("index.html").display());
@@ -144,14 +140,10 @@ fn select(args: &Args) -> anyhow::Result<Vec<Variant>> {
 
 /// The unmodified server and all mutants.
 fn all_variants() -> Vec<Variant> {
-    let is_safe = |id: &str| server::controls().contains(&id);
-    let mutants = server::mutants().iter().map(|&(id, title)| Variant {
-        mutant: Some(id),
-        title,
-        is_safe: is_safe(id),
-    });
+    let variant =
+        |&(id, title)| Variant { mutant: Some(id), title, is_safe: server::controls().contains(&id) };
     let unmodified = Variant { mutant: None, title: "the unmodified server", is_safe: true };
-    std::iter::once(unmodified).chain(mutants).collect()
+    std::iter::once(unmodified).chain(server::mutants().iter().map(variant)).collect()
 }
 
 /// The run of a variant with a seed.
@@ -182,27 +174,15 @@ mod tests {
 
     use super::*;
 
-    #[derive(Parser)]
-    struct Line {
-        #[command(flatten)]
-        args: Args,
-    }
-
     #[test]
     fn seed_alone_repeats_a_run_of_a_series() {
         let variant = Variant { mutant: None, title: "", is_safe: true };
-        let planned = |first: &str, seed| {
-            let line = Line::parse_from(["selftest", "--seeds", "9", "--seed", first]);
-            cell(&line.args, &variant, seed).unwrap()
-        };
+        let args = |first: &str| Args::parse_from(["selftest", "--seeds", "9", "--seed", first]);
+        let planned = |first: &str, seed| cell(&args(first), &variant, seed).unwrap();
         let mixes: Vec<String> = (1..=6).map(|seed| planned("1", seed).cell.workload).collect();
         assert_eq!(mixes, MIXES.iter().map(|(workload, _)| *workload).collect::<Vec<_>>());
         for seed in 1..=9 {
-            assert_eq!(
-                planned(&seed.to_string(), seed).arguments,
-                planned("1", seed).arguments,
-                "seed {seed}"
-            );
+            assert_eq!(planned(&seed.to_string(), seed), planned("1", seed), "seed {seed}");
         }
         assert_eq!(planned("0", 0).cell.workload, MIXES[5].0);
     }

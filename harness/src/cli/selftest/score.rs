@@ -7,9 +7,11 @@ mod directed;
 mod page;
 
 use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context, bail};
 use checker::raft_trace::{self, situations};
@@ -19,6 +21,7 @@ use reports::campaign::RunResult;
 use serde::{Deserialize, Serialize};
 
 use self::directed::{DIRECTED, Directed};
+use super::Args;
 use super::table::Variant;
 use crate::campaign::cells::PlannedCell;
 use crate::campaign::collect;
@@ -32,14 +35,8 @@ use crate::{exit, judge};
 /// The revision of the source. A build does not know it by itself, because every commit would then lead to another build.
 const REVISION: Option<&str> = option_env!("SHAKEDOWN_REVISION");
 
-/// The options of [`Effort::Mix`].
-const MIX: &str = "--nemesis all --time-limit 2m --fail-fast";
-
-/// The options of [`Effort::Random`].
-const RANDOM: &str = "--nemesis kill,pause,partition";
-
 /// What a user spends on a test.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Effort {
     /// `shakedown run` without options.
@@ -58,8 +55,8 @@ impl Effort {
         let is_for = |run: &&Directed| mutant.is_none_or(|mutant| run.mutants.contains(&mutant));
         match self {
             Self::Default => vec![""],
-            Self::Random => vec![RANDOM],
-            Self::Mix => vec![MIX],
+            Self::Random => vec!["--nemesis kill,pause,partition"],
+            Self::Mix => vec!["--nemesis all --time-limit 2m --fail-fast"],
             Self::Directed => DIRECTED.iter().filter(is_for).map(|run| run.options).collect(),
         }
     }
@@ -106,50 +103,74 @@ impl Scored {
 }
 
 impl Score {
+    /// The runs of a variant.
+    fn of(&self, mutant: Option<&str>) -> impl Iterator<Item = &Scored> {
+        self.runs.iter().filter(move |run| run.mutant.as_deref() == mutant)
+    }
+
     fn has_detected(&self, mutant: Option<&str>) -> bool {
-        self.runs.iter().any(|run| run.mutant.as_deref() == mutant && run.is_detected())
+        self.of(mutant).any(Scored::is_detected)
+    }
+
+    /// The runs that it lacks. Directed runs are made for mutants that the other runs did not detect.
+    fn missing(&self, seeds: Range<u64>, efforts: &[Effort], variants: &[Variant]) -> Vec<Planned> {
+        let mut planned = Vec::new();
+        for (seed, effort) in seeds.flat_map(|seed| efforts.iter().map(move |effort| (seed, *effort))) {
+            let is_wanted =
+                |variant: &&Variant| effort != Effort::Directed || !self.has_detected(variant.mutant);
+            for &Variant { mutant, .. } in variants.iter().filter(is_wanted) {
+                let known = || self.of(mutant).filter(|run| (run.effort, run.seed) == (effort, seed));
+                let due =
+                    effort.lines(mutant).into_iter().filter(|line| known().all(|run| run.options != *line));
+                planned.extend(due.map(|options| Planned { effort, options, mutant, seed }));
+            }
+        }
+        planned
+    }
+
+    /// Makes the runs as a campaign, and adds each to the file. Returns whether the user interrupted it.
+    fn carry_out(&mut self, runs: &[Planned], settings: Settings, file: &Path) -> anyhow::Result<bool> {
+        println!("{:>12} {} runs, {} at a time", "Measuring", runs.len(), settings.jobs);
+        let cells = runs.iter().map(|run| Ok((run.cell()?, run.seed))).collect::<anyhow::Result<Vec<_>>>()?;
+        let folder = tempfile::tempdir().context("cannot create a temporary directory")?;
+        let directory = Directory::open(folder.path(), CampaignPlan::of_runs("selftest", &cells), false)?;
+        let score = Mutex::new(self);
+        runner::run(&directory, settings, &|run, result| {
+            let Some(dir) = &result.directory else { bail!("a run left no result: {}", result.reason) };
+            let scored =
+                runs[run.run as usize - 1].scored(&RunPaths::new(folder.path().join(dir)), result)?;
+            // A thousand run directories would fill the disk.
+            collect::clear(directory.store(run));
+            let mut score = score.lock().unwrap_or_else(PoisonError::into_inner);
+            score.runs.push(scored);
+            write_json(file, &**score)
+        })
     }
 }
 
-/// What to measure.
-pub(super) struct Measurement<'a> {
-    pub(super) file: &'a Path,
-    pub(super) page: Option<&'a Path>,
-    pub(super) efforts: &'a [Effort],
-    /// The variants to run.
-    pub(super) variants: &'a [Variant],
-    /// The variants that the page shows: all of them.
-    pub(super) shown: &'a [Variant],
-    pub(super) seeds: std::ops::Range<u64>,
-    pub(super) jobs: usize,
-    pub(super) time_limit: Option<Duration>,
-}
-
-/// Makes the runs that are missing in the file, and writes the page.
-pub(super) fn measure(wanted: &Measurement<'_>) -> anyhow::Result<u8> {
-    let environment = environment::describe();
-    let mut score = if wanted.file.exists() {
-        Score { environment, ..read_json(wanted.file)? }
-    } else {
-        Score { schema: 1, environment, runs: Vec::new() }
-    };
+/// Makes the runs of some `variants` that are missing in the file, and writes the page about `all`.
+pub(super) fn measure(args: &Args, file: &Path, variants: &[Variant], all: &[Variant]) -> anyhow::Result<u8> {
+    let runs = if file.exists() { read_json::<Score>(file)?.runs } else { Vec::new() };
+    let mut score = Score { schema: 1, environment: environment::describe(), runs };
+    let processors = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
+    let jobs = args.jobs.map_or(2 * processors, NonZeroUsize::get);
     if REVISION.is_none() {
         eprintln!("{:>12} the results will not name a commit: set SHAKEDOWN_REVISION for the build", "note:");
     }
     let (began, mut interrupted) = (Instant::now(), false);
     // Which runs are directed depends on the results of the others.
-    let (directed, others): (Vec<_>, Vec<_>) = wanted.efforts.iter().partition(|e| **e == Effort::Directed);
+    let (directed, others): (Vec<_>, Vec<_>) = args.effort.iter().partition(|e| **e == Effort::Directed);
     for efforts in [others, directed] {
-        let budget = wanted.time_limit.map(|limit| limit.saturating_sub(began.elapsed()));
+        let budget = args.time_limit.map(|limit| limit.saturating_sub(began.elapsed()));
         if !efforts.is_empty() && !interrupted {
-            interrupted = wanted.carry_out(&wanted.missing(&score, &efforts), budget, &mut score)?;
+            let missing = score.missing(args.seeds(), &efforts, variants);
+            interrupted = score.carry_out(&missing, Settings { jobs, budget, shard: None }, file)?;
         }
     }
-    if let Some(page) = wanted.page {
-        std::fs::write(page, score.page(wanted.shown))
-            .with_context(|| format!("cannot write {}", page.display()))?;
+    if let Some(page) = &args.page {
+        std::fs::write(page, score.page(all)).with_context(|| format!("cannot write {}", page.display()))?;
     }
-    Ok(match (score.has_false_alarm(wanted.variants), interrupted) {
+    Ok(match (score.has_false_alarm(variants), interrupted) {
         (true, _) => exit::VIOLATION,
         (false, true) => exit::INTERRUPTED,
         (false, false) => exit::VALID,
@@ -162,53 +183,6 @@ struct Planned {
     options: &'static str,
     mutant: Option<&'static str>,
     seed: u64,
-}
-
-impl Measurement<'_> {
-    /// The runs that the file lacks. Directed runs are made for mutants that the other runs did not detect.
-    fn missing(&self, score: &Score, efforts: &[Effort]) -> Vec<Planned> {
-        let variants = || self.variants.iter().map(|variant| variant.mutant);
-        let mut planned = Vec::new();
-        for (seed, effort) in self.seeds.clone().flat_map(|seed| efforts.iter().map(move |e| (seed, *e))) {
-            for mutant in
-                variants().filter(|mutant| effort != Effort::Directed || !score.has_detected(*mutant))
-            {
-                let is_known = |options: &&str| {
-                    score.runs.iter().any(|run| {
-                        run.mutant.as_deref() == mutant
-                            && (run.effort, run.options.as_str(), run.seed) == (effort, *options, seed)
-                    })
-                };
-                let due = effort.lines(mutant).into_iter().filter(|options| !is_known(options));
-                planned.extend(due.map(|options| Planned { effort, options, mutant, seed }));
-            }
-        }
-        planned
-    }
-
-    /// Makes the runs as a campaign, and adds each to the file. Returns whether the user interrupted it.
-    fn carry_out(
-        &self,
-        runs: &[Planned],
-        budget: Option<Duration>,
-        score: &mut Score,
-    ) -> anyhow::Result<bool> {
-        println!("{:>12} {} runs, {} at a time", "Measuring", runs.len(), self.jobs);
-        let cells = runs.iter().map(|run| Ok((run.cell()?, run.seed))).collect::<anyhow::Result<Vec<_>>>()?;
-        let folder = tempfile::tempdir().context("cannot create a temporary directory")?;
-        let directory = Directory::open(folder.path(), CampaignPlan::of_runs("selftest", &cells), false)?;
-        let score = Mutex::new(score);
-        runner::run(&directory, Settings { jobs: self.jobs, budget, shard: None }, &|run, result| {
-            let Some(dir) = &result.directory else { bail!("a run left no result: {}", result.reason) };
-            let scored =
-                runs[run.run as usize - 1].scored(&RunPaths::new(folder.path().join(dir)), result)?;
-            // A thousand run directories would fill the disk.
-            collect::clear(directory.store(run));
-            let mut score = score.lock().unwrap_or_else(PoisonError::into_inner);
-            score.runs.push(scored);
-            write_json(self.file, &**score)
-        })
-    }
 }
 
 impl Planned {
@@ -248,30 +222,9 @@ mod tests {
         let variant = |mutant, is_safe| Variant { mutant, title: "", is_safe };
         let variants = [variant(None, true), variant(Some("A1"), false), variant(Some("A2"), false)];
         let efforts = [Effort::Default, Effort::Directed];
-        let wanted = Measurement {
-            file: Path::new(""),
-            page: None,
-            efforts: &efforts,
-            variants: &variants,
-            shown: &variants,
-            seeds: 1..3,
-            jobs: 1,
-            time_limit: None,
-        };
-        let known = Scored {
-            effort: Effort::Default,
-            options: String::new(),
-            mutant: Some("A1".to_owned()),
-            seed: 1,
-            commit: String::new(),
-            outcome: RunOutcome::Violation,
-            reason: String::new(),
-            checks: Vec::new(),
-            seconds: None,
-            situations: BTreeMap::new(),
-        };
+        let known = page::tests::run(Effort::Default, Some("A1"), 1, &[raft_trace::NAME]);
         let score = Score { schema: 1, environment: BTreeMap::new(), runs: vec![known] };
-        let missing = wanted.missing(&score, &efforts);
+        let missing = score.missing(1..3, &efforts, &variants);
         let count = |effort, mutant| {
             missing.iter().filter(|planned| (planned.effort, planned.mutant) == (effort, mutant)).count()
         };
@@ -285,18 +238,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (file, page) = (dir.path().join("score.json"), dir.path().join("page.md"));
         let shown = &["A1", "A2"].map(|id| Variant { mutant: Some(id), title: "", is_safe: false });
-        let (file, variants, seeds) = (&file, &shown[..1], 1..2);
-        measure(&Measurement {
-            file,
-            page: Some(&page),
-            efforts: &[],
-            variants,
-            shown,
-            seeds,
-            jobs: 1,
-            time_limit: None,
-        })
-        .unwrap();
+        let args = Args { page: Some(page.clone()), effort: Vec::new(), ..clap::Parser::parse_from([""]) };
+        measure(&args, &file, &shown[..1], shown).unwrap();
         let text = std::fs::read_to_string(page).unwrap();
         assert!(text.contains("| A1 |") && text.contains("| A2 |"), "{text}");
     }

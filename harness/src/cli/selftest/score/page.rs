@@ -1,10 +1,10 @@
 //! The page about the detection rate, docs/detection.md.
 
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
 
 use checker::RunOutcome;
 use checker::raft_trace::SITUATIONS;
+use clap::ValueEnum;
 use sha2::{Digest, Sha256};
 
 use super::{DIRECTED, Effort, Score, Scored};
@@ -17,14 +17,12 @@ impl Score {
     }
 
     fn of_safe(&self, variants: &[Variant]) -> impl Iterator<Item = &Scored> {
-        let safe: BTreeSet<Option<&str>> =
-            variants.iter().filter(|variant| variant.is_safe).map(|variant| variant.mutant).collect();
-        self.runs.iter().filter(move |run| safe.contains(&run.mutant.as_deref()))
+        variants.iter().filter(|variant| variant.is_safe).flat_map(|variant| self.of(variant.mutant))
     }
 
-    /// The runs of a mutant with an effort.
-    fn of<'a>(&'a self, effort: Effort, mutant: &'a str) -> impl Iterator<Item = &'a Scored> {
-        self.runs.iter().filter(move |run| run.effort == effort && run.mutant.as_deref() == Some(mutant))
+    /// The runs of a variant with an effort.
+    fn with(&self, effort: Effort, mutant: Option<&str>) -> impl Iterator<Item = &Scored> {
+        self.of(mutant).filter(move |run| run.effort == effort)
     }
 
     pub(super) fn page(&self, variants: &[Variant]) -> String {
@@ -56,10 +54,9 @@ impl Score {
                 found.map_or("-".to_owned(), |found| format!("{found} of {}", mutants.len()))
             };
             let safe = || self.of_safe(variants).filter(|run| run.effort == effort);
-            let _infallible = writeln!(
-                text,
-                "| {} | {} | {} | {} | {} | {} | {} of {} |",
-                effort.name(),
+            *text += &format!(
+                "| {} | {} | {} | {} | {} | {} | {} of {} |\n",
+                effort.to_possible_value().unwrap_or_default().get_name(),
                 options(effort.lines(None)[0]),
                 self.per_seed(effort, &faulty, Scored::is_violation).len(),
                 rate(&faulty, Scored::is_detected),
@@ -69,11 +66,8 @@ impl Score {
                 safe().count()
             );
         }
-        let all = faulty.iter().filter(|mutant| {
-            self.runs.iter().any(|run| run.mutant.as_deref() == Some(**mutant) && run.is_detected())
-        });
-        let _infallible = writeln!(
-            text,
+        let all = faulty.iter().filter(|mutant| self.has_detected(Some(mutant)));
+        *text += &format!(
             "\nAll runs together detected {} of {} at least once. `left out`: a third of the mutants, chosen by a hash of their \
              name, is\nnot looked at when schedules and workloads are improved. \
              B2, C1 and C3 are exceptions:\na composition of the default was tried on B2, and the readers of `mixed` and the \
@@ -84,7 +78,7 @@ impl Score {
              drawn anew each time, detected 16 mutants in one try, so the default has fixed kinds.\n`register` has no keys \
              that are written only once: it shows B11 after about as many power failures as `set` (2.8 and 2.4, five runs \
              each).\nA table that learns within a \
-             campaign is not built, because triggers have missed their goal of twice as many.\n",
+             campaign is not built, because triggers have missed their goal of twice as many.\n\n",
             all.count(),
             faulty.len()
         );
@@ -93,10 +87,9 @@ impl Score {
         {
             let gain = default / random;
             let error = 2.0 * gain * (a / default).hypot(b / random);
-            let _infallible = writeln!(
-                text,
+            *text += &format!(
                 "On average `default` detects {default:.1} and `random` {random:.1}: {gain:.2} times as many ({:.2} to {:.2}, two standard \
-                 errors of the seeds).\n",
+                 errors of the seeds).\n\n",
                 gain - error,
                 gain + error
             );
@@ -108,10 +101,12 @@ impl Score {
         let seeds: BTreeSet<u64> =
             self.runs.iter().filter(|run| run.effort == effort).map(|run| run.seed).collect();
         let of = |seed: u64| move |run: &&Scored| run.seed == seed;
-        let is_whole =
-            |seed: &u64| mutants.iter().all(|mutant| self.of(effort, mutant).any(|run| run.seed == *seed));
-        let count =
-            |seed| mutants.iter().filter(|mutant| self.of(effort, mutant).filter(of(seed)).any(is)).count();
+        let is_whole = |seed: &u64| {
+            mutants.iter().all(|mutant| self.with(effort, Some(mutant)).any(|run| run.seed == *seed))
+        };
+        let count = |seed| {
+            mutants.iter().filter(|mutant| self.with(effort, Some(mutant)).filter(of(seed)).any(is)).count()
+        };
         seeds.into_iter().filter(is_whole).map(count).collect()
     }
 
@@ -123,41 +118,31 @@ impl Score {
         for variant in variants.iter().filter(|variant| !variant.is_safe) {
             let mutant = variant.mutant.unwrap_or_default();
             let share = |effort| {
-                let all = self.of(effort, mutant).count();
-                let found = self.of(effort, mutant).filter(|run| run.is_detected()).count();
+                let all = self.with(effort, Some(mutant)).count();
+                let found = self.with(effort, Some(mutant)).filter(|run| run.is_detected()).count();
                 if all == 0 { "-".to_owned() } else { format!("{found} of {all}") }
             };
-            let runs = || self.runs.iter().filter(|run| run.mutant.as_deref() == Some(mutant));
+            let runs = || self.of(variant.mutant);
             let checks: BTreeSet<&str> = runs().flat_map(|run| &run.checks).map(String::as_str).collect();
             let times =
                 runs().filter_map(|run| run.seconds).map(|seconds| seconds.round() as usize).collect();
-            let _infallible = writeln!(
-                text,
-                "| {mutant} | {} | {} | {} | {} | {} | {} | {} |",
-                variant.title,
-                share(Effort::Default),
-                share(Effort::Random),
-                share(Effort::Mix),
-                share(Effort::Directed),
-                checks.into_iter().collect::<Vec<_>>().join(", "),
-                median(times).map_or("-".to_owned(), |seconds| format!("{seconds} s"))
-            );
+            let (title, checks) = (variant.title, Vec::from_iter(checks).join(", "));
+            let shares =
+                [Effort::Default, Effort::Random, Effort::Mix, Effort::Directed].map(share).join(" | ");
+            let time = median(times).map_or("-".to_owned(), |seconds| format!("{seconds} s"));
+            *text += &format!("| {mutant} | {title} | {shares} | {checks} | {time} |\n");
         }
-        let missed = |mutant: &&str| {
-            !self.runs.iter().any(|run| run.mutant.as_deref() == Some(*mutant) && run.is_detected())
-        };
         let ids = variants.iter().filter(|variant| !variant.is_safe).filter_map(|variant| variant.mutant);
-        let missed: Vec<&str> = ids.filter(missed).collect();
+        let missed: Vec<&str> = ids.filter(|mutant| !self.has_detected(Some(mutant))).collect();
         if !missed.is_empty() {
             text.push_str("\n## Not detected\n\nThe situation in which each shows:\n\n");
         }
         for mutant in missed {
             let run = DIRECTED.iter().find(|run| run.mutants.contains(&mutant));
-            let is_traced =
-                self.runs.iter().any(|run| run.mutant.as_deref() == Some(mutant) && run.is_violation());
+            let is_traced = self.of(Some(mutant)).any(Scored::is_violation);
             let unexplained = if is_traced { "only the traces show it" } else { "not explained yet" };
             let situation = run.map_or(unexplained, |run| run.situation);
-            let _infallible = writeln!(text, "* **{mutant}**: {situation}");
+            *text += &format!("* **{mutant}**: {situation}\n");
         }
     }
 
@@ -168,12 +153,11 @@ impl Score {
         );
         for name in SITUATIONS {
             let count = |effort| {
-                let runs = self.runs.iter().filter(|run| run.effort == effort && run.mutant.is_none());
+                let runs = self.with(effort, None);
                 let counts = runs.filter_map(|run| run.situations.get(name)).map(|count| *count as usize);
                 median(counts.collect()).map_or("-".to_owned(), |count| count.to_string())
             };
-            let _infallible =
-                writeln!(text, "| {name} | {} | {} |", count(Effort::Default), count(Effort::Mix));
+            *text += &format!("| {name} | {} | {} |\n", count(Effort::Default), count(Effort::Mix));
         }
     }
 
@@ -182,29 +166,17 @@ impl Score {
         let broken = self.runs.iter().filter(|run| run.outcome == RunOutcome::Infrastructure).count();
         let of_machine = |name: &str| self.environment.get(name).cloned().unwrap_or_default();
         let commits: BTreeSet<&str> = self.runs.iter().map(|run| run.commit.as_str()).collect();
-        let _infallible = writeln!(
-            text,
+        *text += &format!(
             "\n## Method\n\n```\ncargo run --release --features mutants -- selftest --score bench/detection.json --page \
              docs/detection.md --effort default,random,mix,directed --seeds 10\n```\n\nThis writes the page, and makes only the runs that \
              [bench/detection.json](../bench/detection.json) lacks, so that it can be interrupted.\nDirected runs are made for mutants that \
              the others missed.\n\n{} runs, of which {undecided} ended `unknown` and {broken} `infrastructure`; several runs at a time, the last ones on \
-             {} processors ({}); commits {}.",
+             {} processors ({}); commits {}.\n",
             self.runs.len(),
             of_machine("processors"),
             of_machine("processor"),
             commits.into_iter().collect::<Vec<_>>().join(", ")
         );
-    }
-}
-
-impl Effort {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Default => "default",
-            Self::Random => "random",
-            Self::Mix => "mix",
-            Self::Directed => "directed",
-        }
     }
 }
 
@@ -232,12 +204,12 @@ fn median(mut values: Vec<usize>) -> Option<f64> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
 
-    fn run(effort: Effort, mutant: Option<&str>, seed: u64, checks: &[&str]) -> Scored {
+    pub(crate) fn run(effort: Effort, mutant: Option<&str>, seed: u64, checks: &[&str]) -> Scored {
         let outcome = if checks.is_empty() { RunOutcome::Valid } else { RunOutcome::Violation };
         Scored {
             effort,
