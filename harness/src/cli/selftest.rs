@@ -168,6 +168,12 @@ fn cell(args: &Args, variant: &Variant, seed: u64) -> anyhow::Result<PlannedCell
     Ok(PlannedCell::of(variant.mutant, options)?.0)
 }
 
+fn median(values: impl Iterator<Item = f64>) -> Option<f64> {
+    let mut values: Vec<f64> = values.collect();
+    values.sort_by(f64::total_cmp);
+    Some(values.get(values.len() / 2)?.midpoint(values[(values.len() - 1) / 2]))
+}
+
 #[cfg(test)]
 mod tests {
     use clap::Parser;

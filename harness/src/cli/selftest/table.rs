@@ -137,10 +137,7 @@ impl Line<'_> {
 
     /// The median time to the anomaly, over the runs that have one.
     fn median(&self) -> Option<f64> {
-        let mut seconds: Vec<f64> =
-            self.runs.iter().filter_map(|(_, result)| detected_by(result).and(result.detected_s)).collect();
-        seconds.sort_by(f64::total_cmp);
-        seconds.get(seconds.len() / 2).copied()
+        super::median(self.runs.iter().filter_map(|(_, result)| detected_by(result).and(result.detected_s)))
     }
 
     fn json(&self, folder: &Path) -> Value {
@@ -220,5 +217,6 @@ mod tests {
     fn median_covers_runs_with_anomalies_and_checks_are_sorted_by_frequency() {
         let mutant = &table("valid", "lost@9 stale@2 stale@5 valid")["variants"][1];
         assert_eq!((&mutant["median_seconds"], &mutant["checks"]), (&json!(5.0), &json!(["stale", "lost"])));
+        assert_eq!(table("valid", "lost@9 stale@2")["variants"][1]["median_seconds"], 5.5);
     }
 }

@@ -8,6 +8,7 @@ use clap::ValueEnum;
 use sha2::{Digest, Sha256};
 
 use super::{DIRECTED, Effort, Score, Scored};
+use crate::cli::selftest::median;
 use crate::cli::selftest::table::Variant;
 
 impl Score {
@@ -50,7 +51,7 @@ impl Score {
         let is_measured = |effort: &Effort| self.runs.iter().any(|run| run.effort == *effort);
         for effort in [Effort::Default, Effort::Random, Effort::Mix].into_iter().filter(is_measured) {
             let rate = |mutants: &[&str], is: fn(&Scored) -> bool| {
-                let found = median(self.per_seed(effort, mutants, is));
+                let found = median(self.per_seed(effort, mutants, is).into_iter().map(|count| count as f64));
                 found.map_or("-".to_owned(), |found| format!("{found} of {}", mutants.len()))
             };
             let safe = || self.of_safe(variants).filter(|run| run.effort == effort);
@@ -124,8 +125,7 @@ impl Score {
             };
             let runs = || self.of(variant.mutant);
             let checks: BTreeSet<&str> = runs().flat_map(|run| &run.checks).map(String::as_str).collect();
-            let times =
-                runs().filter_map(|run| run.seconds).map(|seconds| seconds.round() as usize).collect();
+            let times = runs().filter_map(|run| run.seconds).map(f64::round);
             let (title, checks) = (variant.title, Vec::from_iter(checks).join(", "));
             let shares =
                 [Effort::Default, Effort::Random, Effort::Mix, Effort::Directed].map(share).join(" | ");
@@ -154,8 +154,8 @@ impl Score {
         for name in SITUATIONS {
             let count = |effort| {
                 let runs = self.with(effort, None);
-                let counts = runs.filter_map(|run| run.situations.get(name)).map(|count| *count as usize);
-                median(counts.collect()).map_or("-".to_owned(), |count| count.to_string())
+                let counts = runs.filter_map(|run| run.situations.get(name)).map(|count| *count as f64);
+                median(counts).map_or("-".to_owned(), |count| count.to_string())
             };
             *text += &format!("| {name} | {} | {} |\n", count(Effort::Default), count(Effort::Mix));
         }
@@ -195,12 +195,6 @@ fn mean(counts: &[usize]) -> Option<(f64, f64)> {
     let mean = counts.iter().sum::<usize>() as f64 / number;
     let squares: f64 = counts.iter().map(|count| (*count as f64 - mean).powi(2)).sum();
     (counts.len() > 1).then(|| (mean, (squares / (number - 1.0) / number).sqrt()))
-}
-
-fn median(mut values: Vec<usize>) -> Option<f64> {
-    values.sort_unstable();
-    let upper = values.get(values.len() / 2)?;
-    Some((values[(values.len() - 1) / 2] + upper) as f64 / 2.0)
 }
 
 #[cfg(test)]
