@@ -94,13 +94,6 @@ impl OpenRun {
         )
     }
 
-    /// Creates the directory of a node.
-    pub(crate) fn create_node(&self, node: &NodeId) -> anyhow::Result<PathBuf> {
-        let dir = self.paths.node(node);
-        fs::create_dir_all(dir.join("data")).with_context(|| format!("cannot create {}", dir.display()))?;
-        Ok(dir)
-    }
-
     /// Renames the directory to its final name and points `latest` at it. If `latest` cannot be changed, the run is complete all
     /// the same, and the second value is the reason.
     pub(crate) fn finish(self) -> anyhow::Result<(RunPaths, Option<String>)> {

@@ -3,9 +3,9 @@
 //! This is the only place that combines what the target knows (arguments, leader, requests) with what the nemesis knows
 //! (processes, links).
 
-pub(super) mod connector;
 mod interface;
 mod network;
+pub(super) mod node_client;
 mod ready;
 mod replicas;
 
@@ -64,7 +64,7 @@ pub(crate) struct RunCluster {
     pub(crate) links: Links,
     /// The addresses for clients, through the links.
     pub(crate) endpoints: BTreeMap<NodeId, SocketAddr>,
-    nodes: Vec<NodeId>,
+    pub(crate) nodes: Vec<NodeId>,
     /// The addresses for the harness, which bypass the links.
     direct: BTreeMap<NodeId, SocketAddr>,
     probe: Box<dyn StatusProbe>,
@@ -101,7 +101,8 @@ impl RunCluster {
         paths: &RunPaths,
         sink: &EventSink,
     ) -> anyhow::Result<Arc<Self>> {
-        let target = plan.target.shared();
+        let (target, nodes) = (plan.target.shared(), plan.node_ids());
+        nodes.iter().try_for_each(|node| files::create_folder(&paths.node(node).join("data")))?;
         let mut guardian = guardian()?;
         guardian.env(RUN_VARIABLE, &paths.dir);
         let processes = Processes::start(guardian, sink.clone())?;
@@ -111,7 +112,6 @@ impl RunCluster {
             upgrade(&processes, executable, binaries, target.properties().downgrade_refusals).await?;
         let addresses = AddressBlock::claim()?;
         let links = links(plan, &processes, paths, sink).await?;
-        let nodes = plan.node_ids();
         let network = match target.system().and_then(System::addresses) {
             Some(listed) => Network::of_running(&nodes, listed).await?,
             None => Network::open(&*target, &nodes, &links, &addresses).await?,

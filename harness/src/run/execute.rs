@@ -13,22 +13,20 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 
 use super::cluster::RunCluster;
-use super::convergence;
 use super::emptying::empty_queues;
 use super::fail_fast::FailFast;
 use super::faults::Faults;
 use super::load::Load;
 use super::load_extension::Extension;
-use super::logs;
 use super::progress::{Progress, Stop};
 use super::record::Record;
 use super::recorder::Recorder;
 use super::stall::StallDetector;
+use super::{convergence, logs};
 use crate::plan::Plan;
 use crate::plan::binary::Binaries;
 use crate::print::with_causes;
-use crate::store::redact;
-use crate::store::{self, OpenRun};
+use crate::store::{self, OpenRun, redact};
 
 /// The time limit for the first acknowledged write after healing.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(15);
@@ -108,9 +106,6 @@ impl Run<'_> {
         let stop = Arc::new(watch::Sender::new(Stop::No));
         tokio::spawn(end_when_interrupted(self.interrupted.clone(), stop.clone()));
         self.recorder.phase("start").await;
-        for node in self.plan.node_ids() {
-            self.open.create_node(&node)?;
-        }
         let cluster = RunCluster::start(self.plan, self.binaries, &self.open.paths, &self.sink).await?;
         let stalls =
             StallDetector::start(self.recorder.clone()).context("cannot start the stall detector")?;

@@ -10,11 +10,12 @@ use nemesis::links::{FaultId, LinkStats, Rule};
 use nemesis::{Endpoint, Link, Links};
 use workloads::Completion;
 
-use super::bug::Bug;
 use super::object::Object;
 use super::observers::{Effects, Observers};
-use super::tested::{Exchange, TestedClient};
+use super::output::Bug;
+use super::{FIRST_NUMBER, holds_by};
 use crate::run::cluster::RunCluster;
+use crate::run::cluster::node_client::{Exchange, NodeClient, PAUSE};
 
 /// Longer than any client waits.
 const FOREVER: Duration = Duration::from_secs(3600);
@@ -29,8 +30,6 @@ const VISIBLE_LIMIT: Duration = Duration::from_secs(3);
 const ABSENT_FOR: Duration = Duration::from_millis(500);
 /// The time limit for a client to succeed again after a fault.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(15);
-/// The pause between two attempts.
-const PAUSE: Duration = Duration::from_millis(50);
 /// The rule that delays or holds.
 const HOLDS: FaultId = FaultId(0);
 /// The rule that makes connections half-open.
@@ -56,29 +55,21 @@ pub(super) enum Fault {
 }
 
 impl Fault {
-    pub(super) const ALL: [Self; 5] =
-        [Self::LostReply, Self::Reset, Self::LostRequest, Self::Refused, Self::Hanging];
-
-    /// Its name, of up to 12 characters.
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Self::LostReply => "Lost reply",
-            Self::Reset => "Reset",
-            Self::LostRequest => "Lost request",
-            Self::Refused => "Refused",
-            Self::Hanging => "Hanging",
-        }
-    }
+    /// With their names, of up to 12 characters.
+    pub(super) const ALL: [(Self, &str); 5] = [
+        (Self::LostReply, "Lost reply"),
+        (Self::Reset, "Reset"),
+        (Self::LostRequest, "Lost request"),
+        (Self::Refused, "Refused"),
+        (Self::Hanging, "Hanging"),
+    ];
 }
 
 /// What one write under a fault showed.
 pub(super) enum WriteResult {
     Correct(Exchange),
-    Bug {
-        bug: Bug,
-        exchange: Exchange,
-        seen: String,
-    },
+    /// With what else was seen.
+    Bug(Bug, Exchange, String),
     /// Nothing, for this reason.
     Nothing(String),
 }
@@ -97,7 +88,7 @@ pub(super) struct Testbed<'a> {
     cluster: &'a RunCluster,
     home: NodeId,
     object: Object,
-    tested: TestedClient,
+    tested: NodeClient,
     pub(super) observers: Observers,
     link: ClientLink,
     /// The last number that was used for a key or a value.
@@ -111,13 +102,12 @@ pub(super) struct Testbed<'a> {
 impl<'a> Testbed<'a> {
     pub(super) fn new(
         cluster: &'a RunCluster,
-        home: NodeId,
         object: Object,
-        tested: TestedClient,
+        tested: NodeClient,
         observers: Observers,
-        last: i64,
     ) -> Self {
-        let link = ClientLink::new(&cluster.links, &home);
+        let (home, last) = (tested.options.home.clone(), FIRST_NUMBER);
+        let link = ClientLink { links: cluster.links.clone(), requests: Link::new(Endpoint::Clients, &home) };
         Self { cluster, home, object, tested, observers, link, last, counts_effects: true, delay: FOREVER }
     }
 
@@ -129,25 +119,30 @@ impl<'a> Testbed<'a> {
 
     /// Whether other clients can tell a write that takes effect twice: without a fault it must take effect once.
     pub(super) async fn can_count_effects(&mut self) -> anyhow::Result<bool> {
-        let (key, first, second) = (self.next(), self.next(), self.next());
-        let key = self.object.key(key);
+        let (key, first, second) = (self.object.key(self.next()), self.next(), self.next());
+        let limit = self.tested.timeout();
         let exchange = self.tested.invoke(&self.object.write(&key, first)).await?;
         Ok(exchange.is_ok()
             && self.observers.see(&key, first, VISIBLE_LIMIT).await
-            && self.overwrite(&key, second).await
+            && (!self.object.is_overwritten()
+                || self.observers.overwrite(&self.home, &key, second, limit).await)
             && self.observers.effects(&key, first, second).await == Effects::One)
     }
 
-    async fn overwrite(&mut self, key: &str, value: i64) -> bool {
-        let limit = self.tested.timeout();
-        !self.object.is_overwritten() || self.observers.overwrite(&self.home, key, value, limit).await
-    }
-
-    /// Writes under a fault. The client has just succeeded, so that it has a connection if it keeps any.
+    /// Writes under a fault. The client succeeds before, so that it has a connection if it keeps any.
     pub(super) async fn write_under(&mut self, fault: Fault) -> anyhow::Result<WriteResult> {
-        if let Some(exchange) = self.recover().await? {
-            let seen = format!("it did not succeed within {} s", RECOVERY_LIMIT.as_secs());
-            return Ok(WriteResult::Bug { bug: Bug::NotRecovered, exchange, seen });
+        let deadline = Instant::now() + RECOVERY_LIMIT;
+        loop {
+            let (key, value) = (self.object.key(self.next()), self.next());
+            let exchange = self.tested.invoke(&self.object.write(&key, value)).await?;
+            if exchange.is_ok() {
+                break;
+            }
+            if Instant::now() > deadline {
+                let seen = format!("it did not succeed within {} s", RECOVERY_LIMIT.as_secs());
+                return Ok(WriteResult::Bug(Bug::NOT_RECOVERED, exchange, seen));
+            }
+            tokio::time::sleep(PAUSE).await;
         }
         let shown = match fault {
             Fault::LostReply | Fault::Reset => self.lose_reply(fault == Fault::Reset).await?,
@@ -157,32 +152,15 @@ impl<'a> Testbed<'a> {
         Ok(match shown {
             WriteResult::Correct(exchange @ Exchange { problem: Some(_), .. }) => {
                 let seen = exchange.problem.clone().unwrap_or_default();
-                WriteResult::Bug { bug: Bug::Protocol, exchange, seen }
+                WriteResult::Bug(Bug::PROTOCOL, exchange, seen)
             }
             other => other,
         })
     }
 
-    /// Writes until the client succeeds. Returns the last exchange if it does not.
-    async fn recover(&mut self) -> anyhow::Result<Option<Exchange>> {
-        let deadline = Instant::now() + RECOVERY_LIMIT;
-        loop {
-            let (key, value) = (self.next(), self.next());
-            let exchange = self.tested.invoke(&self.object.write(&self.object.key(key), value)).await?;
-            if exchange.is_ok() {
-                return Ok(None);
-            }
-            if Instant::now() > deadline {
-                return Ok(Some(exchange));
-            }
-            tokio::time::sleep(PAUSE).await;
-        }
-    }
-
     /// The write takes effect and its reply is lost. Another client overwrites the value before the tested one gives up.
     async fn lose_reply(&mut self, is_reset: bool) -> anyhow::Result<WriteResult> {
-        let (key, first, second) = (self.next(), self.next(), self.next());
-        let key = self.object.key(key);
+        let (key, first, second) = (self.object.key(self.next()), self.next(), self.next());
         let (exchange, lost) = self.write_without_reply(&key, first, second, is_reset).await?;
         let Some(lost) = lost else {
             // Perhaps the client connects for each operation.
@@ -196,12 +174,12 @@ impl<'a> Testbed<'a> {
         let seen = format!("another client had read {first} before this answer");
         Ok(match exchange.completion {
             _ if effects == Effects::Two => {
-                WriteResult::Bug { bug: Bug::SentTwice, exchange, seen: self.seen_twice(first, second) }
+                WriteResult::Bug(Bug::SENT_TWICE, exchange, self.seen_twice(first, second))
             }
             _ if self.tested.is_too_late(&exchange) => {
-                WriteResult::Bug { bug: Bug::NoAnswer, exchange, seen: String::new() }
+                WriteResult::Bug(Bug::NO_ANSWER, exchange, String::new())
             }
-            Completion::Fail(_) => WriteResult::Bug { bug: Bug::FailedButApplied, exchange, seen },
+            Completion::Fail(_) => WriteResult::Bug(Bug::FAILED_BUT_APPLIED, exchange, seen),
             _ if self.counts_effects && effects == Effects::Unknown => WriteResult::Nothing(
                 "another client could not overwrite the value on all nodes in time".to_owned(),
             ),
@@ -220,7 +198,7 @@ impl<'a> Testbed<'a> {
     ) -> anyhow::Result<(Exchange, Option<Lost>)> {
         let Self { tested, observers, link, home, object, .. } = self;
         let (request, limit) = (object.write(key, first), tested.timeout());
-        link.delay_replies(self.delay);
+        link.links.impose(HOLDS, &link.requests.reversed(), Rule::late(self.delay, Duration::ZERO));
         let write = async { (tested.invoke(&request).await, Instant::now()) };
         let interfere = async {
             if !observers.see(key, first, limit).await || !link.discard().await {
@@ -230,7 +208,7 @@ impl<'a> Testbed<'a> {
             let is_settled = !object.is_overwritten() || observers.overwrite(home, key, second, limit).await;
             let settled = is_settled.then(Instant::now);
             if is_reset {
-                link.reset();
+                link.links.reset(&link.requests);
             }
             Some((discarded, settled))
         };
@@ -254,13 +232,12 @@ impl<'a> Testbed<'a> {
 
     /// The request is held and then discarded, at once or after the client has given up.
     async fn lose_request(&mut self, hangs: bool) -> anyhow::Result<WriteResult> {
-        let (key, value) = (self.next(), self.next());
-        let (key, limit) = (self.object.key(key), self.tested.timeout());
-        let request = self.object.write(&key, value);
-        let before = self.link.counters();
-        self.link.hold();
+        let (key, value, limit) = (self.object.key(self.next()), self.next(), self.tested.timeout());
+        let (request, before) = (self.object.write(&key, value), self.link.stats());
+        self.link.links.impose(HOLDS, &self.link.requests, Rule::HOLD);
+        let holds_something = |now: LinkStats| now.bytes_in > before.bytes_in || now.waited > before.waited;
         let interfere = async {
-            if !hangs && self.link.holds_something(before, limit).await {
+            if !hangs && self.link.until(limit, holds_something).await {
                 tokio::time::sleep(REQUEST_FOLLOWS).await;
                 self.link.restore().await;
             }
@@ -272,32 +249,25 @@ impl<'a> Testbed<'a> {
 
     /// The client gets an address that refuses connections.
     async fn refuse(&mut self) -> anyhow::Result<WriteResult> {
-        let (key, value) = (self.next(), self.next());
-        let key = self.object.key(key);
-        let refusal = self.cluster.refusal(&self.home)?;
-        let mut refused = TestedClient::new(self.cluster.refused(&self.home, &refusal).await?)?;
+        let (key, value) = (self.object.key(self.next()), self.next());
+        let (mut refused, _reserved) = self.cluster.refused(&self.home).await?;
         let exchange = refused.invoke(&self.object.write(&key, value)).await?;
         self.compared(exchange, &key, value).await
     }
 
     /// Compares an answer with the effect of a write that did not arrive, unless the client sent it again.
     async fn compared(&mut self, exchange: Exchange, key: &str, value: i64) -> anyhow::Result<WriteResult> {
-        if self.tested.is_too_late(&exchange) {
-            return Ok(WriteResult::Bug { bug: Bug::NoAnswer, exchange, seen: String::new() });
-        }
-        let found = match exchange.completion {
+        let (bug, seen) = match exchange.completion {
+            _ if self.tested.is_too_late(&exchange) => (Bug::NO_ANSWER, String::new()),
             Completion::Ok(_) if !self.observers.see(key, value, VISIBLE_LIMIT).await => {
-                Some((Bug::OkButNotApplied, format!("no other client could read {value}")))
+                (Bug::OK_BUT_NOT_APPLIED, format!("no other client could read {value}"))
             }
             Completion::Fail(_) if self.observers.see(key, value, ABSENT_FOR).await => {
-                Some((Bug::FailedButApplied, format!("another client read {value} later")))
+                (Bug::FAILED_BUT_APPLIED, format!("another client read {value} later"))
             }
-            _ => None,
+            _ => return Ok(WriteResult::Correct(exchange)),
         };
-        Ok(match found {
-            Some((bug, seen)) => WriteResult::Bug { bug, exchange, seen },
-            None => WriteResult::Correct(exchange),
-        })
+        Ok(WriteResult::Bug(bug, exchange, seen))
     }
 }
 
@@ -308,29 +278,13 @@ struct ClientLink {
 }
 
 impl ClientLink {
-    fn new(links: &Links, home: &NodeId) -> Self {
-        Self { links: links.clone(), requests: Link::new(Endpoint::Clients, home) }
-    }
-
     fn stats(&self) -> LinkStats {
         self.links.stats().get(&self.requests).copied().unwrap_or_default()
     }
 
     /// Waits for a condition of the counters; returns whether it held in time.
     async fn until(&self, limit: Duration, condition: impl Fn(LinkStats) -> bool) -> bool {
-        let deadline = Instant::now() + limit;
-        while !condition(self.stats()) {
-            if Instant::now() > deadline {
-                return false;
-            }
-            tokio::time::sleep(PERIOD).await;
-        }
-        true
-    }
-
-    /// Replies arrive later by `delay`.
-    fn delay_replies(&self, delay: Duration) {
-        self.links.impose(HOLDS, &self.requests.reversed(), Rule::late(delay, Duration::ZERO));
+        holds_by(Instant::now() + limit, PERIOD, async || condition(self.stats())).await
     }
 
     /// Discards what is under way in both directions, without notice to the client. New connections work. Returns whether there was
@@ -343,30 +297,10 @@ impl ClientLink {
         is_done
     }
 
-    /// Holds all requests.
-    fn hold(&self) {
-        self.links.impose(HOLDS, &self.requests, Rule::HOLD);
-    }
-
-    /// Waits until something of the client is held, after [`Self::hold`]. `before` are the counters before its operation.
-    async fn holds_something(&self, before: LinkStats, limit: Duration) -> bool {
-        self.until(limit, |stats| stats.bytes_in > before.bytes_in || stats.waited > before.waited).await
-    }
-
-    /// The counters at present.
-    fn counters(&self) -> LinkStats {
-        self.stats()
-    }
-
-    /// Resets the client's connections.
-    fn reset(&self) {
-        self.links.reset(&self.requests);
-    }
-
     /// Resets the client's connections, so that nothing that is held arrives later, and then lets everything pass.
     async fn restore(&self) {
         let opened = self.stats().connections;
-        self.reset();
+        self.links.reset(&self.requests);
         self.until(LIMIT, |stats| stats.ended >= opened).await;
         self.links.heal_all();
     }

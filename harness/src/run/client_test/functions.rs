@@ -1,4 +1,4 @@
-//! Each function once, without faults.
+//! Without faults: each function once, and whether the client keeps to the data of its run.
 
 use serde_json::{Value, json};
 use targets::Target;
@@ -6,53 +6,39 @@ use targets::program::Functions;
 use workloads::message_queue::Delivery;
 use workloads::{Completion, Feature, Guard, Request, Step};
 
-use super::bug::Bug;
-use super::output::Output;
-use super::tested::{Exchange, TestedClient};
+use super::object::Object;
+use super::output::{Bug, Output};
 use crate::plan::own_workload;
+use crate::run::cluster::node_client::{Exchange, NodeClient};
 
-/// Calls each function, and prints the exchanges; returns the number of wrong answers.
+/// Calls each function until it answers as expected, as long as it has no effect before. Prints the exchanges.
 pub(super) async fn call_all(
     offered: &[Feature],
-    tested: &mut TestedClient,
+    tested: &mut NodeClient,
     output: &Output<'_>,
-) -> anyhow::Result<usize> {
-    let mut wrong = 0;
-    for Call { request, expected } in calls(offered) {
-        let exchange = answered(&request, &expected, tested).await?;
-        match &exchange.problem {
-            _ if expected.is_met_by(&exchange) => output.exchange(&exchange),
-            Some(problem) => output.bug(exchange.function, Bug::Protocol, &exchange, problem),
-            None => output.bug(exchange.function, Bug::Function, &exchange, &format!("expected: {expected}")),
+) -> anyhow::Result<()> {
+    for (request, expected) in offered.iter().flat_map(|feature| calls(*feature, offered)) {
+        // That includes a compare-and-set that did not match, and an empty queue.
+        let had_no_effect = |answer: &Value| request.is_read() || *answer == false || answer.is_null();
+        let is_last = |exchange: &Exchange| match &exchange.completion {
+            Completion::Ok(answer) => expected.fits(answer) || !had_no_effect(answer),
+            Completion::Fail(_) => false,
+            Completion::Info(_) => true,
+        };
+        let (function, exchange) = (request.function(), tested.repeat(&request, &is_last).await?);
+        match (&exchange.completion, &exchange.problem) {
+            (Completion::Ok(answer), _) if expected.fits(answer) => output.exchange(function, &exchange),
+            (_, Some(problem)) => output.bug(function, Bug::PROTOCOL, &exchange, problem),
+            (_, None) => output.bug(function, Bug::FUNCTION, &exchange, &format!("expected: {expected}")),
         }
-        wrong += usize::from(!expected.is_met_by(&exchange));
     }
-    Ok(wrong)
-}
-
-/// Calls a function until it answers as expected, as long as it has no effect before.
-async fn answered(
-    request: &Request,
-    expected: &Expected,
-    tested: &mut TestedClient,
-) -> anyhow::Result<Exchange> {
-    let had_no_effect = |exchange: &Exchange| match &exchange.completion {
-        // A compare-and-set that did not match, or an empty queue.
-        Completion::Ok(answer) => request.is_read() || *answer == false || answer.is_null(),
-        Completion::Fail(_) => true,
-        Completion::Info(_) => false,
-    };
-    tested.repeat(request, |exchange| expected.is_met_by(exchange) || !had_no_effect(exchange)).await
-}
-
-/// A request, and the answer that it must have.
-struct Call {
-    request: Request,
-    expected: Expected,
+    Ok(())
 }
 
 /// The time to live of a lease that must not expire.
 const LEASE_SECONDS: i64 = 600;
+/// The value that another run must not see.
+const VALUE: i64 = 7;
 
 /// What an answer must be.
 #[derive(Debug, PartialEq)]
@@ -66,10 +52,6 @@ enum Expected {
 }
 
 impl Expected {
-    fn is_met_by(&self, exchange: &Exchange) -> bool {
-        matches!(&exchange.completion, Completion::Ok(answer) if self.fits(answer))
-    }
-
     fn fits(&self, answer: &Value) -> bool {
         match self {
             Self::Anything => true,
@@ -91,79 +73,49 @@ impl std::fmt::Display for Expected {
     }
 }
 
-/// The calls of all offered functions, each on keys of its own.
-fn calls(offered: &[Feature]) -> Vec<Call> {
-    offered.iter().flat_map(|feature| calls_of(*feature, offered)).collect()
-}
-
-fn calls_of(feature: Feature, offered: &[Feature]) -> Vec<Call> {
-    let (register, list, guarded) = ("k1", "k2", "k3");
-    let (queue, messages, partition) = ("q1", "q2", "p1");
-    let key = str::to_owned;
-    let write = |key: &str, value| Request::Write { key: key.to_owned(), value };
-    let read = |key: &str| Request::Read { key: key.to_owned() };
-    let call = |request, expected| Call { request, expected };
-    let transaction = |steps, expected| call(Request::transaction(steps), expected);
+/// The requests of a feature, each on keys of its own, and the answers that they must have.
+fn calls(feature: Feature, offered: &[Feature]) -> Vec<(Request, Expected)> {
+    use Expected::{Anything, This, With};
+    let (key, yes, no) = (str::to_owned, This(json!(true)), This(json!(false)));
+    let write_and_read =
+        |object: Object, key, read| vec![(object.write(key, 1), Anything), (object.read(key), read)];
     match feature {
-        Feature::Registers => {
-            vec![call(write(register, 1), Expected::Anything), call(read(register), Expected::This(json!(1)))]
-        }
+        Feature::Registers => write_and_read(Object::Register, "k1", This(json!(1))),
+        Feature::Set => write_and_read(Object::Set, "", With(1)),
+        Feature::Transactions => write_and_read(Object::Transactions, "k3", This(json!([["r", "k3", 1]]))),
+        Feature::Queues => write_and_read(Object::Queue, "q1", This(json!(1))),
+        Feature::Logs => write_and_read(Object::Log, "p1", With(1)),
         // An absent register never matches.
         Feature::CompareAndSet if offered.contains(&Feature::Registers) => {
-            let cas = |expected, new| Request::Cas { key: key(register), expected, new };
-            vec![call(cas(1, 2), Expected::This(json!(true))), call(cas(1, 3), Expected::This(json!(false)))]
+            let cas = |expected, new| Request::Cas { key: key("k1"), expected, new };
+            vec![(cas(1, 2), yes), (cas(1, 3), no)]
         }
         Feature::Deletes if offered.contains(&Feature::Registers) => vec![
-            call(write("k4", 1), Expected::Anything),
-            call(Request::Delete { key: key("k4") }, Expected::Anything),
-            call(read("k4"), Expected::This(Value::Null)),
+            (Object::Register.write("k4", 1), Anything),
+            (Request::Delete { key: key("k4") }, Anything),
+            (Object::Register.read("k4"), This(Value::Null)),
         ],
         Feature::Creates => {
             let create = |value| Request::Create { key: key("k5"), value };
-            vec![call(create(1), Expected::This(json!(true))), call(create(2), Expected::This(json!(false)))]
+            vec![(create(1), yes), (create(2), no)]
         }
-        Feature::Set => {
-            vec![
-                call(Request::Add { element: 1 }, Expected::Anything),
-                call(Request::ReadAll, Expected::With(1)),
-            ]
-        }
-        Feature::Transactions => vec![
-            transaction(vec![Step::Write { key: key(guarded), value: 1 }], Expected::Anything),
-            transaction(vec![Step::Read { key: key(guarded) }], Expected::This(json!([["r", guarded, 1]]))),
-        ],
         Feature::Lists => vec![
-            transaction(vec![Step::Append { key: key(list), element: 1 }], Expected::Anything),
-            transaction(vec![Step::Read { key: key(list) }], Expected::This(json!([["r", list, [1]]]))),
+            (Request::transaction(vec![Step::Append { key: key("k2"), element: 1 }]), Anything),
+            (Object::Transactions.read("k2"), This(json!([["r", "k2", [1]]]))),
         ],
         Feature::Guards => {
-            let guards = vec![Guard { key: key(guarded), expected: Some(9) }];
-            let steps = vec![Step::Write { key: key(guarded), value: 2 }];
-            vec![call(Request::Transaction { guards, steps }, Expected::This(json!(false)))]
+            let guards = vec![Guard { key: key("k3"), expected: Some(9) }];
+            vec![(Request::Transaction { guards, steps: vec![Step::Write { key: key("k3"), value: 2 }] }, no)]
         }
-        Feature::Leases => {
-            let renew = |name| Request::Renew { key: key(name), seconds: LEASE_SECONDS };
-            vec![
-                call(Request::Grant { key: key("k6"), seconds: LEASE_SECONDS }, Expected::Anything),
-                call(renew("k6"), Expected::This(json!(true))),
-                call(renew("k7"), Expected::This(json!(false))),
-            ]
-        }
-        Feature::Queues => vec![
-            call(Request::Enqueue { key: key(queue), value: 1 }, Expected::Anything),
-            call(Request::Dequeue { key: key(queue) }, Expected::This(json!(1))),
+        Feature::Leases => vec![
+            (Request::Grant { key: key("k6"), seconds: LEASE_SECONDS }, Anything),
+            (Request::Renew { key: key("k6"), seconds: LEASE_SECONDS }, yes),
+            (Request::Renew { key: key("k7"), seconds: LEASE_SECONDS }, no),
         ],
-        Feature::MessageQueues => {
-            let take = |acknowledges| Request::Deliver(Delivery { key: key(messages), acknowledges });
-            vec![
-                call(Request::Publish { key: key(messages), value: 1 }, Expected::Anything),
-                call(take(false), Expected::This(json!(1))),
-                call(take(true), Expected::This(json!(1))),
-            ]
-        }
-        Feature::Logs => vec![
-            call(Request::Send { partition: key(partition), value: 1 }, Expected::Anything),
-            call(Request::Poll { positions: [(key(partition), 0)].into() }, Expected::With(1)),
+        Feature::MessageQueues => vec![
+            (Object::MessageQueue.write("q2", 1), Anything),
+            (Request::Deliver(Delivery { key: key("q2"), acknowledges: false }), This(json!(1))),
+            (Object::MessageQueue.read("q2"), This(json!(1))),
         ],
         _ => Vec::new(),
     }
@@ -193,6 +145,38 @@ pub(super) fn missing(target: &dyn Target) -> Vec<(String, Vec<&'static str>)> {
     all
 }
 
+/// Writes to each kind of object, and lets a client of another run read the same one.
+/// Only a cluster that ran already is used by several runs.
+pub(super) async fn test_separation(
+    offered: &[Feature],
+    tested: &mut NodeClient,
+    other: &mut NodeClient,
+    output: &Output<'_>,
+) -> anyhow::Result<()> {
+    for object in Object::all_of(offered) {
+        let key = object.key(VALUE);
+        let has_value = |read: &Exchange| object.shows(read, VALUE);
+        let written = tested.repeat(&object.write(&key, VALUE), &Exchange::is_ok).await?;
+        // A register may be copied late. What is taken out of a queue could not be seen by the other run.
+        let is_seen = object.is_taken() || has_value(&tested.repeat(&object.read(&key), &has_value).await?);
+        let read = other.repeat(&object.read(&key), &Exchange::is_ok).await?;
+        let word = format!("Other {}", object.name());
+        match &read.completion {
+            _ if !written.is_ok() || !is_seen => {
+                output.line(&word, "not tested: this run does not see its own write");
+            }
+            _ if has_value(&read) => {
+                output.bug(&word, Bug::SHARED_DATA, &read, &format!("this run had written {VALUE}"));
+            }
+            Completion::Ok(_) => output.exchange(&word, &read),
+            Completion::Fail(why) | Completion::Info(why) => {
+                output.line(&word, &format!("not tested: {why}"))
+            }
+        }
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -200,33 +184,18 @@ mod tests {
     #[test]
     fn every_answer_is_compared_with_the_expected_one() {
         assert!(Expected::With(1).fits(&json!([2, 1])) && !Expected::With(1).fits(&json!([2])));
-        assert!(
-            Expected::With(1).fits(&json!([["p1", 0, 1]])) && !Expected::With(0).fits(&json!([["p1", 0, 1]]))
-        );
-        assert!(
-            Expected::This(json!(true)).fits(&json!(true))
-                && !Expected::This(json!(true)).fits(&json!(false))
-        );
+        let (messages, yes) = (json!([["p1", 0, 1]]), Expected::This(json!(true)));
+        assert!(Expected::With(1).fits(&messages) && !Expected::With(0).fits(&messages));
+        assert!(yes.fits(&json!(true)) && !yes.fits(&json!(false)));
     }
 
     #[test]
     fn each_function_of_the_protocol_is_called() {
-        let offered = [
-            Feature::Registers,
-            Feature::CompareAndSet,
-            Feature::Deletes,
-            Feature::Creates,
-            Feature::Queues,
-            Feature::MessageQueues,
-            Feature::Logs,
-        ];
-        let called: Vec<&str> = calls(&offered).iter().map(|call| call.request.function()).collect();
-        assert_eq!(
-            called,
-            [
-                "write", "read", "cas", "cas", "write", "delete", "read", "cas", "cas", "enqueue", "dequeue",
-                "publish", "requeue", "receive", "send", "poll"
-            ]
-        );
+        use Feature::*;
+        let offered = [Registers, CompareAndSet, Deletes, Creates, Queues, MessageQueues, Logs];
+        let calls = offered.iter().flat_map(|feature| calls(*feature, &offered));
+        let expected =
+            "write read cas cas write delete read cas cas enqueue dequeue publish requeue receive send poll";
+        assert_eq!(calls.map(|(request, _)| request.function()).collect::<Vec<_>>().join(" "), expected);
     }
 }

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use workloads::message_queue::Delivery;
-use workloads::{Feature, Request, Step};
+use workloads::{Completion, Feature, Request, Step};
+
+use crate::run::cluster::node_client::Exchange;
 
 /// A register, or the first of the others that the client offers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Object {
+pub(crate) enum Object {
     Register,
     /// A register that is read and written by transactions.
     Transactions,
@@ -19,13 +21,8 @@ pub(super) enum Object {
 }
 
 impl Object {
-    /// The first that the client offers.
-    pub(super) fn of(offered: &[Feature]) -> Option<Self> {
-        Self::all_of(offered).next()
-    }
-
     /// All that the client offers.
-    pub(super) fn all_of(offered: &[Feature]) -> impl Iterator<Item = Self> {
+    pub(crate) fn all_of(offered: &[Feature]) -> impl Iterator<Item = Self> {
         let all = [
             (Feature::Registers, Self::Register),
             (Feature::Transactions, Self::Transactions),
@@ -38,7 +35,7 @@ impl Object {
     }
 
     /// Its name, of up to 6 characters.
-    pub(super) fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Register => "key",
             Self::Transactions => "txn",
@@ -49,7 +46,7 @@ impl Object {
     }
 
     /// The name of the `i`-th object, as workloads name theirs.
-    pub(super) fn key(self, i: i64) -> String {
+    pub(crate) fn key(self, i: i64) -> String {
         match self {
             Self::Log => format!("p{i}"),
             Self::Queue | Self::MessageQueue => format!("q{i}"),
@@ -58,7 +55,7 @@ impl Object {
     }
 
     /// Writes a value, or adds it.
-    pub(super) fn write(self, key: &str, value: i64) -> Request {
+    pub(crate) fn write(self, key: &str, value: i64) -> Request {
         let key = key.to_owned();
         match self {
             Self::Register => Request::Write { key, value },
@@ -71,7 +68,7 @@ impl Object {
     }
 
     /// Reads the value or all elements. This takes an element out of a queue.
-    pub(super) fn read(self, key: &str) -> Request {
+    pub(crate) fn read(self, key: &str) -> Request {
         let key = key.to_owned();
         match self {
             Self::Register => Request::Read { key },
@@ -84,7 +81,7 @@ impl Object {
     }
 
     /// The values in the answer to a read.
-    pub(super) fn values(self, answer: &Value) -> Vec<i64> {
+    pub(crate) fn values(self, answer: &Value) -> Vec<i64> {
         let elements = || answer.as_array().map(Vec::as_slice).unwrap_or_default().iter();
         match self {
             Self::Register | Self::Queue | Self::MessageQueue => answer.as_i64().into_iter().collect(),
@@ -99,13 +96,18 @@ impl Object {
         }
     }
 
+    /// Whether a read has returned a value.
+    pub(crate) fn shows(self, read: &Exchange, value: i64) -> bool {
+        matches!(&read.completion, Completion::Ok(answer) if self.values(answer).contains(&value))
+    }
+
     /// Whether a read takes what it returns.
-    pub(super) fn is_taken(self) -> bool {
+    pub(crate) fn is_taken(self) -> bool {
         matches!(self, Self::Queue | Self::MessageQueue)
     }
 
     /// Whether a write replaces the value before.
-    pub(super) fn is_overwritten(self) -> bool {
+    pub(crate) fn is_overwritten(self) -> bool {
         matches!(self, Self::Register | Self::Transactions)
     }
 }

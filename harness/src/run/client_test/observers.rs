@@ -2,12 +2,14 @@
 
 use std::time::{Duration, Instant};
 
+use anyhow::bail;
 use history::NodeId;
-use workloads::{Client, Completion, Request};
+use workloads::Completion;
 
 use super::object::Object;
+use super::{FIRST_NUMBER, holds_by};
 use crate::run::cluster::RunCluster;
-use crate::run::cluster::connector::Connector;
+use crate::run::cluster::node_client::{NodeClient, PAUSE};
 
 /// The pause between two reads.
 const PERIOD: Duration = Duration::from_millis(5);
@@ -20,15 +22,9 @@ const AGREEMENT_LIMIT: Duration = Duration::from_secs(5);
 
 pub(super) struct Observers {
     object: Object,
-    clients: Vec<Observer>,
+    clients: Vec<NodeClient>,
     /// All elements that were taken out of queues.
     taken: Vec<i64>,
-}
-
-struct Observer {
-    node: NodeId,
-    connector: Connector,
-    client: Box<dyn Client>,
 }
 
 /// Whether an operation took effect again after it was overwritten.
@@ -40,67 +36,51 @@ pub(super) enum Effects {
     Unknown,
 }
 
-impl Observer {
-    async fn invoke(&mut self, request: &Request) -> Completion {
-        let completion = self.client.invoke(request).await;
-        if !matches!(completion, Completion::Ok(_))
-            && let Ok(client) = self.connector.client()
-        {
-            self.client = client;
-        }
-        completion
-    }
-}
-
 impl Observers {
-    pub(super) async fn start(
-        cluster: &RunCluster,
-        nodes: &[NodeId],
-        object: Object,
-    ) -> anyhow::Result<Self> {
+    pub(super) async fn start(cluster: &RunCluster, object: Object) -> anyhow::Result<Self> {
         let mut clients = Vec::new();
-        for node in nodes {
-            let connector = cluster.unlinked(node).await?;
-            clients.push(Observer { node: node.clone(), client: connector.client()?, connector });
+        for node in &cluster.nodes {
+            clients.push(cluster.unlinked(&cluster.target, node).await?);
         }
         Ok(Self { object, clients, taken: Vec::new() })
     }
 
-    /// The first node that accepts a write, after one attempt with each; or the last error.
-    pub(super) async fn writable(&mut self, key: &str, value: i64) -> Result<NodeId, String> {
+    /// Waits until a node accepts the first write; returns that node.
+    pub(super) async fn writable(&mut self, cluster: &RunCluster, until: Instant) -> anyhow::Result<NodeId> {
+        let request = self.object.write(&self.object.key(FIRST_NUMBER), FIRST_NUMBER);
         let mut last = String::new();
-        let request = self.object.write(key, value);
-        for observer in &mut self.clients {
-            last = match RunCluster::perform(&mut *observer.client, &observer.node, &request).await {
-                Ok(()) => return Ok(observer.node.clone()),
-                Err(why) => why,
-            };
-            if let Ok(client) = observer.connector.client() {
-                observer.client = client;
+        loop {
+            for client in &mut self.clients {
+                let (exchange, node) = (client.invoke(&request).await?, client.options.home.clone());
+                let (Completion::Fail(why) | Completion::Info(why)) = exchange.completion else {
+                    return Ok(node);
+                };
+                last = RunCluster::failure(&node, &why, exchange.transcript);
             }
+            cluster.all_alive()?;
+            if Instant::now() > until {
+                bail!(
+                    "all nodes run, but no write succeeded (start_timeout). The last attempt, through {last}"
+                );
+            }
+            tokio::time::sleep(PAUSE).await;
         }
-        Err(last)
     }
 
-    /// Leaves out the nodes that never show this value, such as replicas that answer no reads.
-    pub(super) async fn retain_readable(&mut self, home: &NodeId, key: &str, value: i64) {
+    /// Leaves out the nodes that never show the first value, such as replicas that answer no reads.
+    pub(super) async fn retain_readable(&mut self, home: &NodeId) {
         if self.object.is_taken() {
             // What one of them takes, the others cannot see.
-            self.clients.retain(|observer| observer.node == *home);
+            self.clients.retain(|observer| observer.options.home == *home);
         }
         let deadline = Instant::now() + READABLE_LIMIT;
-        let read = self.object.read(key);
+        let read = self.object.read(&self.object.key(FIRST_NUMBER));
+        let has_value = |exchange| self.object.shows(&exchange, FIRST_NUMBER);
         for i in (0..self.clients.len()).rev() {
-            loop {
-                let answer = self.clients[i].invoke(&read).await;
-                if matches!(&answer, Completion::Ok(answer) if self.object.values(answer).contains(&value)) {
-                    break;
-                }
-                if Instant::now() > deadline {
-                    self.clients.remove(i);
-                    break;
-                }
-                tokio::time::sleep(PERIOD).await;
+            if !holds_by(deadline, PERIOD, async || self.clients[i].invoke(&read).await.is_ok_and(has_value))
+                .await
+            {
+                self.clients.remove(i);
             }
         }
     }
@@ -115,7 +95,7 @@ impl Observers {
         let request = self.object.read(key);
         let mut all = Vec::new();
         for observer in &mut self.clients {
-            if let Completion::Ok(answer) = observer.invoke(&request).await {
+            if let Ok(Completion::Ok(answer)) = observer.invoke(&request).await.map(|read| read.completion) {
                 all.push(self.object.values(&answer));
             }
         }
@@ -128,40 +108,20 @@ impl Observers {
 
     /// Waits until a node shows a value; returns whether one did.
     pub(super) async fn see(&mut self, key: &str, value: i64, limit: Duration) -> bool {
-        let deadline = Instant::now() + limit;
-        loop {
-            if self.read(key).await.iter().any(|values| values.contains(&value)) {
-                return true;
-            }
-            if Instant::now() > deadline {
-                return false;
-            }
-            tokio::time::sleep(PERIOD).await;
-        }
+        let is_shown = async || self.read(key).await.iter().any(|values| values.contains(&value));
+        holds_by(Instant::now() + limit, PERIOD, is_shown).await
     }
 
     /// Overwrites the value of a key, and waits until all nodes show the new one; returns whether they do.
     pub(super) async fn overwrite(&mut self, home: &NodeId, key: &str, value: i64, limit: Duration) -> bool {
         let request = self.object.write(key, value);
-        let Some(observer) = self.clients.iter_mut().find(|observer| observer.node == *home) else {
+        let Some(observer) = self.clients.iter_mut().find(|observer| observer.options.home == *home) else {
             return false;
         };
-        if !matches!(observer.invoke(&request).await, Completion::Ok(_)) {
-            return false;
-        }
-        let deadline = Instant::now() + limit;
-        loop {
-            let shown = self.read(key).await;
-            if self.all_show(&shown, value) || Instant::now() > deadline {
-                return self.all_show(&shown, value);
-            }
-            tokio::time::sleep(PERIOD).await;
-        }
-    }
-
-    /// Whether every node shows this value alone.
-    fn all_show(&self, shown: &[Vec<i64>], value: i64) -> bool {
-        shown.len() == self.clients.len() && shown.iter().all(|values| *values == [value])
+        let is_written = observer.invoke(&request).await.is_ok_and(|write| write.is_ok());
+        let everywhere = vec![[value]; self.clients.len()];
+        is_written
+            && holds_by(Instant::now() + limit, PERIOD, async || self.read(key).await == everywhere).await
     }
 
     /// How often the write of `first` took effect. A register was overwritten with `second` in between, so a second effect brings
@@ -185,14 +145,12 @@ impl Observers {
 
     fn effects_in(&self, shown: &[Vec<i64>], first: i64, second: i64) -> Effects {
         let times = |values: &Vec<i64>| values.iter().filter(|value| **value == first).count();
-        let (one, two) = match self.object.is_overwritten() {
-            true => (self.all_show(shown, second), self.all_show(shown, first)),
-            false => (true, shown.iter().any(|values| times(values) > 1)),
-        };
-        match (one, two) {
-            (_, true) => Effects::Two,
-            (true, false) => Effects::One,
-            (false, false) => Effects::Unknown,
+        let all_show = |value| shown == vec![[value]; self.clients.len()];
+        match self.object.is_overwritten() {
+            true if all_show(first) => Effects::Two,
+            true if !all_show(second) => Effects::Unknown,
+            false if shown.iter().any(|values| times(values) > 1) => Effects::Two,
+            _ => Effects::One,
         }
     }
 }

@@ -1,19 +1,67 @@
-//! What the test prints.
+//! What the test prints: exchanges, and bugs with what to change.
+
+use std::cell::Cell;
 
 use history::text::shortened;
 use workloads::{Completion, Transcript};
 
-use super::bug::Bug;
-use super::tested::Exchange;
 use crate::print;
+use crate::run::cluster::node_client::Exchange;
 use crate::store::redact;
 
 /// The longest part of a line that is shown.
 const SHOWN_CHARS: usize = 300;
 
+/// What is wrong with a client.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Bug {
+    /// What the client did.
+    pub(super) summary: &'static str,
+    /// What to change.
+    advice: &'static str,
+}
+
+impl Bug {
+    pub(super) const FAILED_BUT_APPLIED: Self = Self {
+        summary: "answered `fail`, but the write took effect",
+        advice: "`fail` means that it certainly had no effect. When something was sent and no reply came, answer `info`",
+    };
+    pub(super) const OK_BUT_NOT_APPLIED: Self = Self {
+        summary: "answered `ok`, but the write had no effect",
+        advice: "answer `ok` only when the system has confirmed the write, and `info` when no reply came",
+    };
+    pub(super) const SENT_TWICE: Self = Self {
+        summary: "sent the write twice",
+        advice: "switch off the retries of the driver, and answer `info` when no reply came",
+    };
+    pub(super) const NO_ANSWER: Self = Self {
+        summary: "did not answer in time",
+        advice: "set the time limits of the driver, for connections and for replies, to `timeout_ms`. A run kills a client that \
+                 takes twice as long",
+    };
+    pub(super) const NOT_RECOVERED: Self = Self {
+        summary: "did not succeed any more after the link was restored",
+        advice: "close the connection after an error, and open a new one for the next operation",
+    };
+    pub(super) const PROTOCOL: Self = Self {
+        summary: "broke the protocol, and was started again",
+        advice: "catch every error of the driver, and answer `info` or `fail`",
+    };
+    pub(super) const FUNCTION: Self = Self {
+        summary: "answered something else without any fault",
+        advice: "correct this function, or what the description says about it",
+    };
+    pub(super) const SHARED_DATA: Self = Self {
+        summary: "uses the data of other runs",
+        advice: "use the whole key, and write {run} into every name that the client chooses itself",
+    };
+}
+
 /// Prints lines without the secrets of the system.
 pub(super) struct Output<'a> {
     pub(super) secrets: Vec<&'a str>,
+    /// The number of bugs that were printed.
+    pub(super) bugs: Cell<usize>,
 }
 
 impl Output<'_> {
@@ -28,12 +76,7 @@ impl Output<'_> {
     }
 
     /// An exchange without a fault.
-    pub(super) fn exchange(&self, exchange: &Exchange) {
-        self.exchange_as(exchange.function, exchange);
-    }
-
-    /// The same with another status word.
-    pub(super) fn exchange_as(&self, word: &str, exchange: &Exchange) {
+    pub(super) fn exchange(&self, word: &str, exchange: &Exchange) {
         self.line(word, &lines(exchange));
     }
 
@@ -49,12 +92,14 @@ impl Output<'_> {
 
     /// A bug with the exchange that shows it, and what else was seen.
     pub(super) fn bug(&self, word: &str, bug: Bug, exchange: &Exchange, seen: &str) {
-        let mut text =
-            format!("BUG: the client {}\n{} after {}", bug.summary(), lines(exchange), seconds(exchange));
-        if !seen.is_empty() {
-            text += &format!("\n{seen}");
-        }
-        self.line(word, &format!("{text}\nTo do: {}", bug.advice()));
+        let what = format!("the client {}\n{} after {}", bug.summary, lines(exchange), seconds(exchange));
+        self.report(word, &if seen.is_empty() { what } else { format!("{what}\n{seen}") }, bug.advice);
+    }
+
+    /// Prints a bug of any program, and counts it.
+    pub(super) fn report(&self, word: &str, what: &str, advice: &str) {
+        self.bugs.update(|bugs| bugs + 1);
+        self.line(word, &format!("BUG: {what}\nTo do: {advice}"));
     }
 }
 

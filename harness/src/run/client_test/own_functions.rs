@@ -12,10 +12,9 @@ use workloads::own::{Definition, JudgedBy};
 use workloads::template::Observed;
 use workloads::{Completion, Invocation, Request, Workload};
 
-use super::bug::Bug;
-use super::output::Output;
-use super::tested::{Exchange, TestedClient};
+use super::output::{Bug, Output};
 use crate::plan::own_workload;
+use crate::run::cluster::node_client::{Exchange, NodeClient};
 
 /// The operations of a workload that are tried, at least and at most.
 const FEWEST: u64 = 30;
@@ -24,13 +23,12 @@ const SEED: u64 = 1;
 /// The beginning of keys that no other test of the client uses.
 const KEYS: &str = "k9000";
 
-/// Calls the functions of all workloads that the client supports, and prints the exchanges; returns the number of wrong answers.
+/// Calls the functions of all workloads that the client supports, and prints the exchanges.
 pub(super) async fn call_all(
     system: &System,
-    tested: &mut TestedClient,
+    tested: &mut NodeClient,
     output: &Output<'_>,
-) -> anyhow::Result<usize> {
-    let mut wrong = 0;
+) -> anyhow::Result<()> {
     for (number, definition) in system.own_workloads().into_iter().enumerate() {
         // On one key, operations soon find what earlier ones left.
         let one_key = Definition { keys: definition.keys.map(|_| 1), ..definition };
@@ -39,15 +37,15 @@ pub(super) async fn call_all(
             continue;
         }
         let called = call(&workload, &format!("{KEYS}{number}"), tested).await?;
-        let mistakes = show(&workload, &called.exchanges, output);
+        let bugs = output.bugs.get();
+        show(&workload, &called.exchanges, output);
         let has_results = called.exchanges.values().any(Exchange::is_ok);
         // Without keys, other workloads have used the same object.
-        if mistakes == 0 && has_results && one_key.keys.is_some() {
-            wrong += judge(&one_key, &workload, &called.history, output);
+        if output.bugs.get() == bugs && has_results && one_key.keys.is_some() {
+            judge(&one_key, &workload, &called.history, output);
         }
-        wrong += mistakes;
     }
-    Ok(wrong)
+    Ok(())
 }
 
 /// What happened when the functions were called.
@@ -59,7 +57,7 @@ struct Called {
 }
 
 /// Performs operations on keys that begin with `prefix`.
-async fn call(workload: &dyn Workload, prefix: &str, tested: &mut TestedClient) -> anyhow::Result<Called> {
+async fn call(workload: &dyn Workload, prefix: &str, tested: &mut NodeClient) -> anyhow::Result<Called> {
     let (mut exchanges, mut observed) = (BTreeMap::<_, Exchange>::new(), Observed::default());
     let (clock, mut operations) = (Clock::start(), Vec::new());
     for i in 0..MOST {
@@ -76,7 +74,7 @@ async fn call(workload: &dyn Workload, prefix: &str, tested: &mut TestedClient) 
         operations.push(Operation { index: i, call, ret: Some(clock.now()), ..recorded(&sent, &exchange) });
         observed.learn(&Invocation::Request(request), &exchange.completion);
         if !is_known {
-            exchanges.insert(exchange.function, exchange);
+            exchanges.insert(sent.function(), exchange);
         }
         if i >= FEWEST && exchanges.len() == workload.needs().len() && exchanges.values().all(is_done) {
             break;
@@ -96,8 +94,8 @@ fn recorded(request: &Request, exchange: &Exchange) -> Operation {
     Operation { f, key, input: request.argument(), output, outcome, ..Operation::default() }
 }
 
-/// Reports results that the program of the workload rejects, or that it cannot judge; returns the number of mistakes.
-fn judge(definition: &Definition, workload: &dyn Workload, history: &History, output: &Output<'_>) -> usize {
+/// Reports results that the program of the workload rejects, or that it cannot judge.
+fn judge(definition: &Definition, workload: &dyn Workload, history: &History, output: &Output<'_>) {
     let rejected = |finding: Finding| match finding.anomalies.first() {
         Some(anomaly) => Some(anomaly.explanation.clone()),
         None if finding.result.outcome == CheckOutcome::Unknown => finding.result.note,
@@ -107,18 +105,13 @@ fn judge(definition: &Definition, workload: &dyn Workload, history: &History, ou
         Ok(findings) => findings.into_iter().find_map(rejected),
         Err(error) => Some(error.to_string()),
     };
-    let Some(why) = why else { return 0 };
+    let Some(why) = why else { return };
     let (JudgedBy::Model(program) | JudgedBy::Check(program)) = &definition.judged_by;
-    let program = program.join(" ");
-    let text = format!(
-        "BUG: without any fault, `{program}` does not accept the results\n{why}\nTo do: correct the program, or what the client returns"
-    );
-    output.line(workload.name(), &text);
-    1
+    let what = format!("without any fault, `{}` does not accept the results\n{why}", program.join(" "));
+    output.report(workload.name(), &what, "correct the program, or what the client returns");
 }
 
-fn show(workload: &dyn Workload, exchanges: &BTreeMap<&'static str, Exchange>, output: &Output<'_>) -> usize {
-    let mut wrong = 0;
+fn show(workload: &dyn Workload, exchanges: &BTreeMap<&'static str, Exchange>, output: &Output<'_>) {
     for function in workload.needs().iter().map(|feature| feature.name()) {
         let Some(exchange) = exchanges.get(function) else {
             let why = "no earlier operation gave what its `{last.…}` stands for";
@@ -126,21 +119,17 @@ fn show(workload: &dyn Workload, exchanges: &BTreeMap<&'static str, Exchange>, o
             continue;
         };
         if let Some(problem) = &exchange.problem {
-            output.bug(function, Bug::Protocol, exchange, problem);
-            wrong += 1;
+            output.bug(function, Bug::PROTOCOL, exchange, problem);
             continue;
         }
-        output.exchange(exchange);
+        output.exchange(function, exchange);
         if !exchange.is_ok() {
             let outcome = exchange.outcome();
-            output.line(
-                "Warning",
-                &format!(
-                    "`{function}` never ended `ok`, but `{outcome}`. `fail` means that nothing happened and nothing was learned; \
-                     a refusal by the rules of the system, such as \"sold out\", is `ok` with a result, so that it is judged"
-                ),
+            let warning = format!(
+                "`{function}` never ended `ok`, but `{outcome}`. `fail` means that nothing happened and nothing was learned; \
+                 a refusal by the rules of the system, such as \"sold out\", is `ok` with a result, so that it is judged"
             );
+            output.line("Warning", &warning);
         }
     }
-    wrong
 }

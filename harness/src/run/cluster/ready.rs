@@ -13,18 +13,16 @@ use anyhow::{Context, bail};
 use history::NodeId;
 use nemesis::guardian::{ExitStatus, SpawnCommand};
 use nemesis::procfs::Identity;
-use targets::Target;
 use targets::system::System;
-use workloads::message_queue::Delivery;
+use targets::{ClientOptions, Target};
 use workloads::outcome::UNREADABLE;
 use workloads::template::Observed;
-use workloads::{Client, Completion, Feature, Invocation, Reads, Request, Step, Transcript, Workload};
+use workloads::{Completion, Feature, Invocation, Reads, Request, Step, Transcript, Workload};
 
-use super::Program;
-use super::{OWN_KEY, RunCluster, WRITE_PAUSE};
-use crate::plan::binary;
-use crate::plan::{Net, Plan};
+use super::{OWN_KEY, Program, RunCluster, WRITE_PAUSE};
+use crate::plan::{Net, Plan, binary};
 use crate::run::client_test::arguments;
+use crate::run::client_test::object::Object;
 use crate::run::logs;
 
 /// The processes whose logs had the text that says that a node is ready, and what was in these logs then.
@@ -274,31 +272,26 @@ impl RunCluster {
     }
 
     async fn attempt(&self, node: &NodeId, request: &Request) -> Result<(), String> {
-        let options = targets::ClientOptions {
-            home: node.clone(),
-            endpoints: self.endpoints.clone(),
-            reads: Reads::Linearizable,
-            isolation: None,
-            follow_hints: true,
-        };
-        let mut client = self.client(&options).map_err(|error| format!("{node}: {error}"))?;
-        Self::perform(&mut *client, node, request).await
+        let mut client = self.client(&self.own_options(node)).map_err(|error| format!("{node}: {error}"))?;
+        match client.invoke(request).await {
+            Completion::Ok(_) => Ok(()),
+            Completion::Fail(why) | Completion::Info(why) => {
+                Err(Self::failure(node, &why, client.transcript(request)))
+            }
+        }
     }
 
-    /// Performs a request with a client of one node. An error has what was sent and received, if the client can show it.
-    pub(crate) async fn perform(
-        client: &mut dyn Client,
-        node: &NodeId,
-        request: &Request,
-    ) -> Result<(), String> {
-        let (Completion::Fail(why) | Completion::Info(why)) = client.invoke(request).await else {
-            return Ok(());
-        };
-        let Transcript { sent, received } = client.transcript(request);
+    /// The options of a client of the harness.
+    pub(super) fn own_options(&self, node: &NodeId) -> ClientOptions {
+        let (home, endpoints) = (node.clone(), self.endpoints.clone());
+        ClientOptions { home, endpoints, reads: Reads::Linearizable, isolation: None, follow_hints: true }
+    }
+
+    /// Why a request did not succeed, with what was sent and received if the client can show it.
+    pub(crate) fn failure(node: &NodeId, why: &str, Transcript { sent, received }: Transcript) -> String {
         let lines = [("→", sent), ("←", received)].into_iter().filter(|(_, text)| !text.is_empty());
-        let lines: String =
-            lines.map(|(direction, text)| format!("\n{direction} {}", logs::shown(&text))).collect();
-        Err(format!("{node}: {why}{lines}"))
+        let lines = lines.map(|(direction, text)| format!("\n{direction} {}", logs::shown(&text)));
+        format!("{node}: {why}{}", lines.collect::<String>())
     }
 
     /// The leader, or why no node counts as one. It waits until every node was asked, and for an election.
@@ -345,32 +338,24 @@ fn reading_request(workload: &dyn Workload, offered: &[Feature]) -> Option<Reque
 /// A read and a write that need a quorum, on a key that no workload uses. There are none for a system whose only functions concern one
 /// object.
 fn requests_of_own_key(target: &dyn Target) -> Vec<Request> {
-    let offered = target.offers();
-    let key = || OWN_KEY.to_owned();
-    let has = |feature| offered.contains(&feature);
-    let steps =
-        |write| [Step::Read { key: key() }, write].map(|step| Request::transaction(vec![step])).to_vec();
-    if has(Feature::Registers) {
-        vec![Request::Read { key: key() }, Request::Write { key: key(), value: 1 }]
-    } else if has(Feature::Transactions) {
-        steps(Step::Write { key: key(), value: 1 })
-    } else if has(Feature::Lists) {
-        steps(Step::Append { key: key(), element: 1 })
-    } else if has(Feature::Queues) {
-        vec![Request::Dequeue { key: key() }, Request::Enqueue { key: key(), value: 1 }]
-    } else if has(Feature::MessageQueues) {
-        let delivery = Delivery { key: key(), acknowledges: true };
-        vec![Request::Deliver(delivery), Request::Publish { key: key(), value: 1 }]
-    } else if has(Feature::Logs) {
-        let positions = [(key(), 0)].into();
-        vec![Request::Poll { positions }, Request::Send { partition: key(), value: 1 }]
-    } else if has(Feature::Set) {
-        vec![Request::ReadAll]
-    } else {
-        let own = target.system().map(System::own_workloads).unwrap_or_default();
-        let requests = own.iter().flat_map(|workload| workload.requests_on(OWN_KEY));
-        requests.filter(|request| request.features().iter().all(|feature| has(*feature))).take(2).collect()
+    let has = |feature| target.offers().contains(&feature);
+    let both = |object: Object| vec![object.read(OWN_KEY), object.write(OWN_KEY, 1)];
+    let append = Request::transaction(vec![Step::Append { key: OWN_KEY.to_owned(), element: 1 }]);
+    let built_in = [
+        (Feature::Registers, both(Object::Register)),
+        (Feature::Transactions, both(Object::Transactions)),
+        (Feature::Lists, vec![Object::Transactions.read(OWN_KEY), append]),
+        (Feature::Queues, both(Object::Queue)),
+        (Feature::MessageQueues, both(Object::MessageQueue)),
+        (Feature::Logs, both(Object::Log)),
+        (Feature::Set, vec![Request::ReadAll]),
+    ];
+    if let Some((_, requests)) = built_in.into_iter().find(|(feature, _)| has(*feature)) {
+        return requests;
     }
+    let own = target.system().map(System::own_workloads).unwrap_or_default();
+    let requests = own.iter().flat_map(|workload| workload.requests_on(OWN_KEY));
+    requests.filter(|request| request.features().iter().all(|feature| has(*feature))).take(2).collect()
 }
 
 #[cfg(test)]

@@ -1,0 +1,141 @@
+//! Clients of one node, for tests of the client itself.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+use history::NodeId;
+use nemesis::links::ANY_PORT;
+use targets::program::ClientPrograms;
+use targets::{ClientOptions, Target};
+use tokio::net::TcpSocket;
+use workloads::{Client, Completion, Request, Transcript};
+
+use super::network::Side;
+use super::{RunCluster, programs};
+
+/// How long a request is repeated: elections take time, and reads may be stale.
+const REPEAT_LIMIT: Duration = Duration::from_secs(5);
+/// The pause between two attempts.
+pub(crate) const PAUSE: Duration = Duration::from_millis(50);
+
+/// An operation, from the request to its outcome.
+pub(crate) struct Exchange {
+    pub(crate) completion: Completion,
+    pub(crate) transcript: Transcript,
+    pub(crate) took: Duration,
+    /// What was wrong with the client program itself.
+    pub(crate) problem: Option<String>,
+}
+
+impl Exchange {
+    /// The outcome, as a history records it.
+    pub(crate) fn outcome(&self) -> &'static str {
+        match self.completion {
+            Completion::Ok(_) => "ok",
+            Completion::Fail(_) => "fail",
+            Completion::Info(_) => "info",
+        }
+    }
+
+    pub(crate) fn is_ok(&self) -> bool {
+        matches!(self.completion, Completion::Ok(_))
+    }
+}
+
+/// A client as a worker of a run has it: another one follows after an operation that did not succeed. It uses a client program of
+/// its own, if the target has such programs.
+pub(crate) struct NodeClient {
+    target: Arc<dyn Target>,
+    pub(crate) options: ClientOptions,
+    programs: Option<ClientPrograms>,
+    client: Option<Box<dyn Client>>,
+}
+
+impl NodeClient {
+    pub(crate) async fn invoke(&mut self, request: &Request) -> anyhow::Result<Exchange> {
+        let new = || super::client(&*self.target, self.programs.as_ref(), &self.options);
+        let mut client = self.client.take().map_or_else(new, Ok).context("cannot create a client")?;
+        let problems = || self.programs.as_ref().map(ClientPrograms::problems).unwrap_or_default();
+        let (known, start) = (problems(), Instant::now());
+        let completion = client.invoke(request).await;
+        let (took, transcript) = (start.elapsed(), client.transcript(request));
+        let problem = problems().into_iter().find(|problem| !known.contains(problem));
+        self.client = matches!(completion, Completion::Ok(_)).then_some(client);
+        Ok(Exchange { completion, transcript, took, problem })
+    }
+
+    /// Repeats a request until its exchange `is_done`, or for too long; returns the last exchange.
+    pub(crate) async fn repeat(
+        &mut self,
+        request: &Request,
+        is_done: &dyn Fn(&Exchange) -> bool,
+    ) -> anyhow::Result<Exchange> {
+        let deadline = Instant::now() + REPEAT_LIMIT;
+        loop {
+            let exchange = self.invoke(request).await?;
+            if is_done(&exchange) || Instant::now() > deadline {
+                return Ok(exchange);
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    /// The time in which it has to answer.
+    pub(crate) fn timeout(&self) -> Duration {
+        self.target.request_timeout()
+    }
+
+    /// Whether it took so long that a run kills it.
+    pub(crate) fn is_too_late(&self, exchange: &Exchange) -> bool {
+        exchange.took >= 2 * self.timeout()
+    }
+}
+
+impl RunCluster {
+    /// A client that reaches a node through the links. To a node that ran already, a link is opened for it.
+    pub(crate) async fn linked(&self, node: &NodeId) -> anyhow::Result<NodeClient> {
+        let mut endpoints = self.endpoints.clone();
+        if self.processes.is_external(node) {
+            let link = self.links.listen_clients(ANY_PORT, node, self.direct[node]).await;
+            endpoints.insert(node.clone(), link.context("cannot open a link")?);
+        }
+        self.node_client(&self.target, node, &endpoints).await
+    }
+
+    /// A client past the links, so that no fault affects it. The target may be that of another run.
+    pub(crate) async fn unlinked(&self, run: &Arc<dyn Target>, node: &NodeId) -> anyhow::Result<NodeClient> {
+        self.node_client(run, node, &self.direct).await
+    }
+
+    /// A client with an address that refuses connections in place of the node, and the socket that reserves this address.
+    pub(crate) async fn refused(&self, node: &NodeId) -> anyhow::Result<(NodeClient, TcpSocket)> {
+        // A client of nodes that ran already has no fixed port, and some ports need root.
+        let port = if self.processes.is_external(node) { 0 } else { self.endpoints[node].port() };
+        let address = SocketAddr::from((self.addresses.side(Side::Refusing, 0), port));
+        // Bound, so that no other program can listen there.
+        let socket = TcpSocket::new_v4().and_then(|socket| socket.bind(address).map(|()| socket));
+        let socket = socket.with_context(|| format!("cannot reserve {address}"))?;
+        let mut endpoints = self.endpoints.clone();
+        endpoints.insert(node.clone(), socket.local_addr()?);
+        Ok((self.node_client(&self.target, node, &endpoints).await?, socket))
+    }
+
+    /// A client of one node, which reaches all nodes at these addresses.
+    async fn node_client(
+        &self,
+        target: &Arc<dyn Target>,
+        node: &NodeId,
+        endpoints: &BTreeMap<NodeId, SocketAddr>,
+    ) -> anyhow::Result<NodeClient> {
+        let programs = programs(target, endpoints, &self.launches[node].peers, &self.paths);
+        if let Some(programs) = &programs {
+            programs.prepare(node, 1).await?;
+        }
+        let endpoints = [(node.clone(), endpoints[node])].into();
+        let options = ClientOptions { endpoints, follow_hints: false, ..self.own_options(node) };
+        Ok(NodeClient { target: target.clone(), options, programs, client: None })
+    }
+}
