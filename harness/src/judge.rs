@@ -13,17 +13,15 @@ use history::{
     read_run_events,
 };
 use nemesis::Kind;
-use serde::Deserialize;
-use workloads::own::Definition;
 use workloads::{Run, Workload};
 
+use self::criterion::{Criterion, workload};
 use self::how_checked::HowChecked;
 use self::models::Model;
 use crate::plan::availability::Limits;
 use crate::plan::own_workload;
 use crate::run::logs;
-use crate::store::read_json;
-use crate::store::system_files::SystemFiles;
+use crate::store::{Record, read_json};
 
 mod alternatives;
 pub(crate) mod check_program;
@@ -40,7 +38,6 @@ pub(crate) mod user_program;
 
 pub(crate) use alternatives::{AlternativeVerdict, NilReadMeaning};
 pub(crate) use criterion::model_to_follow;
-use criterion::{Criterion, workload};
 pub(crate) use input::{skipped_remark, truncation_remark};
 
 /// A verdict with remarks.
@@ -55,30 +52,13 @@ pub(crate) struct CheckReport {
     pub(crate) how_checked: Option<HowChecked>,
 }
 
-/// What the verdict needs of `run.json`.
-#[derive(Deserialize)]
-struct Record {
-    #[serde(flatten)]
-    info: RunInfo,
-    /// Functions of the workload that the target did not offer.
-    #[serde(default)]
-    unused_functions: Vec<String>,
-    /// The workload, if the description of the system defines it.
-    own_workload: Option<Definition>,
-    #[serde(flatten)]
-    files: Option<SystemFiles>,
-}
-
-impl Record {
-    /// The workload of the run. Programs of the user start in the folder of the description, or in its copy if a file has changed.
-    fn workload(&self, paths: &RunPaths) -> anyhow::Result<Box<dyn Workload>> {
-        let (Some(own), Some(files)) = (&self.own_workload, &self.files) else {
-            return workload(&self.info.workload);
-        };
-        let description = files.again(&paths.dir);
-        let folder = description.parent().unwrap_or(&paths.dir);
-        Ok(Box::new(own_workload::in_folder(own, folder.to_owned())))
-    }
+/// The workload of a run. Programs of the user start in the folder of the description, or in its copy if a file has changed.
+fn recorded_workload(record: &Record, paths: &RunPaths) -> anyhow::Result<Box<dyn Workload>> {
+    let (Some(own), Some(files)) = (record.get("own_workload")?, record.files()) else {
+        return workload(&record.info.workload);
+    };
+    let description = files.again(&paths.dir);
+    Ok(Box::new(own_workload::in_folder(&own, description.parent().unwrap_or(&paths.dir).to_owned())))
 }
 
 /// What [`read_history`] returns.
@@ -98,14 +78,15 @@ pub(crate) fn run_as(
     more: &[RunEvent],
 ) -> anyhow::Result<(CheckReport, Recorded)> {
     let record: Record = read_json(&paths.run())?;
-    let workload = record.workload(paths)?;
-    if let (Some(own), Some(claim)) = (&record.own_workload, claim) {
+    let workload = recorded_workload(&record, paths)?;
+    if let Some(claim) = claim.filter(|_| record.more.contains_key("own_workload")) {
+        let name = workload.name();
         bail!(
-            "`{}` has a model or check of its own: it cannot be checked for `{claim}`; leave --consistency out",
-            own.name
+            "`{name}` has a model or check of its own: it cannot be checked for `{claim}`; leave --consistency out"
         );
     }
-    let Record { info, unused_functions, .. } = record;
+    let unused_functions: Vec<String> = record.get("unused_functions")?.unwrap_or_default();
+    let info = record.info;
     let (history, truncation) = read_history(&paths.history())?;
     let mut remarks = truncation_remark(&paths.history(), truncation.as_ref());
     let (mut events, events_truncation) = read_run_events(&paths.nemesis())?;

@@ -39,8 +39,7 @@ use workloads::own::Definition;
 use self::about::Labels;
 use crate::exit::usage;
 use crate::spelling;
-use crate::store::read_json;
-use crate::store::system_files::SystemFiles;
+use crate::store::{Record, read_json};
 pub(crate) use applicable::SHARED_SET;
 pub(crate) use events::{events, guardian};
 pub(crate) use named::{Listed, Named};
@@ -245,38 +244,30 @@ impl Plan {
 
     /// The plan of a recorded run, with its very schedule, from its `run.json`.
     pub(crate) fn of_run(path: &Path) -> anyhow::Result<Self> {
-        let mut record: Value = read_json(path)?;
+        let (mut record, parsed): (Value, Record) = (read_json(path)?, read_json(path)?);
         // The record has the name of the system; the plan needs its description.
-        if let (Ok(files), Some(run)) = (SystemFiles::deserialize(&record), path.parent()) {
+        if let (Some(files), Some(run)) = (parsed.files(), path.parent()) {
             let runs_already = record.get("key_prefix").is_some();
             let file = if runs_already { files.at_present(run) } else { files.again(run) };
             record["target"] = file.to_string_lossy().into();
         }
         let read = |error| anyhow::anyhow!("{}: {error}", path.display());
-        let (plan, info) =
-            (Self::deserialize(&record).map_err(read)?, RunInfo::deserialize(&record).map_err(read)?);
+        let (plan, info) = (Self::deserialize(&record).map_err(read)?, parsed.info);
         // The suite's own executable may have been rebuilt since: then the present one is meant.
         let is_own = plan.target.executable() == Executable::This && info.target_digest == info.suite_digest;
         let is_described = plan.target.system().is_some() && record.get("has_binary").is_none();
-        Self {
+        let binary = (!is_own && !is_described).then(|| PathBuf::from(&info.target_binary));
+        let target =
+            plan.target.with_choice(plan.options.setting.as_deref(), binary.as_deref()).map_err(usage)?;
+        Ok(Self {
+            workload: Named::of_target(&*target, &info.workload).map_err(usage)?,
+            target,
             schedule: of_the_load(&info),
             extended_ms: info.load_ms.map_or(0, |load| load.saturating_sub(info.time_limit_ms)),
-            binary: (!is_own && !is_described).then(|| PathBuf::from(&info.target_binary)),
+            binary,
             upgrade_to: info.upgrade.map(|upgrade| PathBuf::from(upgrade.binary)),
             ..plan
-        }
-        .configured()?
-        .with_workload(&info.workload)
-    }
-
-    fn with_workload(self, name: &str) -> anyhow::Result<Self> {
-        Ok(Self { workload: Named::of_target(&*self.target, name).map_err(usage)?, ..self })
-    }
-
-    /// The plan with the setting and the server that it names, for a target that has such.
-    fn configured(self) -> anyhow::Result<Self> {
-        let target = self.target.with_choice(self.options.setting.as_deref(), self.binary.as_deref());
-        Ok(Self { target: target.map_err(usage)?, ..self })
+        })
     }
 
     /// The definition of the workload, if the description of the system has it.

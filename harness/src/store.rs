@@ -12,10 +12,14 @@ use anyhow::{Context, bail};
 use checker::{RunOutcome, Verdict};
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use history::{NodeId, RunPaths};
+use history::{NodeId, RunInfo, RunPaths};
 use rustix::fs::{FallocateFlags, SeekFrom, fallocate, seek};
 use rustix::io::Errno;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
+use self::system_files::SystemFiles;
 use crate::files;
 
 /// The maximum size of the kept data directories of a run, in bytes. Larger ones are removed, with a note.
@@ -44,6 +48,29 @@ pub(crate) fn is_being_written(partial: &Path) -> bool {
     match fs::File::options().write(true).open(partial.join(LOCK)) {
         Ok(lock) => lock.try_lock().is_err(),
         Err(error) => error.kind() != io::ErrorKind::NotFound,
+    }
+}
+
+/// The contents of `run.json`.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Record {
+    /// What all crates read.
+    #[serde(flatten)]
+    pub(crate) info: RunInfo,
+    /// The entries that only some of them read.
+    #[serde(flatten)]
+    pub(crate) more: Map<String, Value>,
+}
+
+impl Record {
+    /// An entry that may be missing.
+    pub(crate) fn get<T: DeserializeOwned>(&self, key: &str) -> anyhow::Result<Option<T>> {
+        self.more.get(key).map(T::deserialize).transpose().with_context(|| format!("run.json: {key}"))
+    }
+
+    /// The files of a system that is described by one.
+    pub(crate) fn files(&self) -> Option<SystemFiles> {
+        SystemFiles::deserialize(&self.more).ok()
     }
 }
 
@@ -195,12 +222,12 @@ fn give_back_reserved(path: &Path) -> io::Result<()> {
 }
 
 /// Writes a value as formatted JSON. If that fails, an existing file is unchanged.
-pub(crate) fn write_json(path: &Path, value: &impl serde::Serialize) -> anyhow::Result<()> {
+pub(crate) fn write_json(path: &Path, value: &impl Serialize) -> anyhow::Result<()> {
     files::write(path, &(serde_json::to_string_pretty(value).context("cannot serialize")? + "\n"))
 }
 
 /// Reads a JSON file.
-pub(crate) fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
+pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
     let text = fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
     serde_json::from_slice(&text).with_context(|| format!("{} is invalid", path.display()))
 }

@@ -5,25 +5,16 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use checker::{Expect, RunOutcome, Verdict, run_health};
-use history::{RunInfo, RunPaths};
+use history::RunPaths;
 use reports::campaign::{Cell, Figures, PlannedRun, Row, RunResult, Status};
-use serde::Deserialize;
 use serde_json::Value;
 
 use super::directory;
-use crate::store::{PARTIAL, read_json};
+use crate::store::{PARTIAL, Record, read_json};
 use crate::{exit, files, run};
 
 /// The longest part of the output of a run that is read for its last error, in bytes.
 const OUTPUT_BYTES: usize = 4096;
-
-/// What a campaign needs of `run.json`.
-#[derive(Deserialize)]
-struct Record {
-    #[serde(flatten)]
-    info: RunInfo,
-    build_digest: Option<String>,
-}
 
 /// The result of a run that has ended, if its store has one. `elapsed` is the time that it took, if known.
 pub(crate) fn result(campaign: &Path, planned: &PlannedRun, elapsed: Option<Duration>) -> Option<RunResult> {
@@ -42,7 +33,7 @@ pub(crate) fn runs(path: &Path) -> Vec<Row> {
 
 /// A run that belongs to no campaign.
 fn alone(path: &Path) -> Option<Row> {
-    let info: RunInfo = read_json(&RunPaths::new(path).run()).ok()?;
+    let Record { info, .. } = read_json(&RunPaths::new(path).run()).ok()?;
     let result = of_run(&RunPaths::new(path), &info.expect, None)?;
     let planned = PlannedRun {
         run: 1,
@@ -63,7 +54,8 @@ fn arguments(command: &str) -> Vec<String> {
 
 fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<RunResult> {
     let verdict: Verdict = read_json(&paths.verdict()).ok()?;
-    let Record { info, build_digest } = read_json(&paths.run()).ok()?;
+    let record: Record = read_json(&paths.run()).ok()?;
+    let (build_digest, info) = (record.get("build_digest").ok()?, record.info);
     let metrics: Value = read_json(&paths.metrics()).unwrap_or_default();
     let code = exit::expected(&expect.parse().unwrap_or(Expect::Valid), &verdict).0;
     let mut kinds: Vec<String> = verdict.anomalies.iter().map(|anomaly| anomaly.kind.clone()).collect();

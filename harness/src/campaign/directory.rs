@@ -101,7 +101,7 @@ pub(crate) fn results(path: &Path) -> anyhow::Result<Vec<RunResult>> {
     // The last line is incomplete if the disk was full or the machine failed.
     let complete = &text[..text.rfind('\n').map_or(0, |end| end + 1)];
     let parse = |(number, line): (usize, &str)| {
-        serde_json::from_str(line)
+        serde_json::from_slice(line.as_bytes())
             .map_err(|error| usage(format!("{}, line {}: {error}", file.display(), number + 1)))
     };
     complete.lines().enumerate().map(parse).collect()

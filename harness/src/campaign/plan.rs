@@ -118,14 +118,14 @@ impl CampaignPlan {
     /// Reads the file.
     pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
         let (shown, text) = (path.display(), files::read_input(path)?);
-        let mut lines = text.lines();
+        let mut lines = text.lines().map(str::as_bytes);
         let wrong = |error: serde_json::Error| usage(format!("{shown} is not a plan: {error}"));
-        let header: PlanHeader = serde_json::from_str(lines.next().unwrap_or_default()).map_err(wrong)?;
+        let header: PlanHeader = serde_json::from_slice(lines.next().unwrap_or_default()).map_err(wrong)?;
         if header.schema != SCHEMA {
             let schema = header.schema;
             return Err(usage(format!("{shown} has schema {schema}; this version reads {SCHEMA}")));
         }
-        let runs = lines.map(|line| serde_json::from_str(line).map_err(wrong)).collect::<Result<_, _>>()?;
+        let runs = lines.map(|line| serde_json::from_slice(line).map_err(wrong)).collect::<Result<_, _>>()?;
         let plan = Self { header, runs };
         if plan.digest() != plan.header.digest {
             let again = "write a new one with `shakedown campaign plan`";

@@ -15,8 +15,7 @@ use crate::exit::{self, usage};
 use crate::judge::{self, CheckReport, check_progress};
 use crate::plan::Named;
 use crate::run::progress::Progress;
-use crate::store::system_files::SystemFiles;
-use crate::store::{self, redact};
+use crate::store::{self, Record, redact};
 
 /// The text that identifies a report of a history, near its beginning.
 const MARK: &str = "<meta name=\"generator\" content=\"shakedown report\">";
@@ -86,7 +85,7 @@ fn of_run(paths: &RunPaths) -> anyhow::Result<u8> {
 
 /// The system of a run, if a file describes it.
 fn described(paths: &RunPaths) -> Result<Option<Named<dyn Target>>, String> {
-    let files: Option<SystemFiles> = store::read_json(&paths.run()).ok();
+    let files = store::read_json(&paths.run()).ok().as_ref().and_then(Record::files);
     files.map(|files| files.again(&paths.dir).to_string_lossy().parse()).transpose()
 }
 

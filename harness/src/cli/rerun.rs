@@ -15,7 +15,7 @@ use crate::plan::{Plan, addresses, of_the_load, quoted_path};
 use crate::print;
 use crate::run::{self, Outcome};
 use crate::shrink::{self, Probe, Seen};
-use crate::store::read_json;
+use crate::store::{Record, read_json};
 
 /// The attempts per smaller run.
 const SHRINK_TIMES: u32 = 3;
@@ -56,7 +56,7 @@ pub(super) struct Args {
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let dir = args.run_dir.canonicalize().map_err(|e| usage(format!("{}: {e}", args.run_dir.display())))?;
     let paths = RunPaths::new(&dir);
-    let info: RunInfo = read_json(&paths.run()).map_err(usage)?;
+    let Record { info, .. } = read_json(&paths.run()).map_err(usage)?;
     let before: Verdict = read_json(&paths.verdict()).map_err(usage)?;
     let mut plan = Plan::of_run(&paths.run()).map_err(usage)?;
     addresses::check(&plan, args.yes)?;

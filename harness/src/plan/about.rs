@@ -7,7 +7,6 @@ use std::env;
 use std::path::Path;
 
 use reports::campaign::CampaignLink;
-use serde::Serialize;
 
 /// What a run is told about its build and its campaign.
 #[derive(Debug, Clone, Default, PartialEq, clap::Args)]
@@ -15,34 +14,10 @@ pub(crate) struct Labels {
     /// What the report says about the build and the CI job. Can be repeated [default: commit, branch and job, from the variables of
     /// GitHub, GitLab, Jenkins and Buildkite]
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
-    about: Vec<(String, String)>,
+    pub(crate) about: Vec<(String, String)>,
     /// The campaign that the run belongs to, as JSON
     #[arg(long, hide = true, value_parser = campaign)]
-    campaign: Option<CampaignLink>,
-}
-
-impl Labels {
-    /// What a run records of them.
-    pub(crate) fn origin(&self, build_digest: Option<String>, report: &Path) -> Origin {
-        let about = with(&self.about);
-        Origin {
-            about: (!about.is_empty()).then_some(about),
-            campaign: self.campaign.clone(),
-            build_digest,
-            report: Some(place(report)),
-        }
-    }
-}
-
-/// What a run records about its build and its place.
-#[derive(Debug, Default, Serialize)]
-pub(crate) struct Origin {
-    about: Option<About>,
-    campaign: Option<CampaignLink>,
-    /// See [`crate::plan::build_digest`].
-    build_digest: Option<String>,
-    /// The path of the report as the CI system knows it.
-    report: Option<String>,
+    pub(crate) campaign: Option<CampaignLink>,
 }
 
 /// What is known, by `commit`, `branch`, `job` and the keys of the user.

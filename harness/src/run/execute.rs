@@ -19,14 +19,13 @@ use super::faults::Faults;
 use super::load::Load;
 use super::load_extension::Extension;
 use super::progress::{Progress, Stop};
-use super::record::Record;
 use super::recorder::Recorder;
 use super::stall::StallDetector;
 use super::{convergence, logs};
 use crate::plan::Plan;
 use crate::plan::binary::Binaries;
 use crate::print::with_causes;
-use crate::store::{self, OpenRun, redact};
+use crate::store::{self, OpenRun, Record, redact};
 
 /// The time limit for the first acknowledged write after healing.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(15);
@@ -68,7 +67,10 @@ pub(crate) async fn execute(
 }
 
 fn header(record: &Record, clock: Clock) -> Header {
-    let (info, workload) = (&record.info, record.workload());
+    let (info, is_own) = (&record.info, record.more.contains_key("own_workload"));
+    // Without the run, a workload of the user must not be taken for a built-in one.
+    let workload =
+        if is_own { format!("{} of {}", info.workload, info.target) } else { info.workload.clone() };
     // A guarantee of its own has the name of the workload.
     let claim = if info.claim == info.workload { &workload } else { &info.claim };
     Header {

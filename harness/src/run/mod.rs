@@ -24,27 +24,21 @@ mod stall;
 
 use std::io;
 use std::path::Path;
-use std::process::Stdio;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context;
 use checker::{Budget, RunOutcome, Verdict};
 use history::text::count;
-use history::{History, Nanos, RunEvent, RunInfo, RunPaths, UpgradeInfo, read_history};
+use history::{History, Nanos, RunEvent, RunInfo, RunPaths, read_history};
 use targets::system::System;
 use tokio::sync::watch;
 
 use self::progress::Progress;
-use self::record::{Facts, Record};
 use crate::judge::{self, check_progress};
 use crate::plan::binary::Binaries;
-use crate::plan::{self, Net, Plan, addresses, build_digest};
-use crate::store::system_files::SystemFiles;
+use crate::plan::{self, Net, Plan, addresses};
 use crate::store::{self, OpenRun, redact};
-use crate::{digest, exit, files, interrupts, print};
-
-/// The time limit for the version of the target.
-const VERSION_LIMIT: Duration = Duration::from_secs(5);
+use crate::{exit, interrupts, print};
 
 /// The result of a run.
 pub(crate) struct Outcome {
@@ -83,44 +77,8 @@ fn with(plan: Plan, store: &Path, progress: Progress) -> anyhow::Result<Outcome>
         );
     })?;
     let binaries = Binaries::find(&plan)?;
-    let suite = files::this_executable()?;
-    let suite_digest = digest::of_file(&suite)?;
-    let digest_of =
-        |file: &Path| if file == suite { Ok(suite_digest.clone()) } else { digest::of_file(file) };
-    let target_digest = digest_of(binaries.tested())?;
-    let upgrade = binaries
-        .upgrade
-        .as_deref()
-        .map(|file| digest_of(file).map(|digest| UpgradeInfo { binary: file.display().to_string(), digest }));
-    let upgrade = upgrade.transpose()?;
-    let upgrade_digest = upgrade.as_ref().map_or("", |upgrade| upgrade.digest.as_str());
-    let files = plan.target.system().map(SystemFiles::of).transpose()?;
-    let named = build_digest::of_target(&*plan.target)?;
-    let files_digest = named.clone().or(files.as_ref().map(SystemFiles::digest)).unwrap_or_default();
-    let plan_id = plan.id(&[&target_digest, &suite_digest, upgrade_digest, &files_digest])?;
     let runtime = runtime(plan.target.system().is_some_and(|system| system.offer().is_concurrent))?;
-    let open = OpenRun::create(store, &plan_id)?;
-    files.as_ref().map(|files| files.keep(&open.paths.dir)).transpose()?;
-    let version = runtime.block_on(version(&plan, &binaries.target));
-    let build = if files.is_some() { named } else { Some(target_digest.clone()) };
-    let build = build
-        .zip(version.as_deref())
-        .map(|(build, version)| digest::hex(&digest::of_texts([build.as_str(), version])));
-    let facts = Facts {
-        run_id: open.run_id.clone(),
-        plan_id,
-        target_version: version.as_deref().map_or("unknown", shown_version).to_owned(),
-        target_binary: binaries.tested().display().to_string(),
-        target_digest,
-        upgrade,
-        files,
-        has_binary: plan.target.system().is_some() && plan.binary.is_some(),
-        suite_digest,
-        repro: repro(&plan, store, &open.run_id),
-        origin: plan.labels.origin(build, &store.join(&open.run_id).join("report.html")),
-    };
-    let record = Record::new(&plan, &facts)?;
-    store::write_json(&open.paths.run(), &record)?;
+    let (open, record) = runtime.block_on(record::begin(&plan, &binaries, store))?;
     progress
         .line("Starting", &format!("{} ({}, seed {})", open.run_id, count(plan.nodes, "node"), plan.seed));
     if let Some(load) = addresses::load(&plan) {
@@ -289,34 +247,4 @@ pub(crate) fn load_began(events: &[RunEvent]) -> Option<Nanos> {
         RunEvent::Phase { time, name } if name == "load" => Some(*time),
         _ => None,
     })
-}
-
-/// The command that repeats the run: `run` if the seed gives the same schedule, else `rerun`.
-fn repro(plan: &Plan, store: &Path, run_id: &str) -> String {
-    let planned = plan.clone().with_schedule();
-    if planned.is_ok_and(|planned| planned.schedule == plan.schedule) {
-        return plan.repro();
-    }
-    format!("shakedown rerun {}", plan::quoted_path(&store.join(run_id)))
-}
-
-/// What the target prints about its version: nothing if it fails, and `None` if it does not end in time.
-async fn version(plan: &Plan, executable: &Path) -> Option<String> {
-    let Some(command) = plan.target.version_command(executable) else {
-        return Some(format!("shakedown {}", env!("CARGO_PKG_VERSION")));
-    };
-    let Some((program, arguments)) = command.split_first() else { return Some("unknown".to_owned()) };
-    let mut program = tokio::process::Command::new(program);
-    program.args(arguments).stdin(Stdio::null()).kill_on_drop(true);
-    // The executable may be another program, which never answers.
-    let output = tokio::time::timeout(VERSION_LIMIT, program.output()).await.ok()?.ok()?;
-    // Java prints its version as an error.
-    let printed = if output.status.success() { [output.stdout, output.stderr].concat() } else { Vec::new() };
-    Some(String::from_utf8_lossy(&printed).into_owned())
-}
-
-/// The first line without the words before a colon: `etcd Version: 3.4.23`.
-fn shown_version(printed: &str) -> &str {
-    let line = printed.lines().next().unwrap_or("unknown");
-    line.rsplit(": ").next().unwrap_or(line).trim()
 }

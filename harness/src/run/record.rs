@@ -1,114 +1,124 @@
 //! `run.json`: the plan of a run, and what else is known of it.
 
-use std::collections::BTreeMap;
+use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
 
 use anyhow::Context;
-use history::{RunInfo, UpgradeInfo};
-use serde::{Deserialize, Serialize};
+use history::UpgradeInfo;
+use serde::Deserialize;
 use serde_json::{Map, Value, json};
-use targets::Promise;
 use targets::system::System;
-use workloads::own::Definition;
 
 use super::environment;
-use crate::plan::Plan;
-use crate::plan::about::Origin;
+use crate::plan::binary::Binaries;
+use crate::plan::{Plan, about, build_digest, quoted_path};
 use crate::store::system_files::SystemFiles;
+use crate::store::{OpenRun, Record, write_json};
+use crate::{digest, files};
 
-/// The contents of `run.json`.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Record {
-    /// What all crates read.
-    #[serde(flatten)]
-    pub(crate) info: RunInfo,
-    /// Options of the plan that only this binary reads.
-    #[serde(flatten)]
-    options: Map<String, Value>,
+/// The time limit for the version of the target.
+const VERSION_LIMIT: Duration = Duration::from_secs(5);
+
+/// Identifies the tested build, and creates the directory of a run with its record.
+pub(super) async fn begin(
+    plan: &Plan,
+    binaries: &Binaries,
+    store: &Path,
+) -> anyhow::Result<(OpenRun, Record)> {
+    let suite = files::this_executable()?;
+    let suite_digest = digest::of_file(&suite)?;
+    let digest_of =
+        |file: &Path| if file == suite { Ok(suite_digest.clone()) } else { digest::of_file(file) };
+    let target_digest = digest_of(binaries.tested())?;
+    let upgrade_digest = binaries.upgrade.as_deref().map(digest_of).transpose()?.unwrap_or_default();
+    let files = plan.target.system().map(SystemFiles::of).transpose()?;
+    let named = build_digest::of_target(&*plan.target)?;
+    let files_digest = named.clone().or(files.as_ref().map(SystemFiles::digest)).unwrap_or_default();
+    let plan_id = plan.id(&[&target_digest, &suite_digest, &upgrade_digest, &files_digest])?;
+    let open = OpenRun::create(store, &plan_id)?;
+    files.as_ref().map(|files| files.keep(&open.paths.dir)).transpose()?;
+    let (version, place) = (version(plan, &binaries.target).await, store.join(&open.run_id));
+    let build = if files.is_some() { named.as_deref() } else { Some(&*target_digest) };
+    let build = build.zip(version.as_deref()).map(|(build, version)| digest::of_texts([build, version]));
+    let upgrade = |file: &Path| UpgradeInfo { binary: file.display().to_string(), digest: upgrade_digest };
+    let facts = json!({
+        "run_id": open.run_id,
+        "plan_id": plan_id,
+        "target_version": version.as_deref().map_or("unknown", shown_version),
+        "target_binary": binaries.tested().display().to_string(),
+        "target_digest": target_digest,
+        "build_digest": build.map(|build| digest::hex(&build)),
+        "suite_digest": suite_digest,
+        "upgrade": binaries.upgrade.as_deref().map(upgrade),
+        "repro": repro(plan, &place),
+        "report": about::place(&place.join("report.html")),
+    });
+    let record = record(plan, facts, files)?;
+    write_json(&open.paths.run(), &record)?;
+    Ok((open, record))
 }
 
-/// What a plan does not say.
-#[derive(Debug, Serialize)]
-pub(super) struct Facts {
-    pub(super) run_id: String,
-    pub(super) plan_id: String,
-    pub(super) target_version: String,
-    pub(super) target_binary: String,
-    pub(super) target_digest: String,
-    pub(super) upgrade: Option<UpgradeInfo>,
-    /// The files of a system that is described by one.
-    #[serde(flatten)]
-    pub(super) files: Option<SystemFiles>,
-    /// Whether the executable of such a system is not the one that its file names.
-    pub(super) has_binary: bool,
-    #[serde(flatten)]
-    pub(super) origin: Origin,
-    pub(super) suite_digest: String,
-    /// The command that repeats the run.
-    pub(super) repro: String,
+/// The record of a run that starts now. The `facts` are what its plan does not say.
+fn record(plan: &Plan, facts: Value, files: Option<SystemFiles>) -> anyhow::Result<Record> {
+    let system = plan.target.system();
+    let derived = json!({
+        "schema": 1,
+        "claim": plan.claim(),
+        // The time in which the target notices a failed leader.
+        "election_timeout_ms": plan.target.election_timeout().as_millis(),
+        // What the target promises, and where it says so.
+        "promise": plan.target.promise(plan.isolation()),
+        // Whether the executable of a system is not the one that its file names.
+        "has_binary": system.is_some() && plan.binary.is_some(),
+        // The values of the placeholders `{value.NAME}`, with those of the setting.
+        "values": system.map(System::values),
+        // What all keys of the run begin with, in a cluster that ran already.
+        "key_prefix": system.and_then(System::key_prefix),
+        // Functions of the workload that the target does not offer.
+        "unused_functions": plan.workload.unused(&plan.target.strict_features()),
+        "own_workload": plan.own_workload(),
+        "about": about::with(&plan.labels.about),
+        "campaign": plan.labels.campaign,
+        "suite_version": env!("CARGO_PKG_VERSION"),
+        "started_wall_ms": history::Clock::start().wall_origin_ms(),
+        "environment": environment::describe(),
+    });
+    let parts = [serde_json::to_value(plan)?, facts, serde_json::to_value(files)?, derived];
+    let fields = parts.iter().filter_map(Value::as_object).flat_map(Map::clone);
+    let mut fields: Value = fields.filter(|(_, value)| !value.is_null()).collect();
+    fields["nodes"] = json!(plan.node_ids());
+    let mut record = Record::deserialize(&fields).context("cannot create run.json")?;
+    // An option that was not given has no entry.
+    record.more.retain(|_, value| ![json!([]), json!({}), json!(false)].contains(value));
+    Ok(record)
 }
 
-/// All that a run knows of itself when it starts.
-#[derive(Serialize)]
-struct Start<'a> {
-    schema: u32,
-    #[serde(flatten)]
-    plan: &'a Plan,
-    #[serde(flatten)]
-    facts: &'a Facts,
-    claim: &'static str,
-    /// The time in which the target notices a failed leader.
-    election_timeout_ms: u128,
-    /// What the target promises, and where it says so.
-    promise: Option<Promise>,
-    /// The values of the placeholders `{value.NAME}`, with those of the setting.
-    values: Option<BTreeMap<String, String>>,
-    /// What all keys of the run begin with, in a cluster that ran already.
-    key_prefix: Option<String>,
-    /// Functions of the workload that the target does not offer.
-    unused_functions: Vec<&'static str>,
-    /// The workload, if the description of the system defines it.
-    own_workload: Option<Definition>,
-    suite_version: &'static str,
-    started_wall_ms: u64,
-    environment: BTreeMap<String, String>,
+/// The command that repeats the run in a directory: `run` if the seed gives the same schedule, else `rerun`.
+fn repro(plan: &Plan, run: &Path) -> String {
+    let is_seeded = plan.clone().with_schedule().is_ok_and(|planned| planned.schedule == plan.schedule);
+    if is_seeded { plan.repro() } else { format!("shakedown rerun {}", quoted_path(run)) }
 }
 
-impl Record {
-    /// The name of the workload in the header of the history. Without the run, a workload of the user must not be taken for a built-in one.
-    pub(super) fn workload(&self) -> String {
-        let RunInfo { workload, target, .. } = &self.info;
-        if self.options.contains_key("own_workload") {
-            format!("{workload} of {target}")
-        } else {
-            workload.clone()
-        }
-    }
+/// What the target prints about its version: nothing if it fails, and `None` if it does not end in time.
+async fn version(plan: &Plan, executable: &Path) -> Option<String> {
+    let Some(command) = plan.target.version_command(executable) else {
+        return Some(format!("shakedown {}", env!("CARGO_PKG_VERSION")));
+    };
+    let Some((program, arguments)) = command.split_first() else { return Some("unknown".to_owned()) };
+    let mut program = tokio::process::Command::new(program);
+    program.args(arguments).stdin(Stdio::null()).kill_on_drop(true);
+    // The executable may be another program, which never answers.
+    let output = tokio::time::timeout(VERSION_LIMIT, program.output()).await.ok()?.ok()?;
+    // Java prints its version as an error.
+    let printed = if output.status.success() { [output.stdout, output.stderr].concat() } else { Vec::new() };
+    Some(String::from_utf8_lossy(&printed).into_owned())
+}
 
-    /// The record of a run that starts now.
-    pub(super) fn new(plan: &Plan, facts: &Facts) -> anyhow::Result<Self> {
-        let start = Start {
-            schema: 1,
-            plan,
-            facts,
-            claim: plan.claim(),
-            election_timeout_ms: plan.target.election_timeout().as_millis(),
-            promise: plan.target.promise(plan.isolation()),
-            values: plan.target.system().map(System::values).filter(|values| !values.is_empty()),
-            key_prefix: plan.target.system().and_then(System::key_prefix),
-            unused_functions: plan.workload.unused(&plan.target.strict_features()),
-            own_workload: plan.own_workload(),
-            suite_version: env!("CARGO_PKG_VERSION"),
-            started_wall_ms: history::Clock::start().wall_origin_ms(),
-            environment: environment::describe(),
-        };
-        let mut fields: Map<String, Value> = serde_json::from_value(serde_json::to_value(start)?)?;
-        fields.insert("nodes".to_owned(), json!(plan.node_ids()));
-        fields.retain(|_, value| !value.is_null());
-        let mut record: Self = serde_json::from_value(fields.into()).context("cannot create run.json")?;
-        // An option that was not given has no entry.
-        record.options.retain(|_, value| ![json!([]), json!(false)].contains(value));
-        Ok(record)
-    }
+/// The first line without the words before a colon: `etcd Version: 3.4.23`.
+fn shown_version(printed: &str) -> &str {
+    let line = printed.lines().next().unwrap_or("unknown");
+    line.rsplit(": ").next().unwrap_or(line).trim()
 }
 
 #[cfg(test)]
@@ -125,21 +135,11 @@ mod tests {
         let mut plan = crate::shrink::tests::plan();
         plan.options.quiet = Some("1500ms/10s".parse().unwrap());
         plan.options.keys = vec!["k1".to_owned()];
-        let text = |text: &str| text.to_owned();
-        let facts = Facts {
-            run_id: text("plan-1"),
-            plan_id: text("plan"),
-            target_version: text("shakedown 1"),
-            target_binary: text("/bin/shakedown"),
-            target_digest: text("digest"),
-            upgrade: None,
-            files: None,
-            has_binary: false,
-            origin: Origin::default(),
-            suite_digest: text("digest"),
-            repro: plan.repro(),
-        };
-        let written = serde_json::to_string(&Record::new(&plan, &facts).unwrap()).unwrap();
+        let facts = json!({
+            "run_id": "plan-1", "plan_id": "plan", "repro": plan.repro(), "suite_digest": "digest",
+            "target_version": "shakedown 1", "target_binary": "/bin/shakedown", "target_digest": "digest",
+        });
+        let written = serde_json::to_string(&record(&plan, facts, None).unwrap()).unwrap();
         for part in [
             r#"{"schema":1,"run_id":"plan-1","plan_id":"plan","target":"raft","#,
             r#""workload":"register","claim":"linearizable","read_consistency":"linearizable","nemesis":["kill","pause","partition","idle","black-hole","power@acked"],"nodes":["n1","n2","n3","n4","n5"],"seed":1,"#,

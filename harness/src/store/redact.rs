@@ -76,7 +76,7 @@ pub(crate) fn text(text: &str, secrets: &[&str]) -> String {
 /// A value whose texts have no secrets. One that is also a name of the format, such as `valid`, stays.
 pub(crate) fn value<T: Serialize + DeserializeOwned>(value: T, secrets: &[&str]) -> T {
     secrets.iter().fold(value, |value, secret| {
-        let json = serde_json::to_vec(&value).unwrap_or_default();
+        let json = serde_json::to_vec_pretty(&value).unwrap_or_default();
         let cleaned = Patterns::of(&[secret]).clean(&json, true);
         cleaned.and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or(value)
     })

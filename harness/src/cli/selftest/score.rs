@@ -16,7 +16,7 @@ use std::time::Instant;
 use anyhow::{Context, bail};
 use checker::raft_trace::{self, situations};
 use checker::{CheckOutcome, RunOutcome, Verdict};
-use history::{RunInfo, RunPaths};
+use history::RunPaths;
 use reports::campaign::RunResult;
 use serde::{Deserialize, Serialize};
 
@@ -29,7 +29,7 @@ use crate::campaign::directory::Directory;
 use crate::campaign::plan::CampaignPlan;
 use crate::campaign::runner::{self, Settings};
 use crate::run::environment;
-use crate::store::{read_json, write_json};
+use crate::store::{Record, read_json, write_json};
 use crate::{exit, judge};
 
 /// The revision of the source. A build does not know it by itself, because every commit would then lead to another build.
@@ -193,11 +193,11 @@ impl Planned {
     }
 
     fn scored(&self, paths: &RunPaths, result: &RunResult) -> anyhow::Result<Scored> {
-        let (verdict, info): (Verdict, RunInfo) = (read_json(&paths.verdict())?, read_json(&paths.run())?);
+        let (verdict, run): (Verdict, Record) = (read_json(&paths.verdict())?, read_json(&paths.run())?);
         let failed = verdict.checks.iter().filter(|check| check.outcome == CheckOutcome::Violation);
         let mut checks: Vec<String> = failed.map(|check| check.name.clone()).collect();
         checks.dedup();
-        let counted = situations(&judge::traces(paths, &info.nodes)).context("cannot read the traces")?;
+        let counted = situations(&judge::traces(paths, &run.info.nodes)).context("cannot read the traces")?;
         Ok(Scored {
             effort: self.effort,
             options: self.options.to_owned(),
