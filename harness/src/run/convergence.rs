@@ -96,7 +96,7 @@ async fn read(load: Arc<Load>, node: NodeId) -> Option<Operation> {
     let template = load.workload.final_templates(0).pop()?;
     let invocation = Observed::default().resolve(&template)?.for_target(&load.offers);
     let mut client = connect(&load, &node, true).ok()?;
-    let call = load.recorder.clock().now();
+    let call = load.recorder.clock.now();
     let Completion::Ok(output) = invocation.perform(&mut *client).await else { return None };
     Some(Operation {
         process: Process(load.process_stride - 1),
@@ -105,7 +105,7 @@ async fn read(load: Arc<Load>, node: NodeId) -> Option<Operation> {
         input: invocation.argument(),
         output,
         call,
-        ret: Some(load.recorder.clock().now()),
+        ret: Some(load.recorder.clock.now()),
         outcome: Outcome::Ok,
         is_final: true,
         ..Operation::default()

@@ -139,7 +139,7 @@ impl Run<'_> {
         cluster.ready().await?;
         cluster.clocks_can_be_changed().await?;
         cluster.prepare_clients(self.plan.concurrency).await?;
-        let clock = self.recorder.clock();
+        let clock = self.recorder.clock;
         self.recorder.run_event(RunEvent::FirstAcknowledged { time: clock.now() }).await;
         self.recorder.phase("ready").await;
         self.load(cluster).open(self.plan.node_ids().swap_remove(0)).await?;
@@ -185,7 +185,7 @@ impl Run<'_> {
     }
 
     fn load(&self, cluster: &Arc<RunCluster>) -> Arc<Load> {
-        let start = self.recorder.clock().now();
+        let start = self.recorder.clock.now();
         let connected = cluster.clone();
         Arc::new(Load {
             offers: cluster.target.offers().to_vec(),
@@ -238,7 +238,7 @@ impl Run<'_> {
             sink: self.sink.clone(),
             stopped: faults_stopped,
             begin,
-            served: self.recorder.counts().served.clone(),
+            served: self.recorder.counts.served.clone(),
         };
         let faults = tokio::spawn(faults.carry_out(extended.clone()));
         let end = Extension::new(self.plan, &self.record.info, &self.open.paths, self.progress, goes_on);
@@ -258,7 +258,7 @@ impl Run<'_> {
         shown.abort();
         if *stop.borrow() == Stop::Violated {
             self.progress.line("Violated", "found a violation; healing, then checking the whole run");
-            let time = self.recorder.clock().now();
+            let time = self.recorder.clock.now();
             self.recorder.run_event(RunEvent::FailedFast { time }).await;
         }
         self.recorder.phase("heal").await;
@@ -320,7 +320,7 @@ impl Run<'_> {
         used: u64,
         stop: &Arc<watch::Sender<Stop>>,
     ) -> anyhow::Result<()> {
-        let clock = self.recorder.clock();
+        let clock = self.recorder.clock;
         if let Some(functions) = cluster.asked() {
             self.recorder.run_event(RunEvent::Asked { time: clock.now(), functions }).await;
         }
@@ -373,7 +373,7 @@ impl Run<'_> {
 
     async fn record_replicas(&self, replicas: &[(NodeId, Replica)]) {
         for (node, Replica { applied, digest }) in replicas.iter().cloned() {
-            let time = self.recorder.clock().now();
+            let time = self.recorder.clock.now();
             self.recorder.run_event(RunEvent::Replica { time, node, applied, digest }).await;
         }
     }
@@ -385,7 +385,7 @@ impl Run<'_> {
         }
         let (paths, nodes) = (&self.open.paths, self.plan.node_ids());
         let tolerated = |log: &Path| cluster.processes.tolerated_log_parts(log);
-        for event in logs::search(paths, &nodes, target, tolerated, self.recorder.clock().now()) {
+        for event in logs::search(paths, &nodes, target, tolerated, self.recorder.clock.now()) {
             self.recorder.run_event(event).await;
         }
     }
@@ -443,22 +443,16 @@ async fn watch_breakage(
     stop: Arc<watch::Sender<Stop>>,
 ) {
     const PERIOD: Duration = Duration::from_millis(50);
-    let failure = recorder.failure();
-    loop {
-        if cluster.processes.guardian_died() || failure.borrow().is_some() {
-            stop.send_replace(Stop::Broken);
-            return;
-        }
+    while !cluster.processes.guardian_died() && !recorder.has_failed() {
         let free = rustix::fs::statvfs(&dir).map_or(u64::MAX, |disk| disk.f_bavail * disk.f_frsize);
         if free < LEAST_FREE_BYTES {
             let (least, dir) = (LEAST_FREE_BYTES >> 20, dir.display());
             let words = format!("less than {least} MiB are free on the disk of {dir}");
-            recorder
-                .infrastructure(format!("{words}; free some space or choose another store with --out"))
-                .await;
-            stop.send_replace(Stop::Broken);
-            return;
+            let advice = "free some space or choose another store with --out";
+            recorder.infrastructure(format!("{words}; {advice}")).await;
+            break;
         }
         tokio::time::sleep(PERIOD).await;
     }
+    stop.send_replace(Stop::Broken);
 }

@@ -87,7 +87,7 @@ impl Load {
                 break;
             }
             // A worker that lags behind does not extend the load.
-            if self.recorder.clock().now() >= self.end {
+            if self.recorder.clock.now() >= self.end {
                 break;
             }
             let i = caught_up(used, self.foremost.fetch_max(used, Ordering::Relaxed), sequence);
@@ -101,7 +101,7 @@ impl Load {
                 continue;
             };
             let is_served = session.perform(invocation, intended, false).await?;
-            let now = self.recorder.clock().now();
+            let now = self.recorder.clock.now();
             if is_served {
                 if home.served(now) {
                     session.go_to(home.node().clone())?;
@@ -126,7 +126,7 @@ impl Load {
         alarm: &mut Alarm,
         stop: &mut watch::Receiver<bool>,
     ) -> anyhow::Result<bool> {
-        let clock = self.recorder.clock();
+        let clock = self.recorder.clock;
         if moment <= clock.now() {
             return Ok(!*stop.borrow());
         }
@@ -175,7 +175,7 @@ impl Load {
         for template in templates.iter().filter(|template| self.is_wanted(template)) {
             let (mut answered, mut attempts, mut parts) = (false, 0, 0);
             while attempts < PATIENT_ATTEMPTS && parts < MOST_PARTS {
-                let intended = self.recorder.clock().now();
+                let intended = self.recorder.clock.now();
                 let Some(invocation) = session.observed.resolve(template) else { break };
                 answered = *stop.borrow() || session.perform(invocation, intended, is_final).await?;
                 if answered && (*stop.borrow() || !session.observed.may_have_more()) {
@@ -204,7 +204,7 @@ impl Load {
     /// The intended start of a worker's i-th operation.
     fn intended(&self, worker: u32, i: u64) -> Nanos {
         if self.rate == 0.0 {
-            return self.recorder.clock().now().max(self.start);
+            return self.recorder.clock.now().max(self.start);
         }
         let pace = Pace { seed: self.seed, workers: self.workers, rate: self.rate };
         self.start + Nanos::from(pace.intended(worker, i))
@@ -245,7 +245,7 @@ impl Session {
         is_final: bool,
     ) -> anyhow::Result<bool> {
         let invocation = invocation.for_target(&self.load.offers);
-        let clock = self.load.recorder.clock();
+        let clock = self.load.recorder.clock;
         let recorded = |time, intended, event| Event {
             time,
             process: Process(self.process),
@@ -282,7 +282,7 @@ impl Session {
                 if *stop.borrow() {
                     return Ok(());
                 }
-                let is_answered = self.perform(invocation, load.recorder.clock().now(), true).await?;
+                let is_answered = self.perform(invocation, load.recorder.clock.now(), true).await?;
                 if !is_answered && Instant::now() > deadline {
                     return Ok(());
                 }

@@ -72,7 +72,7 @@ pub(crate) fn recorded(plan: Plan, dir: &Path, program: &[String]) -> anyhow::Re
         }
         let load = Arc::new(load);
         workers(&load, &Arc::new(watch::Sender::new(Stop::No)), std::future::pending()).await?;
-        let counts = load.recorder.counts().clone();
+        let counts = load.recorder.counts.clone();
         drop(load);
         ending.wait().await?;
         if let Some(problem) = programs.iter().flat_map(ClientPrograms::problems).next() {
@@ -97,7 +97,7 @@ fn programs(words: &[String], dir: &Path) -> anyhow::Result<Option<ClientProgram
 }
 
 fn load(plan: Plan, recorder: Recorder) -> Load {
-    let start = recorder.clock().now();
+    let start = recorder.clock.now();
     Load {
         connect: Box::new(|_| Ok(Box::new(Ready))),
         workload: Arc::new(Register),
@@ -206,7 +206,7 @@ mod tests {
             .final_reads(templates.clone(), 0, NodeId::numbered(1), watch::channel(false).1)
             .await
             .unwrap();
-        let counts = load.recorder.counts().clone();
+        let counts = load.recorder.counts.clone();
         drop(load);
         ending.wait().await.unwrap();
         assert_eq!(counts.ok.load(Ordering::Relaxed), templates.len() as u64);

@@ -91,14 +91,14 @@ impl Progress {
 
     /// Shows the load until it is aborted.
     pub(crate) async fn watch(self, recorder: Recorder, limit: Duration) {
-        let start = recorder.clock().now();
+        let start = recorder.clock.now();
         let period = if self.live.is_some() { LIVE_PERIOD } else { PLAIN_PERIOD };
         let mut ticks = tokio::time::interval(period);
         ticks.tick().await;
         loop {
             ticks.tick().await;
-            let elapsed = (recorder.clock().now() - start).as_secs_f64();
-            let (limit, counted) = (limit.as_secs_f64(), counted(recorder.counts()));
+            let elapsed = (recorder.clock.now() - start).as_secs_f64();
+            let (limit, counted) = (limit.as_secs_f64(), counted(&recorder.counts));
             let text = format!("{elapsed:>5.1}/{limit} s  {counted}{}", self.active_faults());
             match &self.live {
                 Some(_) => self.now("Running", &text),

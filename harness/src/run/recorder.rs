@@ -14,7 +14,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use history::{Clock, Event, EventKind, Header, HistoryWriter, RunEvent, RunEventWriter, RunPaths};
 use nemesis::runner::Served;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 
 /// The queue length. Clients wait if the queue is full.
 const QUEUE_RECORDS: usize = 1 << 16;
@@ -43,9 +43,9 @@ pub(crate) struct LiveCounts {
 #[derive(Clone)]
 pub(crate) struct Recorder {
     queue: mpsc::Sender<Record>,
-    failure: watch::Receiver<Option<String>>,
-    counts: Arc<LiveCounts>,
-    clock: Clock,
+    pub(crate) counts: Arc<LiveCounts>,
+    /// The time axis.
+    pub(crate) clock: Clock,
 }
 
 impl Recorder {
@@ -58,30 +58,20 @@ impl Recorder {
             .with_context(|| format!("cannot write {}", paths.history_plain().display()))?;
         let run_events = RunEventWriter::new(create(paths.nemesis())?);
         let (queue, receiver) = mpsc::channel(QUEUE_RECORDS);
-        let (failed, failure) = watch::channel(None);
         let counts = Arc::new(LiveCounts::default());
-        let mut files =
-            Files { history, run_events, counts: counts.clone(), dir: paths.dir.display().to_string() };
+        let (mut files, dir) = (Files { history, run_events, counts: counts.clone() }, paths.dir.clone());
+        let kept = "everything before that is kept. Free some space or choose another store with --out";
+        let explain = move |error| anyhow!("cannot record to {}: {error}; {kept}", dir.display());
         let thread = std::thread::Builder::new()
             .name("recorder".into())
-            .spawn(move || files.record_all(receiver, &failed))
+            .spawn(move || files.record_all(receiver).map_err(explain))
             .context("cannot start the recorder's thread")?;
-        Ok((Self { queue, failure, counts, clock }, Ending { thread }))
+        Ok((Self { queue, counts, clock }, Ending(thread)))
     }
 
-    /// The time axis.
-    pub(crate) fn clock(&self) -> Clock {
-        self.clock
-    }
-
-    /// Operations so far.
-    pub(crate) fn counts(&self) -> &Arc<LiveCounts> {
-        &self.counts
-    }
-
-    /// The error that ended recording, if there is one.
-    pub(crate) fn failure(&self) -> watch::Receiver<Option<String>> {
-        self.failure.clone()
+    /// Whether an error has ended recording.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.queue.is_closed()
     }
 
     /// Records an event of the history. It is dropped after a write error.
@@ -111,18 +101,13 @@ impl Recorder {
 }
 
 /// The end of the recorder, after all handles were dropped and everything is on disk.
-pub(crate) struct Ending {
-    thread: JoinHandle<Result<(), String>>,
-}
+pub(crate) struct Ending(JoinHandle<anyhow::Result<()>>);
 
 impl Ending {
     /// Waits for the recorder. Every [`Recorder`] must be dropped before.
     pub(crate) async fn wait(self) -> anyhow::Result<()> {
-        let joined = tokio::task::spawn_blocking(move || self.thread.join()).await.context("recorder")?;
-        match joined {
-            Ok(result) => result.map_err(|message| anyhow!(message)),
-            Err(_) => Err(anyhow!("the recorder panicked; what it wrote is kept")),
-        }
+        let joined = tokio::task::spawn_blocking(move || self.0.join()).await.context("recorder")?;
+        joined.map_err(|_| anyhow!("the recorder panicked; what it wrote is kept"))?
     }
 }
 
@@ -130,41 +115,22 @@ struct Files {
     history: HistoryWriter<File>,
     run_events: RunEventWriter<File>,
     counts: Arc<LiveCounts>,
-    dir: String,
 }
 
 impl Files {
-    fn record_all(
-        &mut self,
-        mut queue: mpsc::Receiver<Record>,
-        failed: &watch::Sender<Option<String>>,
-    ) -> Result<(), String> {
-        let (mut failure, mut records) = (None, Vec::with_capacity(BATCH_RECORDS));
-        loop {
-            let received = queue.blocking_recv_many(&mut records, BATCH_RECORDS);
-            if received == 0 {
-                break;
-            }
+    /// An error closes the queue.
+    fn record_all(&mut self, mut queue: mpsc::Receiver<Record>) -> io::Result<()> {
+        let mut records = Vec::with_capacity(BATCH_RECORDS);
+        while let received @ 1.. = queue.blocking_recv_many(&mut records, BATCH_RECORDS) {
             for record in records.drain(..) {
-                if failure.is_none() {
-                    failure = self.write(record).err();
-                }
+                self.write(record)?;
             }
-            if failure.is_none() {
-                failure = self.history.flush().err();
-            }
-            if let Some(error) = &failure {
-                failed.send_if_modified(|failure| {
-                    let first = failure.is_none();
-                    failure.get_or_insert_with(|| self.explain(error));
-                    first
-                });
-            }
+            self.history.flush()?;
             if received < BATCH_RECORDS {
                 std::thread::sleep(BATCH_PAUSE);
             }
         }
-        failure.map_or(Ok(()), |error| Err(self.explain(&error)))
+        Ok(())
     }
 
     fn write(&mut self, record: Record) -> io::Result<()> {
@@ -193,12 +159,5 @@ impl Files {
             EventKind::Info => &self.counts.info,
         };
         counter.fetch_add(1, Ordering::Relaxed);
-    }
-
-    fn explain(&self, error: &io::Error) -> String {
-        format!(
-            "cannot record to {}: {error}; everything before that is kept. Free some space or choose another store with --out",
-            self.dir
-        )
     }
 }

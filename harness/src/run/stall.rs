@@ -46,7 +46,7 @@ impl StallDetector {
 }
 
 fn watch(recorder: &Recorder, stop: &AtomicBool, total: &AtomicU64) {
-    let clock = recorder.clock();
+    let clock = recorder.clock;
     while !stop.load(Ordering::Relaxed) {
         let before = clock.now();
         std::thread::sleep(PERIOD);
