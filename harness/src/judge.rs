@@ -64,11 +64,6 @@ fn recorded_workload(record: &Record, paths: &RunPaths) -> anyhow::Result<Box<dy
 /// What [`read_history`] returns.
 pub(crate) type Recorded = (History, Option<Truncation>);
 
-/// Checks the files of a run directory.
-pub(crate) fn run(paths: &RunPaths, budget: &Budget, more: &[RunEvent]) -> anyhow::Result<CheckReport> {
-    run_as(paths, None, budget, more).map(|(checked, _)| checked)
-}
-
 /// Checks the files of a run directory, for another claim than its own if one is given. `more` are run events that could not be
 /// recorded. Also returns the history, because large ones take long to read.
 pub(crate) fn run_as(

@@ -13,6 +13,7 @@ use crate::exit::{self, most_severe, usage};
 use crate::plan::arguments::duration;
 use crate::plan::{Plan, addresses, of_the_load, quoted_path};
 use crate::print;
+use crate::run::progress::Progress;
 use crate::run::{self, Outcome};
 use crate::shrink::{self, Probe, Seen};
 use crate::store::{Record, read_json};
@@ -74,22 +75,14 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
         return shrink(args, plan.without_extension(), &before, &out);
     }
     let times = args.times.unwrap_or(1);
-    let mut codes = Vec::new();
-    let mut reproduced = 0;
-    let mut failed = None;
+    let (mut codes, mut reproduced, mut failed) = (Vec::new(), 0, None);
     for _ in 0..times {
-        match run::to_report(plan.clone(), &out) {
-            Ok(outcome) => {
-                reproduced += u32::from(same(&before, &outcome.verdict));
-                codes.push(outcome.code);
-                if outcome.interrupted {
-                    break;
-                }
-            }
-            Err(error) => {
-                failed = Some(error);
-                break;
-            }
+        let attempt = run::perform(plan.clone(), &out, Progress::new());
+        let Ok(outcome) = attempt.map_err(|error| failed = Some(error)) else { break };
+        reproduced += u32::from(same(&before, &outcome.verdict));
+        codes.push(outcome.code);
+        if outcome.interrupted {
+            break;
         }
     }
     let tried = codes.len();
@@ -118,29 +111,19 @@ fn shrink(args: &Args, plan: Plan, before: &Verdict, out: &Path) -> anyhow::Resu
     if before.outcome != RunOutcome::Violation {
         return Err(usage(format!("{}: --shrink needs a run with a violation", args.run_dir.display())));
     }
-    let times = args.times.unwrap_or(SHRINK_TIMES);
-    if !(1..=times).contains(&args.at_least) {
+    let (times, at_least) = (args.times.unwrap_or(SHRINK_TIMES), args.at_least);
+    if !(1..=times).contains(&at_least) {
         return Err(usage(format!(
-            "--at-least {}: must be between 1 and {times}, the number of attempts",
-            args.at_least
+            "--at-least {at_least}: must be between 1 and {times}, the number of attempts"
         )));
     }
-    let mut probes = Probes {
-        store: out.join(format!("{}.shrunk", before.run_id)),
-        before: before.clone(),
-        times,
-        at_least: args.at_least,
-        deadline: Instant::now() + args.budget,
-        number: 0,
-        smallest: None,
-    };
+    let (store, deadline) = (out.join(format!("{}.shrunk", before.run_id)), Instant::now() + args.budget);
+    let mut probes = Probes { store, before, times, at_least, deadline, number: 0, smallest: None };
     match probes.perform(&plan)? {
         Probe::Violates(seen) => _ = shrink::shrink(plan.clone(), seen, |plan| probes.perform(plan))?,
         Probe::Holds => {
-            println!(
-                "{:>12} the violation did not appear again in {} of {times} tries; try more --times",
-                "shrink:", args.at_least
-            );
+            let what = format!("the violation did not appear again in {at_least} of {times} tries");
+            println!("{:>12} {what}; try more --times", "shrink:");
             return Ok(exit::UNKNOWN);
         }
         Probe::Over => {}
@@ -168,9 +151,9 @@ fn shrink(args: &Args, plan: Plan, before: &Verdict, out: &Path) -> anyhow::Resu
 }
 
 /// Runs plans several times each, and keeps the last one with the violation: each is smaller than the one before.
-struct Probes {
+struct Probes<'a> {
     store: PathBuf,
-    before: Verdict,
+    before: &'a Verdict,
     times: u32,
     at_least: u32,
     deadline: Instant,
@@ -178,7 +161,7 @@ struct Probes {
     smallest: Option<(Plan, Outcome)>,
 }
 
-impl Probes {
+impl Probes<'_> {
     fn perform(&mut self, plan: &Plan) -> anyhow::Result<Probe> {
         let mut tried = 0;
         let mut violating: Vec<Outcome> = Vec::new();
@@ -190,7 +173,7 @@ impl Probes {
                 println!("{:>12} stopped at the time limit; see --budget", "shrink:");
                 return Ok(Probe::Over);
             }
-            let outcome = match run::quietly(plan.clone(), &self.store) {
+            let outcome = match run::perform(plan.clone(), &self.store, Progress::silent()) {
                 Err(error) if self.smallest.is_some() => {
                     println!("{:>12} {}", "shrink:", print::with_causes(&error));
                     return Ok(Probe::Over);
@@ -203,18 +186,14 @@ impl Probes {
                 return Ok(Probe::Over);
             }
             last.clone_from(&outcome.paths.dir);
-            if same(&self.before, &outcome.verdict) {
+            if same(self.before, &outcome.verdict) {
                 violating.push(outcome);
             }
         }
         let (appeared, kept) = (violating.len(), violating.len() >= enough);
-        println!(
-            "{:>12} {}: {appeared} of {tried} violated, {}; shakedown rerun {}",
-            format!("try {}", self.number),
-            shrink::size(plan),
-            if kept { "kept" } else { "not kept" },
-            quoted_path(&last)
-        );
+        let result = format!("{appeared} of {tried} violated, {}", if kept { "kept" } else { "not kept" });
+        let (word, size) = (format!("try {}", self.number), shrink::size(plan));
+        println!("{word:>12} {size}: {result}; shakedown rerun {}", quoted_path(&last));
         self.number += 1;
         let Some(outcome) = violating.pop().filter(|_| kept) else { return Ok(Probe::Holds) };
         let after = outcome.first_anomaly_seconds.map(Duration::from_secs_f64);

@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use super::dry_run;
 use crate::plan::arguments::{Arguments, completed, parsed, plan};
 use crate::run;
+use crate::run::progress::Progress;
 
 /// The words before the arguments: `shakedown run`.
 const COMMAND_WORDS: usize = 2;
@@ -33,5 +34,5 @@ pub(super) fn line(arguments: &[String]) -> anyhow::Result<u8> {
 fn start(args: Arguments) -> anyhow::Result<u8> {
     let (out, is_dry) = (args.out.clone(), args.dry_run);
     let plan = plan(args)?;
-    if is_dry { dry_run::print(&plan) } else { run::to_exit_code(plan, &out) }
+    if is_dry { dry_run::print(&plan) } else { Ok(run::perform(plan, &out, Progress::new())?.code) }
 }

@@ -1,9 +1,10 @@
-//! The time that eventually consistent systems get before the final reads, to bring everything to every node.
+//! The time that a system gets after the load to deliver everything: eventually consistent ones before the final reads, and message
+//! queues while they are emptied.
 //!
-//! All nodes are read until the check of the workload finds nothing missing, or no node has received anything for a while. So a
-//! slow system, or one on an overloaded machine, is not taken for one that loses data. These reads are not recorded. A system that
-//! stores its data in a service is not read: the service may answer from an old state, and repeated reads would hide that a node
-//! accepts it.
+//! In the first case, all nodes are read until the check of the workload finds nothing missing, or no node has received anything for a
+//! while. So a slow system, or one on an overloaded machine, is not taken for one that loses data. These reads are not recorded. A
+//! system that stores its data in a service is not read: the service may answer from an old state, and repeated reads would hide that
+//! a node accepts it.
 
 use std::collections::HashSet;
 use std::path::Path;
@@ -18,9 +19,9 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 use workloads::template::Observed;
-use workloads::{Completion, Workload};
+use workloads::{Completion, Template, Workload};
 
-use super::load::{Load, connect};
+use super::load::{Load, Session, connect, join};
 
 /// The most time in which no node receives anything. Some systems exchange their state only every 5 s, and then need a second exchange.
 const PATIENCE: Duration = Duration::from_secs(12);
@@ -34,6 +35,8 @@ const PAUSE: Duration = Duration::from_millis(50);
 const PAUSE_SHARE: u32 = 2;
 /// After a pause of this length there is time for another round.
 const LONGEST_PAUSE: Duration = Duration::from_secs(3);
+/// The pause between two rounds of emptying queues. It also lets the recorder write the history.
+const QUEUE_PAUSE: Duration = Duration::from_millis(500);
 
 /// Waits until each of these nodes has everything, nothing arrives any more, or the run is stopped.
 ///
@@ -85,10 +88,7 @@ fn elements(read: &Operation) -> impl Iterator<Item = (Option<NodeId>, Value)> {
 
 /// Reads every node. Nodes that do not answer are left out.
 async fn read_all(load: &Arc<Load>, nodes: &[NodeId]) -> Vec<Operation> {
-    let mut reading = JoinSet::new();
-    for node in nodes {
-        reading.spawn(read(load.clone(), node.clone()));
-    }
+    let reading: JoinSet<_> = nodes.iter().map(|node| read(load.clone(), node.clone())).collect();
     reading.join_all().await.into_iter().flatten().collect()
 }
 
@@ -113,16 +113,9 @@ async fn read(load: Arc<Load>, node: NodeId) -> Option<Operation> {
 }
 
 /// Whether the history would be valid if it ended with these reads. What cannot be checked needs no more time.
-pub(super) async fn has_everything(
-    workload: Arc<dyn Workload>,
-    history: &Path,
-    reads: Vec<Operation>,
-) -> bool {
+async fn has_everything(workload: Arc<dyn Workload>, history: &Path, reads: Vec<Operation>) -> bool {
     let path = history.to_owned();
-    let check = move || {
-        let Ok((history, _)) = read_history(&path) else { return true };
-        is_valid(&*workload, history, reads)
-    };
+    let check = move || read_history(&path).map_or(true, |(history, _)| is_valid(&*workload, history, reads));
     tokio::task::spawn_blocking(check).await.unwrap_or(true)
 }
 
@@ -133,6 +126,38 @@ fn is_valid(workload: &dyn Workload, mut history: History, reads: Vec<Operation>
     }
     let checked = workload.check(&history, &Budget::default());
     checked.map_or(true, |findings| findings.iter().all(|found| found.result.outcome == CheckOutcome::Valid))
+}
+
+/// Empties the queues through these nodes, given with their numbers, until nothing is missing, the limit is over, or the run is stopped.
+///
+/// A message that a client held when it failed returns to its queue only after some time, and a queue may need time to elect a leader.
+/// So a round that finds something missing is followed by another one. All operations are recorded, because each takes a message.
+pub(super) async fn empty_queues(
+    load: &Arc<Load>,
+    nodes: impl Iterator<Item = (u32, NodeId)>,
+    history: &Path,
+    limit: Duration,
+    stop: watch::Receiver<bool>,
+    templates: Arc<Vec<Template>>,
+) -> anyhow::Result<()> {
+    let deadline = Instant::now() + limit;
+    let sessions = nodes.map(|(number, node)| Session::open(load.clone(), load.workers + number, node, true));
+    let mut sessions: Vec<Session> = sessions.collect::<Result<_, _>>()?;
+    loop {
+        let mut running = JoinSet::new();
+        for mut session in sessions {
+            let (templates, stop) = (templates.clone(), stop.clone());
+            running.spawn(async move {
+                session.complete_each(&templates, deadline, &stop).await.map(|()| session)
+            });
+        }
+        sessions = join(running, "a client panicked while it emptied the queues").await?;
+        sleep(QUEUE_PAUSE).await;
+        let is_over = *stop.borrow() || Instant::now() > deadline;
+        if is_over || has_everything(load.workload.clone(), history, Vec::new()).await {
+            return Ok(());
+        }
+    }
 }
 
 #[cfg(test)]

@@ -5,25 +5,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use history::{Clock, Header, Nanos, NodeId, RunEvent, ScheduledFault};
+use history::{Clock, Header, Nanos, NodeId, RunEvent, RunPaths, ScheduledFault};
 use nemesis::{EventSink, runner};
 use targets::system::System;
 use targets::{Executable, Replica};
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::task::JoinSet;
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 use super::cluster::RunCluster;
-use super::emptying::empty_queues;
-use super::fail_fast::FailFast;
-use super::faults::Faults;
-use super::load::Load;
+use super::convergence::{self, empty_queues};
+use super::load::{Load, join};
 use super::load_extension::Extension;
 use super::progress::{Progress, Stop};
 use super::recorder::Recorder;
 use super::stall::StallDetector;
-use super::{convergence, logs};
-use crate::plan::Plan;
+use super::{fail_fast, logs};
 use crate::plan::binary::Binaries;
+use crate::plan::{Missing, Plan};
 use crate::print::with_causes;
 use crate::store::{self, OpenRun, Record, redact};
 
@@ -33,6 +32,8 @@ const RECOVERY_LIMIT: Duration = Duration::from_secs(15);
 const LEAST_FREE_BYTES: u64 = 16 << 20;
 /// The queue length for run events of the nemesis.
 const SINK_EVENTS: usize = 1024;
+/// In one run of so many, faults last as planned although no client is served: some bugs need a long outage.
+const LONG_OUTAGE_EVERY: u64 = 10;
 
 /// Runs a plan. Returns the run events that could not be recorded; everything else is on disk.
 pub(crate) async fn execute(
@@ -54,12 +55,18 @@ pub(crate) async fn execute(
     let (events, forwarded) = mpsc::channel(SINK_EVENTS);
     let forward = tokio::spawn(forward(forwarded, recorder.clone(), progress.clone()));
     let sink = EventSink::new(clock, events);
-    let run = Run { plan, binaries, open, record, recorder: recorder.clone(), sink, progress, interrupted };
-    if let Err(error) = run.all_phases().await {
+    let stop = watch::Sender::new(Stop::No);
+    tokio::spawn(end_when_interrupted(interrupted.clone(), stop.clone()));
+    recorder.phase("start").await;
+    let all_phases = async {
+        let (paths, recorder) = (&open.paths, &recorder);
+        let cluster = RunCluster::start(plan, binaries, paths, &sink).await?;
+        Run { plan, paths, record, recorder, sink, progress, cluster, stop }.until_shutdown().await
+    };
+    if let Err(error) = all_phases.await {
         recorder.infrastructure(with_causes(&error)).await;
     }
     recorder.phase("end").await;
-    drop(run);
     drop(recorder);
     // The last sender was dropped with the tasks of the cluster.
     let _panicked = forward.await;
@@ -92,48 +99,36 @@ async fn forward(mut events: mpsc::Receiver<RunEvent>, recorder: Recorder, progr
     }
 }
 
+/// A run whose cluster was started.
 struct Run<'a> {
     plan: &'a Plan,
-    binaries: &'a Binaries,
-    open: &'a OpenRun,
+    paths: &'a RunPaths,
     record: &'a Record,
-    recorder: Recorder,
+    recorder: &'a Recorder,
     sink: EventSink,
     progress: &'a Progress,
-    interrupted: &'a watch::Receiver<bool>,
+    cluster: Arc<RunCluster>,
+    stop: watch::Sender<Stop>,
 }
 
 impl Run<'_> {
-    async fn all_phases(&self) -> anyhow::Result<()> {
-        let stop = Arc::new(watch::Sender::new(Stop::No));
-        tokio::spawn(end_when_interrupted(self.interrupted.clone(), stop.clone()));
-        self.recorder.phase("start").await;
-        let cluster = RunCluster::start(self.plan, self.binaries, &self.open.paths, &self.sink).await?;
+    async fn until_shutdown(&self) -> anyhow::Result<()> {
         let stalls =
             StallDetector::start(self.recorder.clone()).context("cannot start the stall detector")?;
-        let result = self.phases_of(&cluster, &stop, &stalls).await;
+        let result = self.phases(&stalls).await;
         stalls.stop();
-        let shut = cluster.processes.shutdown().await.context("cannot stop every node");
-        self.collect_logs(&cluster).await;
+        let shut = self.cluster.processes.shutdown().await.context("cannot stop every node");
+        self.collect_logs().await;
         result.and(shut)
     }
 
-    async fn phases_of(
-        &self,
-        cluster: &Arc<RunCluster>,
-        stop: &Arc<watch::Sender<Stop>>,
-        stalls: &StallDetector,
-    ) -> anyhow::Result<()> {
+    async fn phases(&self, stalls: &StallDetector) -> anyhow::Result<()> {
+        let Self { cluster, stop, .. } = self;
         let (workload, target) = (&self.plan.workload, &self.plan.target);
         if workload.unused(&target.strict_features()) != workload.unused(target.offers()) {
             let advice = "test them with `--workload list-append` or `rw-register`";
-            self.progress.line(
-                "note:",
-                &format!(
-                    "`{}` leaves out transactions that have an isolation level; {advice}",
-                    workload.name()
-                ),
-            );
+            let what = format!("`{}` leaves out transactions that have an isolation level", workload.name());
+            self.progress.line("note:", &format!("{what}; {advice}"));
         }
         self.progress.now("Starting", "waiting for the first committed write");
         cluster.ready().await?;
@@ -142,17 +137,16 @@ impl Run<'_> {
         let clock = self.recorder.clock;
         self.recorder.run_event(RunEvent::FirstAcknowledged { time: clock.now() }).await;
         self.recorder.phase("ready").await;
-        self.load(cluster).open(self.plan.node_ids().swap_remove(0)).await?;
-        let dir = self.open.paths.dir.clone();
+        self.load().open(self.plan.node_ids().swap_remove(0)).await?;
+        let dir = self.paths.dir.clone();
         let breakage =
             tokio::spawn(watch_breakage(self.recorder.clone(), cluster.clone(), dir, stop.clone()));
         let leader = tokio::spawn(cluster.clone().watch_leader(self.sink.clone()));
-        let load = self.load(cluster);
-        let result = self.load_and_faults(cluster, &load, stop).await;
-        let result = match result {
+        let load = self.load();
+        let result = match self.load_and_faults(&load).await {
             Ok(used) if *stop.borrow() != Stop::Broken => {
-                let read = self.final_phase(cluster, &load, used, stop).await;
-                self.compare_replicas(cluster, stalls).await;
+                let read = self.final_phase(&load, used).await;
+                self.compare_replicas(stalls).await;
                 read
             }
             other => other.map(|_| ()),
@@ -163,7 +157,7 @@ impl Run<'_> {
             let event = RunEvent::Messages { time: clock.now(), between_nodes, with_services };
             self.recorder.run_event(event).await;
         }
-        self.report_client_problems(cluster).await;
+        self.report_client_problems().await;
         if *stop.borrow() == Stop::Interrupted {
             self.recorder.run_event(RunEvent::Interrupted { time: clock.now() }).await;
         }
@@ -172,8 +166,8 @@ impl Run<'_> {
 
     /// Reports what was wrong with client programs. One that breaks the protocol has to be corrected before a result counts; the
     /// others are worth a look.
-    async fn report_client_problems(&self, cluster: &RunCluster) {
-        let Some(programs) = &cluster.programs else { return };
+    async fn report_client_problems(&self) {
+        let Some(programs) = &self.cluster.programs else { return };
         let errors = programs.protocol_errors();
         let secrets = self.plan.target.system().map(System::secrets).unwrap_or_default();
         for problem in programs.problems().iter().filter(|problem| !errors.contains(problem)) {
@@ -184,17 +178,14 @@ impl Run<'_> {
         }
     }
 
-    fn load(&self, cluster: &Arc<RunCluster>) -> Arc<Load> {
-        let start = self.recorder.clock.now();
-        let connected = cluster.clone();
+    fn load(&self) -> Arc<Load> {
+        let (cluster, connected, start) = (&self.cluster, self.cluster.clone(), self.recorder.clock.now());
+        let fitted = self.plan.workload.fitted(&cluster.target.strict_features());
+        let nodes = u32::try_from(self.plan.nodes).expect("invariant: few nodes");
         Arc::new(Load {
             offers: cluster.target.offers().to_vec(),
             connect: Box::new(move |options| connected.client(options)),
-            workload: self
-                .plan
-                .workload
-                .fitted(&cluster.target.strict_features())
-                .map_or_else(|| self.plan.workload.shared(), Arc::from),
+            workload: fitted.map_or_else(|| self.plan.workload.shared(), Arc::from),
             recorder: self.recorder.clone(),
             operations: cluster.links.operations().clone(),
             endpoints: cluster.endpoints.clone(),
@@ -204,9 +195,7 @@ impl Run<'_> {
             election_timeout: cluster.target.election_timeout(),
             seed: self.plan.seed,
             workers: self.plan.concurrency,
-            process_stride: self.plan.concurrency
-                + u32::try_from(self.plan.nodes).expect("invariant: few nodes")
-                + 1,
+            process_stride: self.plan.concurrency + nodes + 1,
             rate: self.plan.rate,
             keys: self.plan.options.keys.clone(),
             start,
@@ -216,32 +205,18 @@ impl Run<'_> {
     }
 
     /// Runs clients and nemesis concurrently; returns how many templates the busiest worker used.
-    async fn load_and_faults(
-        &self,
-        cluster: &Arc<RunCluster>,
-        load: &Arc<Load>,
-        stop: &Arc<watch::Sender<Stop>>,
-    ) -> anyhow::Result<u64> {
-        let judge = self
-            .plan
-            .fail_fast
-            .then(|| FailFast::start(self.plan, &self.open.paths, stop, self.progress))
-            .transpose()?;
+    async fn load_and_faults(&self, load: &Arc<Load>) -> anyhow::Result<u64> {
+        let stop = &self.stop;
+        let (end_load, is_over) = watch::channel(false);
+        if self.plan.fail_fast {
+            fail_fast::start(self.plan, self.paths, stop, self.progress, is_over.clone())?;
+        }
         self.recorder.phase("load").await;
-        let begin = tokio::time::Instant::now();
+        let begin = Instant::now();
         let shown = tokio::spawn(self.progress.clone().watch(self.recorder.clone(), self.plan.load_time()));
-        let (stop_faults, faults_stopped) = watch::channel(false);
         let (goes_on, extended) = watch::channel(None);
-        let faults = Faults {
-            plan: self.plan.clone(),
-            cluster: cluster.clone(),
-            sink: self.sink.clone(),
-            stopped: faults_stopped,
-            begin,
-            served: self.recorder.counts.served.clone(),
-        };
-        let faults = tokio::spawn(faults.carry_out(extended.clone()));
-        let end = Extension::new(self.plan, &self.record.info, &self.open.paths, self.progress, goes_on);
+        let faults = self.start_faults(begin, is_over, extended.clone());
+        let end = Extension::new(self.plan, &self.record.info, self.paths, self.progress, goes_on);
         let (over, load_over) = oneshot::channel();
         let load_end = async move {
             end.over().await;
@@ -263,18 +238,17 @@ impl Run<'_> {
         }
         self.recorder.phase("heal").await;
         self.progress.now("Healing", "");
-        stop_faults.send_replace(true);
+        end_load.send_replace(true);
         let used = match ended {
             Some(used) => used,
             None => working.await,
         };
-        drop(judge);
         let (mut schedule, mut unhealed) = faults.await.context("the nemesis panicked")??;
         let was_extended = extended.borrow().is_some();
         let lasted = if was_extended { lasted } else { lasted.min(self.plan.load_time()) };
         let goes_on = matches!(*stop.borrow(), Stop::No | Stop::Violated);
         if unhealed.is_empty() && goes_on {
-            unhealed = self.restart_all(cluster, &mut schedule, lasted).await;
+            unhealed = self.restart_all(&mut schedule, lasted).await;
         }
         self.lasted(lasted, schedule)?;
         if let Some(first) = unhealed.first() {
@@ -283,21 +257,43 @@ impl Run<'_> {
         used
     }
 
+    /// Injects the faults of the schedule, and more if the load is extended. Returns those that were due, and the errors of healing.
+    fn start_faults(
+        &self,
+        begin: Instant,
+        is_over: watch::Receiver<bool>,
+        mut extended: watch::Receiver<Option<Missing>>,
+    ) -> JoinHandle<anyhow::Result<(Vec<ScheduledFault>, Vec<String>)>> {
+        let (plan, cluster, sink) = (self.plan.clone(), self.cluster.clone(), self.sink.clone());
+        let served =
+            (!plan.seed.is_multiple_of(LONG_OUTAGE_EVERY)).then(|| self.recorder.counts.served.clone());
+        let rules = runner::Rules { quorum: plan.fault_timing().quorum, served };
+        tokio::spawn(async move {
+            let first =
+                runner::run(&plan.schedule, cluster.clone(), sink.clone(), is_over.clone(), rules.clone());
+            let unhealed = first.await.unhealed;
+            let missing = extended.wait_for(Option::is_some).await.map(|missing| missing.clone());
+            // The load was not extended.
+            let Ok(Some(missing)) = missing else { return Ok((plan.schedule, unhealed)) };
+            let elapsed = begin.elapsed();
+            let mut schedule = plan.extended_schedule(elapsed, &missing)?;
+            let rest = runner::Part { schedule: &schedule, done: plan.schedule.len(), elapsed };
+            let second = runner::run_rest(rest, cluster, sink, is_over, rules).await;
+            schedule.truncate(second.begun);
+            Ok((schedule, [unhealed, second.unhealed].concat()))
+        })
+    }
+
     /// Restarts all nodes at once if the run ends their processes at all, so that the final reads show what is on their disks.
     /// Returns the errors of healing.
-    async fn restart_all(
-        &self,
-        cluster: &Arc<RunCluster>,
-        schedule: &mut Vec<ScheduledFault>,
-        load: Duration,
-    ) -> Vec<String> {
+    async fn restart_all(&self, schedule: &mut Vec<ScheduledFault>, load: Duration) -> Vec<String> {
         let Some(fault) = self.plan.last_restart(load) else { return Vec::new() };
         let (done, elapsed) = (schedule.len(), fault.at.into());
         schedule.push(fault);
         let part = runner::Part { schedule, done, elapsed };
         let (_never, stopped) = watch::channel(false);
         let quorum = self.plan.fault_timing().quorum;
-        runner::run_rest(part, cluster.clone(), self.sink.clone(), stopped, quorum).await.unhealed
+        runner::run_rest(part, self.cluster.clone(), self.sink.clone(), stopped, quorum).await.unhealed
     }
 
     /// Records the actual load time and faults.
@@ -309,18 +305,12 @@ impl Run<'_> {
         }
         let mut record = self.record.clone();
         (record.info.load_ms, record.info.schedule) = (load_ms, schedule);
-        store::write_json(&self.open.paths.run(), &record)
+        store::write_json(&self.paths.run(), &record)
     }
 
     /// Waits for recovery after healing, and reads everything.
-    async fn final_phase(
-        &self,
-        cluster: &Arc<RunCluster>,
-        load: &Arc<Load>,
-        used: u64,
-        stop: &Arc<watch::Sender<Stop>>,
-    ) -> anyhow::Result<()> {
-        let clock = self.recorder.clock;
+    async fn final_phase(&self, load: &Arc<Load>, used: u64) -> anyhow::Result<()> {
+        let (cluster, stop, clock) = (&self.cluster, &self.stop, self.recorder.clock);
         if let Some(functions) = cluster.asked() {
             self.recorder.run_event(RunEvent::Asked { time: clock.now(), functions }).await;
         }
@@ -332,7 +322,7 @@ impl Run<'_> {
         };
         self.recorder.run_event(event).await;
         let halted = halt(stop, |stop| stop == Stop::Broken, std::future::pending());
-        let history = self.open.paths.history_plain();
+        let history = self.paths.history_plain();
         if load.workload.properties().is_eventual {
             self.progress.now("Waiting", "until every node has everything");
             let services = cluster.links.has_used_services();
@@ -346,18 +336,14 @@ impl Run<'_> {
         if load.workload.properties().is_emptied {
             return empty_queues(load, nodes, &history, limit, halted, templates).await;
         }
-        let mut readers = JoinSet::new();
-        for (number, node) in nodes {
-            readers.spawn(load.clone().final_reads(templates.clone(), number, node, halted.clone()));
-        }
-        while let Some(joined) = readers.join_next().await {
-            joined.context("a final reader panicked")??;
-        }
-        Ok(())
+        let read = |(number, node)| load.clone().final_reads(templates.clone(), number, node, halted.clone());
+        // The coverage reports a node without final reads.
+        join(nodes.map(read).collect(), "a final reader panicked").await.map(drop)
     }
 
     /// Records what the nodes have applied. A voting member that is behind gets time to catch up.
-    async fn compare_replicas(&self, cluster: &RunCluster, stalls: &StallDetector) {
+    async fn compare_replicas(&self, stalls: &StallDetector) {
+        let cluster = &self.cluster;
         let leading = cluster.leading_replica().await;
         let wanted = leading.as_ref().map_or(0, |(_, replica)| replica.applied);
         self.record_replicas(leading.as_slice()).await;
@@ -378,12 +364,12 @@ impl Run<'_> {
         }
     }
 
-    async fn collect_logs(&self, cluster: &RunCluster) {
-        let target = &*cluster.target;
+    async fn collect_logs(&self) {
+        let (cluster, target) = (&self.cluster, &*self.plan.target);
         if target.executable() == Executable::Running {
             return;
         }
-        let (paths, nodes) = (&self.open.paths, self.plan.node_ids());
+        let (paths, nodes) = (self.paths, self.plan.node_ids());
         let tolerated = |log: &Path| cluster.processes.tolerated_log_parts(log);
         for event in logs::search(paths, &nodes, target, tolerated, self.recorder.clock.now()) {
             self.recorder.run_event(event).await;
@@ -394,24 +380,17 @@ impl Run<'_> {
 /// Runs all workers until the load is `over`, has reached its maximum time, or is stopped.
 pub(super) async fn workers(
     load: &Arc<Load>,
-    stop: &Arc<watch::Sender<Stop>>,
+    stop: &watch::Sender<Stop>,
     over: impl Future<Output = ()> + Send + 'static,
 ) -> anyhow::Result<u64> {
     let halted = halt(stop, |stop| stop != Stop::No, over);
-    let mut running = JoinSet::new();
-    for worker in 0..load.workers {
-        running.spawn(load.clone().work(worker, halted.clone()));
-    }
-    let mut used = 0;
-    while let Some(joined) = running.join_next().await {
-        used = used.max(joined.context("a worker panicked")??);
-    }
-    Ok(used)
+    let running = (0..load.workers).map(|worker| load.clone().work(worker, halted.clone())).collect();
+    Ok(join(running, "a worker panicked").await?.into_iter().max().unwrap_or(0))
 }
 
 /// A flag that becomes true when `over` completes, or when the run is stopped for a reason that `matters`.
 fn halt(
-    stop: &Arc<watch::Sender<Stop>>,
+    stop: &watch::Sender<Stop>,
     matters: impl Fn(Stop) -> bool + Send + Sync + 'static,
     over: impl Future<Output = ()> + Send + 'static,
 ) -> watch::Receiver<bool> {
@@ -429,7 +408,7 @@ fn halt(
     halted
 }
 
-async fn end_when_interrupted(mut interrupted: watch::Receiver<bool>, stop: Arc<watch::Sender<Stop>>) {
+async fn end_when_interrupted(mut interrupted: watch::Receiver<bool>, stop: watch::Sender<Stop>) {
     if interrupted.wait_for(|is_interrupted| *is_interrupted).await.is_ok() {
         Stop::Interrupted.ask(&stop);
     }
@@ -440,7 +419,7 @@ async fn watch_breakage(
     recorder: Recorder,
     cluster: Arc<RunCluster>,
     dir: PathBuf,
-    stop: Arc<watch::Sender<Stop>>,
+    stop: watch::Sender<Stop>,
 ) {
     const PERIOD: Duration = Duration::from_millis(50);
     while !cluster.processes.guardian_died() && !recorder.has_failed() {

@@ -3,8 +3,6 @@
 //! It only reads the files, so recording does not depend on it. The verdict is made after the run as usual.
 
 use std::num::NonZeroUsize;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
@@ -20,65 +18,54 @@ use crate::plan::Plan;
 /// The time between two searches for crashes.
 const CRASH_PERIOD: Duration = Duration::from_secs(1);
 
-/// The thread. It ends soon after this is dropped.
-pub(super) struct FailFast {
-    is_over: Arc<AtomicBool>,
-}
-
-impl FailFast {
-    /// Starts checking the run in `paths`.
-    pub(super) fn start(
-        plan: &Plan,
-        paths: &RunPaths,
-        stop: &Arc<watch::Sender<Stop>>,
-        progress: &Progress,
-    ) -> anyhow::Result<Self> {
-        let is_over = Arc::new(AtomicBool::new(false));
-        // The incremental check knows only linearizability, and a system may claim less.
-        let model = plan.workload.model().filter(|_| plan.claim() == Claim::Linearizable.name());
-        let flag = is_over.clone();
-        let (paths, stop, progress) = (paths.clone(), stop.clone(), progress.clone());
-        let ignores_traces = plan.options.ignore_traces;
-        let judge = move || {
-            // The other processors are needed for the run.
-            history::threads::choose(NonZeroUsize::MIN);
-            let budget = Budget::default();
-            let follow = Follow {
-                path: &paths.history_plain(),
-                model: &|_| Ok(model),
-                budget: &budget,
-                full_check: &|| {
-                    let mut checked = judge::run(&paths, &budget, &[])?;
-                    if ignores_traces && !is_seen_from_outside(&checked.verdict) {
-                        checked.verdict.outcome = RunOutcome::Unknown;
-                    }
-                    Ok(checked)
-                },
-            };
-            let mut searched = Instant::now();
-            let mut search_crashes = |_: &_| {
-                if searched.elapsed() >= CRASH_PERIOD {
-                    if has_crash(&paths) {
-                        Stop::Violated.ask(&stop);
-                    }
-                    searched = Instant::now();
+/// Starts checking the run in `paths`. The thread ends soon after the load `is_over`.
+pub(super) fn start(
+    plan: &Plan,
+    paths: &RunPaths,
+    stop: &watch::Sender<Stop>,
+    progress: &Progress,
+    is_over: watch::Receiver<bool>,
+) -> anyhow::Result<()> {
+    // The incremental check knows only linearizability, and a system may claim less.
+    let model = plan.workload.model().filter(|_| plan.claim() == Claim::Linearizable.name());
+    let (paths, stop, progress) = (paths.clone(), stop.clone(), progress.clone());
+    let ignores_traces = plan.options.ignore_traces;
+    let judge = move || {
+        // The other processors are needed for the run.
+        history::threads::choose(NonZeroUsize::MIN);
+        let budget = Budget::default();
+        let follow = Follow {
+            path: &paths.history_plain(),
+            model: &|_| Ok(model),
+            budget: &budget,
+            full_check: &|| {
+                let (mut checked, _) = judge::run_as(&paths, None, &budget, &[])?;
+                if ignores_traces && !is_seen_from_outside(&checked.verdict) {
+                    checked.verdict.outcome = RunOutcome::Unknown;
                 }
-            };
-            match follow.run(move || flag.load(Ordering::Relaxed), &mut search_crashes) {
-                Ok(followed) if followed.is_violation() => Stop::Violated.ask(&stop),
-                Ok(_) => {}
-                Err(error) => {
-                    let why = crate::print::with_causes(&error);
-                    progress.line("note:", &format!("the history is checked only after the run: {why}"));
+                Ok(checked)
+            },
+        };
+        let mut searched = Instant::now();
+        let mut search_crashes = |_: &_| {
+            if searched.elapsed() >= CRASH_PERIOD {
+                if has_crash(&paths) {
+                    Stop::Violated.ask(&stop);
                 }
+                searched = Instant::now();
             }
         };
-        std::thread::Builder::new()
-            .name("fail-fast".into())
-            .spawn(judge)
-            .context("cannot start the thread that checks the run")?;
-        Ok(Self { is_over })
-    }
+        match follow.run(move || *is_over.borrow(), &mut search_crashes) {
+            Ok(followed) if followed.is_violation() => Stop::Violated.ask(&stop),
+            Ok(_) => {}
+            Err(error) => {
+                let why = crate::print::with_causes(&error);
+                progress.line("note:", &format!("the history is checked only after the run: {why}"));
+            }
+        }
+    };
+    let thread = std::thread::Builder::new().name("fail-fast".into()).spawn(judge);
+    thread.map(drop).context("cannot start the thread that checks the run")
 }
 
 /// Whether a node has crashed. If the events cannot be read, the verdict says so.
@@ -91,10 +78,4 @@ fn has_crash(paths: &RunPaths) -> bool {
 fn is_seen_from_outside(verdict: &Verdict) -> bool {
     let found = verdict.checks.iter().filter(|check| check.outcome == CheckOutcome::Violation);
     found.into_iter().any(|check| check.name != raft_trace::NAME)
-}
-
-impl Drop for FailFast {
-    fn drop(&mut self) {
-        self.is_over.store(true, Ordering::Relaxed);
-    }
 }

@@ -10,11 +10,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::Context;
 use history::{Event, Nanos, NodeId, Process};
 use nemesis::OpenOperations;
 use targets::{ClientOptions, IsolationLevel};
 use tokio::sync::watch;
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 use workloads::generator::{Pace, caught_up};
 use workloads::template::Observed;
@@ -138,27 +139,22 @@ impl Load {
 
     /// Performs the operations before the load through one node. It is an error if one is not acknowledged.
     pub(crate) async fn open(self: Arc<Self>, home: NodeId) -> anyhow::Result<()> {
-        let templates = self.workload.opening_templates();
-        let process = self.process_stride - 1;
-        let (_never, stop) = watch::channel(false);
-        match self.one_by_one(&templates, process, home, &stop, false).await? {
-            true => Ok(()),
-            false => bail!("the workload could not start: its first operations were not answered"),
-        }
+        let (templates, process) = (self.workload.opening_templates(), self.process_stride - 1);
+        let is_answered = self.one_by_one(&templates, process, home, &watch::channel(false).1, false).await?;
+        is_answered
+            .then_some(())
+            .context("the workload could not start: its first operations were not answered")
     }
 
-    /// Performs the final reads through one node.
+    /// Performs the final reads through one node; returns whether all were answered.
     pub(crate) async fn final_reads(
         self: Arc<Self>,
         templates: Arc<Vec<Template>>,
         node: u32,
         home: NodeId,
         stop: watch::Receiver<bool>,
-    ) -> anyhow::Result<()> {
-        // The coverage reports a node without final reads.
-        let _is_complete =
-            self.clone().one_by_one(&templates, self.workers + node, home, &stop, true).await?;
-        Ok(())
+    ) -> anyhow::Result<bool> {
+        self.clone().one_by_one(&templates, self.workers + node, home, &stop, true).await
     }
 
     /// Performs operations in order, each until it is answered or the attempts are used up; returns whether all were answered.
@@ -320,4 +316,16 @@ pub(super) fn connect(load: &Load, home: &NodeId, follow_hints: bool) -> anyhow:
     let (reads, isolation) = (load.reads, load.isolation);
     let options = ClientOptions { home: home_id, endpoints, reads, isolation, follow_hints };
     (load.connect)(&options).with_context(|| format!("cannot create a client of {home}"))
+}
+
+/// The results of all tasks, or the first error.
+pub(super) async fn join<T: 'static>(
+    mut tasks: JoinSet<anyhow::Result<T>>,
+    panicked: &'static str,
+) -> anyhow::Result<Vec<T>> {
+    let mut results = Vec::new();
+    while let Some(joined) = tasks.join_next().await {
+        results.push(joined.context(panicked)??);
+    }
+    Ok(results)
 }

@@ -6,11 +6,9 @@ mod alarm;
 pub(crate) mod client_test;
 mod cluster;
 mod convergence;
-mod emptying;
 pub(crate) mod environment;
 mod execute;
 mod fail_fast;
-mod faults;
 mod home;
 mod load;
 mod load_extension;
@@ -52,30 +50,12 @@ pub(crate) struct Outcome {
     pub(crate) interrupted: bool,
 }
 
-/// Runs a plan and prints the summary; returns the exit code.
-pub(crate) fn to_exit_code(plan: Plan, store: &Path) -> anyhow::Result<u8> {
-    to_report(plan, store).map(|outcome| outcome.code)
-}
-
-/// Runs a plan, writes the report and prints the summary.
-pub(crate) fn to_report(plan: Plan, store: &Path) -> anyhow::Result<Outcome> {
-    with(plan, store, Progress::new())
-}
-
-/// Runs a plan without output.
-pub(crate) fn quietly(plan: Plan, store: &Path) -> anyhow::Result<Outcome> {
-    with(plan, store, Progress::silent())
-}
-
-fn with(plan: Plan, store: &Path, progress: Progress) -> anyhow::Result<Outcome> {
+/// Runs a plan, writes the report, and prints the summary unless the progress is silent.
+pub(crate) fn perform(plan: Plan, store: &Path, progress: Progress) -> anyhow::Result<Outcome> {
     let plan = Plan { target: plan.target.for_new_run(), ..plan };
     let shown = progress.clone();
-    let interrupted = interrupts::listen(move || {
-        shown.line(
-            "Interrupted",
-            "healing, then checking and reporting what was recorded; interrupt again to stop at once",
-        );
-    })?;
+    let rest = "healing, then checking and reporting what was recorded; interrupt again to stop at once";
+    let interrupted = interrupts::listen(move || shown.line("Interrupted", rest))?;
     let binaries = Binaries::find(&plan)?;
     let runtime = runtime(plan.target.system().is_some_and(|system| system.offer().is_concurrent))?;
     let (open, record) = runtime.block_on(record::begin(&plan, &binaries, store))?;
@@ -97,11 +77,8 @@ fn with(plan: Plan, store: &Path, progress: Progress) -> anyhow::Result<Outcome>
 /// out between threads takes longer than they do.
 fn runtime(has_concurrent_program: bool) -> anyhow::Result<tokio::runtime::Runtime> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
-    builder
-        .worker_threads(if has_concurrent_program { 1 } else { 2 })
-        .enable_all()
-        .build()
-        .context("cannot start the runtime")
+    builder.worker_threads(if has_concurrent_program { 1 } else { 2 }).enable_all();
+    builder.build().context("cannot start the runtime")
 }
 
 /// Checks the run, stores the results, and prints the summary.
@@ -202,17 +179,11 @@ fn finish(
 /// Prints a line if other runs with the same plan had another outcome.
 fn print_if_flaky(store: &Path, verdict: &Verdict) {
     let others = store::other_verdicts(store, &verdict.plan_id, &verdict.run_id);
-    let different: Vec<String> = others
-        .iter()
-        .filter(|other| other.outcome != verdict.outcome)
-        .map(|other| format!("{} was {:?}", other.run_id, other.outcome).to_lowercase())
-        .collect();
+    let shown = |other: &Verdict| format!("{} was {:?}", other.run_id, other.outcome).to_lowercase();
+    let different =
+        Vec::from_iter(others.iter().filter(|other| other.outcome != verdict.outcome).map(shown)).join(", ");
     if !different.is_empty() {
-        println!(
-            "{:>12} other runs with the same plan had another outcome: {}",
-            "Flaky",
-            different.join(", ")
-        );
+        println!("{:>12} other runs with the same plan had another outcome: {different}", "Flaky");
     }
 }
 

@@ -71,7 +71,7 @@ pub(crate) fn recorded(plan: Plan, dir: &Path, program: &[String]) -> anyhow::Re
             load.connect = Box::new(move |options| Ok(programs.client(&options.home)));
         }
         let load = Arc::new(load);
-        workers(&load, &Arc::new(watch::Sender::new(Stop::No)), std::future::pending()).await?;
+        workers(&load, &watch::Sender::new(Stop::No), std::future::pending()).await?;
         let counts = load.recorder.counts.clone();
         drop(load);
         ending.wait().await?;
@@ -178,8 +178,7 @@ mod tests {
         let (recorder, ending) = Recorder::start(&RunPaths::new(dir.path()), &header(clock), clock).unwrap();
         let plan = Plan { clients: 1, rate: 0.0, time: Duration::from_millis(100) };
         let load = Arc::new(Load { keys: vec!["none".to_owned()], ..load(plan, recorder) });
-        let used =
-            workers(&load, &Arc::new(watch::Sender::new(Stop::No)), std::future::pending()).await.unwrap();
+        let used = workers(&load, &watch::Sender::new(Stop::No), std::future::pending()).await.unwrap();
         assert!(used <= 100, "{used} templates in 100 ms");
         drop(load);
         ending.wait().await.unwrap();
