@@ -32,8 +32,8 @@ impl Alarm {
     pub(super) async fn wait_until(&mut self, moment: Instant) -> io::Result<()> {
         let left = moment.saturating_duration_since(Instant::now());
         // Zero would disarm the timer.
-        let it_value = timespec(left.max(Duration::from_nanos(1)));
-        let once = Itimerspec { it_interval: timespec(Duration::ZERO), it_value };
+        let it_value = Timespec::try_from(left.max(Duration::from_nanos(1))).map_err(io::Error::other)?;
+        let once = Itimerspec { it_interval: Timespec::default(), it_value };
         timerfd_settime(self.0.get_ref(), TimerfdTimerFlags::empty(), &once)?;
         loop {
             let mut ready = self.0.readable().await?;
@@ -43,13 +43,6 @@ impl Alarm {
                 return read.map(drop);
             }
         }
-    }
-}
-
-fn timespec(time: Duration) -> Timespec {
-    Timespec {
-        tv_sec: i64::try_from(time.as_secs()).unwrap_or(i64::MAX),
-        tv_nsec: time.subsec_nanos().into(),
     }
 }
 

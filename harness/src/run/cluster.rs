@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, anyhow};
+use anyhow::{Context, anyhow, bail};
 use history::{NodeId, RunEvent, RunPaths};
 use nemesis::guardian::{Account, NodeSignal, OpenExecutable, SpawnCommand};
 use nemesis::links::{Latency, Messaging};
@@ -108,8 +108,13 @@ impl RunCluster {
         let processes = Processes::start(guardian, sink.clone())?;
         let program = Program::of(&*target, binaries);
         let executable = open(&processes, &program.executable).await?;
-        let upgrade =
-            upgrade(&processes, executable, binaries, target.properties().downgrade_refusals).await?;
+        let mut upgrade = None;
+        if let Some(path) = binaries.upgrade.clone() {
+            let (to, refusals) = (open(&processes, &path).await?, target.properties().downgrade_refusals);
+            let image =
+                Image::of_file(&path).with_context(|| format!("cannot inspect {}", path.display()))?;
+            upgrade = Some(Upgrade { from: executable, to, image, path, refusals });
+        }
         let addresses = AddressBlock::claim()?;
         let links = links(plan, &processes, paths, sink).await?;
         let network = match target.system().and_then(System::addresses) {
@@ -118,10 +123,8 @@ impl RunCluster {
         };
         let launches = launches(plan, &network, paths);
         let advertised = &launches[&nodes[0]].peers;
-        let leader_programs = target
-            .system()
-            .is_some_and(System::client_names_leader)
-            .then(|| programs(&target, &network.direct, advertised, paths));
+        let names_leader = target.system().is_some_and(System::client_names_leader);
+        let leader_programs = names_leader.then(|| programs(&target, &network.direct, advertised, paths));
         let programs = programs(&target, &network.endpoints, advertised, paths);
         let probe = match target.system() {
             Some(system) => {
@@ -208,28 +211,19 @@ impl RunCluster {
     /// The environment of a node: minimal, and the same on every machine, unless the target adds to it.
     fn environment(&self, more: BTreeMap<String, String>) -> Vec<(String, String)> {
         let path = std::env::var("PATH").unwrap_or_else(|_| "/usr/local/bin:/usr/bin:/bin".into());
-        let own = |name: &str, value: String| (name.to_owned(), value);
-        let dir = || self.paths.dir.display().to_string();
-        let usual = [
-            own("PATH", path),
-            own("HOME", dir()),
-            own("LANG", "C.UTF-8".to_owned()),
-            own("TZ", "UTC".to_owned()),
-        ];
+        let dir = self.paths.dir.display().to_string();
+        let usual = [("PATH", &*path), ("HOME", &dir), ("LANG", "C.UTF-8"), ("TZ", "UTC")];
         // Programs use the first of two variables with the same name, or the last.
-        let all: BTreeMap<String, String> =
-            usual.into_iter().chain(more).chain([own(RUN_VARIABLE, dir())]).collect();
+        let mut all = BTreeMap::from(usual.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        all.extend(more.into_iter().chain([(RUN_VARIABLE.to_owned(), dir)]));
         all.into_iter().collect()
     }
 
     /// Checks that every node reads its time from the clock that the nemesis controls.
     pub(crate) async fn clocks_can_be_changed(&self) -> anyhow::Result<()> {
-        let clocks: Vec<_> = self
-            .clocks
-            .iter()
-            .flat_map(|area| self.nodes.iter().map(move |node| (*area, node)))
-            .filter_map(|(area, node)| Some((area, node, self.processes.clock(node)?)))
-            .collect();
+        let all = self.clocks.iter().flat_map(|area| self.nodes.iter().map(move |node| (*area, node)));
+        let clocks: Vec<_> =
+            all.filter_map(|(area, node)| Some((area, node, self.processes.clock(node)?))).collect();
         // This changes nothing but a version number, which a node acknowledges when it reads its clock.
         clocks.iter().for_each(|(area, _, clock)| _ = clock.make_right(*area));
         let deadline = Instant::now() + CLOCK_LIMIT;
@@ -278,20 +272,16 @@ impl RunCluster {
     /// must also serve reads if nothing is written.
     pub(crate) async fn recovery(&self, limit: Duration) -> Option<Duration> {
         let start = Instant::now();
-        let mut due = self.own_requests.iter();
-        let Some(mut request) = due.next() else { return Some(start.elapsed()) };
-        for attempt in 0.. {
-            if self.answers(&self.nodes[attempt % self.nodes.len()], request).await {
-                let Some(next) = due.next() else { return Some(start.elapsed()) };
-                request = next;
-                continue;
+        let mut nodes = self.nodes.iter().cycle();
+        for request in &self.own_requests {
+            while self.attempt(nodes.next()?, request).await.is_err() {
+                if start.elapsed() > limit {
+                    return None;
+                }
+                tokio::time::sleep(WRITE_PAUSE).await;
             }
-            if start.elapsed() > limit {
-                return None;
-            }
-            tokio::time::sleep(WRITE_PAUSE).await;
         }
-        None
+        Some(start.elapsed())
     }
 
     /// An error with the end of the log, if a node has ended or its program has made a mistake.
@@ -299,18 +289,15 @@ impl RunCluster {
         if let Some(mistake) = self.links.first_mistake() {
             return Err(anyhow!("node {mistake}"));
         }
-        for node in &self.nodes {
-            if self.processes.is_running(node) {
-                continue;
-            }
-            let status =
-                self.processes.last_end(node).map_or("no status".into(), |(_, status)| status.to_string());
-            let words = self.last_words(node);
-            return Err(anyhow!(
-                "node {node} did not start: it ended with {status} before the test began. {words}"
-            ));
-        }
-        Ok(())
+        let Some(node) = self.nodes.iter().find(|node| !self.processes.is_running(node)) else {
+            return Ok(());
+        };
+        let status =
+            self.processes.last_end(node).map_or("no status".into(), |(_, status)| status.to_string());
+        bail!(
+            "node {node} did not start: it ended with {status} before the test began. {}",
+            self.last_words(node)
+        )
     }
 
     /// What a node that has ended says about it.
@@ -327,18 +314,12 @@ impl RunCluster {
 
     /// Asks all nodes concurrently for the leader; the answer with the highest term counts.
     pub(crate) async fn leadership(&self) -> Option<(NodeId, Leadership)> {
-        let asked: Vec<_> = self
-            .direct
-            .iter()
-            .filter(|(node, _)| self.processes.is_active(node))
-            .map(|(node, address)| {
-                let asked = match &self.leader_programs {
-                    Some(programs) => tokio::spawn(leads(programs.clone(), node.clone())),
-                    None => tokio::spawn(self.probe.leadership(*address)),
-                };
-                (node.clone(), asked)
-            })
-            .collect();
+        let ask = |node: &NodeId| match &self.leader_programs {
+            Some(programs) => tokio::spawn(leads(programs.clone(), node.clone())),
+            None => tokio::spawn(self.probe.leadership(self.direct[node])),
+        };
+        let active = self.direct.keys().filter(|node| self.processes.is_active(node));
+        let asked: Vec<_> = active.map(|node| (node.clone(), ask(node))).collect();
         let mut leader: Option<(NodeId, Leadership)> = None;
         for (node, answer) in asked {
             let Ok(Ok(Some(answer))) = tokio::time::timeout(PROBE_LIMIT, answer).await else { continue };
@@ -478,19 +459,6 @@ async fn open(processes: &Processes, path: &Path) -> anyhow::Result<OpenExecutab
     processes.open(path).await.with_context(|| format!("cannot open {}", path.display()))
 }
 
-/// The build that nodes are upgraded to, if the plan has one.
-async fn upgrade(
-    processes: &Processes,
-    from: OpenExecutable,
-    binaries: &Binaries,
-    refusals: &'static [&'static str],
-) -> anyhow::Result<Option<Upgrade>> {
-    let Some(path) = binaries.upgrade.clone() else { return Ok(None) };
-    let to = open(processes, &path).await?;
-    let image = Image::of_file(&path).with_context(|| format!("cannot inspect {}", path.display()))?;
-    Ok(Some(Upgrade { from, to, image, path, refusals }))
-}
-
 /// What the guardian executes.
 struct Program {
     executable: PathBuf,
@@ -516,26 +484,19 @@ impl Program {
     /// A program of the user. The guardian executes files by descriptor, but a script may look for other
     /// files beside its own path, and an interpreter in a virtual environment finds its packages by the path with which it was started.
     fn of_description(path: &Path) -> Self {
-        let shown = path.to_string_lossy().into_owned();
-        match interpreter(path) {
-            Some((interpreter, argument)) => {
-                let words = [interpreter.clone()].into_iter().chain(argument).chain([shown]).collect();
-                Self { executable: interpreter.into(), words }
-            }
-            None => Self { executable: path.to_owned(), words: vec![shown] },
-        }
+        let mut words = interpreter(path).unwrap_or_default();
+        let executable = words.first().map_or(path, Path::new).to_owned();
+        words.push(path.to_string_lossy().into_owned());
+        Self { executable, words }
     }
 }
 
 /// The interpreter in the first line of a script, and its argument.
-fn interpreter(path: &Path) -> Option<(String, Option<String>)> {
+fn interpreter(path: &Path) -> Option<Vec<String>> {
     let mut line = String::new();
     BufReader::new(File::open(path).ok()?).take(LINE_LIMIT_BYTES).read_line(&mut line).ok()?;
     let line = line.strip_prefix("#!")?.trim();
-    match line.split_once([' ', '\t']) {
-        Some((interpreter, argument)) => Some((interpreter.to_owned(), Some(argument.trim().to_owned()))),
-        None => (!line.is_empty()).then(|| (line.to_owned(), None)),
-    }
+    (!line.is_empty()).then(|| line.splitn(2, [' ', '\t']).map(|word| word.trim().to_owned()).collect())
 }
 
 #[cfg(test)]
@@ -550,12 +511,8 @@ mod tests {
             std::fs::write(&path, text).unwrap();
             interpreter(&path)
         };
-        let text = |text: &str| text.to_owned();
-        assert_eq!(read(b"#!/bin/sh\n"), Some((text("/bin/sh"), None)));
-        assert_eq!(
-            read(b"#! /usr/bin/env  -S python3 -u\nx"),
-            Some((text("/usr/bin/env"), Some(text("-S python3 -u"))))
-        );
+        assert_eq!(read(b"#!/bin/sh\n").unwrap(), ["/bin/sh"]);
+        assert_eq!(read(b"#! /usr/bin/env  -S python3 -u\nx").unwrap(), ["/usr/bin/env", "-S python3 -u"]);
         assert_eq!(read(b"\x7fELF\x02\xff"), None);
         assert_eq!(read(b"#!"), None);
     }

@@ -5,24 +5,19 @@ use std::fs;
 
 /// Kernel, processors, memory and system, as far as they can be read.
 pub(crate) fn describe() -> BTreeMap<String, String> {
-    let read = |path: &str| fs::read_to_string(path).ok();
-    let field = |text: &str, name: &str| {
-        text.lines()
-            .find_map(|line| line.strip_prefix(name))
-            .map(|v| v.trim_matches([':', '=', ' ', '\t', '"']).to_owned())
+    let field = |path: &str, name: &str| {
+        let text = fs::read_to_string(path).ok()?;
+        let value = text.lines().find_map(|line| line.strip_prefix(name))?;
+        Some(value.trim_matches([':', '=', ' ', '\t', '"']).to_owned())
     };
-    let mut environment = BTreeMap::new();
-    let mut put = |name: &str, value: Option<String>| {
-        if let Some(value) = value {
-            environment.insert(name.to_owned(), value);
-        }
-    };
-    put("kernel", read("/proc/sys/kernel/osrelease").map(|text| text.trim().to_owned()));
-    put("processor", read("/proc/cpuinfo").and_then(|text| field(&text, "model name")));
-    put("processors", std::thread::available_parallelism().ok().map(|n| n.to_string()));
-    put("memory", read("/proc/meminfo").and_then(|text| field(&text, "MemTotal")));
-    put("system", read("/etc/os-release").and_then(|text| field(&text, "PRETTY_NAME")));
-    put("load_average", read("/proc/loadavg").map(|text| text.trim().to_owned()));
-    put("uid", Some(rustix::process::getuid().as_raw().to_string()));
-    environment
+    let all = [
+        ("kernel", field("/proc/sys/kernel/osrelease", "")),
+        ("processor", field("/proc/cpuinfo", "model name")),
+        ("processors", std::thread::available_parallelism().ok().map(|n| n.to_string())),
+        ("memory", field("/proc/meminfo", "MemTotal")),
+        ("system", field("/etc/os-release", "PRETTY_NAME")),
+        ("load_average", field("/proc/loadavg", "")),
+        ("uid", Some(rustix::process::getuid().as_raw().to_string())),
+    ];
+    all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
 }

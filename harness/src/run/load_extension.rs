@@ -71,7 +71,8 @@ impl Extension {
             let Ok((Ok(measured), read)) = measured else { return };
             let Some(missing) = measured.iter().find(|one| !one.is_met()) else { return };
             if self.goes_on.borrow().is_none() {
-                self.progress.line("Extending", &announcement(missing, self.limit));
+                let more = format!("extending the load by at most {} s (--extend)", self.limit.as_secs_f64());
+                self.progress.line("Extending", &format!("{}; {more}", missing.words));
                 self.goes_on.send_replace(Some(missing_faults(&measured)));
             }
             meter = read;
@@ -86,11 +87,6 @@ fn of_the_load(plan: &Plan) -> Requirements {
     let unused = plan.workload.unused(&plan.target.strict_features());
     required.functions.retain(|(function, _)| !unused.contains(function));
     Requirements { final_reads: false, replicas: false, ..required }
-}
-
-fn announcement(missing: &Measured, limit: Duration) -> String {
-    let seconds = limit.as_secs_f64();
-    format!("{}; extending the load by at most {seconds} s (--extend)", missing.words)
 }
 
 /// What the faults of an extension have to add.
@@ -192,18 +188,14 @@ mod tests {
 
         /// The lines of successful operations.
         fn operations(&mut self, f: &str, count: usize) -> String {
-            let mut text = String::new();
-            for _ in 0..count {
-                for kind in ["invoke", "ok"] {
-                    let index = self.index;
-                    text += &format!(
-                        r#"{{"index":{index},"time":{index},"type":"{kind}","process":1,"f":"{f}","value":1}}"#
-                    );
-                    text.push('\n');
-                    self.index += 1;
-                }
-            }
-            text
+            let first = self.index;
+            let line = |(kind, index): (&str, u64)| {
+                self.index = index + 1;
+                format!(
+                    r#"{{"index":{index},"time":{index},"type":"{kind}","process":1,"f":"{f}","value":1}}"#
+                ) + "\n"
+            };
+            ["invoke", "ok"].repeat(count).into_iter().zip(first..).map(line).collect()
         }
 
         fn meter(&self, least: u64) -> CoverageMeter {

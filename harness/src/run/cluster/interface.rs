@@ -16,57 +16,30 @@ use workloads::Request;
 use super::{RunCluster, WRITE_PAUSE};
 
 impl RunCluster {
+    /// The address of a node past the links.
+    fn direct(&self, node: &NodeId) -> Result<SocketAddr, String> {
+        self.direct.get(node).copied().ok_or_else(|| format!("{node} is not a node of this cluster"))
+    }
+
     /// The addresses of a node for membership changes.
     fn peer(&self, node: &NodeId) -> Result<Peer, String> {
-        let launch = self.launches.get(node);
-        let address = launch.and_then(|launch| launch.peers.get(node).copied());
-        let known = address.zip(self.direct.get(node).copied());
-        let (address, client) = known.ok_or_else(|| format!("{node} is not a node of this cluster"))?;
-        Ok(Peer { node: node.clone(), address, client })
+        Ok(Peer { client: self.direct(node)?, address: self.launches[node].peers[node], node: node.clone() })
     }
 
     async fn administer(&self, operation: &Operation, node: &NodeId) -> Result<String, String> {
         let operator = self.operator.as_ref().ok_or("this target offers no operations");
-        let address = |node: &NodeId| {
-            self.direct.get(node).copied().ok_or_else(|| format!("{node} is not a node of this cluster"))
-        };
+        let asked = &self.peer(node)?;
         match operation {
-            Operation::Transfer { to } => operator?.transfer(address(node)?, &self.peer(to)?).await,
-            Operation::Named(name) => operator?.operate(name, address(node)?).await,
-            Operation::Add { node: member } => {
-                self.membership()?.add(&self.peer(node)?, &self.peer(member)?).await
-            }
-            Operation::Remove { node: member } => {
-                self.membership()?.remove(&self.peer(node)?, &self.peer(member)?).await
-            }
-            Operation::Promote { node: member } => {
-                self.membership()?.promote(&self.peer(node)?, &self.peer(member)?).await
-            }
+            Operation::Transfer { to } => operator?.transfer(asked.client, &self.peer(to)?).await,
+            Operation::Named(name) => operator?.operate(name, asked.client).await,
+            Operation::Add { node } => self.membership()?.add(asked, &self.peer(node)?).await,
+            Operation::Remove { node } => self.membership()?.remove(asked, &self.peer(node)?).await,
+            Operation::Promote { node } => self.membership()?.promote(asked, &self.peer(node)?).await,
         }
     }
 
     fn membership(&self) -> Result<&dyn Membership, &'static str> {
         self.membership.as_deref().ok_or("this target offers no membership changes")
-    }
-
-    async fn list_members(&self, asked: &NodeId) -> Result<BTreeSet<NodeId>, String> {
-        let nodes = self.nodes.iter().map(|node| self.peer(node)).collect::<Result<Vec<_>, _>>()?;
-        self.membership()?.members(&self.peer(asked)?, &nodes).await
-    }
-
-    /// Waits until each of some nodes has applied what the furthest of all has when a write of the harness's own was
-    /// acknowledged.
-    async fn apply_everything(&self, nodes: &[NodeId], limit: Duration) -> Result<(), String> {
-        let deadline = Instant::now() + limit;
-        self.recovery(limit).await.ok_or("requests were not answered")?;
-        let mut furthest = 0;
-        for node in self.nodes.iter().filter(|node| self.processes.is_active(node)) {
-            furthest = furthest.max(self.applies(node, 0, deadline).await?);
-        }
-        for node in nodes {
-            self.applies(node, furthest, deadline).await?;
-        }
-        Ok(())
     }
 
     /// Waits until a node has applied so much; returns how much it has.
@@ -133,7 +106,7 @@ impl Cluster for RunCluster {
         let takes = |request: &&Request| matches!(request, Request::Dequeue { .. } | Request::Deliver(_));
         let read = self.own_requests.first().filter(|request| !takes(request));
         if let Some(read) = read {
-            self.answers(node, read).await;
+            let _refused = self.attempt(node, read).await;
         }
     }
 
@@ -153,7 +126,11 @@ impl Cluster for RunCluster {
     }
 
     async fn members(&self, asked: &NodeId) -> Result<BTreeSet<NodeId>, RequestError> {
-        self.list_members(asked).await.map_err(request_error)
+        let members = async {
+            let nodes = self.nodes.iter().map(|node| self.peer(node)).collect::<Result<Vec<_>, _>>()?;
+            self.membership()?.members(&self.peer(asked)?, &nodes).await
+        };
+        members.await.map_err(request_error)
     }
 
     fn arguments_to_join(&self, node: &NodeId, members: &BTreeSet<NodeId>) -> Vec<String> {
@@ -165,8 +142,19 @@ impl Cluster for RunCluster {
         self.launches[node].data.clone()
     }
 
+    /// Waits until each of some nodes has applied what the furthest of all has when a write of the harness's own was
+    /// acknowledged.
     async fn settle(&self, nodes: &[NodeId], limit: Duration) -> Result<(), String> {
-        self.apply_everything(nodes, limit).await
+        let deadline = Instant::now() + limit;
+        self.recovery(limit).await.ok_or("requests were not answered")?;
+        let mut furthest = 0;
+        for node in self.nodes.iter().filter(|node| self.processes.is_active(node)) {
+            furthest = furthest.max(self.applies(node, 0, deadline).await?);
+        }
+        for node in nodes {
+            self.applies(node, furthest, deadline).await?;
+        }
+        Ok(())
     }
 
     fn election_timeout(&self) -> Duration {
@@ -188,13 +176,9 @@ impl Cluster for RunCluster {
     }
 
     async fn wait_ready(&self, node: &NodeId, limit: Duration) -> Result<(), String> {
-        let address =
-            *self.direct.get(node).ok_or_else(|| format!("{node} is not a node of this cluster"))?;
+        let address = self.direct(node)?;
         let deadline = Instant::now() + limit.max(self.target.start_timeout());
-        loop {
-            if self.is_ready(node).await {
-                return Ok(());
-            }
+        while !self.is_ready(node).await {
             if !self.processes.is_running(node) {
                 return Err(format!("it has ended. {}", self.last_words(node)));
             }
@@ -203,6 +187,7 @@ impl Cluster for RunCluster {
             }
             tokio::time::sleep(WRITE_PAUSE).await;
         }
+        Ok(())
     }
 }
 

@@ -33,6 +33,7 @@ const ATTEMPTS: u32 = 1000;
 type PeerAddresses = BTreeMap<NodeId, SocketAddr>;
 
 /// The addresses of a cluster.
+#[derive(Default)]
 pub(super) struct Network {
     pub(super) listens: BTreeMap<NodeId, ListenAddresses>,
     /// For clients, through the links.
@@ -53,13 +54,14 @@ impl Network {
         block: &AddressBlock,
     ) -> anyhow::Result<Self> {
         let ports = target.system().map(System::ports);
-        let address = |i, node| links.address(node).unwrap_or_else(|| block.node(i));
-        let listens: BTreeMap<NodeId, ListenAddresses> = (0..)
-            .zip(nodes)
-            .map(|(i, node)| (node.clone(), ListenAddresses::at(address(i, node), ports)))
-            .collect();
-        let mut network =
-            Self { listens, endpoints: BTreeMap::new(), direct: BTreeMap::new(), peers: BTreeMap::new() };
+        let fixed = ports.map(|ports| (ports.clients[0], *ports.peers.first().unwrap_or(&ports.clients[0])));
+        let (clients, peers) = fixed.unwrap_or((CLIENT_PORT, PEER_PORT));
+        let mut network = Self::default();
+        for (i, node) in nodes.iter().enumerate() {
+            let host = links.address(node).unwrap_or_else(|| block.node(i));
+            let listens = ListenAddresses { clients: (host, clients).into(), peers: (host, peers).into() };
+            network.listens.insert(node.clone(), listens);
+        }
         match ports {
             Some(ports) => network.open_fixed(ports, links, block).await?,
             None => network.open_free(target.properties().peering, links, block).await?,
@@ -69,21 +71,18 @@ impl Network {
 
     /// The addresses of nodes that run already. Nothing is between them and the clients.
     pub(super) async fn of_running(nodes: &[NodeId], listed: &[String]) -> anyhow::Result<Self> {
-        let mut all = PeerAddresses::new();
+        let mut network = Self::default();
         for (node, address) in nodes.iter().zip(listed) {
             let found = tokio::net::lookup_host(address).await;
             let found = found.with_context(|| format!("{node}: cannot look up {address}"))?;
             // `localhost` has two addresses, and many servers listen only at that of IPv4.
             let found = found.min_by_key(SocketAddr::is_ipv6);
-            all.insert(node.clone(), found.with_context(|| format!("{node}: {address} has no IP address"))?);
+            let at = found.with_context(|| format!("{node}: {address} has no IP address"))?;
+            network.listens.insert(node.clone(), ListenAddresses { clients: at, peers: at });
+            network.direct.insert(node.clone(), at);
         }
-        let listens = all
-            .iter()
-            .map(|(node, at)| (node.clone(), ListenAddresses { clients: *at, peers: *at }))
-            .collect();
-        let mut network =
-            Self { listens, endpoints: all.clone(), direct: all.clone(), peers: BTreeMap::new() };
-        network.share(all);
+        network.endpoints = network.direct.clone();
+        network.share(network.direct.clone());
         Ok(network)
     }
 
@@ -107,20 +106,22 @@ impl Network {
             };
             self.direct.insert(node.clone(), direct);
         }
-        if links.are_switched() || peering == Peering::Messages {
-            self.share(self.listens.iter().map(|(node, listens)| (node.clone(), listens.peers)).collect());
-        } else if peering == Peering::Advertised {
-            let mut shared = BTreeMap::new();
-            for (node, listens) in &self.listens {
-                let refused = Unattributed::IsRefused;
-                shared.insert(
-                    node.clone(),
-                    links.listen_attributed(ANY_PORT, node, listens.peers, refused).await?,
-                );
+        let mut shared = PeerAddresses::new();
+        for (node, &ListenAddresses { peers, .. }) in &self.listens {
+            let address = match peering == Peering::Advertised && !links.are_switched() {
+                true => links.listen_attributed(ANY_PORT, node, peers, Unattributed::IsRefused).await?,
+                false => peers,
+            };
+            shared.insert(node.clone(), address);
+        }
+        self.share(shared);
+        if !links.are_switched() && !matches!(peering, Peering::Messages | Peering::Advertised) {
+            // A link for each ordered pair of nodes.
+            for (source, peers) in &mut self.peers {
+                for (node, address) in peers.iter_mut().filter(|(node, _)| *node != source) {
+                    *address = links.listen_pair(source, node, *address).await?;
+                }
             }
-            self.share(shared);
-        } else {
-            self.peers = pairs(&self.listens, links).await?;
         }
         Ok(())
     }
@@ -167,25 +168,6 @@ impl Network {
     fn share(&mut self, addresses: PeerAddresses) {
         self.peers = self.listens.keys().map(|node| (node.clone(), addresses.clone())).collect();
     }
-}
-
-/// A link for each ordered pair of nodes.
-async fn pairs(
-    listens: &BTreeMap<NodeId, ListenAddresses>,
-    links: &Links,
-) -> anyhow::Result<BTreeMap<NodeId, PeerAddresses>> {
-    let mut all = BTreeMap::new();
-    for source in listens.keys() {
-        let mut peers = BTreeMap::new();
-        for (node, listens) in listens {
-            let upstream = listens.peers;
-            let address =
-                if node == source { upstream } else { links.listen_pair(source, node, upstream).await? };
-            peers.insert(node.clone(), address);
-        }
-        all.insert(source.clone(), peers);
-    }
-    Ok(all)
 }
 
 /// Reports a port that a node could not use, before the node fails with a message of its own.
@@ -264,15 +246,6 @@ pub(crate) enum Side {
 pub(crate) struct ListenAddresses {
     pub(crate) clients: SocketAddr,
     pub(crate) peers: SocketAddr,
-}
-
-impl ListenAddresses {
-    /// Those of the node with this IP address.
-    pub(crate) fn at(address: Ipv4Addr, ports: Option<&Ports>) -> Self {
-        let fixed = ports.map(|ports| (ports.clients[0], *ports.peers.first().unwrap_or(&ports.clients[0])));
-        let (clients, peers) = fixed.unwrap_or((CLIENT_PORT, PEER_PORT));
-        Self { clients: (address, clients).into(), peers: (address, peers).into() }
-    }
 }
 
 #[cfg(test)]

@@ -105,8 +105,7 @@ impl RunCluster {
         if self.target.system().is_some() || self.links.are_routed() {
             self.initialize(deadline).await?;
         }
-        for attempt in 0.. {
-            let node = &self.nodes[attempt % self.nodes.len()];
+        for node in self.nodes.iter().cycle() {
             let Err(why) = self.write(node).await else { return Ok(()) };
             self.all_alive()?;
             // A program that answers something else than the protocol demands does so again.
@@ -147,8 +146,7 @@ impl RunCluster {
                 let is_listening = async || self.listens(node);
                 self.until(node, deadline, is_listening).await?;
             }
-            let environment = self.target.command(&self.launches[first]).env;
-            self.run_once(&words, environment, deadline).await?;
+            self.run_once(&words, deadline).await?;
         }
         for node in &self.nodes {
             self.until(node, deadline, async || self.is_ready(node).await).await?;
@@ -177,37 +175,28 @@ impl RunCluster {
     }
 
     /// Runs the command that initializes the cluster, on the network of the nodes and with their environment.
-    async fn run_once(
-        &self,
-        words: &[String],
-        environment: BTreeMap<String, String>,
-        deadline: Instant,
-    ) -> anyhow::Result<()> {
+    async fn run_once(&self, words: &[String], deadline: Instant) -> anyhow::Result<()> {
         let name = &words[0];
         let program = binary::located(name).with_context(|| format!("init: there is no program {name}"))?;
         let program = Program::of_description(&program);
         let log = self.paths.dir.join("init.log");
+        let arguments = [&program.words, &words[1..]].concat();
         let command = SpawnCommand {
-            environment: self.environment(environment),
+            environment: self.environment(self.target.command(&self.launches[&self.nodes[0]]).env),
             directory: self.paths.dir.clone(),
             stdout: log.clone(),
             stderr: log.clone(),
             is_outlived: true,
-            ..SpawnCommand::new(
-                self.processes.open(&program.executable).await?,
-                program.words.iter().chain(&words[1..]).cloned().collect(),
-            )
+            ..SpawnCommand::new(self.processes.open(&program.executable).await?, arguments)
         };
         let limit = deadline.saturating_duration_since(Instant::now());
         // With a switch this is the host of the clients, which reaches every port of the nodes.
         let host = NodeId(nemesis::Endpoint::Clients.to_string());
+        let seconds = self.target.start_timeout().as_secs();
         let ended = match self.processes.execute(&host, command, limit).await? {
             Some(ExitStatus::Code(0)) => return Ok(()),
             Some(status) => format!("ended with {status}"),
-            None => format!(
-                "took longer than `start_timeout` allows ({} s)",
-                self.target.start_timeout().as_secs()
-            ),
+            None => format!("took longer than `start_timeout` allows ({seconds} s)"),
         };
         bail!("init: {name} {ended}. init.log:\n{}", logs::both_ends(&log))
     }
@@ -266,12 +255,8 @@ impl RunCluster {
         }
     }
 
-    /// Whether one node answers a request.
-    pub(super) async fn answers(&self, node: &NodeId, request: &Request) -> bool {
-        self.attempt(node, request).await.is_ok()
-    }
-
-    async fn attempt(&self, node: &NodeId, request: &Request) -> Result<(), String> {
+    /// Performs a request through one node.
+    pub(super) async fn attempt(&self, node: &NodeId, request: &Request) -> Result<(), String> {
         let mut client = self.client(&self.own_options(node)).map_err(|error| format!("{node}: {error}"))?;
         match client.invoke(request).await {
             Completion::Ok(_) => Ok(()),
