@@ -42,7 +42,7 @@ use crate::spelling;
 use crate::store::{Record, read_json};
 pub(crate) use applicable::SHARED_SET;
 pub(crate) use events::{events, guardian};
-pub(crate) use named::{Listed, Named};
+pub(crate) use named::{Named, is_path, target_of_file};
 pub(crate) use names::{parse_nemeses, separated};
 pub(crate) use options::Options;
 pub(crate) use schedule::Missing;
@@ -89,7 +89,7 @@ impl FromStr for Net {
 pub(crate) struct Plan {
     pub(crate) target: Named<dyn Target>,
     /// In a record only its name: [`Self::of_run`] finds it among those of the target.
-    #[serde(skip_deserializing, default = "names::first_workload")]
+    #[serde(skip_deserializing, default = "Named::register")]
     pub(crate) workload: Named<dyn Workload>,
     #[serde(with = "names::nemeses")]
     pub(crate) nemesis: Vec<Nemesis>,
@@ -303,23 +303,15 @@ impl Plan {
             (None, Some(program)) => quoted_path(program),
             (None, None) => self.target.name().to_owned(),
         };
-        let mut command = format!(
-            "shakedown run {} --workload {} --nemesis {} --nodes {} --time-limit {} --rate {} --concurrency {} --seed {}{}",
-            target,
-            self.workload.name(),
-            quoted(&nemesis),
-            self.nodes,
-            arguments::typed_time(self.time_limit_ms),
-            self.rate,
-            self.concurrency,
-            self.seed,
-            self.options.command_line()
-        );
+        let Self { nodes, rate, concurrency, seed, .. } = self;
+        let (workload, nemesis) = (self.workload.name(), quoted(&nemesis));
+        let mut command =
+            format!("shakedown run {target} --workload {workload} --nemesis {nemesis} --nodes {nodes}");
+        command += &format!(" --time-limit {} --rate {rate}", arguments::typed_time(self.time_limit_ms));
+        command += &format!(" --concurrency {concurrency} --seed {seed}{}", self.options.command_line());
         let binary = self.binary.as_ref().filter(|_| program.is_none());
         for (option, path) in [("--binary", binary), ("--upgrade-to", self.upgrade_to.as_ref())] {
-            if let Some(path) = path {
-                command += &format!(" {option} {}", quoted_path(path));
-            }
+            command.extend(path.map(|path| format!(" {option} {}", quoted_path(path))));
         }
         if self.target.system().is_some_and(|system| system.addresses().is_none()) && self.net() == Net::Links
         {
@@ -352,8 +344,7 @@ pub(crate) fn typed(system: &System) -> String {
         return shipped.name.to_owned();
     }
     let path = system.path().to_string_lossy();
-    let is_path = path.contains('/') || path.ends_with(".toml");
-    quoted(&if is_path { path.into_owned() } else { format!("./{path}") })
+    quoted(&if is_path(&path) { path.into_owned() } else { format!("./{path}") })
 }
 
 /// As a shell takes it for one word.

@@ -5,6 +5,7 @@ use std::str::FromStr;
 use checker::Claim;
 use history::Format;
 use targets::spelling::closest;
+use workloads::Workload;
 
 use crate::judge::models::Model;
 
@@ -28,6 +29,12 @@ pub(crate) fn unknown(what: &str, name: &str, known: &[&str], list: Option<&str>
 pub(crate) fn model(name: &str) -> Result<Model, String> {
     let known: Vec<&str> = Model::all().map(|(name, _)| name).collect();
     Model::find(name).ok_or_else(|| unknown("model", name, &known, Some("models")))
+}
+
+/// Parses the name of a built-in workload.
+pub(crate) fn workload(name: &str) -> Result<Box<dyn Workload>, String> {
+    let known: Vec<&str> = workloads::all().iter().map(|workload| workload.name()).collect();
+    workloads::find(name).ok_or_else(|| unknown("workload", name, &known, Some("workloads")))
 }
 
 /// Parses the name of a claim.

@@ -12,8 +12,7 @@ use super::blocks::{Block, Campaign, faults};
 use crate::exit::usage;
 use crate::plan::arguments::{network, planned, possible_faults};
 use crate::plan::binary::Binaries;
-use crate::plan::{Named, Plan};
-use crate::plan::{build_digest, own_workload};
+use crate::plan::{Named, Plan, build_digest, is_path, own_workload};
 use crate::{digest, print};
 
 /// The default target, as of `run`.
@@ -168,8 +167,7 @@ fn common(campaign: &Campaign, block: &Block, target: &str) -> anyhow::Result<Ve
     arguments.extend(option("expect", block.expect.as_deref()));
     arguments.extend(block.typed_options()?);
     // Every run with a system of the user would find out again what the machine allows.
-    let is_file = target.contains('/') || target.ends_with(".toml");
-    if is_file
+    if is_path(target)
         && !block.options.contains_key("net")
         // A file with mistakes is reported with the cells.
         && let Ok(described) = target.parse::<Named<dyn Target>>()

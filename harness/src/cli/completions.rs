@@ -13,12 +13,11 @@ use clap_complete::env::{Bash, CompleteEnv, EnvCompleter, Fish, Shells, Zsh};
 use history::RunPaths;
 use nemesis::Kind;
 use serde_json::Value;
-use targets::Target;
 use targets::maelstrom::Maelstrom;
 
 use super::Cli;
 use super::list::{self, Rows};
-use crate::plan::Listed;
+use crate::plan::target_of_file;
 use crate::store::read_json;
 use crate::{exit, files};
 
@@ -136,7 +135,7 @@ fn fault(typed: &OsStr) -> Vec<CompletionCandidate> {
 /// The settings of the system that the command line names.
 fn settings() -> Rows {
     let described = |word: OsString| {
-        let target = <dyn Target>::of_file(word.to_str()?)?.ok()?;
+        let target = target_of_file(word.to_str()?)?.ok()?;
         // The first word is a program, and so a target.
         target.system().is_some().then_some(target)
     };

@@ -9,7 +9,7 @@ use targets::shipped::Shipped;
 use targets::{Executable, Target};
 
 use crate::exit::{self, usage};
-use crate::plan::{Listed, binary, quoted};
+use crate::plan::{binary, quoted, target_of_file};
 use crate::{files, spelling};
 
 /// The arguments of `doctor`.
@@ -21,43 +21,17 @@ pub(super) struct Args {
     names: Vec<String>,
 }
 
-/// The targets and faults to test; all of them if none was named.
-struct Subjects {
-    targets: Vec<Box<dyn Target>>,
-    kinds: Vec<Kind>,
-    is_named: bool,
-}
-
-impl Subjects {
-    fn find(names: &[String]) -> anyhow::Result<Self> {
-        let mut named = Self { targets: Vec::new(), kinds: Vec::new(), is_named: !names.is_empty() };
-        for name in names {
-            if let Some(described) = <dyn Target>::of_file(name) {
-                named.targets.push(described.map_err(usage)?);
-            } else if let Some(target) = targets::find(name) {
-                named.targets.push(target);
-            } else if let Some(kind) = Kind::find(name) {
-                named.kinds.push(kind);
-            } else {
-                let targets = targets::all();
-                let names = targets.iter().map(|target| target.name());
-                let known: Vec<&str> = names.chain(Kind::ALL.map(Kind::name)).collect();
-                return Err(usage(spelling::unknown("target or fault", name, &known, Some("nemeses"))));
-            }
-        }
-        if !named.is_named {
-            named.targets = targets::all();
-        }
-        Ok(named)
-    }
-
-    fn need(&self, probe: &Probe) -> bool {
-        !self.is_named || probe.is_needed(None) || self.kinds.iter().any(|kind| probe.is_needed(Some(*kind)))
-    }
-}
-
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
-    let subjects = Subjects::find(&args.names)?;
+    let is_named = !args.names.is_empty();
+    let (mut targets, mut kinds) = (if is_named { Vec::new() } else { targets::all() }, Vec::new());
+    for name in &args.names {
+        match target_of_file(name).transpose().map_err(usage)?.or_else(|| targets::find(name)) {
+            Some(target) => targets.push(target),
+            None => kinds.push(Kind::find(name).ok_or_else(|| unknown(name))?),
+        }
+    }
+    let is_needed =
+        |probe: &Probe| probe.is_needed(None) || kinds.iter().any(|kind| probe.is_needed(Some(*kind)));
     let own = files::this_executable()?;
     let guardian = || {
         let mut guardian = Command::new(&own);
@@ -68,22 +42,28 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let probes = runtime.block_on(nemesis::doctor::examine(guardian));
     let mut is_available = true;
     println!("mechanisms");
-    for probe in probes.iter().filter(|probe| subjects.need(probe)) {
+    for probe in probes.iter().filter(|probe| !is_named || is_needed(probe)) {
         let detail = format!("{} ({})", probe.detail, probe.used_for);
         row(probe.available, probe.mechanism, &detail, probe.remedy);
         is_available &= probe.available;
     }
-    if !subjects.targets.is_empty() {
+    if !targets.is_empty() {
         println!("targets");
     }
     let can_hide_root = !rustix::process::geteuid().is_root() || probes.iter().any(Probe::hides_root);
-    for target in &subjects.targets {
+    for target in &targets {
         let (found, remedy) = look_for(&**target, can_hide_root);
         let detail = found.as_ref().unwrap_or_else(|reason| reason);
         row(found.is_ok(), target.name(), detail, &remedy);
         is_available &= found.is_ok();
     }
-    Ok(if subjects.is_named && !is_available { exit::INFRASTRUCTURE } else { exit::VALID })
+    Ok(if is_named && !is_available { exit::INFRASTRUCTURE } else { exit::VALID })
+}
+
+fn unknown(name: &str) -> anyhow::Error {
+    let all = targets::all();
+    let known: Vec<&str> = all.iter().map(|target| target.name()).chain(Kind::ALL.map(Kind::name)).collect();
+    usage(spelling::unknown("target or fault", name, &known, Some("nemeses")))
 }
 
 /// The path of a target, or why it cannot run and what to do.
@@ -102,10 +82,8 @@ fn look_for(target: &dyn Target, can_hide_root: bool) -> (Result<String, String>
             (name.clone(), binary::located(&name), format!("install it, or correct {place}"))
         }
         Executable::InPath { name, package, versions } => {
-            let remedy = format!(
-                "install {package} (`shakedown install {}`), or name an executable with --binary",
-                target.name()
-            );
+            let command = format!("shakedown install {}", target.name());
+            let remedy = format!("install {package} (`{command}`), or name an executable with --binary");
             (name.to_owned(), binary::find_installed(name, versions), remedy)
         }
     };

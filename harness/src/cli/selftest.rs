@@ -15,7 +15,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use workloads::Workload;
 
 use self::score::Effort;
 use self::table::{Table, Variant};
@@ -26,8 +25,8 @@ use crate::campaign::plan::CampaignPlan;
 use crate::campaign::runner::{self, Settings};
 use crate::exit::{self, usage};
 use crate::plan::arguments::duration;
-use crate::plan::{Named, parse_nemeses, separated};
-use crate::server;
+use crate::plan::{parse_nemeses, separated};
+use crate::{server, spelling};
 
 #[derive(Debug, clap::Parser)]
 pub(super) struct Args {
@@ -47,8 +46,8 @@ pub(super) struct Args {
     #[arg(long, value_parser = duration)]
     time_limit: Option<Duration>,
     /// The workload of all runs [default: depends on the seed]
-    #[arg(long)]
-    workload: Option<Named<dyn Workload>>,
+    #[arg(long, value_parser = |name: &str| spelling::workload(name).map(|workload| workload.name()))]
+    workload: Option<&'static str>,
     /// The faults of all runs, separated by commas [default: depend on the seed]
     #[arg(long, value_delimiter = ',')]
     nemesis: Vec<String>,
@@ -151,7 +150,7 @@ fn cell(args: &Args, variant: &Variant, seed: u64) -> anyhow::Result<PlannedCell
     // The first one is that of seed 1, the default. It depends on nothing else, so that a single seed repeats a run of a series.
     let mix = (seed % MIXES.len() as u64) as usize + MIXES.len() - 1;
     let (workload, faults) = MIXES[mix % MIXES.len()];
-    let workload = args.workload.as_ref().map_or(workload, |chosen| chosen.name());
+    let workload = args.workload.unwrap_or(workload);
     let faults = if args.nemesis.is_empty() { faults.to_owned() } else { args.nemesis.join(",") };
     let expect = if variant.is_safe { "valid" } else { "violation" };
     let mut options = vec![

@@ -3,7 +3,7 @@
 use checker::Expect;
 use targets::Target;
 
-use super::usage;
+use crate::exit::usage;
 use crate::plan::about::Labels;
 use crate::plan::arguments::{draw_seed, network};
 use crate::plan::{Named, Net, Options, Plan, Verbatim, addresses};
@@ -38,15 +38,9 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
         Some(net) if starts_nodes => Some(net),
         _ => network(&*target)?,
     };
-    let plan = plan(target, net);
-    addresses::check(&plan, args.yes)?;
-    client_test::run(plan)
-}
-
-/// The cluster of a run without load.
-fn plan(target: Named<dyn Target>, net: Option<Verbatim<Net>>) -> Plan {
-    Plan {
-        workload: "register".parse().expect("invariant: there is such a workload"),
+    // A run without load.
+    let plan = Plan {
+        workload: Named::register(),
         nemesis: Vec::new(),
         nodes: target.properties().default_nodes,
         concurrency: 1,
@@ -63,5 +57,7 @@ fn plan(target: Named<dyn Target>, net: Option<Verbatim<Net>>) -> Plan {
         expect: Expect::Valid.into(),
         fail_fast: false,
         labels: Labels::default(),
-    }
+    };
+    addresses::check(&plan, args.yes)?;
+    client_test::run(plan)
 }

@@ -9,7 +9,7 @@ use history::{Header, History};
 use workloads::{Run, Workload};
 
 use super::Reading;
-use crate::judge::models::{Model, Own};
+use super::models::{Model, Own};
 
 /// What a history is checked for.
 pub(super) enum Criterion {
@@ -110,10 +110,7 @@ impl Criterion {
 
 /// The workload of that name, or an error that lists all.
 pub(super) fn workload(name: &str) -> anyhow::Result<Box<dyn Workload>> {
-    workloads::find(name).with_context(|| {
-        let known: Vec<&str> = workloads::all().iter().map(|w| w.name()).collect();
-        crate::spelling::unknown("workload", name, &known, Some("workloads"))
-    })
+    crate::spelling::workload(name).map_err(anyhow::Error::msg)
 }
 
 /// The workload or model of the header, or the model that fits the functions of the operations.

@@ -8,82 +8,55 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use serde::de::Error;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize};
 use targets::maelstrom::Maelstrom;
 use targets::program::ProgramCommand;
 use targets::shipped::Shipped;
 use targets::system::{Choice, System};
 use targets::{Peering, Target};
 use workloads::Workload;
+use workloads::register::Register;
 
-use crate::plan::own_workload;
+use super::own_workload;
 use crate::spelling;
 
 /// The length of the random part of a run's name.
 const RUN_DIGITS: usize = 12;
 
-/// Things that `shakedown list` lists and that are chosen by name.
-pub(crate) trait Listed {
-    /// What one of them is called in messages; `shakedown list` takes the plural.
-    const NOUN: &'static str;
-
-    /// All of them.
-    fn all() -> Vec<Box<Self>>;
-
-    /// The name of one.
-    fn name_of(one: &Self) -> &str;
-
-    /// One that is not in the list by this name: a path describes it.
-    fn of_file(_text: &str) -> Option<Result<Box<Self>, String>> {
-        None
+/// The target that a file describes or that is a program, if the text names such a file.
+pub(crate) fn target_of_file(text: &str) -> Option<Result<Box<dyn Target>, String>> {
+    let described = |path: &Path| Ok(Box::new(System::read(path, Some(ProgramCommand::THIS.into()))?) as _);
+    if let Some(shipped) = Shipped::find(text) {
+        let path = shipped.unpacked().map_err(|error| format!("cannot write the files of {text}: {error}"));
+        return Some(path.and_then(|path| described(&path)));
     }
-
-    /// Names of such, for suggestions.
-    fn more_names() -> Vec<&'static str> {
-        Vec::new()
-    }
+    let beside = [format!("./{text}.toml"), format!("{text}/{text}.toml")];
+    let meant = match Maelstrom::of_path(Path::new(text)) {
+        Some(program) if is_path(text) => return Some(program.map(|program| Box::new(program) as _)),
+        None if is_path(text) => return Some(described(Path::new(text))),
+        _ if targets::find(text).is_some() => return None,
+        Some(_) => format!("./{text}"),
+        None => beside.into_iter().find(|file| Path::new(file).is_file())?,
+    };
+    Some(Err(format!("unknown target `{text}`; did you mean the file {meant}?")))
 }
 
-impl Listed for dyn Target {
-    const NOUN: &'static str = "target";
-
-    fn all() -> Vec<Box<Self>> {
-        targets::all()
-    }
-
-    fn name_of(one: &Self) -> &str {
-        one.name()
-    }
-
-    fn of_file(text: &str) -> Option<Result<Box<Self>, String>> {
-        if let Some(shipped) = Shipped::find(text) {
-            let path =
-                shipped.unpacked().map_err(|error| format!("cannot write the files of {text}: {error}"));
-            return Some(path.and_then(|path| described(&path)));
-        }
-        let beside = [format!("./{text}.toml"), format!("{text}/{text}.toml")];
-        let is_path = text.contains('/') || text.ends_with(".toml");
-        match Maelstrom::of_path(Path::new(text)) {
-            Some(program) if is_path => return Some(program.map(|program| Box::new(program) as Box<Self>)),
-            Some(_) if targets::find(text).is_none() => {
-                return Some(Err(format!("unknown target `{text}`; did you mean the file ./{text}?")));
-            }
-            _ => {}
-        }
-        if !is_path && targets::find(text).is_none() {
-            let file = beside.iter().find(|file| Path::new(file).is_file())?;
-            return Some(Err(format!("unknown target `{text}`; did you mean the file {file}?")));
-        }
-        is_path.then(|| described(Path::new(text)))
-    }
-
-    fn more_names() -> Vec<&'static str> {
-        Shipped::all().iter().map(|shipped| shipped.name).collect()
-    }
+/// Whether a target is named by the path of its file.
+pub(crate) fn is_path(target: &str) -> bool {
+    target.contains('/') || target.ends_with(".toml")
 }
 
-fn described(path: &Path) -> Result<Box<dyn Target>, String> {
-    System::read(path, Some(ProgramCommand::THIS.into())).map(|system| Box::new(system) as Box<dyn Target>)
+impl FromStr for Named<dyn Target> {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<Self, String> {
+        let Some(target) = target_of_file(name).transpose()?.or_else(|| targets::find(name)) else {
+            let (own, shipped) = (targets::all(), Shipped::all().iter().map(|shipped| shipped.name));
+            let names: Vec<&str> = own.iter().map(|target| target.name()).chain(shipped).collect();
+            return Err(spelling::unknown("target", name, &names, Some("targets")));
+        };
+        Ok(Self { name: target.name().to_owned(), value: target.into() })
+    }
 }
 
 impl Named<dyn Target> {
@@ -103,14 +76,15 @@ impl Named<dyn Target> {
         if choice == Choice::default() {
             return Ok(self.clone());
         }
-        system.with_choice(choice).map(|system| Self(Arc::new(system)))
+        system.with_choice(choice).map(|system| Self { value: Arc::new(system), ..self.clone() })
     }
 
     /// The target for one run, whose clients can use a name that no other run has, also with the same seed.
     pub(crate) fn for_new_run(&self) -> Self {
         let name =
             format!("shakedown-{:0RUN_DIGITS$x}", RandomState::new().hash_one(0) >> (64 - 4 * RUN_DIGITS));
-        self.system().map_or_else(|| self.clone(), |system| Self(Arc::new(system.for_run(&name))))
+        let Some(system) = self.system() else { return self.clone() };
+        Self { value: Arc::new(system.for_run(&name)), ..self.clone() }
     }
 }
 
@@ -127,21 +101,14 @@ impl Named<dyn Workload> {
         let position = |name: &str| all.iter().position(|workload| workload.name() == name);
         let Some(at) = meant.into_iter().flatten().find_map(position) else {
             let names: Vec<&str> = all.iter().map(|workload| workload.name()).collect();
-            return Err(spelling::unknown(<dyn Workload>::NOUN, name, &names, Some("workloads")));
+            return Err(spelling::unknown("workload", name, &names, Some("workloads")));
         };
-        Ok(Self(Arc::from(all.swap_remove(at))))
-    }
-}
-
-impl Listed for dyn Workload {
-    const NOUN: &'static str = "workload";
-
-    fn all() -> Vec<Box<Self>> {
-        workloads::all()
+        Ok(Self { name: all[at].name().to_owned(), value: all.swap_remove(at).into() })
     }
 
-    fn name_of(one: &Self) -> &str {
-        one.name()
+    /// A workload that every target has.
+    pub(crate) fn register() -> Self {
+        Self { name: Register.name().to_owned(), value: Arc::new(Register) }
     }
 }
 
@@ -154,19 +121,25 @@ const MAELSTROM: [(&str, &str); 5] = [
     ("unique-ids", "unordered-ids"),
 ];
 
-/// One of them.
-pub(crate) struct Named<T: ?Sized>(Arc<T>);
+/// A target or a workload. It is compared and recorded by its name.
+#[derive(Serialize)]
+#[serde(transparent)]
+pub(crate) struct Named<T: ?Sized> {
+    name: String,
+    #[serde(skip)]
+    value: Arc<T>,
+}
 
 impl<T: ?Sized> Named<T> {
     /// For tasks of their own.
     pub(crate) fn shared(&self) -> Arc<T> {
-        self.0.clone()
+        self.value.clone()
     }
 }
 
 impl<T: ?Sized> Clone for Named<T> {
     fn clone(&self) -> Self {
-        Self(self.0.clone())
+        Self { name: self.name.clone(), value: self.shared() }
     }
 }
 
@@ -174,45 +147,23 @@ impl<T: ?Sized> Deref for Named<T> {
     type Target = T;
 
     fn deref(&self) -> &T {
-        &self.0
+        &self.value
     }
 }
 
-impl<T: ?Sized + Listed> fmt::Debug for Named<T> {
+impl<T: ?Sized> fmt::Debug for Named<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(T::name_of(&self.0))
+        f.write_str(&self.name)
     }
 }
 
-impl<T: ?Sized + Listed> PartialEq for Named<T> {
+impl<T: ?Sized> PartialEq for Named<T> {
     fn eq(&self, other: &Self) -> bool {
-        T::name_of(&self.0) == T::name_of(&other.0)
+        self.name == other.name
     }
 }
 
-impl<T: ?Sized + Listed> FromStr for Named<T> {
-    type Err = String;
-
-    fn from_str(name: &str) -> Result<Self, String> {
-        if let Some(described) = T::of_file(name) {
-            return described.map(|one| Self(Arc::from(one)));
-        }
-        let mut all = T::all();
-        if let Some(at) = all.iter().position(|one| T::name_of(one) == name) {
-            return Ok(Self(Arc::from(all.swap_remove(at))));
-        }
-        let names: Vec<&str> = all.iter().map(|one| T::name_of(one)).chain(T::more_names()).collect();
-        Err(spelling::unknown(T::NOUN, name, &names, Some(&format!("{}s", T::NOUN))))
-    }
-}
-
-impl<T: ?Sized + Listed> Serialize for Named<T> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(T::name_of(&self.0))
-    }
-}
-
-impl<'de, T: ?Sized + Listed> Deserialize<'de> for Named<T> {
+impl<'de> Deserialize<'de> for Named<dyn Target> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         String::deserialize(deserializer)?.parse().map_err(D::Error::custom)
     }

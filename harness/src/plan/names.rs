@@ -3,16 +3,9 @@
 use anyhow::anyhow;
 use nemesis::scenario::{SHIPPED, UnknownScenario};
 use nemesis::{Kind, Nemesis, UnknownNemesis};
-use workloads::Workload;
 
-use super::Named;
 use crate::exit::usage;
 use crate::spelling;
-
-/// A workload that every target has.
-pub(super) fn first_workload() -> Named<dyn Workload> {
-    "register".parse().expect("invariant: there is such a workload")
-}
 
 /// The names of a list that was separated by commas, perhaps with blanks beside them.
 pub(crate) fn separated(list: &[String]) -> Vec<String> {

@@ -26,15 +26,9 @@ pub(crate) fn in_folder(definition: &Definition, folder: PathBuf) -> OwnWorkload
 
 /// The workloads that can be named for a target: those of its description, and the built-in ones with other names.
 pub(crate) fn all_of(target: &dyn Target) -> Vec<Box<dyn Workload>> {
-    let mut all: Vec<Box<dyn Workload>> = Vec::new();
-    if let Some(system) = target.system() {
-        let own = |definition: &Definition| in_folder(definition, system.here().to_owned());
-        all.extend(
-            system.own_workloads().iter().map(|definition| Box::new(own(definition)) as Box<dyn Workload>),
-        );
-    }
-    let names: Vec<&str> = all.iter().map(|workload| workload.name()).collect();
-    let others = workloads::all().into_iter().filter(|workload| !names.contains(&workload.name()));
-    all.extend(others.collect::<Vec<_>>());
-    all
+    let Some(system) = target.system() else { return workloads::all() };
+    let own = system.own_workloads();
+    let with_program = |definition| Box::new(in_folder(definition, system.here().to_owned())) as _;
+    let others = workloads::all().into_iter().filter(|other| own.iter().all(|own| own.name != other.name()));
+    own.iter().map(with_program).chain(others).collect()
 }
