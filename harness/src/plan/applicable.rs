@@ -1,17 +1,16 @@
 //! Options that do not go together are rejected before the run, with the reason and what to do instead.
 
+use anyhow::{bail, ensure};
 use checker::Claim;
 use nemesis::scenario::Scripts;
 use nemesis::{Kind, Nemesis};
 use targets::system::System;
 use targets::{Executable, Target};
-use workloads::availability::Availability;
-use workloads::{Feature, Promised, Reads, Workload};
+use workloads::{Feature, Reads, Workload};
 
-use super::{Net, Plan, Verbatim};
+use super::availability::TOTAL;
+use super::{Net, Plan, own_workload};
 use crate::exit::usage;
-use crate::plan::availability::{Limits, TOTAL};
-use crate::plan::own_workload;
 use crate::{server, spelling};
 
 /// Why a client offers no set although it has the functions.
@@ -20,82 +19,52 @@ pub(crate) const SHARED_SET: &str =
 
 /// Checks a plan whose schedule is not made yet.
 pub(super) fn check(plan: &Plan) -> anyhow::Result<()> {
-    external(plan)?;
-    replicas(plan)?;
-    clients(plan)?;
-    isolation(plan)?;
-    reads(plan)?;
-    mutant(plan)?;
-    network(plan)?;
-    timing(plan)?;
-    total(plan)?;
-    disk(plan)?;
-    upgrade(plan)?;
-    framing(plan)?;
-    messages(plan)?;
-    described(plan)?;
+    let rules = [external, clients, target_options, network, fault_options, messages, described];
+    rules.iter().try_for_each(|rule| rule(plan)).map_err(usage)?;
     plan.nemesis.iter().try_for_each(|nemesis| operation(&*plan.target, nemesis))
 }
 
 /// Options that need processes of the run, for a cluster that runs already; and the other way round.
 fn external(plan: &Plan) -> anyhow::Result<()> {
-    let custom = |nemesis: &&Nemesis| nemesis.kind() == Kind::Custom;
-    let Some(addresses) = plan.target.system().and_then(System::addresses) else {
-        return plan.nemesis.iter().find(custom).map_or(Ok(()), |nemesis| {
-            Err(usage(format!(
+    let (target, addresses) = (plan.target.name(), plan.target.system().and_then(System::addresses));
+    for nemesis in &plan.nemesis {
+        match (nemesis.kind() == Kind::Custom, addresses) {
+            (true, None) => bail!(
                 "--nemesis {nemesis}: only for a cluster that runs already, which its file describes; here use command:FILE"
-            )))
-        });
-    };
-    let target = plan.target.name();
-    if let Some(nemesis) = plan.nemesis.iter().find(|nemesis| !custom(nemesis)) {
-        return Err(usage(format!(
-            "--nemesis {nemesis}: `{target}` runs already, so shakedown does not control {}; write a command for the fault as \
-             [fault.NAME]",
-            needed_control(nemesis)
-        )));
+            ),
+            (false, Some(_)) => bail!(
+                "--nemesis {nemesis}: `{target}` runs already, so shakedown does not control {}; write a command for the fault as \
+                 [fault.NAME]",
+                needed_control(nemesis)
+            ),
+            _ => {}
+        }
     }
+    let Some(addresses) = addresses else { return Ok(()) };
     let known: Vec<&str> = plan.target.system().into_iter().flat_map(System::custom_faults).collect();
     let is_unknown = |nemesis: &&Nemesis| !nemesis.argument().is_some_and(|name| known.contains(&name));
     if let Some(nemesis) = plan.nemesis.iter().find(is_unknown) {
         let name = nemesis.argument().unwrap_or_default();
-        let instead = match &known[..] {
-            [] => "it describes no faults".to_owned(),
-            known => spelling::instead(name, known, None),
-        };
-        return Err(usage(format!("--nemesis {nemesis}: `{target}` has no [fault.{name}]; {instead}")));
+        let instead =
+            if known.is_empty() { "it describes no faults" } else { &spelling::instead(name, &known, None) };
+        bail!("--nemesis {nemesis}: `{target}` has no [fault.{name}]; {instead}");
     }
-    if plan.nodes != addresses.len() {
-        return Err(usage(format!("--nodes {}: `{target}` has {}", plan.nodes, addresses.len())));
-    }
-    let given = [
-        ("--binary", plan.binary.is_some()),
-        ("--node-arg", !plan.options.node_args.is_empty()),
-        ("--net switch", plan.net() == Net::Switch),
-    ];
-    match given.iter().find(|(_, is_given)| *is_given) {
-        Some((option, _)) => {
-            Err(usage(format!("{option}: it has no effect, because `{target}` runs already")))
-        }
-        None => Ok(()),
-    }
+    ensure!(plan.nodes == addresses.len(), "--nodes {}: `{target}` has {}", plan.nodes, addresses.len());
+    let why = format!("it has no effect, because `{target}` runs already");
+    ensure!(plan.binary.is_none(), "--binary: {why}");
+    ensure!(plan.options.node_args.is_empty(), "--node-arg: {why}");
+    ensure!(plan.net() != Net::Switch, "--net switch: {why}");
+    Ok(())
 }
 
 /// What a fault changes of the nodes.
 fn needed_control(nemesis: &Nemesis) -> &'static str {
-    let kind = nemesis.kind();
-    if kind.clock().is_some() {
-        "its clocks"
-    } else if nemesis.needs_disks() || kind.damages_data() {
-        "its disks"
-    } else if nemesis.needs_peer_addresses()
-        || nemesis.needs_links()
-        || kind.needs_switch()
-        || kind == Kind::Idle
-    {
-        "its network"
-    } else {
-        "its processes"
+    match nemesis.kind() {
+        kind if kind.clock().is_some() => "its clocks",
+        kind if nemesis.needs_disks() || kind.damages_data() => "its disks",
+        kind if kind.needs_switch() || kind == Kind::Idle => "its network",
+        _ if nemesis.needs_peer_addresses() || nemesis.needs_links() => "its network",
+        _ => "its processes",
     }
 }
 
@@ -109,177 +78,115 @@ pub(super) fn features(target: &dyn Target, workload: &dyn Workload) -> anyhow::
         return Err(usage(format!("--workload {}: {SHARED_SET}", workload.name())));
     }
     let native = workload.native().map(|native| format!(", nor {native} instead")).unwrap_or_default();
-    let all = own_workload::all_of(target);
-    let possible: Vec<&str> =
-        all.iter().filter(|other| target.lacks(&***other).is_empty()).map(|other| other.name()).collect();
-    Err(usage(format!(
-        "--workload {}: the target `{}` offers no {}{native}; possible are {}",
-        workload.name(),
-        target.name(),
-        missing.join(" and no "),
-        possible.join(", ")
-    )))
+    let (missing, possible) = (missing.join(" and no "), supported(target));
+    let why = format!("the target `{}` offers no {missing}{native}", target.name());
+    Err(usage(format!("--workload {}: {why}; possible are {possible}", workload.name())))
 }
 
-/// A workload that compares what several nodes hold.
-fn replicas(plan: &Plan) -> anyhow::Result<()> {
-    if !plan.workload.requirements(0.0).replicas {
-        return Ok(());
+/// The names of the workloads that a target can answer.
+pub(super) fn supported(target: &dyn Target) -> String {
+    let possible = own_workload::all_of(target).into_iter().filter(|one| target.lacks(&**one).is_empty());
+    possible.map(|workload| workload.name()).collect::<Vec<_>>().join(", ")
+}
+
+/// The nodes and clients that a workload needs: a single client never reads while it writes.
+fn clients(plan: &Plan) -> anyhow::Result<()> {
+    let (name, required, nodes) = (plan.workload.name(), plan.workload.requirements(0.0), plan.node_ids());
+    if required.replicas {
+        let (target, can_compare) = (plan.target.name(), plan.target.properties().compares_replicas);
+        ensure!(plan.nodes >= 2, "--workload {name}: it compares replicas, so it needs at least 2 nodes");
+        ensure!(can_compare, "--workload {name}: the replicas of `{target}` cannot be compared");
     }
-    let name = plan.workload.name();
-    if plan.nodes < 2 {
-        return Err(usage(format!("--workload {name}: it compares replicas, so it needs at least 2 nodes")));
+    if let Some(name) = plan.options.clients.iter().find(|name| !nodes.iter().any(|node| node.0 == **name)) {
+        bail!("--clients {name}: the nodes are {} to {}", nodes[0], nodes[nodes.len() - 1]);
     }
-    if !plan.target.properties().compares_replicas {
-        let target = plan.target.name();
-        return Err(usage(format!("--workload {name}: the replicas of `{target}` cannot be compared")));
-    }
+    ensure!(
+        plan.concurrency > 1 || plan.nemesis.is_empty() || required.overlaps == 0,
+        "--concurrency 1: under faults `{name}` needs concurrent reads and writes, and so at least 2 clients"
+    );
     Ok(())
 }
 
-/// A single client never reads while it writes; and clients need nodes.
-fn clients(plan: &Plan) -> anyhow::Result<()> {
-    let nodes = plan.node_ids();
-    if let Some(name) = plan.options.clients.iter().find(|name| !nodes.iter().any(|node| node.0 == **name)) {
-        return Err(usage(format!(
-            "--clients {name}: the nodes are {} to {}",
-            nodes[0],
-            nodes[nodes.len() - 1]
-        )));
-    }
-    if plan.concurrency > 1 || plan.nemesis.is_empty() || plan.workload.requirements(0.0).overlaps == 0 {
-        return Ok(());
-    }
-    Err(usage(format!(
-        "--concurrency 1: under faults `{}` needs concurrent reads and writes, and so at least 2 clients",
-        plan.workload.name()
-    )))
-}
-
-/// Isolation levels that the target does not have.
-fn isolation(plan: &Plan) -> anyhow::Result<()> {
-    let Some(name) = plan.options.isolation.as_deref() else { return Ok(()) };
-    let target = plan.target.name();
-    let levels: Vec<&str> =
-        plan.target.properties().isolation_levels.iter().map(|level| level.name).collect();
-    if levels.contains(&name) {
-        return Ok(());
-    }
-    Err(usage(if levels.is_empty() {
-        format!("--isolation {name}: the target `{target}` has no isolation levels")
-    } else {
+/// Isolation levels, kinds of reads and mutants that the target does not have.
+fn target_options(plan: &Plan) -> anyhow::Result<()> {
+    let (target, properties) = (plan.target.name(), plan.target.properties());
+    let levels: Vec<&str> = properties.isolation_levels.iter().map(|level| level.name).collect();
+    if let Some(name) = plan.options.isolation.as_deref().filter(|name| !levels.contains(name)) {
+        ensure!(!levels.is_empty(), "--isolation {name}: the target `{target}` has no isolation levels");
         let instead = spelling::instead(name, &levels, None);
-        format!("--isolation {name}: the target `{target}` has no such level; {instead}")
-    }))
-}
-
-/// Kinds of reads that the target does not offer.
-fn reads(plan: &Plan) -> anyhow::Result<()> {
+        bail!("--isolation {name}: the target `{target}` has no such level; {instead}");
+    }
     let reads = &plan.options.read_consistency;
-    if **reads == Reads::Linearizable || plan.target.properties().has_local_reads {
-        return Ok(());
-    }
-    Err(usage(format!("--read-consistency {reads}: the target `{}` has no such reads", plan.target.name())))
-}
-
-fn mutant(plan: &Plan) -> anyhow::Result<()> {
+    let has_reads = **reads == Reads::Linearizable || properties.has_local_reads;
+    ensure!(has_reads, "--read-consistency {reads}: the target `{target}` has no such reads");
     let Some(id) = plan.options.mutant.as_deref() else { return Ok(()) };
-    if plan.target.executable() != Executable::This {
-        return Err(usage("--mutant: only the target `raft` has mutants"));
-    }
+    ensure!(plan.target.executable() == Executable::This, "--mutant: only the target `raft` has mutants");
     let known: Vec<&str> = server::mutants().iter().map(|(id, _)| *id).collect();
-    match known.contains(&id) {
-        true => Ok(()),
-        false if known.is_empty() => Err(usage(format!(
-            "--mutant {id}: this build has no mutants; use `cargo run --release --features mutants -- run --mutant {id}`"
-        ))),
-        false => Err(usage(format!("--mutant: {}", spelling::unknown("mutant", id, &known, None)))),
-    }
+    let command = format!("cargo run --release --features mutants -- run --mutant {id}");
+    ensure!(!known.is_empty(), "--mutant {id}: this build has no mutants; use `{command}`");
+    ensure!(known.contains(&id), "--mutant: {}", spelling::unknown("mutant", id, &known, None));
+    Ok(())
 }
 
 /// Some faults need the one network, some the other.
 fn network(plan: &Plan) -> anyhow::Result<()> {
-    let net = plan.net();
-    if let Some(given) = plan.options.net.as_deref().filter(|given| net == Net::Router && **given != net) {
-        let name = if *given == Net::Switch { "switch" } else { "links" };
-        return Err(usage(format!("--net {name}: these nodes exchange messages and have no connections")));
+    let routed = "these nodes exchange messages and have no connections";
+    if let (Net::Router, Some(given)) = (plan.net(), &plan.options.net) {
+        bail!("--net {given}: {routed}");
     }
-    let unfit = |nemesis: &&Nemesis| match net {
-        Net::Router => {
-            nemesis.kind().needs_switch() || nemesis.needs_links() && !nemesis.kind().needs_framing()
-        }
-        Net::Links => nemesis.kind().needs_switch(),
-        Net::Switch => nemesis.needs_links(),
-    };
-    match (plan.nemesis.iter().find(unfit), net) {
-        (None, _) => Ok(()),
-        (Some(nemesis), Net::Router) => Err(usage(format!(
-            "--nemesis {nemesis}: these nodes exchange messages and have no connections; try partition, latency or message"
-        ))),
-        (Some(nemesis), Net::Links) => {
-            Err(usage(format!("--nemesis {nemesis}: links have no packets; add --net switch")))
-        }
-        (Some(nemesis), Net::Switch) => Err(usage(format!(
-            "--nemesis {nemesis}: it changes connections, and a switch sees only packets; leave it out, or use --net links"
-        ))),
+    for nemesis in &plan.nemesis {
+        let kind = nemesis.kind();
+        let why = match plan.net() {
+            Net::Router if kind.needs_switch() || nemesis.needs_links() && !kind.needs_framing() => {
+                &format!("{routed}; try partition, latency or message")
+            }
+            Net::Links if kind.needs_switch() => "links have no packets; add --net switch",
+            Net::Switch if nemesis.needs_links() => {
+                "it changes connections, and a switch sees only packets; leave it out, or use --net links"
+            }
+            _ => continue,
+        };
+        bail!("--nemesis {nemesis}: {why}");
     }
+    Ok(())
 }
 
-/// Options about the times of faults, without faults.
-fn timing(plan: &Plan) -> anyhow::Result<()> {
+/// Options without the faults that they are for, or with faults that contradict them.
+fn fault_options(plan: &Plan) -> anyhow::Result<()> {
     let options = &plan.options;
-    let given = [
-        ("--nemesis-interval", options.nemesis_interval.is_some()),
-        ("--quiet", options.quiet.is_some()),
-        ("--quorum", options.quorum.is_some()),
-    ];
-    match given.iter().find(|(_, is_given)| *is_given) {
-        Some((option, _)) if plan.nemesis.is_empty() => {
-            Err(usage(format!("{option}: it has no effect, because --nemesis is none")))
-        }
-        _ => Ok(()),
+    if plan.nemesis.is_empty() {
+        let why = "it has no effect, because --nemesis is none";
+        ensure!(options.nemesis_interval.is_none(), "--nemesis-interval: {why}");
+        ensure!(options.quiet.is_none(), "--quiet: {why}");
+        ensure!(options.quorum.is_none(), "--quorum: {why}");
     }
-}
-
-/// Faults under which some operations fail whatever the system does, if none may.
-fn total(plan: &Plan) -> anyhow::Result<()> {
-    let stops_nodes = |nemesis: &&Nemesis| nemesis.kind().stops_nodes();
-    match plan.nemesis.iter().find(stops_nodes) {
-        Some(nemesis) if plan.options.availability.as_deref() == Some(&TOTAL) => Err(usage(format!(
+    // Under these some operations fail whatever the system does.
+    if let Some(nemesis) = plan.nemesis.iter().find(|nemesis| nemesis.kind().stops_nodes()) {
+        ensure!(
+            options.availability.as_deref() != Some(&TOTAL),
             "--availability total: a node cannot answer while `{nemesis}` stops it; leave that out, or demand a share such as 0.9"
-        ))),
-        _ => Ok(()),
+        );
     }
-}
-
-/// Guarantees of disks, without faults of disks.
-fn disk(plan: &Plan) -> anyhow::Result<()> {
     let fails_power = || Scripts::load(&plan.nemesis).is_ok_and(|scripts| scripts.need_disks());
-    if plan.options.disk.is_none() || plan.needs_disks() || fails_power() {
-        return Ok(());
+    if options.disk.is_some() && !plan.needs_disks() && !fails_power() {
+        bail!("--disk: only faults of disks use it; add one to --nemesis, such as `power`");
     }
-    Err(usage("--disk: only faults of disks use it; add one to --nemesis, such as `power`"))
-}
-
-/// The fault and the executable come together, where nodes execute it without a launcher.
-fn upgrade(plan: &Plan) -> anyhow::Result<()> {
+    // The fault and the executable come together, where nodes execute it without a launcher.
     match (plan.has_faults(|kind| kind == Kind::Upgrade), &plan.upgrade_to) {
         (true, _) if plan.target.properties().launcher.is_some() => {
-            let target = plan.target.name();
-            Err(usage(format!("--nemesis upgrade: a build of `{target}` cannot replace another")))
+            bail!("--nemesis upgrade: a build of `{}` cannot replace another", plan.target.name())
         }
-        (true, None) => Err(usage("--nemesis upgrade: name the other build with --upgrade-to PATH")),
+        (true, None) => bail!("--nemesis upgrade: name the other build with --upgrade-to PATH"),
         (false, Some(_)) => {
-            Err(usage("--upgrade-to: only the fault `upgrade` uses it; add `upgrade` to --nemesis"))
+            bail!("--upgrade-to: only the fault `upgrade` uses it; add `upgrade` to --nemesis")
         }
         _ => Ok(()),
     }
 }
 
-/// Whether something needs proxies between nodes that the file of a system does not provide for.
-pub(super) fn lacks_peer_links(target: &dyn Target, net: Option<&Net>, needs_them: bool) -> bool {
-    let has_links = target.system().is_none_or(|system| !system.ports().peers.is_empty());
-    !has_links && net != Some(&Net::Switch) && needs_them
+/// Whether nothing is between the nodes, because the file of a system does not provide for proxies.
+pub(super) fn lacks_peer_links(plan: &Plan) -> bool {
+    plan.net() != Net::Switch && plan.target.system().is_some_and(|system| system.ports().peers.is_empty())
 }
 
 /// What the file of a system has to say for some faults and workloads.
@@ -287,29 +194,24 @@ fn described(plan: &Plan) -> anyhow::Result<()> {
     let Some(system) = plan.target.system() else { return Ok(()) };
     let file = system.path().display();
     let kinds = || plan.nemesis.iter().map(Nemesis::kind);
-    let lacks_links = |nemesis: &&Nemesis| {
-        lacks_peer_links(&*plan.target, Some(&plan.net()), nemesis.needs_peer_addresses())
-    };
+    let lacks_links = |nemesis: &&Nemesis| nemesis.needs_peer_addresses() && lacks_peer_links(plan);
     if let Some(nemesis) = plan.nemesis.iter().find(lacks_links) {
         let kind = nemesis.kind();
-        return Err(usage(format!(
+        bail!(
             "--nemesis {nemesis}: without a switch it needs `peer_ports` in {file}, and `peers` with {{peer.ip}}; see also `shakedown \
              doctor {kind}`"
-        )));
+        );
     }
     let needs_progress = |kind: &Kind| matches!(kind, Kind::Wipe | Kind::Membership);
     if let Some(kind) = kinds().find(needs_progress).filter(|_| !system.reports_progress()) {
-        return Err(usage(format!(
+        bail!(
             "--nemesis {kind}: the run has to know when a node has caught up; add `applied` to [status] in {file}"
-        )));
+        );
     }
-    match plan.target.properties().claim {
-        Some(claim) if !is_judged(&*plan.target, &*plan.workload) => Err(usage(format!(
-            "--workload {}: it cannot be checked for `{claim}`, the claim of {file}",
-            plan.workload.name()
-        ))),
-        _ => Ok(()),
+    if let Some(claim) = system.properties().claim.filter(|_| !is_judged(system, &*plan.workload)) {
+        bail!("--workload {}: it cannot be checked for `{claim}`, the claim of {file}", plan.workload.name());
     }
+    Ok(())
 }
 
 /// Whether a workload can be checked for what the target claims.
@@ -321,29 +223,22 @@ pub(super) fn is_judged(target: &dyn Target, workload: &dyn Workload) -> bool {
     })
 }
 
-/// Faults of single messages, where the target does not say where a message begins.
-fn framing(plan: &Plan) -> anyhow::Result<()> {
-    match plan.nemesis.iter().find(|nemesis| nemesis.kind().needs_framing()) {
-        Some(nemesis) if plan.target.properties().framing.is_none() && plan.net() != Net::Router => {
-            Err(usage(format!(
-                "--nemesis {nemesis}: the message framing of the target `{}` is unknown; use latency, reset or black-hole instead",
-                plan.target.name()
-            )))
-        }
-        _ => Ok(()),
-    }
-}
-
-/// Options about messages, for a target whose nodes have connections.
+/// Faults and options of single messages, for a target whose nodes have connections. It may say where a message begins.
 fn messages(plan: &Plan) -> anyhow::Result<()> {
-    let given =
-        [("--latency", plan.options.latency.is_some()), ("--topology", plan.options.topology.is_some())];
-    match given.iter().find(|(_, is_given)| *is_given) {
-        Some((option, _)) if plan.net() != Net::Router => {
-            Err(usage(format!("{option}: only programs that speak Maelstrom's protocol have it")))
-        }
-        _ => Ok(()),
+    if plan.net() == Net::Router {
+        return Ok(());
     }
+    if let Some(nemesis) = plan.nemesis.iter().find(|nemesis| nemesis.kind().needs_framing()) {
+        ensure!(
+            plan.target.properties().framing.is_some(),
+            "--nemesis {nemesis}: the message framing of the target `{}` is unknown; use latency, reset or black-hole instead",
+            plan.target.name()
+        );
+    }
+    let why = "only programs that speak Maelstrom's protocol have it";
+    ensure!(plan.options.latency.is_none(), "--latency: {why}");
+    ensure!(plan.options.topology.is_none(), "--topology: {why}");
+    Ok(())
 }
 
 /// Operations that the target does not offer.
@@ -360,16 +255,4 @@ fn operation(target: &dyn Target, nemesis: &Nemesis) -> anyhow::Result<()> {
         _ => return Ok(()),
     };
     Err(usage(format!("--nemesis {nemesis}: the target `{name}` {reason}")))
-}
-
-/// How available the system has to be: as the user says, or for the workload `availability` as the target promises.
-pub(super) fn availability(
-    target: &dyn Target,
-    workload: &dyn Workload,
-    given: Option<Verbatim<Limits>>,
-) -> Option<Verbatim<Limits>> {
-    given.or_else(|| {
-        (workload.name() == Availability.name())
-            .then(|| Limits(Promised::Limits(target.availability())).into())
-    })
 }

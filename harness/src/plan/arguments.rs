@@ -12,9 +12,11 @@ use clap::Parser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use nemesis::Nemesis;
 use targets::{Executable, Target};
-use workloads::Workload;
+use workloads::availability::Availability;
+use workloads::{Promised, Workload};
 
 use super::about::Labels;
+use super::availability::Limits;
 use super::faults::{self, every_fault, is_program, wants_all};
 use super::{
     CONCURRENCY_LIMIT, NODE_LIMIT, Named, Net, Options, Plan, ROUTED_NODE_LIMIT, Verbatim, addresses,
@@ -29,7 +31,7 @@ const RATE_LIMIT: f64 = 1e6;
 
 /// The options of `run`. Those whose value the plan takes as it is are [`Options`]; the defaults of the others depend on each
 /// other.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Parser)]
 pub(crate) struct Arguments {
     /// The system under test: a name of `shakedown list targets`, or the path of a file that describes your own
     #[arg(default_value = "raft")]
@@ -118,17 +120,9 @@ pub(crate) fn completed(args: Arguments, typed: &[String]) -> anyhow::Result<Arg
     Ok(all)
 }
 
-/// The arguments of `run` alone.
-#[derive(Debug, Parser)]
-#[command(name = "run")]
-struct Line {
-    #[command(flatten)]
-    run: Arguments,
-}
-
 pub(crate) fn parsed(arguments: &[String]) -> anyhow::Result<Arguments> {
     let words = std::iter::once("run").chain(arguments.iter().map(String::as_str));
-    Line::try_parse_from(words).map(|line| line.run).map_err(|error| explained(&error))
+    Arguments::try_parse_from(words).map_err(|error| explained(&error))
 }
 
 /// The error of a command line that was not typed as it is.
@@ -210,10 +204,15 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
     if args.options.net.is_none() {
         args.options.net = network(&*args.target)?;
     }
-    let shape = TargetDefaults::of(&*args.target);
-    let nodes = args.nodes.unwrap_or(shape.nodes);
-    if !(1..=shape.most_nodes).contains(&nodes) {
-        let (name, most) = (args.target.name(), shape.most_nodes);
+    let (usual_nodes, most, usual_workers) = match args.target.is_replicated() {
+        true if is_program(&*args.target) => {
+            (args.target.properties().default_nodes, ROUTED_NODE_LIMIT, "3n")
+        }
+        true => (args.target.properties().default_nodes, NODE_LIMIT, "3n"),
+        false => (1, 1, "15n"),
+    };
+    let (name, nodes) = (args.target.name(), args.nodes.unwrap_or(usual_nodes));
+    if !(1..=most).contains(&nodes) {
         return Err(usage(format!("--nodes {nodes}: `{name}` can have between 1 and {most}")));
     }
     let rate = args.rate.unwrap_or(workload.default_rate());
@@ -225,10 +224,13 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
     if args.time_limit.is_zero() {
         return Err(usage("--time-limit: must be at least 1ms"));
     }
+    // Unless the user says how available the system has to be, this workload checks what the target promises.
+    let promised = || Limits(Promised::Limits(args.target.availability())).into();
+    let promised = (workload.name() == Availability.name()).then(promised);
     Ok(Plan {
         nemesis: faults::named(&args.nemesis, &*args.target)?,
         nodes,
-        concurrency: concurrency(args.concurrency.as_deref().unwrap_or(shape.concurrency), nodes)?,
+        concurrency: concurrency(args.concurrency.as_deref().unwrap_or(usual_workers), nodes)?,
         rate,
         time_limit_ms: milliseconds("--time-limit", args.time_limit)?,
         extend_ms: milliseconds("--extend", args.extend.unwrap_or(args.time_limit))?,
@@ -237,7 +239,7 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
         options: Options {
             keys: separated(&args.options.keys),
             clients: separated(&args.options.clients),
-            availability: applicable::availability(&*args.target, &*workload, args.options.availability),
+            availability: args.options.availability.or(promised),
             ..args.options
         },
         target: args.target,
@@ -256,9 +258,10 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
 fn default_workload(target: &dyn Target) -> anyhow::Result<Named<dyn Workload>> {
     let all = own_workload::all_of(target);
     if is_program(target) {
-        let possible = all.iter().filter(|workload| target.lacks(&***workload).is_empty());
-        let names: Vec<&str> = possible.map(|workload| workload.name()).collect();
-        return Err(usage(format!("--workload: say what your program does: {}", names.join(", "))));
+        return Err(usage(format!(
+            "--workload: say what your program does: {}",
+            applicable::supported(target)
+        )));
     }
     let fits = |workload: &dyn Workload| {
         target.lacks(workload).is_empty() && applicable::is_judged(target, workload)
@@ -275,11 +278,8 @@ pub(crate) fn network(target: &dyn Target) -> anyhow::Result<Option<Verbatim<Net
         return Ok(None);
     }
     let runtime = tokio::runtime::Runtime::new().context("cannot start the runtime")?;
-    let name = if runtime.block_on(nemesis::doctor::switch(events::guardian()?)).is_ok() {
-        "switch"
-    } else {
-        "links"
-    };
+    let has_switch = runtime.block_on(nemesis::doctor::switch(events::guardian()?)).is_ok();
+    let name = if has_switch { "switch" } else { "links" };
     Ok(Some(name.parse().expect("invariant: both are networks")))
 }
 
@@ -288,23 +288,6 @@ fn milliseconds(option: &str, time: Duration) -> anyhow::Result<u64> {
         return Err(usage(format!("{option}: must be at most {} h", TIME_LIMIT.as_secs() / 3600)));
     }
     Ok(u64::try_from(time.as_millis()).expect("invariant: within the limit"))
-}
-
-/// The defaults of a target.
-struct TargetDefaults {
-    nodes: usize,
-    most_nodes: usize,
-    concurrency: &'static str,
-}
-
-impl TargetDefaults {
-    fn of(target: &dyn Target) -> Self {
-        if target.is_replicated() {
-            let most_nodes = if is_program(target) { ROUTED_NODE_LIMIT } else { NODE_LIMIT };
-            return Self { nodes: target.properties().default_nodes, most_nodes, concurrency: "3n" };
-        }
-        Self { nodes: 1, most_nodes: 1, concurrency: "15n" }
-    }
 }
 
 /// A number of workers, or a multiple of the nodes.
@@ -380,11 +363,11 @@ pub(crate) mod tests {
             ["--quiet", "1s/5s"],
             ["--seed", "7"],
         ];
-        let first = plan(Line::parse_from(typed.concat()).run).unwrap();
+        let first = plan(Arguments::parse_from(typed.concat())).unwrap();
         let script = format!("shakedown() {{ printf '%s\\n' \"$@\"; }}; {}", first.repro());
         let output = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
         let words = String::from_utf8(output.stdout).unwrap();
-        assert_eq!(plan(Line::parse_from(words.lines()).run).unwrap(), first, "{script}");
+        assert_eq!(plan(Arguments::parse_from(words.lines())).unwrap(), first, "{script}");
     }
 
     #[test]
@@ -396,7 +379,7 @@ pub(crate) mod tests {
             .unwrap();
         let scenario = "scenario:{here}/own.scenario";
         let typed = ["", file.to_str().unwrap(), "--net", "links", "--nodes", "1", "--nemesis", scenario];
-        let planned = plan(Line::parse_from(typed).run).unwrap();
+        let planned = plan(Arguments::parse_from(typed)).unwrap();
         assert!(!planned.nemesis[0].to_string().contains("{here}"));
         let command = planned.repro();
         assert!(command.contains(" --nemesis 'scenario:{here}/own.scenario' "), "{command}");
@@ -405,17 +388,17 @@ pub(crate) mod tests {
     #[test]
     fn command_of_a_run_that_was_shrunk_to_no_fault_is_accepted() {
         let typed = "run --nemesis power,upgrade --disk strict --upgrade-to /other/build --seed 7";
-        let mut smaller = plan(Line::parse_from(typed.split(' ')).run).unwrap();
+        let mut smaller = plan(Arguments::parse_from(typed.split(' '))).unwrap();
         smaller.schedule.clear();
         smaller.forget_unused_nemeses();
         let command = smaller.repro();
-        let again = plan(Line::parse_from(command.split(' ').skip(1)).run);
+        let again = plan(Arguments::parse_from(command.split(' ').skip(1)));
         assert_eq!(again.map_err(|error| format!("{command}: {error}")), Ok(smaller));
     }
 
     #[test]
     fn load_that_goes_on_has_the_faults_that_are_missing_behind_those_of_its_schedule() {
-        let planned = plan(Line::parse_from(["", "--nemesis", "kill, pause", "--seed", "7"]).run).unwrap();
+        let planned = plan(Arguments::parse_from(["", "--nemesis", "kill, pause", "--seed", "7"])).unwrap();
         assert_eq!(planned.nemesis, [Kind::Kill.into(), Kind::Pause.into()]);
         let elapsed = Duration::from_secs(31);
         let missing = Missing { kinds: vec!["pause".to_owned()], operations: true };
@@ -430,7 +413,7 @@ pub(crate) mod tests {
     #[test]
     fn longer_faults_of_an_extension_do_not_overlap_at_a_given_interval() {
         let line = ["", "--nodes=3", "--nemesis-interval=uniform:250ms..450ms", "--seed=3760202958"];
-        let planned = plan(Line::parse_from(line).run).unwrap();
+        let planned = plan(Arguments::parse_from(line)).unwrap();
         let missing = Missing { kinds: Vec::new(), operations: true };
         let added = &planned.extended_schedule(Duration::ZERO, &missing).unwrap()[planned.schedule.len()..];
         assert!(added.len() > 10 && added.windows(2).all(|pair| pair[0].at + pair[0].duration < pair[1].at));

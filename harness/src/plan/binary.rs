@@ -2,14 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
+use anyhow::ensure;
 use nemesis::Kind;
-use targets::search::is_executable;
+use targets::search::{find_in_path, is_executable};
 use targets::system::{Missing, System};
 use targets::{Executable, Target};
 
 use super::Plan;
 use crate::exit::{self, usage};
-pub(crate) use targets::search::find_in_path;
 
 /// A program in the search path, or else in the newest version of a directory with one folder per version.
 pub(crate) fn find_installed(name: &str, versions: Option<&str>) -> Option<PathBuf> {
@@ -45,16 +45,13 @@ impl Binaries {
     /// Finds all executables of a plan, or reports which one is missing.
     pub(crate) fn find(plan: &Plan) -> anyhow::Result<Self> {
         let upgrade = plan.upgrade_to.as_deref().map(|path| named(path, "--upgrade-to")).transpose()?;
-        for nemesis in &plan.nemesis {
-            if let Some(file) = nemesis.argument().filter(|_| nemesis.kind() == Kind::Command) {
-                named(Path::new(file), "--nemesis command:FILE")?;
-            }
+        let commands = plan.nemesis.iter().filter(|nemesis| nemesis.kind() == Kind::Command);
+        for file in commands.filter_map(|nemesis| nemesis.argument()) {
+            named(Path::new(file), "--nemesis command:FILE")?;
         }
         let system = plan.target.system();
         let server = system.and_then(System::server_path);
-        if let Some(system) = system {
-            installed(system)?;
-        }
+        system.map_or(Ok(()), installed)?;
         let given = plan.binary.as_deref().filter(|_| server.is_none());
         Ok(Self { target: resolve(&*plan.target, given)?, server, upgrade })
     }
@@ -77,13 +74,9 @@ pub(crate) fn not_installed(target: &dyn Target, missing: &Missing) -> anyhow::E
 
 /// The executable that an option names.
 fn named(path: &Path, option: &str) -> anyhow::Result<PathBuf> {
-    if is_executable(path) {
-        Ok(path.canonicalize()?)
-    } else if path.exists() {
-        Err(usage(format!("{} is not an executable file; check {option}", path.display())))
-    } else {
-        Err(usage(format!("{} does not exist; check {option}", path.display())))
-    }
+    let why = if path.exists() { "is not an executable file" } else { "does not exist" };
+    ensure!(is_executable(path), usage(format!("{} {why}; check {option}", path.display())));
+    Ok(path.canonicalize()?)
 }
 
 /// The executable of a target: the one of --binary, or the default of the target.

@@ -42,12 +42,11 @@ pub(crate) fn events(plan: &Plan) -> anyhow::Result<Vec<(Event, Option<String>)>
 
 /// Why there are no proxies between the nodes, if that is so.
 fn no_links(plan: &Plan) -> Option<String> {
-    let lacks_links = || applicable::lacks_peer_links(&*plan.target, Some(&plan.net()), true);
     match plan.net() {
         _ if plan.nodes < 2 => Some("there is only one node".to_owned()),
         Net::Switch => Some("needs --net links".to_owned()),
         Net::Router => Some("these nodes have no connections".to_owned()),
-        Net::Links if lacks_links() => Some("its file has no `peer_ports`".to_owned()),
+        Net::Links if applicable::lacks_peer_links(plan) => Some("its file has no `peer_ports`".to_owned()),
         Net::Links => None,
     }
 }

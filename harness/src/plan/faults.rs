@@ -19,16 +19,14 @@ const USUAL_LOAD_UNITS: u32 = 50;
 
 /// The faults that were named one by one.
 pub(super) fn named(typed: &[String], target: &dyn Target) -> anyhow::Result<Vec<Nemesis>> {
+    let in_full = |name: &str| match target.system() {
+        Some(system) => system.full_fault_name(&name.replace(HERE, &system.here().to_string_lossy())),
+        None => name.to_owned(),
+    };
     let names = match &separated(typed)[..] {
         [] if !typed.is_empty() => return Err(usage("--nemesis: name a fault, or `none`")),
         [none] if none == "none" || none == "all" => Vec::new(),
-        named => {
-            let here = target.system().map(|system| system.here().to_string_lossy());
-            let in_place = |name: &String| name.replace(HERE, here.as_deref().unwrap_or(HERE));
-            let full =
-                |name: String| target.system().map_or(name.clone(), |system| system.full_fault_name(&name));
-            named.iter().map(in_place).map(full).collect()
-        }
+        named => named.iter().map(|name| in_full(name)).collect(),
     };
     parse_nemeses(&names).map_err(|error| usage(format!("--nemesis: {error}")))
 }
@@ -54,8 +52,7 @@ pub(super) fn default_faults(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
     let usual = usual.into_iter().filter(|(_, is_possible)| *is_possible).map(|(name, _)| name.to_owned());
     let names = target.system().and_then(System::default_faults).unwrap_or_else(|| usual.collect());
     let mut nemeses = parse_nemeses(&names).map_err(|error| usage(format!("--nemesis: {error}")))?;
-    let net = plan.options.net.as_deref();
-    nemeses.retain(|nemesis| !applicable::lacks_peer_links(target, net, nemesis.needs_peer_addresses()));
+    nemeses.retain(|nemesis| !nemesis.needs_peer_addresses() || !applicable::lacks_peer_links(plan));
     Ok(nemeses)
 }
 
@@ -92,11 +89,8 @@ pub(super) fn every_fault(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
 pub(super) fn add_late_acknowledgements(plan: &mut Plan) -> anyhow::Result<()> {
     let has_steps =
         [Kind::Latency, Kind::Partition].iter().all(|kind| plan.nemesis.contains(&(*kind).into()));
-    if has_steps
-        && has_room(plan, LONG_LOAD_UNITS)
-        && plan.nodes > 2
-        && plan.target.properties().reports_leader
-    {
+    let has_old_leader = plan.nodes > 2 && plan.target.properties().reports_leader;
+    if has_steps && has_old_leader && has_room(plan, LONG_LOAD_UNITS) {
         plan.nemesis.extend(parse_nemeses(&[LATE_ACKNOWLEDGEMENTS.to_owned()])?);
     }
     Ok(())

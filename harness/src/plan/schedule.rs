@@ -36,10 +36,8 @@ impl Plan {
         if let Some(nemesis) = self.nemesis.iter().find(|nemesis| !setting.allows(nemesis)) {
             let spares = setting.timing.quorum == Quorum::Never;
             let quorum = if spares { " and --quorum never" } else { "" };
-            let enough = (self.nodes..=NODE_LIMIT).find(|nodes| {
-                let larger = Setting { nodes: *nodes, ..setting.clone() };
-                larger.allows(nemesis)
-            });
+            let allows = |&nodes: &usize| Setting { nodes, ..setting.clone() }.allows(nemesis);
+            let enough = (self.nodes..=NODE_LIMIT).find(allows);
             let needed =
                 enough.map_or_else(String::new, |nodes| format!("; it needs at least {nodes} nodes"));
             return Err(usage(format!(
