@@ -6,10 +6,8 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail};
 use checker::raft_trace::{Trace, raft_trace};
 use checker::{Budget, Claim, Verdict, decide};
-use clap::ValueEnum;
-use history::import::{CasResult, Choices, Format, Unsuccessful};
 use history::{
-    FaultPhase, History, NodeId, Order, RunEvent, RunInfo, RunPaths, Truncation, open_input, read_history,
+    FaultPhase, History, NodeId, RunEvent, RunInfo, RunPaths, Truncation, open_input, read_history,
     read_run_events,
 };
 use nemesis::Kind;
@@ -17,7 +15,6 @@ use workloads::{Run, Workload};
 
 use self::criterion::{Criterion, workload};
 use self::how_checked::HowChecked;
-use self::models::Model;
 use crate::plan::availability::Limits;
 use crate::plan::own_workload;
 use crate::run::logs;
@@ -34,11 +31,13 @@ pub(crate) mod model_program;
 pub(crate) mod models;
 mod nil;
 mod questions;
+mod reading;
 pub(crate) mod user_program;
 
-pub(crate) use alternatives::{AlternativeVerdict, NilReadMeaning};
+pub(crate) use alternatives::AlternativeVerdict;
 pub(crate) use criterion::model_to_follow;
 pub(crate) use input::{skipped_remark, truncation_remark};
+pub(crate) use reading::Reading;
 
 /// A verdict with remarks.
 pub(crate) struct CheckReport {
@@ -138,71 +137,11 @@ fn data_was_damaged(events: &[RunEvent]) -> bool {
     )
 }
 
-/// How to read and check a history without a run. What is not specified is detected.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct Reading {
-    pub(crate) format: Option<Format>,
-    pub(crate) workload: Option<String>,
-    pub(crate) model: Option<Model>,
-    /// Whether the values of Jepsen's formats are `[key value]`.
-    pub(crate) independent: Option<bool>,
-    /// The order of events.
-    pub(crate) order: Option<Order>,
-    /// The meaning of a read of `nil` in Jepsen's histories of registers.
-    pub(crate) nil: Option<NilReadMeaning>,
-    /// How to read what the files leave open.
-    pub(crate) choices: Choices,
-    /// The state in which all objects begin, or a map of keys and their states.
-    pub(crate) initial: Option<serde_json::Value>,
-    /// The maximum error of the clocks. It implies that times order the events.
-    pub(crate) clock_error: Option<history::Nanos>,
-    /// Whether merged histories share one clock although their times start near zero.
-    pub(crate) is_common_clock: bool,
-    /// The claim, which also applies to a run directory.
-    pub(crate) claim: Option<Claim>,
-}
-
-/// The values of `check --order`.
-pub(crate) const ORDERS: [(&str, Order); 2] = [("lines", Order::Lines), ("times", Order::Times)];
-/// The values of `check --unsuccessful`.
-pub(crate) const UNSUCCESSFUL: [(&str, Unsuccessful); 2] =
-    [("info", Unsuccessful::Info), ("fail", Unsuccessful::Fail)];
-/// The values of `check --cas-result`.
-pub(crate) const CAS_RESULTS: [(&str, CasResult); 3] =
-    [("matched", CasResult::Matched), ("old", CasResult::Old), ("new", CasResult::New)];
-
-/// The name of a value on the command line.
-fn name<T: PartialEq>(names: &[(&str, T)], value: Option<T>) -> Option<String> {
-    let (name, _) = names.iter().find(|(_, known)| value.as_ref() == Some(known))?;
-    Some((*name).to_owned())
-}
-
-impl Reading {
-    pub(crate) fn says_nothing(&self) -> bool {
-        *self == Self { claim: self.claim, ..Self::default() }
-    }
-
-    /// The options for what a file leaves open, as on the command line.
-    fn arguments(&self) -> String {
-        let nil = self.nil.and_then(|nil| nil.to_possible_value());
-        let options = [
-            ("order", name(&ORDERS, self.order)),
-            ("nil", nil.map(|nil| nil.get_name().to_owned())),
-            ("clock-error", self.clock_error.map(|error| format!("{}ns", error.0))),
-            ("unsuccessful", name(&UNSUCCESSFUL, self.choices.unsuccessful)),
-            ("cas-result", name(&CAS_RESULTS, self.choices.cas_result)),
-            ("initial", self.initial.as_ref().map(|initial| crate::plan::quoted(&initial.to_string()))),
-        ];
-        let typed = |(option, value): (&str, Option<String>)| Some(format!(" --{option} {}", value?));
-        options.into_iter().filter_map(typed).collect()
-    }
-}
-
 /// Checks a history, together with the other files of its run directory if there is one.
 pub(crate) fn file(path: &Path, reading: &Reading, budget: &Budget) -> anyhow::Result<CheckReport> {
     let beside = RunPaths::containing(path).filter(|p| path.is_dir() || same_file(path, &p.history()));
     if let Some(paths) = beside.as_ref().filter(|_| reading.says_nothing()) {
-        return run_as(paths, reading.claim, budget, &[]).map(|(checked, _)| checked);
+        return run_as(paths, reading.consistency, budget, &[]).map(|(checked, _)| checked);
     }
     alternatives::judge(&[history_of(path)], reading, budget)
 }
@@ -222,19 +161,4 @@ pub(crate) fn history_of(path: &Path) -> PathBuf {
 /// Whether two paths lead to one file.
 pub(crate) fn same_file(a: &Path, b: &Path) -> bool {
     matches!((a.canonicalize(), b.canonicalize()), (Ok(a), Ok(b)) if a == b)
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn options_are_repeated_as_they_were_typed() {
-        for (initial, typed) in [(json!(-1), " --initial -1"), (json!("a b"), " --initial '\"a b\"'")] {
-            let reading = Reading { initial: Some(initial), ..Reading::default() };
-            assert_eq!(reading.arguments(), typed);
-        }
-    }
 }

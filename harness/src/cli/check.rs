@@ -7,16 +7,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use checker::{Budget, Claim, Verdict};
-use clap::builder::{PossibleValuesParser, TypedValueParser};
 use history::RunPaths;
-use history::import::{CasResult, Choices, Format, Unsuccessful};
+use history::import::Format;
 use serde_json::json;
 
 use crate::exit::{self, usage};
-use crate::judge::models::{Model, Own};
-use crate::judge::{
-    self, CAS_RESULTS, CheckReport, NilReadMeaning, ORDERS, Reading, UNSUCCESSFUL, check_progress,
-};
+use crate::judge::{self, CheckReport, Reading, check_progress};
 use crate::plan::arguments::duration;
 use crate::run::progress::Progress;
 
@@ -25,53 +21,8 @@ pub(super) struct Args {
     /// Histories, plain or gzip-compressed, or run directories; `-` is the standard input
     #[arg(required = true)]
     files: Vec<PathBuf>,
-    /// The workload of the histories [default: read from the files]
-    #[arg(long, conflicts_with = "model")]
-    workload: Option<String>,
-    /// The model of the histories: a name of `shakedown list models`, or the path of a program, such as ./seats.py
-    /// [default: read from the files or detected]
-    #[arg(long, value_parser = model)]
-    model: Option<Model>,
-    /// The format: jsonl, edn, jepsen-log, porcupine-kv, elle-json, etcd-operations, csv, plume, dbcop [default: detected]
-    #[arg(long, value_parser = crate::spelling::format)]
-    format: Option<Format>,
-    /// Whether the values of a Jepsen history are `[key value]` [default: detected]
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
-    independent: Option<bool>,
-    /// Check all files as one history that several programs recorded at the same time. Equal process numbers in different files
-    /// mean different processes
-    #[arg(long, conflicts_with = "follow")]
-    merge: bool,
-    /// With --merge: the files share one clock, although their times start near zero
-    #[arg(long, requires = "merge")]
-    common_clock: bool,
-    /// The maximum clock error, such as 5ms, for histories recorded on several machines: every operation may have started earlier
-    /// and ended later by this. Implies that times order the operations
-    #[arg(long, value_name = "TIME", value_parser = duration, conflicts_with_all = ["follow", "order"])]
-    clock_error: Option<Duration>,
-    /// What orders the events of a file: its lines, or its times, where equal times are concurrent
-    /// [default: lines, unless the times show that operations or whole logs were appended later]
-    #[arg(long, value_parser = one_of(&ORDERS), conflicts_with_all = ["follow", "merge"])]
-    order: Option<history::Order>,
-    /// The meaning of a successful read of nil in Jepsen's histories of registers
-    /// [default: checks both; the verdict is that of Knossos, with a note if the other one differs]
-    #[arg(long, value_enum, conflicts_with = "follow")]
-    nil: Option<NilReadMeaning>,
-    /// What became of operations that a table records as not successful: they may have happened (info), or certainly failed (fail)
-    /// [default: checks both; the result is unknown if they differ]
-    #[arg(long, value_parser = one_of(&UNSUCCESSFUL), conflicts_with = "follow")]
-    unsuccessful: Option<Unsuccessful>,
-    /// What the results of compare-and-sets in a table are: whether it matched, or the value before or after it
-    /// [default: detected; checks all that are possible]
-    #[arg(long, value_parser = one_of(&CAS_RESULTS), conflicts_with = "follow")]
-    cas_result: Option<CasResult>,
-    /// The state in which every object begins, as JSON: `10`, `[7, 8]`, or by key `{"x": 10}` [default: derived from the first reads]
-    #[arg(long, value_name = "JSON", value_parser = json_value, allow_negative_numbers = true, conflicts_with = "follow")]
-    initial: Option<serde_json::Value>,
-    /// The consistency model to check: linearizable, sequential, sessions, a single session guarantee, or for transactions a
-    /// model such as serializable (see `shakedown list claims`) [default: that of the history, else linearizable]
-    #[arg(long, value_name = "CLAIM", value_parser = crate::spelling::claim)]
-    consistency: Option<Claim>,
+    #[command(flatten)]
+    pub(super) reading: Reading,
     /// The time limit per file, such as 90s or 10m
     #[arg(long, default_value = "60s", value_parser = positive_duration)]
     check_time_limit: Duration,
@@ -86,40 +37,14 @@ pub(super) struct Args {
     draw: Option<PathBuf>,
     /// Print JSON: one object for a single file, otherwise one line per file
     #[arg(long)]
-    json: bool,
+    pub(super) json: bool,
     /// Check a history (or a run directory `….partial`) while it is being written, until there is a violation, the run ends, or
     /// you press Ctrl-C
     #[arg(long, conflicts_with_all = ["format", "independent"])]
     follow: bool,
     /// With --follow: stop when the file has not grown for this time, such as 10s or 2m
     #[arg(long, value_name = "TIME", value_parser = duration, requires = "follow")]
-    until_idle: Option<Duration>,
-}
-
-/// Parses one of these names.
-fn one_of<T: Copy + Send + Sync + 'static>(
-    names: &'static [(&'static str, T)],
-) -> impl TypedValueParser<Value = T> {
-    PossibleValuesParser::new(names.iter().map(|(name, _)| *name)).map(move |typed| {
-        let known = names.iter().find(|(name, _)| *name == typed);
-        known.expect("invariant: other names are rejected").1
-    })
-}
-
-/// A name, or the path of a program. Only the command line starts programs: a history must not name one.
-fn model(name: &str) -> Result<Model, String> {
-    if !name.contains('/') {
-        return crate::spelling::model(name).map_err(|error| match Path::new(name).is_file() {
-            true => format!("{error}; a program is a path with a slash, as in ./{name}"),
-            false => error,
-        });
-    }
-    match fs::metadata(name) {
-        // The name lives as long as the process, like those of the other models.
-        Ok(file) if file.is_file() => Ok(Model::Own(Own::Program(Box::leak(name.into())))),
-        Ok(_) => Err(format!("{name} is no file")),
-        Err(error) => Err(format!("{name}: {error}")),
-    }
+    pub(super) until_idle: Option<Duration>,
 }
 
 fn positive_duration(text: &str) -> Result<Duration, String> {
@@ -127,15 +52,11 @@ fn positive_duration(text: &str) -> Result<Duration, String> {
         .and_then(|time| if time.is_zero() { Err("it must be more than 0".into()) } else { Ok(time) })
 }
 
-fn json_value(text: &str) -> Result<serde_json::Value, String> {
-    serde_json::from_str(text).map_err(|error| format!("{error}; put quotes around a text, as in '\"a\"'"))
-}
-
 impl Args {
     /// The path for a report. Options that only `check` has are rejected.
     pub(super) fn only_file(&self) -> anyhow::Result<&Path> {
         match &self.files[..] {
-            [file] if !self.follow && !self.merge && !self.json && self.draw.is_none() => Ok(file),
+            [file] if !self.follow && !self.reading.merge && !self.json && self.draw.is_none() => Ok(file),
             [_] => Err(usage("--follow, --merge, --json and --draw are options of `shakedown check`")),
             _ => Err(usage("a report takes a single run or history")),
         }
@@ -143,56 +64,46 @@ impl Args {
 
     /// Whether nothing about the history was specified.
     pub(super) fn says_nothing(&self) -> bool {
-        let (reading, _) = asked(self);
-        reading.says_nothing() && reading.claim.is_none()
+        self.reading == Reading::default()
     }
 
     /// Checks a history for its report. The history of a run is also checked without the run if its format is named.
     pub(super) fn judge_alone(&self, file: &Path) -> anyhow::Result<CheckReport> {
-        let (mut reading, budget) = asked(self);
+        let (mut reading, budget) = (self.reading.clone(), self.budget());
         if RunPaths::containing(file).is_some() {
             reading.format = reading.format.or(Some(Format::Jsonl));
         }
         check(&[file.to_owned()], &reading, &budget).map_err(usage)
     }
-}
 
-/// How to read and check the files. The number of threads applies from here on.
-fn asked(args: &Args) -> (Reading, Budget) {
-    args.jobs.into_iter().for_each(history::threads::choose);
-    let budget = Budget {
-        time: args.check_time_limit,
-        memory_bytes: args.check_memory_limit << 20,
-        ..Budget::default()
-    };
-    let mut choices = Choices::default();
-    (choices.unsuccessful, choices.cas_result) = (args.unsuccessful, args.cas_result);
-    let reading = Reading {
-        format: args.format,
-        workload: args.workload.clone(),
-        model: args.model,
-        independent: args.independent,
-        order: args.order,
-        nil: args.nil,
-        choices,
-        initial: args.initial.clone(),
-        clock_error: args.clock_error.map(Into::into),
-        is_common_clock: args.common_clock,
-        claim: args.consistency,
-    };
-    (reading, budget)
+    pub(super) fn budget(&self) -> Budget {
+        Budget {
+            time: self.check_time_limit,
+            memory_bytes: self.check_memory_limit << 20,
+            ..Budget::default()
+        }
+    }
+
+    /// The number of threads applies from here on.
+    pub(super) fn choose_threads(&self) {
+        self.jobs.into_iter().for_each(history::threads::choose);
+    }
 }
 
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
-    let (reading, budget) = asked(args);
+    args.choose_threads();
     let file = |file: &PathBuf| if file == Path::new("-") { standard_input() } else { Ok(file.clone()) };
     let files: Vec<PathBuf> = args.files.iter().map(file).collect::<Result<_, _>>()?;
     match &files[..] {
-        [file] if args.follow => super::follow::main(file, &reading, &budget, args.until_idle, args.json),
+        [file] if args.follow => super::follow::main(file, args),
         _ if args.follow => Err(usage("--follow takes a single file".to_owned())),
-        files if files.len() == 1 || args.merge => one(files, &reading, &budget, args),
+        files if files.len() == 1 || args.reading.merge => {
+            let checked = check(files, &args.reading, &args.budget()).map_err(usage)?;
+            args.draw.as_ref().map_or(Ok(()), |folder| draw(&checked.verdict, folder))?;
+            show(&checked, args.json)
+        }
         _ if args.draw.is_some() => Err(usage("--draw takes a single file".to_owned())),
-        files => Ok(many(files, &reading, &budget, args.json)),
+        files => Ok(many(files, &args.reading, &args.budget(), args.json)),
     }
 }
 
@@ -206,15 +117,6 @@ fn standard_input() -> anyhow::Result<PathBuf> {
         rustix::stdio::dup2_stdin(&copy)?;
     }
     Ok(path)
-}
-
-/// Checks one file, or all files as one.
-fn one(files: &[PathBuf], reading: &Reading, budget: &Budget, args: &Args) -> anyhow::Result<u8> {
-    let checked = check(files, reading, budget).map_err(usage)?;
-    if let Some(folder) = &args.draw {
-        draw(&checked.verdict, folder)?;
-    }
-    show(&checked, args.json)
 }
 
 /// Writes a drawing for each cycle of transactions.
@@ -260,7 +162,7 @@ fn many(files: &[PathBuf], reading: &Reading, budget: &Budget, as_json: bool) ->
         match checked {
             Ok(checked) => {
                 tell_remarks(&checked);
-                println!("{}", line(file, &checked, reading.claim, took, as_json));
+                println!("{}", line(file, &checked, reading.consistency, took, as_json));
             }
             Err(error) if as_json => println!("{}", json!({"file": file, "error": format!("{error:#}")})),
             Err(error) => println!("{:<14}  {error:#}", "unreadable"),

@@ -4,47 +4,37 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::bail;
-use checker::{Budget, RunOutcome};
-use history::RunPaths;
+use checker::{RunOutcome, Standing};
 use history::import::Format;
+use history::{Header, RunPaths};
 use tokio::sync::watch;
 
 use super::check;
 use crate::exit::usage;
-use crate::judge::follow::{Follow, Followed, Progress};
-use crate::judge::{self, CheckReport, Reading};
+use crate::judge::follow::{Follow, Followed};
+use crate::judge::{self, CheckReport};
 use crate::{interrupts, run, store};
 
-pub(super) fn main(
-    file: &Path,
-    reading: &Reading,
-    budget: &Budget,
-    until_idle: Option<Duration>,
-    as_json: bool,
-) -> anyhow::Result<u8> {
+pub(super) fn main(file: &Path, args: &check::Args) -> anyhow::Result<u8> {
+    let (reading, budget) = (&args.reading, &args.budget());
     let path = history_of(file).map_err(usage)?;
     let full_check = || judge::file(&store::history_by_now(&path), reading, budget);
-    let follow = Follow {
-        path: &path,
-        model: &|header| judge::model_to_follow(&path, reading, header),
-        budget,
-        full_check: &full_check,
-    };
+    let model = |header: Option<&Header>| judge::model_to_follow(&path, reading, header);
+    let follow = Follow { path: &path, model: &model, budget, full_check: &full_check };
     // Kept until the end, because the final check of the file can take long, too.
     let interrupted = interrupts::listen(|| ())?;
     let display = run::progress::Progress::new();
-    let followed = follow.run(is_over(path.clone(), interrupted.clone(), until_idle), &mut |progress| {
-        display.now("Following", &words(progress));
-    });
+    let mut show = |operations, standing| display.now("Following", &words(operations, standing));
+    let followed = follow.run(is_over(path.clone(), interrupted.clone(), args.until_idle), &mut show);
     display.clear();
     let checked = followed.and_then(|followed| conclude(followed, &path, &full_check));
     let checked = checked.map_err(|error| match Format::detect(&path) {
         Ok(format) if format != Format::Jsonl => usage(format!(
             "{error:#}\nthis looks like {format}, and such a history is checked without --follow"
         )),
-        _ => usage(format!("{error:#}")),
+        _ => usage(error),
     });
-    check::show(&checked?, as_json)
+    check::show(&checked?, args.json)
 }
 
 /// The growing history.
@@ -77,22 +67,12 @@ fn is_over(
     }
 }
 
-fn words(progress: &Progress) -> String {
-    let operations = progress.operations;
-    match &progress.standing {
-        None => format!("{operations} operations"),
-        Some(standing) => {
-            let lost = standing
-                .lost
-                .as_ref()
-                .map_or_else(String::new, |(keys, _)| format!("  {keys} keys left out"));
-            format!(
-                "{operations} operations  checked up to {}  {} KiB held{lost}",
-                standing.until,
-                standing.held_bytes >> 10
-            )
-        }
-    }
+fn words(operations: u64, standing: Option<Standing>) -> String {
+    let Some(Standing { until, held_bytes, lost, .. }) = standing else {
+        return format!("{operations} operations");
+    };
+    let lost = lost.map_or_else(String::new, |(keys, _)| format!("  {keys} keys left out"));
+    format!("{operations} operations  checked up to {until}  {} KiB held{lost}", held_bytes >> 10)
 }
 
 /// The verdict of the incremental check, or of a final check of the whole file if the former left something out or the latter has
@@ -102,7 +82,7 @@ fn conclude(
     path: &Path,
     full_check: &dyn Fn() -> anyhow::Result<CheckReport>,
 ) -> anyhow::Result<CheckReport> {
-    if let Some(checked) = followed.take_violation() {
+    if let Some(checked) = followed.violation.take() {
         return Ok(checked);
     }
     let Some(verdict) = followed.verdict() else {

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use checker::Budget;
 use history::RunPaths;
+use reports::HistoryInfo;
 use targets::Target;
 use targets::system::System;
 
@@ -44,6 +45,7 @@ pub(super) struct Args {
 }
 
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
+    args.check.choose_threads();
     let path = args.check.only_file()?;
     match RunPaths::containing(path).filter(|run| path.is_dir() || judge::same_file(path, &run.history())) {
         Some(run) if args.check.says_nothing() && args.out.is_none() => of_run(&run),
@@ -95,7 +97,11 @@ fn of_history(path: &Path, args: &Args) -> anyhow::Result<u8> {
     let CheckReport { verdict, remarks, how_checked, .. } = args.check.judge_alone(path)?;
     let how_checked = how_checked
         .ok_or_else(|| usage(format!("{} is part of a run; name its directory", path.display())))?;
-    let html = reports::history_page(&verdict, &how_checked.info(&remarks), &how_checked.proof())?;
+    let html = reports::history_page(
+        &verdict,
+        &HistoryInfo { remarks, ..how_checked.info.clone() },
+        &how_checked.proof(),
+    )?;
     let folder = page.parent().filter(|folder| !folder.as_os_str().is_empty());
     folder.map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(&page, html)).map_err(|error| {
         usage(format!("cannot write {}: {error}; choose another file with --out", page.display()))

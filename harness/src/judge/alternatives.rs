@@ -17,22 +17,23 @@ use checker::{
     Budget, Check, Claim, Counts, Finding, RunOutcome, Spec, Verdict, decide_counted, session_guarantees,
 };
 use history::import::{
-    EventReader, Format, InitialState, ReadOptions, assume_initial_state, has_unexplained_state,
-    rename_inserts, write_initial_state,
+    EventReader, Format, InitialState, assume_initial_state, has_unexplained_state, rename_inserts,
+    write_initial_state,
 };
 use history::text::capitalized;
 use history::{Header, History, Operations, Order};
+use reports::HistoryInfo;
 use serde::Serialize;
 use serde_json::Value;
 use workloads::Run;
 
 use super::criterion::{Criterion, detect, has_final_reads, workload};
+use super::how_checked::{HowChecked, claimed_by, quoted};
 use super::input::{Input, header_claim, initial_remark, refuse_claim_about_time};
+use super::models::{Model, Own};
 use super::nil::{Lost, fill_nil, is_nil_read};
 use super::questions::{self, Question};
 use super::{CheckReport, Reading};
-use crate::judge::how_checked::{HowChecked, claimed_by};
-use crate::judge::models::{Model, Own};
 
 /// The meaning of a successful `read` of `nil` in Jepsen's histories of registers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -76,7 +77,8 @@ fn judge_as(
     let mut input = Input::read(paths, reading, reading.order)?;
     let questions = questions::of(&input, reading);
     let path = &paths[0];
-    let claim = reading.claim.map_or_else(|| header_claim(&input.history, path), |claim| Ok(Some(claim)))?;
+    let claim =
+        reading.consistency.map_or_else(|| header_claim(&input.history, path), |claim| Ok(Some(claim)))?;
     input.readers.iter().try_for_each(|reader| refuse_claim_about_time(reader, claim))?;
     let is_named = input.history.header.as_ref().is_some_and(|header| !header.workload.is_empty());
     let is_of_inserts =
@@ -89,7 +91,8 @@ fn judge_as(
         (None, Some(name)) => Criterion::of_workload(workload(name)?, claim)?,
         (None, None) => detect(path, &input.history, claim)?,
     };
-    Ok((Alternatives { paths, reading, budget, criterion }.judge(input)?, questions))
+    let counts = Counts::of(&input.history);
+    Ok((Alternatives { paths, reading, budget, criterion, counts }.judge(input)?, questions))
 }
 
 struct Alternatives<'a> {
@@ -97,44 +100,42 @@ struct Alternatives<'a> {
     reading: &'a Reading,
     budget: &'a Budget,
     criterion: Criterion,
+    /// The operations of the files, before an interpretation adds or removes any.
+    counts: Counts,
 }
 
 impl Alternatives<'_> {
     fn judge(&self, mut input: Input) -> anyhow::Result<CheckReport> {
-        let counts = Counts::of(&input.history);
         let has_nil = matches!(self.model(), Some(spec) if spec == Spec::Register || empty(spec).is_some());
         let is_ambiguous = has_nil && input.readers.iter().all(EventReader::has_ambiguous_nil);
         let chosen = self.reading.nil.filter(|_| is_ambiguous);
         let mut nil = chosen.unwrap_or(NilReadMeaning::Absent);
         let lost = if is_ambiguous && chosen.is_none() { Lost::find(&input.history) } else { None };
-        let mut checked = self.once(&mut input, counts, nil)?;
+        let mut checked = self.once(&mut input, nil)?;
         if checked.verdict.outcome != RunOutcome::Valid
             && let Some(lost) = lost
         {
             nil = NilReadMeaning::Unknown;
-            checked = self.without_nil(&mut input, counts, checked.verdict, &lost)?;
+            checked = self.without_nil(&mut input, checked.verdict, &lost)?;
         }
         if checked.verdict.outcome != RunOutcome::Valid && self.is_counter_without_claim(&input.history) {
-            return self.eventually(&mut input, counts, checked.verdict);
+            return self.eventually(&mut input, checked.verdict);
         }
-        self.by_times(checked, input, counts, nil)
+        self.by_times(checked, input, nil)
     }
 
     /// Whether the history is one of a counter, and only its functions say so.
     fn is_counter_without_claim(&self, history: &History) -> bool {
         let is_named = history.header.as_ref().is_some_and(|header| !header.workload.is_empty());
-        let is_chosen = self.reading.model.is_some() || self.reading.workload.is_some();
-        self.model() == Some(Spec::Counter)
-            && !is_named
-            && !is_chosen
-            && self.reading.claim.is_none()
-            && has_final_reads(history)
+        let Reading { model, workload, consistency, .. } = self.reading;
+        let is_chosen = model.is_some() || workload.is_some() || consistency.is_some();
+        self.model() == Some(Spec::Counter) && !is_named && !is_chosen && has_final_reads(history)
     }
 
     /// Judges once more, as an eventually consistent counter, what is not found to be linearizable.
-    fn eventually(&self, input: &mut Input, counts: Counts, strict: Verdict) -> anyhow::Result<CheckReport> {
+    fn eventually(&self, input: &mut Input, strict: Verdict) -> anyhow::Result<CheckReport> {
         let criterion = Criterion::Own(Own::Listed(Check::PnCounter));
-        let mut checked = Alternatives { criterion, ..*self }.once(input, counts, NilReadMeaning::Absent)?;
+        let mut checked = Alternatives { criterion, ..*self }.once(input, NilReadMeaning::Absent)?;
         if checked.verdict.outcome == RunOutcome::Valid {
             let strictly = if strict.outcome == RunOutcome::Violation {
                 "it is not linearizable"
@@ -160,7 +161,7 @@ impl Alternatives<'_> {
     }
 
     /// Checks one interpretation.
-    fn once(&self, input: &mut Input, counts: Counts, nil: NilReadMeaning) -> anyhow::Result<CheckReport> {
+    fn once(&self, input: &mut Input, nil: NilReadMeaning) -> anyhow::Result<CheckReport> {
         if nil == NilReadMeaning::Unknown {
             input.history.operations.retain(|row| !is_nil_read(row));
         } else if let Some(empty) = self.model().and_then(empty) {
@@ -168,7 +169,7 @@ impl Alternatives<'_> {
         }
         let initial = self.begin(input);
         let findings = self.findings(input)?;
-        let mut verdict = decide_counted(input.history.header.as_ref(), counts, findings);
+        let mut verdict = decide_counted(input.history.header.as_ref(), self.counts, findings);
         self.criterion.name().clone_into(&mut verdict.workload);
         if verdict.outcome == RunOutcome::Violation && initial.is_empty() {
             self.name_option(input, &mut verdict);
@@ -209,19 +210,24 @@ impl Alternatives<'_> {
         let ([path], [reader]) = (self.paths, &input.readers[..]) else { return None };
         let history = &input.history;
         let option = if matches!(self.criterion, Criterion::Workload(_)) { "--workload" } else { "--model" };
-        Some(HowChecked {
-            path: path.clone(),
-            format: reader.format(),
-            options: ReadOptions { format: self.reading.format, independent: self.reading.independent },
-            choices: reader.choices(),
-            arguments: self.reading.arguments(),
-            model: [option, self.criterion.name()],
-            claim: self.criterion.claim(verdict),
-            claimed_by: claimed_by(self.reading, reader),
+        let (model, claim) = (self.criterion.name(), self.criterion.claim(verdict));
+        let name = path.file_name().unwrap_or(path.as_os_str()).to_string_lossy().into_owned();
+        // Some checks have no separate claim.
+        let consistency = if claim == model { String::new() } else { format!(" --consistency {claim}") };
+        let command = format!("shakedown check {} {option} {model}{consistency}", quoted(&name));
+        let info = HistoryInfo {
+            name,
+            format: reader.format().to_string(),
+            model: model.to_owned(),
+            claim,
+            claimed_by: claimed_by(self.reading, reader).to_owned(),
             has_times: history.header.as_ref().is_none_or(Header::has_times)
                 && (history.operations.is_empty() || history.operations.call(0).line().is_none()),
-            proof: reports::Proof::new(verdict, history),
-        })
+            remarks: Vec::new(),
+            command: command + &self.reading.arguments(),
+        };
+        let (options, proof) = (self.reading.options(), reports::Proof::new(verdict, history));
+        Some(HowChecked { path: path.clone(), options, choices: reader.choices(), info, proof })
     }
 
     fn findings(&self, input: &Input) -> anyhow::Result<Vec<Finding>> {
@@ -244,15 +250,9 @@ impl Alternatives<'_> {
     }
 
     /// Judges once more what is a violation, or undecided, if reads of `nil` found nothing.
-    fn without_nil(
-        &self,
-        input: &mut Input,
-        counts: Counts,
-        strict: Verdict,
-        lost: &Lost,
-    ) -> anyhow::Result<CheckReport> {
+    fn without_nil(&self, input: &mut Input, strict: Verdict, lost: &Lost) -> anyhow::Result<CheckReport> {
         input.history.operations.retain(|row| !lost.found_nil.contains(&row.index));
-        let mut checked = self.once(input, counts, NilReadMeaning::Unknown)?;
+        let mut checked = self.once(input, NilReadMeaning::Unknown)?;
         if strict.outcome == RunOutcome::Violation && checked.verdict.outcome != RunOutcome::Violation {
             let reason = lost.sentence(input.line_of(lost.index, self.reading));
             let outcome = &checked.verdict.outcome;
@@ -277,33 +277,27 @@ impl Alternatives<'_> {
         &self,
         mut checked: CheckReport,
         input: Input,
-        counts: Counts,
         nil: NilReadMeaning,
     ) -> anyhow::Result<CheckReport> {
+        let has_ties =
+            |file: &EventReader| file.order() == Order::Lines && file.ties() > 0 && !file.was_set_back();
         let is_open = checked.verdict.outcome == RunOutcome::Violation
             && self.reading.order.is_none()
-            && input
-                .readers
-                .iter()
-                .any(|reader| reader.order() == Order::Lines && reader.ties() > 0 && !reader.was_set_back())
+            && input.readers.iter().any(has_ties)
             && self.paths.iter().all(|path| path.is_file());
         drop(input);
         if !is_open {
             return Ok(checked);
         }
         let mut input = Input::read(self.paths, self.reading, Some(Order::Times))?;
-        let other = self.once(&mut input, counts, nil)?.verdict;
-        if other.outcome == RunOutcome::Valid {
+        let Verdict { outcome, reason, .. } = self.once(&mut input, nil)?.verdict;
+        if outcome == RunOutcome::Valid {
             checked.verdict.reason = format!(
                 "this depends on the order of equal times: the lines are taken for the order of events, and if equal times are \
                  concurrent (--order times) the history is valid. {}",
                 capitalized(&checked.verdict.reason)
             );
-            checked.depends = Some(AlternativeVerdict {
-                option: "--order times",
-                outcome: other.outcome,
-                reason: other.reason,
-            });
+            checked.depends = Some(AlternativeVerdict { option: "--order times", outcome, reason });
         }
         Ok(checked)
     }

@@ -45,13 +45,14 @@ impl Criterion {
         if claim.supports(spec) {
             return Ok(Self::Model(spec, claim));
         }
-        let names = |supported: Vec<&str>| supported.join(", ");
-        let models = Spec::ALL.into_iter().filter(|spec| claim.supports(*spec)).map(Spec::name).collect();
-        let claims = Claim::ALL.into_iter().filter(|claim| claim.supports(spec)).map(Claim::name).collect();
+        let models: Vec<_> =
+            Spec::ALL.into_iter().filter(|spec| claim.supports(*spec)).map(Spec::name).collect();
+        let claims: Vec<_> =
+            Claim::ALL.into_iter().filter(|claim| claim.supports(spec)).map(Claim::name).collect();
         bail!(
             "`{claim}` is defined for {}, but the model here is `{spec}`, which can be checked by --consistency {}",
-            names(models),
-            names(claims)
+            models.join(", "),
+            claims.join(", ")
         )
     }
 
@@ -60,7 +61,7 @@ impl Criterion {
         match (model, claim) {
             (Model::Object(spec), claim) => Self::of_model(spec, claim),
             (Model::Own(own), None) => Ok(Self::Own(own)),
-            (Model::Own(own), Some(_)) => bail!("the check `{own}` has no --consistency"),
+            (Model::Own(own), Some(_)) => bail!("the check `{}` has no --consistency", own.name()),
         }
     }
 
@@ -78,7 +79,7 @@ impl Criterion {
             (Self::Workload(workload), _) => {
                 workload.claim().map_or_else(|| workload.name().to_owned(), |claim| claim.to_string())
             }
-            (Self::Own(own), _) => own.to_string(),
+            (Self::Own(own), _) => own.name().to_owned(),
             (Self::Model(..), [only]) => only.name.clone(),
             (Self::Model(_, claim), _) => claim.to_string(),
         }
@@ -86,11 +87,9 @@ impl Criterion {
 
     /// A suggestion after an error.
     pub(super) fn way_out(&self, error: &CheckError) -> String {
-        match (self, error) {
-            (
-                Self::Model(Spec::Kv, claim @ (Claim::Sessions | Claim::Session(_))),
-                CheckError::UnknownFunction { .. },
-            ) => {
+        let is_unknown = matches!(error, CheckError::UnknownFunction { .. });
+        match self {
+            Self::Model(Spec::Kv, claim @ (Claim::Sessions | Claim::Session(_))) if is_unknown => {
                 format!("; of `kv`, `{claim}` judges no more than these, --consistency sequential judges all")
             }
             _ => String::new(),
@@ -162,7 +161,7 @@ pub(crate) fn model_to_follow(
 ) -> anyhow::Result<Option<Spec>> {
     let claimed =
         header.is_none_or(|header| ["", Claim::Linearizable.name()].contains(&header.claim.as_str()));
-    let is_linearizable = reading.claim.map_or(claimed, |claim| claim == Claim::Linearizable);
+    let is_linearizable = reading.consistency.map_or(claimed, |claim| claim == Claim::Linearizable);
     match reading.model {
         Some(Model::Object(model)) => return Ok(is_linearizable.then_some(model)),
         Some(Model::Own(_)) => return Ok(None),

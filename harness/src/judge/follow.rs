@@ -5,8 +5,8 @@
 //! repeatedly: every prefix of a history is a valid history, so a violation in it is final. The file is checked again when it has
 //! grown by half, so the total cost is about twice that of the last check.
 
-use std::path::{Path, PathBuf};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::path::Path;
+use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
@@ -14,7 +14,7 @@ use checker::{Budget, RunOutcome, Spec, Standing, Stream, Verdict, decide_counte
 use history::text::count;
 use history::{Event, Header, HistoryReader, Order, ReadError, Timeline, Truncation};
 
-use crate::judge::CheckReport;
+use super::CheckReport;
 
 /// The pause at the end of the file before it is read again.
 const POLL: Duration = Duration::from_millis(20);
@@ -41,19 +41,13 @@ pub(crate) struct Follow<'a> {
     pub(crate) full_check: &'a dyn Fn() -> anyhow::Result<CheckReport>,
 }
 
-/// The state of the check.
-pub(crate) struct Progress {
-    pub(crate) operations: u64,
-    /// `None` if the model has no incremental check.
-    pub(crate) standing: Option<Standing>,
-}
-
 /// The result at the end of the file, or at a violation.
 #[derive(Default)]
 pub(crate) struct Followed {
     header: Option<Header>,
     stream: Option<Stream>,
-    violation: Option<CheckReport>,
+    /// What a check of the whole file has found.
+    pub(crate) violation: Option<CheckReport>,
     pub(crate) truncation: Option<Truncation>,
 }
 
@@ -78,11 +72,6 @@ impl Followed {
         Some(format!("{} could not be checked incrementally ({why})", count(keys, "key")))
     }
 
-    /// The violation that a check of the whole file found.
-    pub(crate) fn take_violation(&mut self) -> Option<CheckReport> {
-        self.violation.take()
-    }
-
     /// The verdict of the incremental check, unless it left something out.
     pub(crate) fn verdict(&self) -> Option<Verdict> {
         let stream = self.stream.as_ref()?;
@@ -94,15 +83,21 @@ impl Followed {
 
 impl Follow<'_> {
     /// Checks until there is a violation, or until `is_over` confirms the end of the file. Calls `show` now and then with the
-    /// progress.
+    /// number of completed operations, and the state of the incremental check if the model has one.
     pub(crate) fn run(
         &self,
         is_over: impl FnMut() -> bool + Send + 'static,
-        show: &mut dyn FnMut(&Progress),
+        show: &mut dyn FnMut(u64, Option<Standing>),
     ) -> anyhow::Result<Followed> {
-        let events = read_in_background(self.path.to_owned(), is_over)?;
-        let mut followed = Followed::default();
-        let mut timer = FullCheckTimer::default();
+        let (send, events) = sync_channel(QUEUE_EVENTS);
+        let path = self.path.to_owned();
+        // Without a receiver the check has ended.
+        let read = move || _ = send.send(ReaderEvent::End(read_all(&path, is_over, &send)));
+        let thread = std::thread::Builder::new().name("follow".into()).spawn(read);
+        thread.context("cannot start the thread that reads the history")?;
+        let (mut followed, mut received, mut completed) = (Followed::default(), 0, 0);
+        // The events and the time that the next check of the whole file waits for.
+        let (mut due_events, mut due) = (FIRST_FULL_CHECK_EVENTS, Instant::now());
         let mut next_tick = Instant::now() + TICK;
         loop {
             match events.recv_timeout(next_tick.saturating_duration_since(Instant::now())) {
@@ -112,77 +107,38 @@ impl Follow<'_> {
                     followed.header = header;
                 }
                 Ok(ReaderEvent::Event(event, line)) => {
-                    timer.events += 1;
-                    timer.completed += u64::from(event.kind != history::EventKind::Invoke);
+                    received += 1;
+                    completed += u64::from(event.kind != history::EventKind::Invoke);
                     if let Some(stream) = &mut followed.stream {
                         stream.push(event).with_context(|| format!("{}:{line}", self.path.display()))?;
                     }
                 }
-                Ok(ReaderEvent::End(truncation)) => followed.truncation = truncation,
-                Ok(ReaderEvent::Failed(error)) => return Err(error.into()),
+                Ok(ReaderEvent::End(truncation)) => followed.truncation = truncation?,
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => break,
             }
-            if Instant::now() >= next_tick {
-                next_tick = Instant::now() + TICK;
-                self.judge(&mut followed, &mut timer, show)?;
-                if followed.is_violation() {
-                    return Ok(followed);
-                }
+            if Instant::now() < next_tick {
+                continue;
+            }
+            next_tick = Instant::now() + TICK;
+            followed.stream.iter_mut().for_each(Stream::judge);
+            let (standing, start) = (followed.stream.as_ref().map(Stream::standing), Instant::now());
+            let leaves_out = standing.as_ref().is_none_or(|standing| standing.lost.is_some());
+            if leaves_out && received >= due_events && start >= due {
+                let checked = (self.full_check)()?;
+                due_events = received + received / 2;
+                due = Instant::now() + FULL_CHECK_PERIOD.max(start.elapsed() * FULL_CHECK_SHARE);
+                followed.violation = (checked.verdict.outcome == RunOutcome::Violation).then_some(checked);
+            }
+            show(completed, standing);
+            if followed.is_violation() {
+                return Ok(followed);
             }
         }
         if let Some(stream) = &mut followed.stream {
             stream.end().with_context(|| self.path.display().to_string())?;
         }
         Ok(followed)
-    }
-
-    fn judge(
-        &self,
-        followed: &mut Followed,
-        timer: &mut FullCheckTimer,
-        show: &mut dyn FnMut(&Progress),
-    ) -> anyhow::Result<()> {
-        let standing = followed.stream.as_mut().map(|stream| {
-            stream.judge();
-            stream.standing()
-        });
-        let leaves_out = standing.as_ref().is_none_or(|standing| standing.lost.is_some());
-        if leaves_out && timer.is_due() {
-            let start = Instant::now();
-            let checked = (self.full_check)()?;
-            timer.done(start.elapsed());
-            if checked.verdict.outcome == RunOutcome::Violation {
-                followed.violation = Some(checked);
-            }
-        }
-        show(&Progress { operations: timer.completed, standing });
-        Ok(())
-    }
-}
-
-/// The times of the checks of the whole file.
-struct FullCheckTimer {
-    events: u64,
-    completed: u64,
-    next_events: u64,
-    next: Instant,
-}
-
-impl Default for FullCheckTimer {
-    fn default() -> Self {
-        Self { events: 0, completed: 0, next_events: FIRST_FULL_CHECK_EVENTS, next: Instant::now() }
-    }
-}
-
-impl FullCheckTimer {
-    fn is_due(&self) -> bool {
-        self.events >= self.next_events && Instant::now() >= self.next
-    }
-
-    fn done(&mut self, took: Duration) {
-        self.next_events = self.events + self.events / 2;
-        self.next = Instant::now() + FULL_CHECK_PERIOD.max(took * FULL_CHECK_SHARE);
     }
 }
 
@@ -192,33 +148,14 @@ enum ReaderEvent {
     /// An event, and its line.
     Event(Event, u64),
     /// The file has ended; its truncation, if any.
-    End(Option<Truncation>),
-    Failed(ReadError),
-}
-
-fn read_in_background(
-    path: PathBuf,
-    is_over: impl FnMut() -> bool + Send + 'static,
-) -> anyhow::Result<Receiver<ReaderEvent>> {
-    let (send, receive) = sync_channel(QUEUE_EVENTS);
-    let read = move || {
-        if let Err(error) = read_all(&path, is_over, &send) {
-            // Without a receiver the check has ended.
-            let _ = send.send(ReaderEvent::Failed(error));
-        }
-    };
-    std::thread::Builder::new()
-        .name("follow".into())
-        .spawn(read)
-        .context("cannot start the thread that reads the history")?;
-    Ok(receive)
+    End(Result<Option<Truncation>, ReadError>),
 }
 
 fn read_all(
     path: &Path,
     mut is_over: impl FnMut() -> bool + 'static,
     send: &SyncSender<ReaderEvent>,
-) -> Result<(), ReadError> {
+) -> Result<Option<Truncation>, ReadError> {
     let wait = move || {
         let goes_on = !is_over();
         if goes_on {
@@ -229,13 +166,9 @@ fn read_all(
     let mut reader = HistoryReader::follow(path, wait)?;
     let mut timeline = Timeline::of_header(reader.header(), Order::Lines);
     let mut is_heard = send.send(ReaderEvent::Header(reader.header().cloned())).is_ok();
-    while is_heard {
-        let Some(mut event) = reader.next_event()? else { break };
+    while is_heard && let Some(mut event) = reader.next_event()? {
         timeline.place(&mut event, reader.line());
         is_heard = send.send(ReaderEvent::Event(event, reader.line())).is_ok();
     }
-    if is_heard {
-        let _ = send.send(ReaderEvent::End(reader.truncation().cloned()));
-    }
-    Ok(())
+    Ok(reader.truncation().cloned())
 }

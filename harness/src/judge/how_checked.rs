@@ -8,22 +8,15 @@ use history::import::{Choices, EventReader, Format, ReadOptions};
 use reports::{HistoryInfo, Proof};
 use serde::Serialize;
 
-use crate::judge::{AlternativeVerdict, CheckReport, Reading};
+use super::{AlternativeVerdict, CheckReport, Reading};
 
 /// How a history that is not part of a run was checked.
 pub(crate) struct HowChecked {
     pub(crate) path: PathBuf,
-    pub(crate) format: Format,
     pub(crate) options: ReadOptions,
     pub(crate) choices: Choices,
-    /// Further options, each behind a space.
-    pub(crate) arguments: String,
-    /// The option that names the model or the workload, and its name.
-    pub(crate) model: [&'static str; 2],
-    pub(crate) claim: String,
-    /// The source of the claim.
-    pub(crate) claimed_by: &'static str,
-    pub(crate) has_times: bool,
+    /// What the report says about the file and the claim, without the remarks.
+    pub(crate) info: HistoryInfo,
     /// The operations, without their lines.
     pub(crate) proof: Proof,
 }
@@ -40,28 +33,6 @@ impl HowChecked {
             let _without_lines = proof.find_lines(&self.path, reader);
         }
         proof
-    }
-
-    /// What the report says about the file and the claim.
-    pub(crate) fn info(&self, remarks: &[String]) -> HistoryInfo {
-        let name = self.path.file_name().unwrap_or(self.path.as_os_str()).to_string_lossy().into_owned();
-        let [option, model] = self.model;
-        let mut command = format!("shakedown check {} {option} {model}", quoted(&name));
-        // Such a check has no separate claim.
-        command.extend((self.claim != model).then(|| format!(" --consistency {}", self.claim)));
-        command.extend(self.options.format.map(|format| format!(" --format {format}")));
-        command.extend(self.options.independent.map(|independent| format!(" --independent={independent}")));
-        command += &self.arguments;
-        HistoryInfo {
-            name,
-            format: self.format.to_string(),
-            model: model.to_owned(),
-            claim: self.claim.clone(),
-            claimed_by: self.claimed_by.to_owned(),
-            has_times: self.has_times,
-            remarks: remarks.to_vec(),
-            command,
-        }
     }
 }
 
@@ -100,7 +71,7 @@ struct JsonReport<'a> {
 /// The source of the claim.
 pub(crate) fn claimed_by(reading: &Reading, reader: &EventReader) -> &'static str {
     match reader.header() {
-        _ if reading.claim.is_some() => "named by --consistency",
+        _ if reading.consistency.is_some() => "named by --consistency",
         Some(header) if !header.claim.is_empty() && reader.format() == Format::Jsonl => {
             "named by the header of the file"
         }
@@ -109,7 +80,7 @@ pub(crate) fn claimed_by(reading: &Reading, reader: &EventReader) -> &'static st
 }
 
 /// The name of a file as it is typed in a shell.
-fn quoted(name: &str) -> String {
+pub(super) fn quoted(name: &str) -> String {
     crate::plan::quoted(&if name.starts_with('-') { format!("./{name}") } else { name.to_owned() })
 }
 

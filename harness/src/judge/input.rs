@@ -2,9 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use checker::Claim;
 use history::import::{EventReader, Format, ReadOptions, adopt_completions, unify_numbers};
+use history::text::count;
 use history::timeline::{Found, Unit};
 use history::{Header, History, Merger, Nanos, Order, Truncation};
 use serde_json::Value;
@@ -37,16 +38,12 @@ impl Input {
             _ => Self::merge(paths, reading)?,
         };
         // Other formats have one notation.
-        let is_of_other = |reader: &EventReader| {
-            matches!(
-                reader.format(),
-                Format::Jsonl | Format::Edn | Format::JepsenLog | Format::ElleJson | Format::Csv
-            )
-        };
+        let of_others = [Format::Jsonl, Format::Edn, Format::JepsenLog, Format::ElleJson, Format::Csv];
+        let is_of_other = |reader: &EventReader| of_others.contains(&reader.format());
         if !input.is_of_run() && input.readers.iter().all(is_of_other) {
             input.number = unify_numbers(&mut input.history.operations);
         }
-        if let Some(error) = reading.clock_error {
+        if let Some(error) = reading.clock_error.map(Nanos::from) {
             input.history.operations.widen(error);
             input.clock_error = Some(error);
         }
@@ -60,16 +57,12 @@ impl Input {
     }
 
     fn merge(paths: &[PathBuf], reading: &Reading) -> anyhow::Result<Self> {
-        let is_common_clock = reading.is_common_clock;
+        let is_common_clock = reading.common_clock;
         let mut files = Vec::new();
         for path in paths {
             let (reader, history) = read(path, reading, Some(Order::Times))?;
-            if !reader.has_times() {
-                bail!(
-                    "{}: its operations have no times, so they cannot be compared with others",
-                    path.display()
-                );
-            }
+            let why = "its operations have no times, so they cannot be compared with others";
+            ensure!(reader.has_times(), "{}: {why}", path.display());
             if !is_common_clock {
                 reader.check_clock()?;
             }
@@ -128,46 +121,36 @@ impl Input {
             let path = reader.place().0;
             remarks.extend(truncation_remark(path, reader.truncation()));
             remarks.extend(order_remark(reader));
-            remarks.extend(
-                reader
-                    .unit()
-                    .map(|unit| format!("{}: the times seem to be {unit}, and are read so", path.display())),
-            );
+            let mut remark = |text: &str| remarks.push(format!("{}: {text}", path.display()));
+            if let Some(unit) = reader.unit() {
+                remark(&format!("the times seem to be {unit}, and are read so"));
+            }
             if reader.choices().is_newest_first {
-                remarks.push(format!(
-                    "{}: the newest lines are first, so it was read from the end; operations with equal times are concurrent",
-                    path.display()
-                ));
+                remark(
+                    "the newest lines are first, so it was read from the end; operations with equal times are concurrent",
+                );
             }
             if !reader.unused_columns().is_empty() {
-                let names: Vec<String> =
-                    reader.unused_columns().iter().map(|name| format!("`{name}`")).collect();
-                remarks.push(format!("{}: not used: {}", path.display(), names.join(", ")));
+                remark(&format!("not used: `{}`", reader.unused_columns().join("`, `")));
             }
             if *shift > 0 {
-                remarks.push(format!(
-                    "{}: process 0 of this file is process {shift} here, and so on",
-                    path.display()
-                ));
+                remark(&format!("process 0 of this file is process {shift} here, and so on"));
             }
         }
         remarks.extend(self.number.iter().map(|text| {
             format!("numbers were also recorded as text, such as {text}; both are taken for the same value")
         }));
-        remarks.extend(self.clock_error.map(|error| {
-            format!(
-                "every operation begins {0} ms earlier and ends {0} ms later than recorded",
-                error.as_millis_f64()
-            )
-        }));
+        if let Some(ms) = self.clock_error.map(Nanos::as_millis_f64) {
+            remarks
+                .push(format!("every operation begins {ms} ms earlier and ends {ms} ms later than recorded"));
+        }
         remarks.extend(skipped_remark(self.readers.iter().map(EventReader::skipped).sum()));
         remarks
     }
 }
 
 fn read(path: &Path, reading: &Reading, order: Option<Order>) -> anyhow::Result<(EventReader, History)> {
-    let options = ReadOptions { format: reading.format, independent: reading.independent };
-    let mut reader = match EventReader::open_as(path, options, order, reading.choices) {
+    let mut reader = match EventReader::open_as(path, reading.options(), order, reading.choices()) {
         Err(_) if path.join("history.edn").is_file() => {
             bail!("{} is a directory of Jepsen; check the history.edn in it", path.display())
         }
@@ -226,8 +209,7 @@ pub(super) fn initial_remark(values: &[(Value, Value)]) -> Option<String> {
     };
     let others = match values.len() - 1 {
         0 => String::new(),
-        1 => "; the same holds for 1 more key".to_owned(),
-        others => format!("; the same holds for {others} more keys"),
+        others => format!("; the same holds for {}", count(others, "more key")),
     };
     Some(format!(
         "{value} was read{key} before it can have been written, so the history is taken to begin with it{others}"

@@ -16,7 +16,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use workloads::own::interned;
 
-use crate::judge::user_program::{Program, Running};
+use super::user_program::{Program, Running};
 
 /// The longest wait for an answer.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
@@ -95,14 +95,11 @@ type Place = Arc<OnceLock<Answer>>;
 impl ModelProgram {
     fn start(program: &Program) -> Result<Self, String> {
         let (process, greeting) = Process::start(program)?;
+        let queue = QuestionQueue { process: Some(process), waiting: Vec::new(), sample: Vec::new() };
         Ok(Self {
             initial: greeting.initial.to_string().into(),
             object: interned(&greeting.object),
-            queue: Mutex::new(QuestionQueue {
-                process: Some(process),
-                waiting: Vec::new(),
-                sample: Vec::new(),
-            }),
+            queue: Mutex::new(queue),
             answered: Condvar::new(),
             failure: OnceLock::new(),
         })
@@ -138,20 +135,12 @@ impl ModelProgram {
             return vec![Answer::new(); questions.len()];
         }
         let asked = process.next;
-        match process.ask(questions) {
-            Ok(answers) => {
-                let numbered = (asked..).zip(questions.iter().zip(&answers));
-                let chosen = numbered.filter(|(id, _)| id.is_multiple_of(SAMPLED));
-                self.queue()
-                    .sample
-                    .extend(chosen.map(|(_, (question, answer))| (question.clone(), answer.clone())));
-                answers
-            }
-            Err(reason) => {
-                self.failure.get_or_init(|| reason);
-                vec![Answer::new(); questions.len()]
-            }
-        }
+        let Ok(answers) = process.ask(questions).map_err(|reason| self.failure.set(reason)) else {
+            return vec![Answer::new(); questions.len()];
+        };
+        let chosen = (0..questions.len()).filter(|at| (asked + at).is_multiple_of(SAMPLED));
+        self.queue().sample.extend(chosen.map(|at| (questions[at].clone(), answers[at].clone())));
+        answers
     }
 
     /// Its operations are whole.
@@ -315,14 +304,8 @@ impl Process {
 
     /// The next line of its output.
     fn line(&mut self) -> Result<Vec<u8>, String> {
-        match self.running.line(ANSWER_LIMIT) {
-            Ok(Some(line)) => Ok(line),
-            Ok(None) => {
-                let ended = self.running.ended();
-                Err(self.wrong(&ended))
-            }
-            Err(reason) => Err(self.wrong(&reason)),
-        }
+        let line = self.running.line(ANSWER_LIMIT).and_then(|line| line.ok_or_else(|| self.running.ended()));
+        line.map_err(|reason| self.wrong(&reason))
     }
 
     fn wrong(&self, what: &str) -> String {

@@ -1,12 +1,10 @@
 //! Everything that `--model` can name: objects with a sequential specification, transactions, and checks of their own.
 
-use std::fmt;
-
 use checker::{Budget, Check, CheckError, Finding, OwnedLock, Spec};
 use history::History;
 
-use crate::judge::model_program;
-use crate::judge::user_program::Program;
+use super::model_program;
+use super::user_program::Program;
 
 /// A model by name.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -73,12 +71,6 @@ impl Own {
                 model_program::judge(&program, history, budget)
             }
         }
-    }
-}
-
-impl fmt::Display for Own {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.name())
     }
 }
 

@@ -44,7 +44,7 @@ pub(super) fn of(input: &Input, reading: &Reading) -> Vec<Question> {
                 settled_by: None,
             });
         }
-        if doubts.unsuccessful > 0 && reading.choices.unsuccessful.is_none() {
+        if doubts.unsuccessful > 0 && reading.unsuccessful.is_none() {
             let (operations, they) = match doubts.unsuccessful {
                 1 => ("1 operation that was".to_owned(), "it"),
                 several => (format!("{several} operations that were"), "they"),
@@ -55,17 +55,17 @@ pub(super) fn of(input: &Input, reading: &Reading) -> Vec<Question> {
                     (format!("if {they} may have happened"), "--unsuccessful info"),
                     (format!("if {they} certainly failed"), "--unsuccessful fail"),
                 ],
-                other: with(&|other| other.choices.unsuccessful = Some(Unsuccessful::Fail)),
+                other: with(&|other| other.unsuccessful = Some(Unsuccessful::Fail)),
                 settled_by: Some(RunOutcome::Violation),
             });
         }
         if let [first, rest @ ..] = &doubts.cas_results[..]
-            && reading.choices.cas_result.is_none()
+            && reading.cas_result.is_none()
         {
             questions.extend(rest.iter().map(|second| Question {
                 what: "the results of compare-and-sets".to_owned(),
                 cases: [*first, *second].map(meaning),
-                other: with(&|other| other.choices.cas_result = Some(*second)),
+                other: with(&|other| other.cas_result = Some(*second)),
                 settled_by: None,
             }));
         }
@@ -76,7 +76,7 @@ pub(super) fn of(input: &Input, reading: &Reading) -> Vec<Question> {
                     ("if it is complete".into(), "end the file with a line break"),
                     ("if digits are missing".into(), "record the file again"),
                 ],
-                other: with(&|other| other.choices.is_cut = true),
+                other: with(&|other| other.is_cut = true),
                 settled_by: Some(RunOutcome::Valid),
             });
         }

@@ -2,11 +2,11 @@
 
 use std::collections::VecDeque;
 use std::fs::File;
-use std::io::{BufRead, BufReader, ErrorKind, Write};
+use std::io::{self, BufRead, BufReader, ErrorKind, Write};
 use std::path::PathBuf;
 use std::process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
-use std::{fmt, io, mem, thread};
+use std::{fmt, mem, thread};
 
 use history::text::{last_message, quoted};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -147,12 +147,8 @@ impl Running {
     fn exchange(&mut self, limit: Duration) -> io::Result<bool> {
         let limit = Timespec::try_from(limit).map_err(io::Error::other)?;
         let mut ends = vec![PollFd::new(self.output.get_ref(), PollFlags::IN)];
-        ends.extend(
-            self.input
-                .as_ref()
-                .filter(|_| !self.unsent.is_empty())
-                .map(|input| PollFd::new(input, PollFlags::OUT)),
-        );
+        let waiting = self.input.as_ref().filter(|_| !self.unsent.is_empty());
+        ends.extend(waiting.map(|input| PollFd::new(input, PollFlags::OUT)));
         match poll(&mut ends, Some(&limit)) {
             Ok(_) | Err(Errno::INTR) => {}
             Err(error) => return Err(error.into()),

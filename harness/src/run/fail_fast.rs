@@ -47,7 +47,7 @@ pub(super) fn start(
             },
         };
         let mut searched = Instant::now();
-        let mut search_crashes = |_: &_| {
+        let mut search_crashes = |_, _| {
             if searched.elapsed() >= CRASH_PERIOD {
                 if has_crash(&paths) {
                     Stop::Violated.ask(&stop);
