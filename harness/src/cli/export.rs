@@ -6,14 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use anyhow::Context;
 use history::import::{EdnWriter, EventReader, Format, ReadOptions};
 use history::text::count;
-use history::{Event, EventKind, Nanos, Process};
+use history::{Event, EventKind, Nanos, Truncation};
+use serde_json::Value;
 
 use super::output::{self, Existing, cannot_write};
-use super::usage;
-use crate::exit;
+use crate::exit::{self, usage};
 use crate::judge::{history_of, skipped_remark};
 
 /// The number of keys that the message about a missing key lists.
@@ -54,87 +53,52 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     // A pipe can be read only once, so its lines determine the order.
     let order = path.is_file().then(|| EventReader::find_order(&path, options)).transpose().map_err(usage)?;
     let mut reader = EventReader::open_in_order(&path, options, order).map_err(usage)?;
-    let mut tally = Tally::default();
-    let key = args.key.as_deref();
-    let written = output::write(&args.out, Existing::Kept, |output| {
-        copy(&mut reader, key, output, &mut tally, &args.out)
-    })?;
-    if written.is_some() {
-        eprint!("{}", tally.said(&path, &reader, key));
+    let written = output::write(&args.out, Existing::Kept, |output| copy(&mut reader, output, args))?;
+    if let Some(tally) = written {
+        tally.print(&path, &reader, args.key.as_deref());
     }
     Ok(exit::VALID)
 }
 
-fn copy(
-    reader: &mut EventReader,
-    key: Option<&str>,
-    output: &mut dyn Write,
-    tally: &mut Tally,
-    out: &Path,
-) -> anyhow::Result<()> {
-    let mut writer = EdnWriter::new(output);
-    let mut open = Open::default();
-    while let Some(event) = reader.next_event().map_err(usage)? {
-        tally.seen(&event);
-        let Some(event) = of_key(event, key) else { continue };
-        tally.written(&event);
-        open.follow(&event);
-        writer.append(event).map_err(|error| refused(error, out))?;
+fn copy(reader: &mut EventReader, output: &mut dyn Write, args: &Args) -> anyhow::Result<Tally> {
+    let refused = |error| refused(error, &args.out);
+    let (mut writer, mut tally) = (EdnWriter::new(output), Tally::default());
+    let (mut open, mut time) = (BTreeMap::new(), Nanos::default());
+    while let Some(mut event) = reader.next_event().map_err(usage)? {
+        let is_new = |key: &&String| tally.keys.len() <= NAMED_KEYS && !tally.keys.contains(*key);
+        tally.keys.extend(event.key.as_ref().filter(is_new).cloned());
+        // The events of a requested key are written without it.
+        if args.key.is_some() && event.key.take() != args.key {
+            continue;
+        }
+        tally.events += 1;
+        time = time.max(event.time);
+        if event.kind == EventKind::Invoke {
+            tally.operations += 1;
+            open.insert(event.process, event.clone());
+        } else {
+            open.remove(&event.process);
+        }
+        writer.append(event).map_err(refused)?;
     }
-    for event in open.completions() {
-        writer.append(event).map_err(|error| refused(error, out))?;
+    // Jepsen's histories end open operations with `info`, and Elle reads the writes of a transaction only from its completion.
+    for invocation in open.into_values() {
+        let error = Some("the history ends before its completion".to_owned());
+        let end =
+            Event { time, kind: EventKind::Info, value: Value::Null, intended: None, error, ..invocation };
+        writer.append(end).map_err(refused)?;
     }
-    if let Some(key) = key.filter(|_| tally.events == 0) {
+    if let Some(key) = args.key.as_ref().filter(|_| tally.events == 0) {
         return Err(usage(tally.without(key)));
     }
-    writer.finish().map_err(|error| refused(error, out))
-}
-
-/// The operations without a completion. Jepsen's histories end them with `info`, and Elle reads the writes of a transaction only
-/// from its completion.
-#[derive(Default)]
-struct Open {
-    invocations: BTreeMap<Process, Event>,
-    last_time: Nanos,
-}
-
-impl Open {
-    fn follow(&mut self, event: &Event) {
-        self.last_time = event.time.max(self.last_time);
-        if event.kind == EventKind::Invoke {
-            self.invocations.insert(event.process, event.clone());
-        } else {
-            self.invocations.remove(&event.process);
-        }
-    }
-
-    fn completions(self) -> impl Iterator<Item = Event> {
-        let time = self.last_time;
-        self.invocations.into_values().map(move |invocation| Event {
-            time,
-            kind: EventKind::Info,
-            value: serde_json::Value::Null,
-            intended: None,
-            error: Some("the history ends before its completion".to_owned()),
-            ..invocation
-        })
-    }
-}
-
-/// The event without its key if it has the requested one; every event if no key was requested.
-fn of_key(mut event: Event, key: Option<&str>) -> Option<Event> {
-    if let Some(key) = key {
-        event.key = event.key.filter(|own| own == key);
-        event.key.take()?;
-    }
-    Some(event)
+    writer.finish().map(|()| tally).map_err(refused)
 }
 
 /// A history that the format cannot represent is an input error, everything else an output error.
 fn refused(error: io::Error, out: &Path) -> anyhow::Error {
     match error.kind() {
         io::ErrorKind::InvalidData => usage(format!("{error}; `--key KEY` exports one key alone")),
-        _ => Err::<(), _>(error).with_context(|| cannot_write(out)).expect_err("invariant: it is an error"),
+        _ => anyhow::Error::new(error).context(cannot_write(out)),
     }
 }
 
@@ -148,19 +112,6 @@ struct Tally {
 }
 
 impl Tally {
-    fn seen(&mut self, event: &Event) {
-        if let Some(key) = event.key.as_ref().filter(|key| !self.keys.contains(*key))
-            && self.keys.len() <= NAMED_KEYS
-        {
-            self.keys.insert(key.clone());
-        }
-    }
-
-    fn written(&mut self, event: &Event) {
-        self.events += 1;
-        self.operations += u64::from(event.kind == EventKind::Invoke);
-    }
-
     fn without(&self, key: &str) -> String {
         if self.keys.is_empty() {
             return format!("--key {key}: the operations of this history have no keys; leave --key out");
@@ -170,21 +121,22 @@ impl Tally {
         format!("--key {key}: no operation has this key; there are {}{more}", named.join(", "))
     }
 
-    fn said(&self, path: &Path, reader: &EventReader, key: Option<&str>) -> String {
-        let (operations, events) = (count(self.operations as usize, "operation"), self.events);
-        let mut text = format!("{:>12} {operations}, {events} events\n", "exported:");
-        let mut note = |words: String| text += &format!("{:>12} {words}\n", "note:");
-        if let Some(truncation) = reader.truncation() {
-            let (path, line) = (path.display(), truncation.line);
-            note(format!("{path}:{line}: {}; exported the complete lines before it", truncation.reason));
+    fn print(&self, path: &Path, reader: &EventReader, key: Option<&str>) {
+        eprintln!(
+            "{:>12} {}, {} events",
+            "exported:",
+            count(self.operations as usize, "operation"),
+            self.events
+        );
+        let note = |words: &str| eprintln!("{:>12} {words}", "note:");
+        if let Some(Truncation { line, reason }) = reader.truncation() {
+            note(&format!("{}:{line}: {reason}; exported the complete lines before it", path.display()));
         }
-        skipped_remark(reader.skipped()).into_iter().for_each(&mut note);
+        skipped_remark(reader.skipped()).as_deref().into_iter().for_each(note);
         if key.is_none() && !self.keys.is_empty() {
             note(
-                "values are `[key value]`, which Knossos does not split: export one key at a time with --key"
-                    .to_owned(),
+                "values are `[key value]`, which Knossos does not split: export one key at a time with --key",
             );
         }
-        text
     }
 }

@@ -11,8 +11,7 @@ use history::event::FORMAT_VERSION;
 use history::{Header, HistoryWriter, Nanos};
 
 use super::output::{self, Existing, cannot_write};
-use super::usage;
-use crate::exit;
+use crate::exit::{self, usage};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -63,7 +62,12 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
         write_to(output, &simulation, think_time).with_context(|| cannot_write(&args.out))
     })?;
     let Some(summary) = written else { return Ok(exit::VALID) };
-    eprint!("{}", said(&simulation, &summary));
+    let Summary { operations, unknown, events, span, .. } = &summary;
+    let counts = format!("{operations} operations, {unknown} of unknown outcome, {events} events");
+    eprintln!("{:>12} {}: {counts}, {span} of simulated time", "generated:", simulation.model);
+    for violation in &summary.violations {
+        eprintln!("{:>12} {}: operation {}", "violation:", violation.what, violation.operation);
+    }
     let found = summary.violations.len();
     if found < simulation.violations as usize {
         return Err(usage(format!(
@@ -125,22 +129,8 @@ fn header(simulation: &Simulation) -> Header {
         claim: claim.into(),
         workload: simulation.model.to_string(),
         clock: "simulated".into(),
-        run_id: String::new(),
-        wall_origin_ms: 0,
-        target_digest: String::new(),
-        suite_digest: String::new(),
+        ..Header::default()
     }
-}
-
-fn said(simulation: &Simulation, summary: &Summary) -> String {
-    let mut text = format!(
-        "{:>12} {}: {} operations, {} of unknown outcome, {} events, {} of simulated time\n",
-        "generated:", simulation.model, summary.operations, summary.unknown, summary.events, summary.span
-    );
-    for violation in &summary.violations {
-        text += &format!("{:>12} {}: operation {}\n", "violation:", violation.what, violation.operation);
-    }
-    text
 }
 
 #[cfg(test)]

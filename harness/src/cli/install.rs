@@ -5,7 +5,7 @@
 use std::io::{self, IsTerminal};
 use std::process::Command;
 
-use anyhow::Context;
+use anyhow::{Context, bail};
 use targets::search::find_in_path;
 use targets::system::System;
 use targets::{Executable, Target};
@@ -80,16 +80,16 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
         println!("{:>12} {} has everything that it needs", "installed:", target.name());
         return Ok(exit::VALID);
     }
-    install(target.name(), missing, args.yes)
+    Ok(if install(target.name(), missing, args.yes)? { exit::VALID } else { exit::INFRASTRUCTURE })
 }
 
-/// Shows the lines that install what is missing, and runs them if that is wanted.
+/// Shows the lines that install what is missing, and runs them if that is wanted. Returns whether nothing is missing then.
 pub(super) fn install(
     name: &str,
     missing: impl Fn() -> Option<(String, String)>,
     is_wanted: bool,
-) -> anyhow::Result<u8> {
-    let Some((what, lines)) = missing() else { return Ok(exit::VALID) };
+) -> anyhow::Result<bool> {
+    let Some((what, lines)) = missing() else { return Ok(true) };
     print::line("install:", &what);
     let is_root = rustix::process::geteuid().is_root();
     let ways = ways(&lines, is_root, |program| find_in_path(program).is_some());
@@ -98,18 +98,17 @@ pub(super) fn install(
     let commands: Vec<&str> =
         ways.iter().filter(|(way, _)| *way == LineAction::Run).map(|(_, line)| *line).collect();
     if commands.is_empty() || !(is_wanted || ask()?) {
-        return Ok(exit::INFRASTRUCTURE);
+        return Ok(false);
     }
     let mut shell = Command::new("sh");
     let status = shell.arg("-ec").arg(commands.join("\n")).status().context("cannot start sh")?;
     if let Some((what, _)) = missing() {
         let why =
             if status.success() { String::new() } else { format!(", because a line failed ({status})") };
-        let message = format!("{name}: still {what}{why}");
-        return Err(exit::with(exit::INFRASTRUCTURE, message));
+        bail!("{name}: still {what}{why}");
     }
     println!("{:>12} {name}", "installed:");
-    Ok(exit::VALID)
+    Ok(true)
 }
 
 /// What a target lacks, and the lines that install it.
@@ -150,11 +149,8 @@ mod tests {
     fn only_root_runs_lines_that_need_its_rights() {
         let lines = "apt-get install -y maven\nmvn -q -f pom.xml\ncd /\nget it from its maker, …";
         let found =
-            |is_root| ways(lines, is_root, |_| false).into_iter().map(|(way, _)| way).collect::<Vec<_>>();
-        assert_eq!(found(true), [LineAction::Run, LineAction::Run, LineAction::Run, LineAction::ByHand]);
-        assert_eq!(
-            found(false),
-            [LineAction::AsRoot, LineAction::Later, LineAction::Run, LineAction::ByHand]
-        );
+            |is_root| Vec::from_iter(ways(lines, is_root, |_| false).iter().map(|(way, _)| way.word()));
+        assert_eq!(found(true), ["to run:", "to run:", "to run:", "to do:"]);
+        assert_eq!(found(false), ["as root:", "then:", "to run:", "to do:"]);
     }
 }

@@ -30,22 +30,13 @@ pub(super) struct Args {
 }
 
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
-    ::liar::run(&Options {
-        client: args.client,
-        peer: args.peer,
-        store: args.store,
-        injection: Injection {
-            anomaly: args.anomaly,
-            one_in: args.one_in,
-            seed: args.seed.unwrap_or_else(draw_seed),
-        },
-    })?;
+    let &Args { client, peer, store, anomaly, one_in, seed } = args;
+    let injection = Injection { anomaly, one_in, seed: seed.unwrap_or_else(draw_seed) };
+    ::liar::run(&Options { client, peer, store, injection })?;
     Ok(exit::VALID)
 }
 
 fn anomaly(name: &str) -> Result<Anomaly, String> {
-    Anomaly::ALL.into_iter().find(|anomaly| anomaly.name() == name).ok_or_else(|| {
-        let known: Vec<&str> = Anomaly::ALL.into_iter().map(Anomaly::name).collect();
-        format!("choose one of {}", known.join(", "))
-    })
+    let found = Anomaly::ALL.into_iter().find(|anomaly| anomaly.name() == name);
+    found.ok_or_else(|| format!("choose one of {}", Anomaly::ALL.map(Anomaly::name).join(", ")))
 }

@@ -11,11 +11,10 @@ use targets::shipped::Shipped;
 use targets::system::System;
 use workloads::{Feature, Workload};
 
-use super::usage;
+use crate::exit::{self, usage};
 use crate::judge::models::Model;
-use crate::plan::Named;
-use crate::plan::{binary, own_workload};
-use crate::{exit, print};
+use crate::plan::{Named, binary, own_workload};
+use crate::print;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -38,27 +37,20 @@ enum Category {
 }
 
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
-    let rows = match args.what {
-        Category::Settings => settings(args.target.as_deref())?,
-        _ if args.target.is_some() => {
-            let target = args.target.as_deref().filter(|_| args.what == Category::Workloads);
-            let target =
-                target.ok_or_else(|| usage("only `list workloads` and `list settings` take a target"))?;
+    let rows = match (args.what, args.target.as_deref()) {
+        (Category::Settings, target) => settings(target)?,
+        (Category::Workloads, Some(target)) => {
             if let Some(missing) = target.system().and_then(System::missing_for_client) {
                 return Err(binary::not_installed(target, &missing));
             }
             supported(target)
         }
-        Category::Targets => targets(),
-        Category::Workloads => workloads(),
-        Category::Models => models(),
-        Category::Claims => claims(),
-        Category::Nemeses => Kind::ALL
-            .iter()
-            .map(|kind| (kind.usage(), format!("{} (needs: {})", kind.summary(), kind.needs())))
-            .chain(events())
-            .chain(scenarios())
-            .collect(),
+        (_, Some(_)) => return Err(usage("only `list workloads` and `list settings` take a target")),
+        (Category::Targets, _) => targets(),
+        (Category::Workloads, _) => workloads(),
+        (Category::Models, _) => models(),
+        (Category::Claims, _) => claims(),
+        (Category::Nemeses, _) => nemeses(),
     };
     let width = rows.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
     let terminal = print::width(std::io::stdout());
@@ -99,12 +91,14 @@ pub(super) fn claims() -> Rows {
     Claim::ALL.iter().map(|claim| (claim.to_string(), text(*claim))).collect()
 }
 
-/// The events that faults can wait for.
-fn events() -> impl Iterator<Item = (String, String)> {
+/// Faults, the events that they can wait for, and scenarios.
+fn nemeses() -> Rows {
+    let kinds = Kind::ALL.map(|kind| (kind.usage(), format!("{} (needs: {})", kind.summary(), kind.needs())));
     let faults = Kind::ALL.into_iter().filter(|kind| kind.may_wait_for_event());
     let faults: Vec<&str> = faults.map(Kind::name).collect();
-    let text = move |event: &Event| format!("when {} ({})", event.summary(), faults.join(", "));
-    Event::ALL.iter().map(move |event| (format!("FAULT@{event}[:N]"), text(event)))
+    let text = |event: Event| format!("when {} ({})", event.summary(), faults.join(", "));
+    let events = Event::ALL.map(|event| (format!("FAULT@{event}[:N]"), text(event)));
+    kinds.into_iter().chain(events).chain(scenarios()).collect()
 }
 
 /// The scenarios that come with shakedown, as faults.
@@ -149,12 +143,8 @@ fn needed_functions(workload: &dyn Workload, missing: &[Feature]) -> String {
     if compares_replicas || missing.iter().any(|feature| Functions::of(*feature).is_empty()) {
         return "only for targets that are part of shakedown".to_owned();
     }
-    match workload.native() {
-        Some(native) => {
-            format!("the client would have to offer {}, or {}", quoted(&[native]), quoted(missing))
-        }
-        None => format!("the client would have to offer {}", quoted(missing)),
-    }
+    let native = workload.native().map(|native| format!("{}, or ", quoted(&[native])));
+    format!("the client would have to offer {}{}", native.unwrap_or_default(), quoted(missing))
 }
 
 /// The models that a claim is defined for.

@@ -2,12 +2,10 @@
 
 mod campaign;
 mod check;
-mod client_program;
 mod compare;
 mod completions;
 mod ctl;
 mod doctor;
-mod dry_run;
 mod export;
 mod follow;
 mod generate;
@@ -15,12 +13,9 @@ mod install;
 mod liar;
 mod list;
 mod maelstrom;
-mod manual_pages;
 mod new;
 mod node;
 mod output;
-mod overhead;
-mod planned_run;
 mod prune;
 mod report;
 mod reproduce;
@@ -31,11 +26,16 @@ mod selftest;
 mod threads_test;
 mod try_file;
 
-use clap::{Parser, Subcommand};
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use anyhow::Context;
+use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::exit::{self, Failure, usage};
 use crate::plan::arguments::{Arguments, wrong_value};
 use crate::print;
+use crate::run::overhead;
 use crate::server::{self, Server};
 
 /// Tests distributed systems for consistency violations under faults: starts the real server processes on this machine, runs
@@ -89,19 +89,32 @@ enum Command {
     Node(Box<node::Args>),
     /// Do one run of a campaign (started by `campaign`)
     #[command(hide = true)]
-    PlannedRun(Box<planned_run::Args>),
+    PlannedRun {
+        /// The process id of what has started the run
+        #[arg(long)]
+        parent: i32,
+        #[command(flatten)]
+        run: Box<Arguments>,
+    },
     /// The parent process of all nodes (started by `run`)
     #[command(hide = true)]
     Guardian,
     /// The parent process of a client program (started by `run`)
     #[command(hide = true)]
-    ClientProgram(client_program::Args),
+    ClientProgram {
+        /// The program and its arguments
+        #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
+        command: Vec<OsString>,
+    },
     /// Run one node of the server that answers wrongly on purpose (started by `run liar`)
     #[command(hide = true)]
     Liar(liar::Args),
     /// Write the manual pages (started by `cargo xtask package`)
     #[command(hide = true)]
-    ManualPages(manual_pages::Args),
+    ManualPages {
+        /// The folder for the pages
+        folder: PathBuf,
+    },
     /// Measure the overhead of the harness (started by `cargo xtask bench recorder`)
     #[command(hide = true)]
     Overhead(overhead::Args),
@@ -138,7 +151,7 @@ fn perform(command: Command) -> anyhow::Result<u8> {
         Command::Run(args) => run::main(*args),
         Command::Campaign(args) => campaign::main(*args),
         Command::Compare(args) => compare::main(&args),
-        Command::PlannedRun(args) => planned_run::main(*args),
+        Command::PlannedRun { parent, run } => run::planned(parent, *run),
         Command::New(args) => new::main(&args),
         Command::Try(args) => try_file::main(args),
         Command::Check(args) => check::main(&args),
@@ -156,9 +169,13 @@ fn perform(command: Command) -> anyhow::Result<u8> {
         Command::Selftest(args) => selftest::main(args),
         Command::Node(args) => node::main(*args),
         Command::Guardian => nemesis::guardian::serve(),
-        Command::ClientProgram(args) => client_program::main(&args),
+        Command::ClientProgram { command } => nemesis::guardian::supervise(&command[0], &command[1..])
+            .with_context(|| format!("cannot execute `{}`", command[0].display())),
         Command::Liar(args) => liar::main(&args),
-        Command::ManualPages(args) => manual_pages::main(&args),
+        Command::ManualPages { folder } => {
+            std::fs::create_dir_all(&folder)?;
+            Ok(clap_mangen::generate_to(Cli::command(), &folder).map(|()| exit::VALID)?)
+        }
         Command::Overhead(args) => overhead::main(&args),
     }
 }

@@ -35,16 +35,12 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
             ("client.py".to_owned(), CLIENT.into()),
         ],
     };
-    let files: Vec<(PathBuf, Vec<u8>)> =
-        files.into_iter().map(|(file, text)| (folder.join(file), text)).collect();
-    if let Some((existing, _)) = files.iter().find(|(path, _)| path.symlink_metadata().is_ok()) {
-        return Err(usage(format!(
-            "{} exists and is not overwritten; choose another name",
-            existing.display()
-        )));
+    let paths: Vec<PathBuf> = files.iter().map(|(file, _)| folder.join(file)).collect();
+    if let Some(path) = paths.iter().find(|path| path.symlink_metadata().is_ok()) {
+        return Err(usage(format!("{} exists and is not overwritten; choose another name", path.display())));
     }
     files::create_folder(folder)?;
-    for (path, text) in &files {
+    for (path, (_, text)) in paths.iter().zip(&files) {
         write_file(path, text).with_context(|| format!("cannot write {}", path.display()))?;
     }
     if args.from.is_some() {
@@ -102,14 +98,14 @@ mod tests {
         let text = DESCRIPTION.replace("NAME", "demo");
         let lines: Vec<String> = text.lines().map(line).collect();
         let lines: Vec<&str> = lines.iter().map(String::as_str).filter(is_line).collect();
-        fs::write(dir.join("demo.toml"), lines.join("\n")).unwrap();
+        std::fs::write(dir.join("demo.toml"), lines.join("\n")).unwrap();
         System::read(&dir.join("demo.toml"), None)
     }
 
     #[test]
     fn optional_lines_of_the_description_are_valid() {
         let dir = tempfile::tempdir().unwrap();
-        fs::write(dir.path().join("node.yaml.template"), "id: {index}").unwrap();
+        std::fs::write(dir.path().join("node.yaml.template"), "id: {index}").unwrap();
         let (http, redis) =
             (["read = {", "write = {", "[client.http]"], ["read = \"", "write = \"", "[client.redis]"]);
         for other in [http, redis] {

@@ -1,6 +1,6 @@
 //! Where commands write a history: to a file, compressed if its name ends in `.gz`, or to standard output (`-`).
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use anyhow::Context;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
-use super::usage;
+use crate::exit::usage;
 
 /// What happens to an existing file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,30 +24,10 @@ pub(super) fn write<T>(
     existing: Existing,
     content: impl FnOnce(&mut dyn Write) -> anyhow::Result<T>,
 ) -> anyhow::Result<Option<T>> {
-    if out != Path::new("-") {
-        return to_file(out, existing, content).map(Some);
-    }
-    match content(&mut io::stdout().lock()) {
-        Ok(written) => Ok(Some(written)),
-        Err(error) if is_broken_pipe(&error) => Ok(None),
-        Err(error) => Err(error),
-    }
-}
-
-/// The message for an `out` that cannot be written.
-pub(super) fn cannot_write(out: &Path) -> String {
     if out == Path::new("-") {
-        "cannot write to the standard output".to_owned()
-    } else {
-        format!("cannot write {}", out.display())
+        let written = content(&mut io::stdout().lock());
+        return if written.as_ref().is_err_and(is_broken_pipe) { Ok(None) } else { written.map(Some) };
     }
-}
-
-fn to_file<T>(
-    out: &Path,
-    existing: Existing,
-    content: impl FnOnce(&mut dyn Write) -> anyhow::Result<T>,
-) -> anyhow::Result<T> {
     let mut file = create(out, existing)?;
     let written = if out.extension().is_some_and(|extension| extension == "gz") {
         let mut gzip = GzEncoder::new(file, Compression::fast());
@@ -60,17 +40,21 @@ fn to_file<T>(
         // A partial history could be mistaken for a complete one. If removing it fails, too, the first error is enough.
         let _ = fs::remove_file(out);
     }
-    written
+    written.map(Some)
+}
+
+/// The message for an `out` that cannot be written.
+pub(super) fn cannot_write(out: &Path) -> String {
+    if out == Path::new("-") {
+        "cannot write to the standard output".to_owned()
+    } else {
+        format!("cannot write {}", out.display())
+    }
 }
 
 fn create(out: &Path, existing: Existing) -> anyhow::Result<File> {
-    let mut options = OpenOptions::new();
-    options.write(true);
-    match existing {
-        Existing::Replaced => options.create(true).truncate(true),
-        Existing::Kept => options.create_new(true),
-    };
-    options.open(out).map_err(|error| match error.kind() {
+    let file = if existing == Existing::Kept { File::create_new(out) } else { File::create(out) };
+    file.map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => {
             usage(format!("{} exists and is not overwritten; remove it, or name another file", out.display()))
         }

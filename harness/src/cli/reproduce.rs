@@ -10,8 +10,8 @@ use targets::search::find_in_path;
 use targets::system::{installer, over, packages};
 
 use super::install::{install, missing};
-use super::{run, usage};
-use crate::exit;
+use super::run;
+use crate::exit::{self, usage};
 use crate::plan::arguments::parsed;
 
 const BUGS: &str = include_str!("reproduce/bugs.toml");
@@ -82,10 +82,8 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     if let Some(release) = release
         && !typed.iter().any(|word| word.split('=').next() == Some("--binary"))
     {
-        let binary = match known.servers[bug.target()].installed(bug.target(), release, args.yes)? {
-            Ok(binary) => binary,
-            Err(code) => return Ok(code),
-        };
+        let binary = known.servers[bug.target()].installed(bug.target(), release, args.yes)?;
+        let Some(binary) = binary else { return Ok(exit::INFRASTRUCTURE) };
         typed.extend(["--binary".to_owned(), binary.display().to_string()]);
     }
     if args.fixed {
@@ -93,11 +91,8 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     }
     let arguments = bug.arguments(&typed);
     // If the user cannot be asked, the run says what is missing.
-    if args.yes || std::io::stdin().is_terminal() {
-        let code = install_the_rest(&arguments, args.yes)?;
-        if code != exit::VALID {
-            return Ok(code);
-        }
+    if (args.yes || std::io::stdin().is_terminal()) && !install_the_rest(&arguments, args.yes)? {
+        return Ok(exit::INFRASTRUCTURE);
     }
     let word = if args.fixed { "Fixed" } else { "Reproducing" };
     eprintln!("{word:>12} {name}: {} ({})", bug.what, bug.issue);
@@ -105,18 +100,16 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
 }
 
 /// Installs what a run with these arguments lacks: the driver, and the server unless `--binary` names one.
-fn install_the_rest(arguments: &[String], is_wanted: bool) -> anyhow::Result<u8> {
+fn install_the_rest(arguments: &[String], is_wanted: bool) -> anyhow::Result<bool> {
     let run = parsed(arguments)?;
     let target = run.chosen_target()?;
-    if target.system().is_none() && run.binary.is_some() {
-        return Ok(exit::VALID);
-    }
-    install(target.name(), || missing(&*target), is_wanted)
+    let has_all = target.system().is_none() && run.binary.is_some();
+    Ok(has_all || install(target.name(), || missing(&*target), is_wanted)?)
 }
 
 impl Server {
-    /// The path of a release, which is installed if it is missing and the user agrees; else the exit code.
-    fn installed(&self, target: &str, release: &str, is_wanted: bool) -> anyhow::Result<Result<PathBuf, u8>> {
+    /// The path of a release, which is installed if it is missing and the user agrees.
+    fn installed(&self, target: &str, release: &str, is_wanted: bool) -> anyhow::Result<Option<PathBuf>> {
         let name = format!("{target}-{release}");
         let folder = packages().join(&name);
         let path = folder.join(&self.path);
@@ -126,8 +119,7 @@ impl Server {
             let lines: Vec<&str> = first.as_deref().into_iter().chain([line.as_str()]).collect();
             (!path.exists()).then(|| (format!("not found: {}", path.display()), lines.join("\n")))
         };
-        let code = install(&name, missing, is_wanted)?;
-        Ok(if code == exit::VALID { Ok(path) } else { Err(code) })
+        Ok(install(&name, missing, is_wanted)?.then_some(path))
     }
 
     fn line(&self, release: &str, folder: &Path) -> String {

@@ -2,10 +2,14 @@
 
 use std::ffi::OsString;
 
-use super::dry_run;
+use history::text::count;
+use rustix::process::{Signal, getppid, set_parent_process_death_signal};
+
 use crate::plan::arguments::{Arguments, completed, parsed, plan};
-use crate::run;
+use crate::plan::binary::Binaries;
+use crate::plan::{Plan, addresses, events};
 use crate::run::progress::Progress;
+use crate::{exit, run};
 
 /// The words before the arguments: `shakedown run`.
 const COMMAND_WORDS: usize = 2;
@@ -14,8 +18,19 @@ pub(super) fn main(args: Arguments) -> anyhow::Result<u8> {
     after(COMMAND_WORDS, args)
 }
 
+/// One run of a campaign, which ends with the process that started it.
+pub(super) fn planned(parent: i32, args: Arguments) -> anyhow::Result<u8> {
+    set_parent_process_death_signal(Some(Signal::KILL))?;
+    // The parent may have ended before the signal was asked for.
+    if getppid().map(|pid| pid.as_raw_nonzero().get()) != Some(parent) {
+        return Ok(exit::INTERRUPTED);
+    }
+    // `--parent PID` comes first.
+    after(COMMAND_WORDS + 2, args)
+}
+
 /// Runs with the arguments that follow so many words of the command line.
-pub(super) fn after(words: usize, args: Arguments) -> anyhow::Result<u8> {
+fn after(words: usize, args: Arguments) -> anyhow::Result<u8> {
     let typed: Result<Vec<String>, OsString> =
         std::env::args_os().skip(words).map(OsString::into_string).collect();
     let args = match typed {
@@ -34,5 +49,42 @@ pub(super) fn line(arguments: &[String]) -> anyhow::Result<u8> {
 fn start(args: Arguments) -> anyhow::Result<u8> {
     let (out, is_dry) = (args.out.clone(), args.dry_run);
     let plan = plan(args)?;
-    if is_dry { dry_run::print(&plan) } else { Ok(run::perform(plan, &out, Progress::new())?.code) }
+    if is_dry { dry_run(&plan) } else { Ok(run::perform(plan, &out, Progress::new())?.code) }
+}
+
+/// Says what a run would do, and which events its faults could wait for. Nothing is started.
+fn dry_run(plan: &Plan) -> anyhow::Result<u8> {
+    let binaries = Binaries::find(plan)?;
+    let line = |word: &str, text: &str| println!("{word:>12} {text}");
+    let (nodes, seconds) = (count(plan.nodes, "node"), plan.time_limit().as_secs_f64());
+    let cluster = format!("{} ({}) with {nodes}", plan.target.name(), binaries.tested().display());
+    let load = format!("{} clients and the workload {}", plan.concurrency, plan.workload.name());
+    line("Would run", &format!("{cluster}, {load} for {seconds} s"));
+    line("Faults", &faults(plan));
+    if let Some(load) = addresses::load(plan) {
+        line("Load", &load);
+    } else {
+        let (seen, unseen): (Vec<_>, Vec<_>) =
+            events(plan)?.into_iter().partition(|(_, obstacle)| obstacle.is_none());
+        let names: Vec<&str> = seen.iter().map(|(event, _)| event.name()).collect();
+        line("Events", &format!("{} (for faults such as `kill@acked`)", names.join(", ")));
+        for (event, obstacle) in unseen {
+            line("Not seen", &format!("{event}: {}", obstacle.unwrap_or_default()));
+        }
+    }
+    line("Command", &plan.repro());
+    Ok(exit::VALID)
+}
+
+/// `8 kill, 19 pause@acked, 1 hold@acked`: the faults that were named, and those that the schedule adds.
+fn faults(plan: &Plan) -> String {
+    let mut counts: Vec<(String, usize)> = plan.nemesis.iter().map(|named| (named.to_string(), 0)).collect();
+    for fault in &plan.schedule {
+        match counts.iter_mut().find(|(kind, _)| *kind == fault.kind) {
+            Some((_, count)) => *count += 1,
+            None => counts.push((fault.kind.clone(), 1)),
+        }
+    }
+    let counted: Vec<String> = counts.iter().map(|(kind, count)| format!("{count} {kind}")).collect();
+    if counted.is_empty() { "none".to_owned() } else { counted.join(", ") }
 }

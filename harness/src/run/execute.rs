@@ -73,7 +73,7 @@ pub(crate) async fn execute(
     ending.wait().await.map_or_else(broken, |()| Vec::new())
 }
 
-fn header(record: &Record, clock: Clock) -> Header {
+pub(super) fn header(record: &Record, clock: Clock) -> Header {
     let (info, is_own) = (&record.info, record.more.contains_key("own_workload"));
     // Without the run, a workload of the user must not be taken for a built-in one.
     let workload =

@@ -9,16 +9,15 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::future::ready;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use history::event::FORMAT_VERSION;
-use history::{Clock, Header, Nanos, NodeId, RunPaths};
+use history::{Clock, Nanos, NodeId, RunInfo, RunPaths};
 use nemesis::OpenOperations;
-use serde_json::Value;
+use serde_json::{Map, Value, json};
 use targets::program::{ClientPrograms, ProgramCommand, greeting};
 use tokio::sync::watch;
 use workloads::client::Pending;
@@ -26,10 +25,12 @@ use workloads::register::Register;
 use workloads::template::Observed;
 use workloads::{Client, Completion, Feature, Reads, Request, Workload};
 
-use super::execute::workers;
+use super::execute::{header, workers};
 use super::load::Load;
 use super::progress::Stop;
-use super::recorder::Recorder;
+use super::recorder::{Ending, Recorder};
+use crate::exit;
+use crate::store::Record;
 
 /// The seed of all templates.
 const SEED: u64 = 1;
@@ -39,46 +40,58 @@ const GREETING_LIMIT: Duration = Duration::from_secs(30);
 /// The time in which a client program has to answer.
 const PROGRAM_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What to measure.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Plan {
-    pub(crate) clients: u32,
-    /// Operations per second, all clients together; 0 = as fast as possible.
-    pub(crate) rate: f64,
-    pub(crate) time: Duration,
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// The number of clients
+    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
+    clients: u32,
+    /// Operations per second, all clients together; 0 = as fast as possible
+    #[arg(long, default_value_t = 0.0)]
+    rate: f64,
+    /// The load time, in seconds
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
+    seconds: u64,
+    /// A directory for the history. Without it, one client sends its requests in a plain loop
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    /// A client program that answers in place of the system, with its arguments
+    #[arg(last = true, requires = "out")]
+    program: Vec<String>,
 }
 
-/// The number of operations, and their time.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Done {
-    pub(crate) operations: u64,
-    pub(crate) time: Duration,
+/// The hidden command `overhead`, for `cargo xtask bench recorder` and `clients`: prints the number of operations, and their time.
+pub(crate) fn main(args: &Args) -> anyhow::Result<u8> {
+    let time = Duration::from_secs(args.seconds);
+    let (operations, time) = match &args.out {
+        Some(dir) => recorded(args, time, dir)?,
+        None => bare(args.clients, time)?,
+    };
+    println!("{}", json!({ "operations": operations, "seconds": time.as_secs_f64() }));
+    Ok(exit::VALID)
 }
 
 /// Runs clients as in a run, and records their operations in `dir`. Returns when everything is on disk. The clients answer
 /// themselves, or ask a program if there is one.
-pub(crate) fn recorded(plan: Plan, dir: &Path, program: &[String]) -> anyhow::Result<Done> {
+fn recorded(args: &Args, time: Duration, dir: &Path) -> anyhow::Result<(u64, Nanos)> {
     fs::create_dir_all(dir).with_context(|| dir.display().to_string())?;
-    let programs = programs(program, dir)?;
+    let programs = programs(&args.program, dir)?;
     super::runtime(programs.as_ref().is_some_and(ClientPrograms::are_concurrent))?.block_on(async {
         if let Some(programs) = &programs {
-            programs.prepare(&NodeId::numbered(1), plan.clients as usize).await?;
+            programs.prepare(&NodeId::numbered(1), args.clients as usize).await?;
         }
-        let clock = Clock::start();
-        let (recorder, ending) = Recorder::start(&RunPaths::new(dir), &header(clock), clock)?;
-        let mut load = load(plan, recorder);
+        let (mut load, ending) = load(dir, args.clients, args.rate, time)?;
         if let Some(programs) = programs.clone() {
             load.connect = Box::new(move |options| Ok(programs.client(&options.home)));
         }
         let load = Arc::new(load);
         workers(&load, &watch::Sender::new(Stop::No), std::future::pending()).await?;
-        let counts = load.recorder.counts.clone();
+        let (counts, clock) = (load.recorder.counts.clone(), load.recorder.clock);
         drop(load);
         ending.wait().await?;
         if let Some(problem) = programs.iter().flat_map(ClientPrograms::problems).next() {
             bail!(problem);
         }
-        Ok(Done { operations: counts.ok.load(Ordering::Relaxed), time: clock.now().into() })
+        Ok((counts.ok.load(Ordering::Relaxed), clock.now()))
     })
 }
 
@@ -96,9 +109,14 @@ fn programs(words: &[String], dir: &Path) -> anyhow::Result<Option<ClientProgram
     Ok(Some(ClientPrograms::new(PROGRAM_TIMEOUT, offer, move |_| command.clone())))
 }
 
-fn load(plan: Plan, recorder: Recorder) -> Load {
-    let start = recorder.clock.now();
-    Load {
+/// A load that is recorded in `dir`.
+fn load(dir: &Path, clients: u32, rate: f64, time: Duration) -> anyhow::Result<(Load, Ending)> {
+    let (clock, name) = (Clock::start(), Register.name().to_owned());
+    let info = RunInfo { claim: "linearizable".to_owned(), workload: name, ..RunInfo::default() };
+    let header = header(&Record { info, more: Map::new() }, clock);
+    let (recorder, ending) = Recorder::start(&RunPaths::new(dir), &header, clock)?;
+    let start = clock.now();
+    let load = Load {
         connect: Box::new(|_| Ok(Box::new(Ready))),
         workload: Arc::new(Register),
         offers: vec![Feature::Registers, Feature::CompareAndSet],
@@ -110,43 +128,31 @@ fn load(plan: Plan, recorder: Recorder) -> Load {
         isolation: None,
         election_timeout: Duration::ZERO,
         seed: SEED,
-        workers: plan.clients,
-        process_stride: plan.clients + 2,
-        rate: plan.rate,
+        workers: clients,
+        process_stride: clients + 2,
+        rate,
         keys: Vec::new(),
         start,
-        end: start + Nanos::from(plan.time),
+        end: start + Nanos::from(time),
         foremost: 0.into(),
-    }
-}
-
-fn header(clock: Clock) -> Header {
-    Header {
-        shakedown_history: FORMAT_VERSION,
-        claim: "linearizable".to_owned(),
-        workload: Register.name().to_owned(),
-        clock: "CLOCK_MONOTONIC".to_owned(),
-        run_id: String::new(),
-        wall_origin_ms: clock.wall_origin_ms(),
-        target_digest: String::new(),
-        suite_digest: String::new(),
-    }
+    };
+    Ok((load, ending))
 }
 
 /// Performs the requests of the first client in a loop, with two timestamps for each.
-pub(crate) fn bare(plan: Plan) -> anyhow::Result<Done> {
+fn bare(clients: u32, time: Duration) -> anyhow::Result<(u64, Nanos)> {
     super::runtime(false)?.block_on(async {
         let (clock, mut client, observed) = (Clock::start(), Ready, Observed::default());
-        let (end, mut in_requests) = (Nanos::from(plan.time), Nanos(0));
+        let (end, mut in_requests) = (Nanos::from(time), Nanos(0));
         for i in 0.. {
-            let template = Register.template(SEED, 0, plan.clients, i);
+            let template = Register.template(SEED, 0, clients, i);
             let invocation = observed.resolve(&template).expect("invariant: it needs no earlier operation");
             let before = clock.now();
             std::hint::black_box(invocation.perform(&mut client).await);
             let after = clock.now();
             in_requests = in_requests + (after - before);
             if after >= end {
-                return Ok(Done { operations: i + 1, time: in_requests.into() });
+                return Ok((i + 1, in_requests));
             }
         }
         unreachable!("invariant: time passes")
@@ -174,10 +180,9 @@ mod tests {
     /// With --keys a worker skips most templates, because each key is used only for a while.
     #[tokio::test]
     async fn worker_pauses_for_skipped_operations() {
-        let (dir, clock) = (tempfile::tempdir().unwrap(), Clock::start());
-        let (recorder, ending) = Recorder::start(&RunPaths::new(dir.path()), &header(clock), clock).unwrap();
-        let plan = Plan { clients: 1, rate: 0.0, time: Duration::from_millis(100) };
-        let load = Arc::new(Load { keys: vec!["none".to_owned()], ..load(plan, recorder) });
+        let dir = tempfile::tempdir().unwrap();
+        let (load, ending) = load(dir.path(), 1, 0.0, Duration::from_millis(100)).unwrap();
+        let load = Arc::new(Load { keys: vec!["none".to_owned()], ..load });
         let used = workers(&load, &watch::Sender::new(Stop::No), std::future::pending()).await.unwrap();
         assert!(used <= 100, "{used} templates in 100 ms");
         drop(load);
@@ -195,8 +200,7 @@ mod tests {
     #[tokio::test]
     async fn final_reads_wait_for_a_node_that_needs_some_election_timeouts() {
         let (dir, clock) = (tempfile::tempdir().unwrap(), Clock::start());
-        let (recorder, ending) = Recorder::start(&RunPaths::new(dir.path()), &header(clock), clock).unwrap();
-        let mut load = load(Plan { clients: 1, rate: 0.0, time: Duration::ZERO }, recorder);
+        let (mut load, ending) = load(dir.path(), 1, 0.0, Duration::ZERO).unwrap();
         load.election_timeout = Duration::from_secs(1);
         let is_back = move || clock.now() > Nanos::from_millis(5000);
         load.connect = Box::new(move |_| Ok(if is_back() { Box::new(Ready) } else { Box::new(Refusing) }));
