@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::Path;
 
+use anyhow::bail;
 use nemesis::Kind;
 use reports::campaign::Known;
 use serde::Deserialize;
@@ -83,25 +84,21 @@ impl Campaign {
 impl Block {
     /// Its further options as they are typed.
     pub(crate) fn typed_options(&self) -> anyhow::Result<Vec<String>> {
-        let typed = |(name, value): (&String, &Value)| match value {
-            Value::Array(values) => values.iter().map(|value| typed_option(name, value)).collect(),
-            value => typed_option(name, value).map(|option| vec![option]),
-        };
-        let typed: anyhow::Result<Vec<Vec<String>>> = self.options.iter().map(typed).collect();
-        Ok(typed?.concat().into_iter().filter(|option| !option.is_empty()).collect())
+        let mut typed = Vec::new();
+        for (name, value) in &self.options {
+            for value in value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice) {
+                typed.push(match value {
+                    Value::Boolean(false) => continue,
+                    Value::Boolean(true) => format!("--{name}"),
+                    Value::String(text) => format!("--{name}={text}"),
+                    Value::Integer(number) => format!("--{name}={number}"),
+                    Value::Float(number) => format!("--{name}={number}"),
+                    _ => bail!(usage(format!("options: `{name}` must be a text, a number, a list or true"))),
+                });
+            }
+        }
+        Ok(typed)
     }
-}
-
-fn typed_option(name: &str, value: &Value) -> anyhow::Result<String> {
-    let text = match value {
-        Value::Boolean(true) => return Ok(format!("--{name}")),
-        Value::Boolean(false) => return Ok(String::new()),
-        Value::String(text) => text.clone(),
-        Value::Integer(number) => number.to_string(),
-        Value::Float(number) => number.to_string(),
-        _ => return Err(usage(format!("options: `{name}` must be a text, a number, a list or true"))),
-    };
-    Ok(format!("--{name}={text}"))
 }
 
 /// The faults of a set such as `kill+pause`. A `+` before anything else than the name of a fault belongs to an argument.

@@ -53,10 +53,8 @@ impl FromStr for Limit {
             MEASURES.iter().map(|measure| measure.name).chain([NEW_FAILURES]).collect();
         let example = || format!("`{text}` is not a limit; write latency=10% or {NEW_FAILURES}=0");
         let (name, value) = text.split_once('=').ok_or_else(example)?;
-        let name = *known
-            .iter()
-            .find(|known| **known == name)
-            .ok_or_else(|| spelling::unknown("measurement", name, &known, None))?;
+        let found = known.iter().find(|known| **known == name);
+        let name = *found.ok_or_else(|| spelling::unknown("measurement", name, &known, None))?;
         let (digits, unit) = match value.strip_suffix('%') {
             Some(digits) if name != NEW_FAILURES => (digits, 0.01),
             None if name == NEW_FAILURES => (value, 1.0),
@@ -120,20 +118,14 @@ impl Comparison {
     pub(crate) fn of(before: &Side, after: &Side, limits: &[Limit]) -> Self {
         let gone = gone(before, after);
         let (before, after) = (&before.runs[..], &after.runs[..]);
+        let is_decided = |row: &&Row| matches!(row.status, Status::Failed | Status::Known | Status::Passed);
+        let is_tested = |cell: &str| after.iter().filter(is_decided).any(|row| row.planned.cell.name == cell);
         let (old, new) = (failures(before), failures(after));
-        let decided = |runs: &[Row]| -> BTreeSet<String> {
-            let is_decided =
-                |row: &&Row| matches!(row.status, Status::Failed | Status::Known | Status::Passed);
-            runs.iter().filter(is_decided).map(|row| row.planned.cell.name.clone()).collect()
-        };
-        let tested = decided(after);
-        let listed = |failures: Vec<&(String, String)>| {
-            failures.into_iter().map(|(cell, kind)| format!("{cell}: {kind}")).collect::<Vec<_>>()
-        };
+        let named = |(cell, kind): &(&str, &str)| format!("{cell}: {kind}");
         let mut comparison = Self {
             schema: 1,
-            new_failures: listed(new.difference(&old).collect()),
-            gone_failures: listed(old.difference(&new).filter(|(cell, _)| tested.contains(cell)).collect()),
+            new_failures: new.difference(&old).map(named).collect(),
+            gone_failures: old.difference(&new).filter(|(cell, _)| is_tested(cell)).map(named).collect(),
             gone,
             differences: MEASURES.iter().filter_map(|measure| difference(measure, before, after)).collect(),
             exit_code: exit::VALID,
@@ -175,12 +167,14 @@ fn gone(before: &Side, after: &Side) -> Vec<GoneFailure> {
     past.gone(&after.commit, &after.runs).into_iter().map(entry).collect()
 }
 
-fn failures(runs: &[Row]) -> BTreeSet<(String, String)> {
-    let failed = runs.iter().filter(|row| matches!(row.status, Status::Failed | Status::Known));
-    let kinds = |row: &Row| row.result.as_ref().map(|result| result.kinds.clone()).unwrap_or_default();
-    let named =
-        |row: &Row| kinds(row).into_iter().map(|kind| (row.planned.cell.name.clone(), kind)).collect();
-    failed.flat_map(|row| -> Vec<(String, String)> { named(row) }).collect()
+/// Cells with the kinds of their anomalies.
+fn failures(runs: &[Row]) -> BTreeSet<(&str, &str)> {
+    let mut failures = BTreeSet::new();
+    for row in runs.iter().filter(|row| matches!(row.status, Status::Failed | Status::Known)) {
+        let kinds = row.result.iter().flat_map(|result| &result.kinds);
+        failures.extend(kinds.map(|kind| (row.planned.cell.name.as_str(), kind.as_str())));
+    }
+    failures
 }
 
 /// The logarithms of a measurement by cell.

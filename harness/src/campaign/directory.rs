@@ -8,7 +8,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{Read, Seek, SeekFrom, Write};
+use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
@@ -110,7 +110,6 @@ pub(crate) fn results(path: &Path) -> anyhow::Result<Vec<RunResult>> {
 /// Removes an incomplete last line, so that the next one begins on its own.
 fn drop_torn_line(file: &mut File) -> std::io::Result<()> {
     let mut bytes = Vec::new();
-    file.seek(SeekFrom::Start(0))?;
     file.read_to_end(&mut bytes)?;
     let complete = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
     if complete < bytes.len() { file.set_len(complete as u64) } else { Ok(()) }

@@ -20,11 +20,11 @@ pub(crate) fn with_shards(directories: &[PathBuf]) -> Vec<PathBuf> {
 }
 
 /// The summary of the campaign whose directories these are.
-pub(crate) fn summary(directories: &[impl AsRef<Path>]) -> anyhow::Result<Summary> {
-    let first = directories.first().ok_or_else(|| usage("name the directories of a campaign"))?.as_ref();
+pub(crate) fn summary(directories: &[PathBuf]) -> anyhow::Result<Summary> {
+    let first = directories.first().ok_or_else(|| usage("name the directories of a campaign"))?;
     let plan = CampaignPlan::read(&first.join(PLAN))?;
     let mut results = Vec::new();
-    for path in directories.iter().map(AsRef::as_ref) {
+    for path in directories {
         if CampaignPlan::read(&path.join(PLAN))?.header.digest != plan.header.digest {
             let (first, path) = (first.display(), path.display());
             return Err(usage(format!(
@@ -37,11 +37,11 @@ pub(crate) fn summary(directories: &[impl AsRef<Path>]) -> anyhow::Result<Summar
 }
 
 /// Writes the report to a directory, with the reports of all runs that did not pass.
-pub(crate) fn write(summary: &Summary, directories: &[impl AsRef<Path>], out: &Path) -> anyhow::Result<()> {
+pub(crate) fn write(summary: &Summary, directories: &[PathBuf], out: &Path) -> anyhow::Result<()> {
     files::create_folder(out)?;
     let shown = summary.runs.iter().filter(|row| row.status != Status::Passed || row.flaky);
     for name in shown.filter_map(|row| row.result.as_ref()?.directory.as_ref()) {
-        let (mut places, to) = (directories.iter().map(|path| path.as_ref().join(name)), out.join(name));
+        let (mut places, to) = (directories.iter().map(|path| path.join(name)), out.join(name));
         if let Some(from) = places.find(|from| from.is_dir() && !to.exists()) {
             link(&from, &to)
                 .with_context(|| format!("cannot copy {} to {}", from.display(), to.display()))?;

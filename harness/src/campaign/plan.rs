@@ -136,11 +136,11 @@ impl CampaignPlan {
 }
 
 fn drafts(inputs: &Inputs) -> Vec<Draft<'_>> {
-    let by_name: BTreeMap<&str, &PlannedCell> =
-        inputs.cells.iter().map(|cell| (cell.cell.name.as_str(), cell)).collect();
-    let again = inputs.earlier.iter().filter_map(|(name, seed, earlier)| {
-        Some((*by_name.get(name.as_str())?, *seed, Some(earlier.clone())))
-    });
+    let named = |name: &str| inputs.cells.iter().find(|cell| cell.cell.name == name);
+    let again = inputs
+        .earlier
+        .iter()
+        .filter_map(|(name, seed, when)| Some((named(name)?, *seed, Some(when.clone()))));
     let mut drafts: Vec<Draft<'_>> = again.take(MAX_EARLIER).collect();
     let mut fresh: Vec<(u64, u64, Draft<'_>)> = Vec::new();
     for cell in &inputs.cells {

@@ -128,17 +128,10 @@ impl<'a> Work<'a> {
         while let Some(run) = self.next() {
             let is_option =
                 |argument: &String| argument.strip_prefix("--").is_some_and(|name| name.starts_with(TIMED));
-            let result = match run.cell.workload == TIMED || run.arguments.iter().any(is_option) {
-                true => {
-                    let _alone = self.gate.write();
-                    self.perform(run)
-                }
-                false => {
-                    let _beside_others = self.gate.read();
-                    self.perform(run)
-                }
-            };
-            if let Err(error) = result {
+            let is_timed = run.cell.workload == TIMED || run.arguments.iter().any(is_option);
+            let _alone = is_timed.then(|| self.gate.write());
+            let _beside_others = (!is_timed).then(|| self.gate.read());
+            if let Err(error) = self.perform(run) {
                 self.state().failed.get_or_insert(error);
             }
         }
@@ -150,12 +143,8 @@ impl<'a> Work<'a> {
         if *self.interrupted.borrow() || state.failed.is_some() {
             return None;
         }
-        let position = state.pending.iter().position(|run| self.fits(run, state.overhead))?;
+        let position = state.pending.iter().position(|run| self.spare(run, state.overhead).is_some())?;
         state.pending.remove(position)
-    }
-
-    fn fits(&self, run: &PlannedRun, overhead: Duration) -> bool {
-        self.spare(run, overhead).is_some()
     }
 
     /// How much time is left after the end of a run that starts at present.

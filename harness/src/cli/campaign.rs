@@ -5,20 +5,19 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use jiff::civil::Date;
-use reports::campaign::{PlanHeader, Summary};
+use reports::campaign::Summary;
 
 use crate::campaign::blocks::{Block, Campaign, Names};
 use crate::campaign::cells::Cells;
-use crate::campaign::directory::{Directory, SHARD};
+use crate::campaign::directory::{Directory, SHARD, results};
 use crate::campaign::plan::{CampaignPlan, Inputs, today};
 use crate::campaign::runner::{self, Settings};
 use crate::campaign::shard::Shard;
 use crate::campaign::submit::Job;
 use crate::campaign::{merge, previous};
 use crate::exit;
-use crate::plan::about;
 use crate::plan::arguments::duration;
-use crate::plan::separated;
+use crate::plan::{about, separated};
 
 /// Where campaigns are kept.
 const FOLDER: &str = "campaigns";
@@ -39,11 +38,33 @@ pub(super) struct Args {
 #[derive(Debug, clap::Subcommand)]
 enum Command {
     /// Write the plan of a campaign, for several machines
-    Plan(PlanArgs),
+    Plan {
+        #[command(flatten)]
+        what: PlanOptions,
+        /// The file to write
+        #[arg(long, default_value = "plan.jsonl", value_name = "FILE")]
+        out: PathBuf,
+    },
     /// Run a plan, or a part of it. The same command goes on after an interruption
-    Run(RunArgs),
+    Run {
+        /// The plan
+        plan: PathBuf,
+        /// Run only a part: `3/8` is the third of eight. `auto` takes the numbers of an array of Slurm or of GitLab's `parallel`,
+        /// `auto/8` also the number of an indexed job of Kubernetes
+        #[arg(long, value_name = "I/N")]
+        shard: Option<Shard>,
+        #[command(flatten)]
+        how: RunOptions,
+    },
     /// Merge the results of all machines into one report
-    Merge(MergeArgs),
+    Merge {
+        /// The directories of the shards, or the one that has them all
+        #[arg(required = true, value_name = "DIR")]
+        directories: Vec<PathBuf>,
+        /// The directory of the report [default: the directory itself if there is one, else `merged`]
+        #[arg(long, value_name = "DIR")]
+        out: Option<PathBuf>,
+    },
     /// Give a plan to a job scheduler, which runs it on several machines and merges the results
     Submit(SubmitArgs),
 }
@@ -106,37 +127,6 @@ struct RunOptions {
 }
 
 #[derive(Debug, clap::Args)]
-struct PlanArgs {
-    #[command(flatten)]
-    what: PlanOptions,
-    /// The file to write
-    #[arg(long, default_value = "plan.jsonl", value_name = "FILE")]
-    out: PathBuf,
-}
-
-#[derive(Debug, clap::Args)]
-struct RunArgs {
-    /// The plan
-    plan: PathBuf,
-    /// Run only a part: `3/8` is the third of eight. `auto` takes the numbers of an array of Slurm or of GitLab's `parallel`,
-    /// `auto/8` also the number of an indexed job of Kubernetes
-    #[arg(long, value_name = "I/N")]
-    shard: Option<Shard>,
-    #[command(flatten)]
-    how: RunOptions,
-}
-
-#[derive(Debug, clap::Args)]
-struct MergeArgs {
-    /// The directories of the shards, or the one that has them all
-    #[arg(required = true, value_name = "DIR")]
-    directories: Vec<PathBuf>,
-    /// The directory of the report [default: the directory itself if there is one, else `merged`]
-    #[arg(long, value_name = "DIR")]
-    out: Option<PathBuf>,
-}
-
-#[derive(Debug, clap::Args)]
 struct SubmitArgs {
     /// The plan
     plan: PathBuf,
@@ -172,57 +162,38 @@ enum Engine {
 pub(super) fn main(args: Args) -> anyhow::Result<u8> {
     match args.command {
         None => all(&args.what, &args.how),
-        Some(Command::Plan(args)) => plan(&args),
-        Some(Command::Run(args)) => run(&args),
-        Some(Command::Merge(args)) => merge(&args),
+        Some(Command::Plan { what, out }) => {
+            let plan = with_previous(inputs(&what)?, &what)?;
+            plan.write(&out)?;
+            println!("{:>12} {}, {}", "plan:", out.display(), size(&plan, jobs(None)));
+            Ok(exit::VALID)
+        }
+        Some(Command::Run { plan: file, shard, how }) => {
+            let plan = CampaignPlan::read(&file)?;
+            let beside = file.parent().filter(|folder| folder.join("results.jsonl").exists());
+            let of_shard = shard.map(|shard| format!("{SHARD}{}", shard.number).into());
+            let folder =
+                how.out.clone().or(of_shard).or(beside.map(Into::into)).unwrap_or_else(|| place(&plan));
+            run_and_merge(plan, &folder, &how, shard)
+        }
+        Some(Command::Merge { directories, out }) => {
+            let usual = if let [only] = &directories[..] { only } else { Path::new("merged") };
+            report(&merge::with_shards(&directories), out.as_deref().unwrap_or(usual))
+        }
         Some(Command::Submit(args)) => submit(args),
     }
 }
 
 /// Plans, runs and merges.
 fn all(what: &PlanOptions, how: &RunOptions) -> anyhow::Result<u8> {
-    let mut inputs = inputs(what)?;
+    let inputs = inputs(what)?;
     let new = CampaignPlan::new(&inputs);
     let folder = how.out.clone().unwrap_or_else(|| place(&new));
     let plan = match CampaignPlan::read(&folder.join("plan.jsonl")) {
         Ok(old) if old.header.id == new.header.id => old,
-        _ => {
-            add_previous(&mut inputs, what, &place(&new))?;
-            CampaignPlan::new(&inputs)
-        }
+        _ => with_previous(inputs, what)?,
     };
     run_and_merge(plan, &folder, how, None)
-}
-
-fn plan(args: &PlanArgs) -> anyhow::Result<u8> {
-    let mut inputs = inputs(&args.what)?;
-    let place = place(&CampaignPlan::new(&inputs));
-    add_previous(&mut inputs, &args.what, &place)?;
-    let plan = CampaignPlan::new(&inputs);
-    plan.write(&args.out)?;
-    println!("{:>12} {}, {}", "plan:", args.out.display(), size(&plan, jobs(None)));
-    Ok(exit::VALID)
-}
-
-fn run(args: &RunArgs) -> anyhow::Result<u8> {
-    let plan = CampaignPlan::read(&args.plan)?;
-    let beside = args.plan.parent().filter(|folder| folder.join("results.jsonl").exists());
-    let folder = match (&args.how.out, args.shard, beside) {
-        (Some(out), _, _) => out.clone(),
-        (None, Some(shard), _) => PathBuf::from(format!("{SHARD}{}", shard.number)),
-        (None, None, Some(beside)) => beside.to_owned(),
-        (None, None, None) => place(&plan),
-    };
-    run_and_merge(plan, &folder, &args.how, args.shard)
-}
-
-fn merge(args: &MergeArgs) -> anyhow::Result<u8> {
-    let out = match (&args.out, &args.directories[..]) {
-        (Some(out), _) => out.clone(),
-        (None, [only]) => only.clone(),
-        (None, _) => PathBuf::from("merged"),
-    };
-    report(&merge::with_shards(&args.directories), &out)
 }
 
 /// Writes the report of a campaign.
@@ -244,13 +215,10 @@ fn submit(args: SubmitArgs) -> anyhow::Result<u8> {
                 return report(&merge::with_shards(std::slice::from_ref(&folder)), &folder);
             }
             println!("{:>12} {}", "report:", folder.join("index.html").display());
-            Ok(exit::VALID)
         }
-        Engine::Kubernetes => {
-            println!("{:#}", job.manifest(&args.image, &args.volume));
-            Ok(exit::VALID)
-        }
+        Engine::Kubernetes => println!("{:#}", job.manifest(&args.image, &args.volume)),
     }
+    Ok(exit::VALID)
 }
 
 fn run_and_merge(
@@ -271,29 +239,23 @@ fn run_and_merge(
         );
     }
     runner::run(&directory, Settings { jobs, budget: how.budget, shard }, &|_, _| Ok(()))?;
-    let mut summary = merge::summary(&[folder])?;
-    if let Some(shard) = shard {
-        // The others run elsewhere.
-        summary = of_shard(&summary, &directory.plan.header, shard);
-        println!("{:>12} {}", format!("shard {shard}:"), reports::campaign::headline(&summary));
-    } else {
-        merge::write(&summary, &[folder], folder)?;
-        merge::print(&summary, folder)?;
-    }
+    let Some(shard) = shard else { return report(&[folder.to_owned()], folder) };
+    // The others run elsewhere.
+    let own: Vec<_> = directory.plan.runs.iter().filter(|run| shard.has(run)).cloned().collect();
+    let summary = Summary::of(&directory.plan.header, &own, results(folder)?);
+    println!("{:>12} {}", format!("shard {shard}:"), reports::campaign::headline(&summary));
     Ok(exit::of_campaign(summary.outcome))
-}
-
-fn of_shard(summary: &Summary, plan: &PlanHeader, shard: Shard) -> Summary {
-    let runs = summary.runs.iter().filter(|row| shard.has(&row.planned)).map(|row| row.planned.clone());
-    let results = summary.runs.iter().filter_map(|row| row.result.clone());
-    Summary::of(plan, &runs.collect::<Vec<_>>(), results)
 }
 
 /// The inputs of the plan, without earlier campaigns.
 fn inputs(what: &PlanOptions) -> anyhow::Result<Inputs> {
+    let [target, workload, nemesis] =
+        [&what.target, &what.workload, &what.nemesis].map(|names| Names::Many(separated(names)));
+    let block =
+        Block { target, workload, nemesis, nodes: Names::Many(what.nodes.clone()), ..Block::default() };
     let mut campaign = match &what.config {
         Some(path) => Campaign::read(path)?,
-        None => Campaign { cells: vec![block(what)], ..Campaign::default() },
+        None => Campaign { cells: vec![block], ..Campaign::default() },
     };
     campaign.seeds = what.seeds.or(campaign.seeds);
     campaign.time_limit = what.time_limit.clone().or(campaign.time_limit);
@@ -316,16 +278,6 @@ fn inputs(what: &PlanOptions) -> anyhow::Result<Inputs> {
     })
 }
 
-fn block(what: &PlanOptions) -> Block {
-    Block {
-        target: Names::Many(separated(&what.target)),
-        workload: Names::Many(separated(&what.workload)),
-        nemesis: Names::Many(separated(&what.nemesis)),
-        nodes: Names::Many(what.nodes.clone()),
-        ..Block::default()
-    }
-}
-
 /// The names of the targets.
 fn name(cells: &Cells) -> String {
     let mut names: Vec<&str> = cells.all.iter().map(|cell| cell.cell.target.as_str()).collect();
@@ -334,7 +286,8 @@ fn name(cells: &Cells) -> String {
     names.join("+")
 }
 
-fn add_previous(inputs: &mut Inputs, what: &PlanOptions, own: &Path) -> anyhow::Result<()> {
+/// The plan with what the campaign before has found.
+fn with_previous(mut inputs: Inputs, what: &PlanOptions) -> anyhow::Result<CampaignPlan> {
     let found = match &what.previous {
         // The first campaign of a job has none yet.
         Some(path) if !path.exists() => {
@@ -342,12 +295,12 @@ fn add_previous(inputs: &mut Inputs, what: &PlanOptions, own: &Path) -> anyhow::
             None
         }
         Some(path) => Some(path.clone()),
-        None => previous::newest(own),
+        None => previous::newest(&place(&CampaignPlan::new(&inputs))),
     };
     if let Some(path) = found {
-        previous::add(inputs, &previous::read(&path)?);
+        previous::add(&mut inputs, &previous::read(&path)?);
     }
-    Ok(())
+    Ok(CampaignPlan::new(&inputs))
 }
 
 /// The directory of a campaign.

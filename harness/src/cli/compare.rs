@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use reports::campaign::Summary;
 
-use super::usage;
 use crate::campaign::compare::{Comparison, Difference, Limit, Side};
 use crate::campaign::{collect, merge, previous};
+use crate::exit::usage;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -41,7 +41,7 @@ fn side(path: &Path) -> anyhow::Result<Side> {
         return previous::read(path).map(of_campaign);
     }
     if path.join("plan.jsonl").exists() {
-        return merge::summary(&[path]).map(of_campaign);
+        return merge::summary(&[path.to_owned()]).map(of_campaign);
     }
     let runs = collect::runs(path);
     if runs.is_empty() {

@@ -108,7 +108,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
     let directory = Directory::open(&folder, plan, false)?;
     let ended = runner::run(&directory, Settings { jobs, budget, shard: None }, &|_, _| Ok(()));
     // The results so far took long, so they are printed even after an error.
-    let summary = merge::summary(&[&folder])?;
+    let summary = merge::summary(std::slice::from_ref(&folder))?;
     let table = Table::of(&variants, &summary.runs);
     if args.json {
         println!("{:#}", table.json(&folder));
@@ -116,7 +116,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
         table.print();
         println!("{:>12} {}", "report:", folder.join("index.html").display());
     }
-    merge::write(&summary, &[&folder], &folder)?;
+    merge::write(&summary, std::slice::from_ref(&folder), &folder)?;
     Ok(if ended? { exit::INTERRUPTED } else { table.exit_code() })
 }
 
