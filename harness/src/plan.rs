@@ -9,14 +9,12 @@ pub(crate) mod arguments;
 pub(crate) mod availability;
 pub(crate) mod binary;
 pub(crate) mod build_digest;
-mod events;
 mod faults;
 mod named;
 mod names;
 mod options;
 pub(crate) mod own_workload;
 mod schedule;
-mod verbatim;
 
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -41,12 +39,11 @@ use crate::exit::usage;
 use crate::spelling;
 use crate::store::{Record, read_json};
 pub(crate) use applicable::SHARED_SET;
-pub(crate) use events::{events, guardian};
+pub(crate) use faults::{events, guardian};
 pub(crate) use named::{Named, is_path, target_of_file};
 pub(crate) use names::{parse_nemeses, separated};
-pub(crate) use options::Options;
+pub(crate) use options::{Options, Verbatim};
 pub(crate) use schedule::Missing;
-pub(crate) use verbatim::Verbatim;
 
 /// The most nodes of a cluster; links grow with the square of it.
 pub(crate) const NODE_LIMIT: usize = 9;

@@ -20,7 +20,7 @@ use super::availability::Limits;
 use super::faults::{self, every_fault, is_program, wants_all};
 use super::{
     CONCURRENCY_LIMIT, NODE_LIMIT, Named, Net, Options, Plan, ROUTED_NODE_LIMIT, Verbatim, addresses,
-    applicable, binary, events, own_workload, separated,
+    applicable, binary, own_workload, separated,
 };
 use crate::exit::usage;
 
@@ -184,7 +184,7 @@ pub(crate) fn plan(args: Arguments) -> anyhow::Result<Plan> {
         eprintln!("{:>12} {}", "Faults", names.join(", "));
     }
     applicable::check(&plan)?;
-    events::leave_out_impossible(&mut plan)?;
+    faults::leave_out_impossible(&mut plan)?;
     plan.with_schedule()
 }
 
@@ -278,7 +278,7 @@ pub(crate) fn network(target: &dyn Target) -> anyhow::Result<Option<Verbatim<Net
         return Ok(None);
     }
     let runtime = tokio::runtime::Runtime::new().context("cannot start the runtime")?;
-    let has_switch = runtime.block_on(nemesis::doctor::switch(events::guardian()?)).is_ok();
+    let has_switch = runtime.block_on(nemesis::doctor::switch(faults::guardian()?)).is_ok();
     let name = if has_switch { "switch" } else { "links" };
     Ok(Some(name.parse().expect("invariant: both are networks")))
 }

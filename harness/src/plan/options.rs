@@ -3,6 +3,8 @@
 //! An option is one field here, and the code that it is for. Its line in `--help`, its entry in `run.json`, what `rerun` reads
 //! there, and its part of the command that repeats a run are derived from the field.
 
+use std::fmt::{self, Display};
+use std::ops::Deref;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -10,14 +12,15 @@ use clap::{Arg, FromArgMatches};
 use nemesis::Promises;
 use nemesis::links::Distribution;
 use nemesis::schedule::{Interval, Quiet, Quorum};
-use serde::{Deserialize, Serialize};
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 use targets::maelstrom::topology::Topology;
 use workloads::Reads;
 
 use super::arguments::duration;
-use super::{Net, Verbatim, quoted};
-use crate::plan::availability::Limits;
+use super::availability::Limits;
+use super::{Net, quoted};
 
 /// Options with their values. The name of a field is its key in `run.json`.
 #[derive(Debug, Clone, PartialEq, clap::Args, Serialize, Deserialize)]
@@ -148,5 +151,52 @@ fn typed(option: &Arg, value: &Value) -> String {
             }
         }
         _ => String::new(),
+    }
+}
+
+/// A value and the text that it was parsed from, which files and commands repeat.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Verbatim<T> {
+    text: String,
+    value: T,
+}
+
+impl<T> Deref for Verbatim<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.value
+    }
+}
+
+impl<T> Display for Verbatim<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+impl<T: Display> From<T> for Verbatim<T> {
+    fn from(value: T) -> Self {
+        Self { text: value.to_string(), value }
+    }
+}
+
+impl<T: FromStr> FromStr for Verbatim<T> {
+    type Err = T::Err;
+
+    fn from_str(text: &str) -> Result<Self, T::Err> {
+        Ok(Self { text: text.to_owned(), value: text.parse()? })
+    }
+}
+
+impl<T> Serialize for Verbatim<T> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&self.text)
+    }
+}
+
+impl<'de, T: FromStr<Err: Display>> Deserialize<'de> for Verbatim<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer)?.parse().map_err(D::Error::custom)
     }
 }

@@ -6,7 +6,6 @@ mod alarm;
 pub(crate) mod client_test;
 mod cluster;
 mod convergence;
-pub(crate) mod environment;
 mod execute;
 mod fail_fast;
 mod home;
@@ -16,7 +15,7 @@ mod log_cause;
 pub(crate) mod logs;
 pub(crate) mod overhead;
 pub(crate) mod progress;
-mod record;
+pub(crate) mod record;
 mod recorder;
 mod stall;
 
@@ -127,7 +126,7 @@ fn conclude(
         progress.line("Judged", &format!("{:.1} s after the last operation", elapsed.as_secs_f64()));
     }
     let (code, remark) = exit::expected(&plan.expect, &verdict);
-    if !progress.is_silent() {
+    if !progress.is_silent {
         print!("{}", reports::summary_within(&verdict, Some(&paths), print::width(std::io::stdout())));
         if let Some(remark) = remark {
             println!("{:>12} {remark}", "Expected");

@@ -22,7 +22,8 @@ const PLAIN_PERIOD: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub(crate) struct Progress {
     live: Option<ProgressBar>,
-    is_silent: bool,
+    /// Whether nothing is shown.
+    pub(crate) is_silent: bool,
     /// The faults that are active, by their positions in the schedule.
     faults: Arc<Mutex<BTreeMap<u32, String>>>,
 }
@@ -40,11 +41,6 @@ impl Progress {
     /// Shows nothing.
     pub(crate) fn silent() -> Self {
         Self { live: None, is_silent: true, faults: Arc::default() }
-    }
-
-    /// Whether nothing is shown.
-    pub(crate) fn is_silent(&self) -> bool {
-        self.is_silent
     }
 
     /// Whether there is a live line.

@@ -1,5 +1,7 @@
 //! `run.json`: the plan of a run, and what else is known of it.
 
+use std::collections::BTreeMap;
+use std::fs;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
@@ -10,7 +12,6 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use targets::system::System;
 
-use super::environment;
 use crate::plan::binary::Binaries;
 use crate::plan::{Plan, about, build_digest, quoted_path};
 use crate::store::system_files::SystemFiles;
@@ -82,7 +83,7 @@ fn record(plan: &Plan, facts: Value, files: Option<SystemFiles>) -> anyhow::Resu
         "campaign": plan.labels.campaign,
         "suite_version": env!("CARGO_PKG_VERSION"),
         "started_wall_ms": history::Clock::start().wall_origin_ms(),
-        "environment": environment::describe(),
+        "environment": environment(),
     });
     let parts = [serde_json::to_value(plan)?, facts, serde_json::to_value(files)?, derived];
     let fields = parts.iter().filter_map(Value::as_object).flat_map(Map::clone);
@@ -121,9 +122,27 @@ fn shown_version(printed: &str) -> &str {
     line.rsplit(": ").next().unwrap_or(line).trim()
 }
 
+/// A description of the machine: kernel, processors, memory and system, as far as they can be read.
+pub(crate) fn environment() -> BTreeMap<String, String> {
+    let field = |path: &str, name: &str| {
+        let text = fs::read_to_string(path).ok()?;
+        let value = text.lines().find_map(|line| line.strip_prefix(name))?;
+        Some(value.trim_matches([':', '=', ' ', '\t', '"']).to_owned())
+    };
+    let all = [
+        ("kernel", field("/proc/sys/kernel/osrelease", "")),
+        ("processor", field("/proc/cpuinfo", "model name")),
+        ("processors", std::thread::available_parallelism().ok().map(|n| n.to_string())),
+        ("memory", field("/proc/meminfo", "MemTotal")),
+        ("system", field("/etc/os-release", "PRETTY_NAME")),
+        ("load_average", field("/proc/loadavg", "")),
+        ("uid", Some(rustix::process::getuid().as_raw().to_string())),
+    ];
+    all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+}
+
 #[cfg(test)]
 mod tests {
-    use std::fs;
 
     use super::*;
 

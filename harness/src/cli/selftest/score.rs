@@ -28,7 +28,7 @@ use crate::campaign::collect;
 use crate::campaign::directory::Directory;
 use crate::campaign::plan::CampaignPlan;
 use crate::campaign::runner::{self, Settings};
-use crate::run::environment;
+use crate::run::record::environment;
 use crate::store::{Record, read_json, write_json};
 use crate::{exit, judge};
 
@@ -151,7 +151,7 @@ impl Score {
 /// Makes the runs of some `variants` that are missing in the file, and writes the page about `all`.
 pub(super) fn measure(args: &Args, file: &Path, variants: &[Variant], all: &[Variant]) -> anyhow::Result<u8> {
     let runs = if file.exists() { read_json::<Score>(file)?.runs } else { Vec::new() };
-    let mut score = Score { schema: 1, environment: environment::describe(), runs };
+    let mut score = Score { schema: 1, environment: environment(), runs };
     let processors = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
     let jobs = args.jobs.map_or(2 * processors, NonZeroUsize::get);
     if REVISION.is_none() {
