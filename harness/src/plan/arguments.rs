@@ -470,6 +470,9 @@ pub(crate) mod tests {
         let never = ["damage", "clock-monotonic", "command", "scenario", "upgrade", "packet"];
         assert!(!never.iter().any(|name| has(&raft, name)), "{raft}");
         assert!(!has(&all("raft --nodes=2"), late));
+        assert_eq!(all("raft --disk strict"), raft);
+        let with_upgrade = all("raft --upgrade-to /other/build");
+        assert!(has(&with_upgrade, "upgrade") && has(&with_upgrade, "kill"), "{with_upgrade}");
         assert!(has(&all("etcd"), "operation:compact"));
         assert!(has(&all("etcd --net switch"), "packet"));
         assert!(!has(&all("postgres"), "partition"));

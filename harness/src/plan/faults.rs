@@ -82,7 +82,10 @@ pub(super) fn every_fault(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
         candidates.extend(parse_nemeses(&[AT_PROMISE.to_owned()])?);
     }
     let is_possible = |nemesis: &Nemesis| {
-        let alone = Plan { nemesis: vec![nemesis.clone()], ..plan.clone() };
+        let mut alone = Plan { nemesis: vec![nemesis.clone()], ..plan.clone() };
+        // These options are for some of the faults, and do not exclude the others.
+        alone.options.disk = None;
+        alone.upgrade_to.take_if(|_| nemesis.kind() != Kind::Upgrade);
         applicable::check(&alone).is_ok() && alone.with_schedule().is_ok()
     };
     candidates.retain(is_possible);
