@@ -238,6 +238,8 @@ mod tests {
         let found = cells("[[cells]]\nnemesis = 'all'\nnodes = 3").unwrap();
         assert!(found.all.len() > 5, "{:?}", names(&found));
         assert!(found.all.iter().all(|cell| cell.cell.nemesis.len() == 1));
+        let of_disks = cells("[[cells]]\nnemesis = 'all'\noptions.disk = 'strict'").unwrap();
+        assert!(of_disks.all.len() > 1 && of_disks.left_out.is_empty(), "{:?}", of_disks.left_out);
     }
 
     #[test]

@@ -156,11 +156,14 @@ pub(crate) fn planned(arguments: &[String]) -> anyhow::Result<Plan> {
     plan(completed(parsed(arguments)?, arguments)?)
 }
 
-/// The faults that `--nemesis all` stands for with these arguments.
+/// The faults of `--nemesis all` that can be the only one of a run with these arguments.
 pub(crate) fn possible_faults(arguments: &[String]) -> anyhow::Result<Vec<Nemesis>> {
     let all = ["--nemesis".to_owned(), "all".to_owned()];
     let arguments = [arguments, &all].concat();
-    every_fault(&draft(completed(parsed(&arguments)?, &arguments)?)?)
+    let plan = draft(completed(parsed(&arguments)?, &arguments)?)?;
+    let mut faults = every_fault(&plan)?;
+    faults.retain(|fault| applicable::check(&Plan { nemesis: vec![fault.clone()], ..plan.clone() }).is_ok());
+    Ok(faults)
 }
 
 pub(crate) fn plan(args: Arguments) -> anyhow::Result<Plan> {
