@@ -79,6 +79,7 @@ pub(crate) fn run_as(
             "`{name}` has a model or check of its own: it cannot be checked for `{claim}`; leave --consistency out"
         );
     }
+    // Functions of the workload that the target did not offer.
     let unused_functions: Vec<String> = record.get("unused_functions")?.unwrap_or_default();
     let info = record.info;
     let (history, truncation) = read_history(&paths.history())?;

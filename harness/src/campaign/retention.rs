@@ -70,7 +70,8 @@ fn search(path: &Path, depth: usize) -> Vec<Stored> {
     if is_removed || is_partial || run.run().exists() {
         return stored(&run, is_removed, is_partial).into_iter().collect();
     }
-    files::folders(path).filter(|_| depth > 0).flat_map(|folder| search(&folder, depth - 1)).collect()
+    let Some(rest) = depth.checked_sub(1) else { return Vec::new() };
+    files::folders(path).flat_map(|folder| search(&folder, rest)).collect()
 }
 
 fn stored(run: &RunPaths, is_removed: bool, is_partial: bool) -> Option<Stored> {

@@ -77,8 +77,13 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let times = args.times.unwrap_or(1);
     let (mut codes, mut reproduced, mut failed) = (Vec::new(), 0, None);
     for _ in 0..times {
-        let attempt = run::perform(plan.clone(), &out, Progress::new());
-        let Ok(outcome) = attempt.map_err(|error| failed = Some(error)) else { break };
+        let outcome = match run::perform(plan.clone(), &out, Progress::new()) {
+            Ok(outcome) => outcome,
+            Err(error) => {
+                failed = Some(error);
+                break;
+            }
+        };
         reproduced += u32::from(same(&before, &outcome.verdict));
         codes.push(outcome.code);
         if outcome.interrupted {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use history::{Event, Nanos, NodeId, Process};
 use nemesis::OpenOperations;
 use targets::{ClientOptions, IsolationLevel};
@@ -141,9 +141,8 @@ impl Load {
     pub(crate) async fn open(self: Arc<Self>, home: NodeId) -> anyhow::Result<()> {
         let (templates, process) = (self.workload.opening_templates(), self.process_stride - 1);
         let is_answered = self.one_by_one(&templates, process, home, &watch::channel(false).1, false).await?;
-        is_answered
-            .then_some(())
-            .context("the workload could not start: its first operations were not answered")
+        ensure!(is_answered, "the workload could not start: its first operations were not answered");
+        Ok(())
     }
 
     /// Performs the final reads through one node; returns whether all were answered.

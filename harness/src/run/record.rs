@@ -143,7 +143,6 @@ pub(crate) fn environment() -> BTreeMap<String, String> {
 
 #[cfg(test)]
 mod tests {
-
     use super::*;
 
     /// The keys are those of schema 1, in its order.

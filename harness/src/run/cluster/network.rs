@@ -115,7 +115,7 @@ impl Network {
             shared.insert(node.clone(), address);
         }
         self.share(shared);
-        if !links.are_switched() && !matches!(peering, Peering::Messages | Peering::Advertised) {
+        if peering == Peering::PerSource && !links.are_switched() {
             // A link for each ordered pair of nodes.
             for (source, peers) in &mut self.peers {
                 for (node, address) in peers.iter_mut().filter(|(node, _)| *node != source) {
