@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use workloads::template::Observed;
 use workloads::{Completion, Template, Workload};
 
-use super::load::{Load, Session, connect, join};
+use super::load::{Load, Session, join};
 
 /// The most time in which no node receives anything. Some systems exchange their state only every 5 s, and then need a second exchange.
 const PATIENCE: Duration = Duration::from_secs(12);
@@ -95,7 +95,7 @@ async fn read_all(load: &Arc<Load>, nodes: &[NodeId]) -> Vec<Operation> {
 async fn read(load: Arc<Load>, node: NodeId) -> Option<Operation> {
     let template = load.workload.final_templates(0).pop()?;
     let invocation = Observed::default().resolve(&template)?.for_target(&load.offers);
-    let mut client = connect(&load, &node, true).ok()?;
+    let mut client = (load.connect)(&node, true).ok()?;
     let call = load.recorder.clock.now();
     let Completion::Ok(output) = invocation.perform(&mut *client).await else { return None };
     Some(Operation {

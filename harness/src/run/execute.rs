@@ -8,7 +8,7 @@ use anyhow::{Context, bail};
 use history::{Clock, Header, Nanos, NodeId, RunEvent, RunPaths, ScheduledFault};
 use nemesis::{EventSink, runner};
 use targets::system::System;
-use targets::{Executable, Replica};
+use targets::{ClientOptions, Executable, Replica};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -182,16 +182,19 @@ impl Run<'_> {
         let (cluster, connected, start) = (&self.cluster, self.cluster.clone(), self.recorder.clock.now());
         let fitted = self.plan.workload.fitted(&cluster.target.strict_features());
         let nodes = u32::try_from(self.plan.nodes).expect("invariant: few nodes");
+        let (reads, isolation) = (*self.plan.options.read_consistency, self.plan.isolation());
+        let connect = move |home: &NodeId, follow_hints| {
+            let endpoints = connected.endpoints.clone();
+            let options = ClientOptions { home: home.clone(), endpoints, reads, isolation, follow_hints };
+            connected.client(&options).with_context(|| format!("cannot create a client of {home}"))
+        };
         Arc::new(Load {
             offers: cluster.target.offers().to_vec(),
-            connect: Box::new(move |options| connected.client(options)),
+            connect: Box::new(connect),
             workload: fitted.map_or_else(|| self.plan.workload.shared(), Arc::from),
             recorder: self.recorder.clone(),
             operations: cluster.links.operations().clone(),
-            endpoints: cluster.endpoints.clone(),
             client_nodes: self.plan.client_nodes(),
-            reads: *self.plan.options.read_consistency,
-            isolation: self.plan.isolation(),
             election_timeout: cluster.target.election_timeout(),
             seed: self.plan.seed,
             workers: self.plan.concurrency,

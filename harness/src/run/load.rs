@@ -4,8 +4,6 @@
 //! it. After an unknown outcome the worker continues as a new process with a new connection, and so it does when it leaves a node
 //! that does not serve it ([`Home`]).
 
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -13,13 +11,12 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use history::{Event, Nanos, NodeId, Process};
 use nemesis::OpenOperations;
-use targets::{ClientOptions, IsolationLevel};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use workloads::generator::{Pace, caught_up};
 use workloads::template::Observed;
-use workloads::{Client, Completion, Feature, Invocation, Reads, Template, Workload};
+use workloads::{Client, Completion, Feature, Invocation, Template, Workload};
 
 use super::alarm::Alarm;
 use super::home::Home;
@@ -36,9 +33,8 @@ const PATIENT_TIMEOUTS: u32 = 10;
 /// The pause after a skipped operation if the rate is unlimited.
 const SKIPPED_PAUSE: Duration = Duration::from_millis(1);
 
-/// Creates the client of a process.
-pub(crate) type Connect =
-    Box<dyn Fn(&ClientOptions) -> Result<Box<dyn Client>, reqwest::Error> + Send + Sync>;
+/// Creates the client of a process, from its node and whether it follows hints about the leader.
+pub(crate) type Connect = Box<dyn Fn(&NodeId, bool) -> anyhow::Result<Box<dyn Client>> + Send + Sync>;
 
 /// What all workers share.
 pub(crate) struct Load {
@@ -49,11 +45,8 @@ pub(crate) struct Load {
     pub(crate) recorder: Recorder,
     /// What clients do, for faults that wait for an acknowledgement.
     pub(crate) operations: OpenOperations,
-    pub(crate) endpoints: BTreeMap<NodeId, SocketAddr>,
     /// The nodes that clients are connected to.
     pub(crate) client_nodes: Vec<NodeId>,
-    pub(crate) reads: Reads,
-    pub(crate) isolation: Option<IsolationLevel>,
     pub(crate) election_timeout: Duration,
     pub(crate) seed: u64,
     pub(crate) workers: u32,
@@ -223,7 +216,7 @@ impl Session {
         home: NodeId,
         follow_hints: bool,
     ) -> anyhow::Result<Self> {
-        let client = connect(&load, &home, follow_hints)?;
+        let client = (load.connect)(&home, follow_hints)?;
         Ok(Self { load, process, home, follow_hints, client, observed: Observed::default() })
     }
 
@@ -232,7 +225,7 @@ impl Session {
         matches!(invocation, Invocation::Request(request) if self.client.has_nothing_for(request))
     }
 
-    /// Performs one operation; returns whether it ended `ok`.
+    /// Performs one operation; returns whether it ended `ok`. After an unknown outcome the process is replaced.
     async fn perform(
         &mut self,
         invocation: Invocation,
@@ -258,8 +251,14 @@ impl Session {
         let completed = recorded(clock.now(), None, invocation.completed(&completion));
         self.load.recorder.client(completed).await;
         self.observed.learn(&invocation, &completion);
-        self.settle(&completion)?;
-        Ok(matches!(completion, Completion::Ok(_)))
+        match completion {
+            Completion::Ok(_) => return Ok(true),
+            Completion::Fail(_) => {}
+            Completion::Info(_) => self.process += self.load.process_stride,
+        }
+        // The old connection may be in any state.
+        self.client = (self.load.connect)(&self.home, self.follow_hints)?;
+        Ok(false)
     }
 
     /// Performs each of these final operations until it has returned everything, or is not answered. After the deadline the first one
@@ -293,28 +292,9 @@ impl Session {
     fn go_to(&mut self, node: NodeId) -> anyhow::Result<()> {
         self.process += self.load.process_stride;
         self.home = node;
-        self.client = connect(&self.load, &self.home, self.follow_hints)?;
+        self.client = (self.load.connect)(&self.home, self.follow_hints)?;
         Ok(())
     }
-
-    /// Opens a new connection after an operation without success, because the old one may be in any state. After an unknown
-    /// outcome the process is replaced.
-    fn settle(&mut self, completion: &Completion) -> anyhow::Result<()> {
-        match completion {
-            Completion::Ok(_) => return Ok(()),
-            Completion::Fail(_) => {}
-            Completion::Info(_) => self.process += self.load.process_stride,
-        }
-        self.client = connect(&self.load, &self.home, self.follow_hints)?;
-        Ok(())
-    }
-}
-
-pub(super) fn connect(load: &Load, home: &NodeId, follow_hints: bool) -> anyhow::Result<Box<dyn Client>> {
-    let (home_id, endpoints) = (home.clone(), load.endpoints.clone());
-    let (reads, isolation) = (load.reads, load.isolation);
-    let options = ClientOptions { home: home_id, endpoints, reads, isolation, follow_hints };
-    (load.connect)(&options).with_context(|| format!("cannot create a client of {home}"))
 }
 
 /// The results of all tasks, or the first error.

@@ -8,7 +8,6 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::future::ready;
-use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -23,7 +22,7 @@ use tokio::sync::watch;
 use workloads::client::Pending;
 use workloads::register::Register;
 use workloads::template::Observed;
-use workloads::{Client, Completion, Feature, Reads, Request, Workload};
+use workloads::{Client, Completion, Feature, Request, Workload};
 
 use super::execute::{header, workers};
 use super::load::Load;
@@ -81,7 +80,7 @@ fn recorded(args: &Args, time: Duration, dir: &Path) -> anyhow::Result<(u64, Nan
         }
         let (mut load, ending) = load(dir, args.clients, args.rate, time)?;
         if let Some(programs) = programs.clone() {
-            load.connect = Box::new(move |options| Ok(programs.client(&options.home)));
+            load.connect = Box::new(move |home, _| Ok(programs.client(home)));
         }
         let load = Arc::new(load);
         workers(&load, &watch::Sender::new(Stop::No), std::future::pending()).await?;
@@ -117,15 +116,12 @@ fn load(dir: &Path, clients: u32, rate: f64, time: Duration) -> anyhow::Result<(
     let (recorder, ending) = Recorder::start(&RunPaths::new(dir), &header, clock)?;
     let start = clock.now();
     let load = Load {
-        connect: Box::new(|_| Ok(Box::new(Ready))),
+        connect: Box::new(|_, _| Ok(Box::new(Ready))),
         workload: Arc::new(Register),
         offers: vec![Feature::Registers, Feature::CompareAndSet],
         recorder,
         operations: OpenOperations::default(),
-        endpoints: [(NodeId::numbered(1), SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))].into(),
         client_nodes: vec![NodeId::numbered(1)],
-        reads: Reads::Linearizable,
-        isolation: None,
         election_timeout: Duration::ZERO,
         seed: SEED,
         workers: clients,
@@ -203,7 +199,7 @@ mod tests {
         let (mut load, ending) = load(dir.path(), 1, 0.0, Duration::ZERO).unwrap();
         load.election_timeout = Duration::from_secs(1);
         let is_back = move || clock.now() > Nanos::from_millis(5000);
-        load.connect = Box::new(move |_| Ok(if is_back() { Box::new(Ready) } else { Box::new(Refusing) }));
+        load.connect = Box::new(move |_, _| Ok(if is_back() { Box::new(Ready) } else { Box::new(Refusing) }));
         let (load, templates) = (Arc::new(load), Arc::new(Register.final_templates(1)));
         load.clone()
             .final_reads(templates.clone(), 0, NodeId::numbered(1), watch::channel(false).1)
