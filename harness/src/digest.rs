@@ -1,6 +1,5 @@
 //! SHA-256 of executables, so that a verdict identifies the tested build.
 
-use std::fmt::Write as _;
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -11,19 +10,23 @@ use sha2::{Digest, Sha256};
 /// The SHA-256 of a file, in hexadecimal digits; of a folder that of the names and digests of its files.
 pub(crate) fn of_file(path: &Path) -> anyhow::Result<String> {
     const CHUNK_BYTES: usize = 1 << 16;
-    if path.is_dir() {
-        return of_folder(path);
-    }
-    let mut file = File::open(path).with_context(|| format!("cannot read {}", path.display()))?;
+    let cannot = || format!("cannot read {}", path.display());
     let mut hash = Sha256::new();
-    let mut chunk = vec![0; CHUNK_BYTES];
-    loop {
-        let read = file.read(&mut chunk).with_context(|| format!("cannot read {}", path.display()))?;
-        if read == 0 {
-            return Ok(hex(&hash.finalize()));
+    if path.is_dir() {
+        let entries = fs::read_dir(path).with_context(cannot)?;
+        let mut paths: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
+        paths.sort();
+        for path in paths {
+            hash.update(path.file_name().unwrap_or_default().as_encoded_bytes());
+            hash.update(of_file(&path)?);
         }
-        hash.update(&chunk[..read]);
+    } else {
+        let (mut file, mut chunk) = (File::open(path).with_context(cannot)?, vec![0; CHUNK_BYTES]);
+        while let read @ 1.. = file.read(&mut chunk).with_context(cannot)? {
+            hash.update(&chunk[..read]);
+        }
     }
+    Ok(hex(&hash.finalize()))
 }
 
 /// The SHA-256 of several texts.
@@ -36,22 +39,7 @@ pub(crate) fn of_texts<'a>(texts: impl IntoIterator<Item = &'a str>) -> Vec<u8> 
     hash.finalize().to_vec()
 }
 
-fn of_folder(path: &Path) -> anyhow::Result<String> {
-    let entries = fs::read_dir(path).with_context(|| format!("cannot read {}", path.display()))?;
-    let mut paths: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
-    paths.sort();
-    let mut hash = Sha256::new();
-    for path in paths {
-        hash.update(path.file_name().unwrap_or_default().as_encoded_bytes());
-        hash.update(of_file(&path)?);
-    }
-    Ok(hex(&hash.finalize()))
-}
-
 /// Bytes as hexadecimal digits.
 pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        let _infallible = write!(text, "{byte:02x}");
-        text
-    })
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

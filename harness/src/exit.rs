@@ -59,9 +59,9 @@ pub(crate) fn of(outcome: RunOutcome) -> u8 {
     }
 }
 
-/// The code of several runs: that of the most severe outcome.
+/// The code of several runs or files: that of the most severe outcome.
 pub(crate) fn most_severe(codes: &[u8]) -> u8 {
-    let order = [VIOLATION, INFRASTRUCTURE, UNKNOWN, VALID];
+    let order = [VIOLATION, USAGE, INFRASTRUCTURE, UNKNOWN, VALID];
     order.into_iter().find(|code| codes.contains(code)).unwrap_or(NOTHING_SELECTED)
 }
 

@@ -30,7 +30,7 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 use targets::shipped::Shipped;
 use targets::system::System;
-use targets::{Executable, IsolationLevel, Peering, Target};
+use targets::{Executable, IsolationLevel, Target};
 use workloads::Workload;
 use workloads::own::Definition;
 
@@ -145,7 +145,7 @@ impl Plan {
 
     /// What connects the nodes.
     pub(crate) fn net(&self) -> Net {
-        if self.target.properties().peering == Peering::Messages {
+        if faults::is_program(&*self.target) {
             return Net::Router;
         }
         self.options.net.as_deref().copied().unwrap_or(Net::Links)

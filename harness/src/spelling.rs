@@ -1,7 +1,5 @@
 //! Messages about misspelled names: they suggest the closest known name instead of listing all.
 
-use std::str::FromStr;
-
 use checker::Claim;
 use history::Format;
 use targets::spelling::closest;
@@ -11,6 +9,7 @@ use crate::judge::models::Model;
 
 /// The maximum number of names that a message lists.
 const LISTED_NAMES: usize = 6;
+
 /// A suggestion for an unknown name. `list` is the argument of `shakedown list` for such names.
 pub(crate) fn instead(name: &str, known: &[&str], list: Option<&str>) -> String {
     match (closest(name, known), list) {
@@ -39,16 +38,12 @@ pub(crate) fn workload(name: &str) -> Result<Box<dyn Workload>, String> {
 
 /// Parses the name of a claim.
 pub(crate) fn claim(name: &str) -> Result<Claim, String> {
-    read("claim", name, &Claim::ALL.map(Claim::name), Some("claims"))
+    name.parse().map_err(|_| unknown("claim", name, &Claim::ALL.map(Claim::name), Some("claims")))
 }
 
 /// Parses the name of a history format.
 pub(crate) fn format(name: &str) -> Result<Format, String> {
-    read("format", name, &Format::ALL.map(Format::name), None)
-}
-
-fn read<T: FromStr>(what: &str, name: &str, known: &[&str], list: Option<&str>) -> Result<T, String> {
-    name.parse().map_err(|_| unknown(what, name, known, list))
+    name.parse().map_err(|_| unknown("format", name, &Format::ALL.map(Format::name), None))
 }
 
 #[cfg(test)]

@@ -118,11 +118,10 @@ impl Cells {
 
 /// All combinations of a block, with their arguments.
 fn combinations(campaign: &Campaign, block: &Block) -> anyhow::Result<Vec<(Names, Vec<String>)>> {
-    let targets = block.target.list();
-    let targets = if targets.is_empty() { vec![TARGET.to_owned()] } else { targets };
     let nodes: Vec<String> = block.nodes.list().iter().map(usize::to_string).collect();
     let mut all = Vec::new();
-    for target in &targets {
+    for target in or_default(&block.target.list()) {
+        let target = target.unwrap_or(TARGET);
         let common = common(campaign, block, target)?;
         let workloads = match &block.workload.list()[..] {
             [all] if all == "all" => {
@@ -135,13 +134,10 @@ fn combinations(campaign: &Campaign, block: &Block) -> anyhow::Result<Vec<(Names
         };
         for nodes in or_default(&nodes) {
             for workload in or_default(&workloads) {
-                let mut base = common.clone();
-                base.extend(option("workload", workload.as_deref()));
-                base.extend(option("nodes", nodes.as_deref()));
+                let base = [common.clone(), option("workload", workload), option("nodes", nodes)].concat();
                 for set in or_default(&block.nemesis.list()) {
-                    let names = [Some(target.clone()), workload.clone(), set.clone(), nodes.clone()]
-                        .map(Option::unwrap_or_default);
-                    all.extend(sets(&base, set.as_deref()).into_iter().map(|nemesis| {
+                    let names = [Some(target), workload, set, nodes].map(|name| name.unwrap_or("").into());
+                    all.extend(sets(&base, set).into_iter().map(|nemesis| {
                         (names.clone(), [&base[..], &option("nemesis", nemesis.as_deref())].concat())
                     }));
                 }
@@ -152,8 +148,8 @@ fn combinations(campaign: &Campaign, block: &Block) -> anyhow::Result<Vec<(Names
 }
 
 /// The names, or a single `None` for the default of `run`.
-fn or_default(names: &[String]) -> Vec<Option<String>> {
-    if names.is_empty() { vec![None] } else { names.iter().cloned().map(Some).collect() }
+fn or_default(names: &[String]) -> Vec<Option<&str>> {
+    if names.is_empty() { vec![None] } else { names.iter().map(|name| Some(name.as_str())).collect() }
 }
 
 fn option(name: &str, value: Option<&str>) -> Vec<String> {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use checker::{Expect, RunOutcome, Verdict, run_health};
-use history::RunPaths;
+use history::{RunPaths, read_history};
 use reports::campaign::{Cell, Figures, PlannedRun, Row, RunResult, Status};
 use serde_json::Value;
 
@@ -61,15 +61,15 @@ fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<R
     let mut kinds: Vec<String> = verdict.anomalies.iter().map(|anomaly| anomaly.kind.clone()).collect();
     kinds.sort();
     kinds.dedup();
-    // It reads the history.
-    let detected_s = if kinds.is_empty() { None } else { run::first_anomaly(paths, &verdict).map(rounded) };
+    let read = if kinds.is_empty() { None } else { read_history(&paths.history()).ok() };
+    let detected_s = read.and_then(|(history, _)| run::first_anomaly(&history, paths, &verdict));
     let (kind, title) = shown_failure(paths, &verdict).unzip();
     let recorded = metrics["run_s"].as_f64().unwrap_or_default();
     Some(RunResult {
         run: 1,
         outcome: verdict.outcome,
         code,
-        detected_s,
+        detected_s: detected_s.map(rounded),
         kind,
         title,
         kinds,

@@ -168,9 +168,7 @@ fn many(files: &[PathBuf], reading: &Reading, budget: &Budget, as_json: bool) ->
             Err(error) => println!("{:<14}  {error:#}", "unreadable"),
         }
     }
-    // The exit code is that of the most serious result: violation, then unreadable, then unknown.
-    let order = [exit::VIOLATION, exit::USAGE, exit::INFRASTRUCTURE, exit::UNKNOWN];
-    order.into_iter().find(|code| codes.contains(code)).unwrap_or(exit::VALID)
+    exit::most_severe(&codes)
 }
 
 fn line(file: &Path, checked: &CheckReport, claim: Option<Claim>, took: Duration, as_json: bool) -> String {

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use checker::RunOutcome;
+use history::text;
 
 use super::usage;
 use crate::campaign::retention::{self, Limits, State, Stored};
@@ -61,8 +62,7 @@ fn print(title: &str, runs: &[Stored]) {
     let count = |state: State| runs.iter().filter(|run| run.state == state).count();
     let counts = STATES.iter().map(|(state, name)| (count(*state), name)).filter(|(count, _)| *count > 0);
     let counts: Vec<String> = counts.map(|(count, name)| format!("{count} {name}")).collect();
-    let noun = if runs.len() == 1 { "run" } else { "runs" };
-    println!("{title:>12} {} {noun}, {mebibytes} MiB {}", runs.len(), counts.join(", "));
+    println!("{title:>12} {}, {mebibytes} MiB {}", text::count(runs.len(), "run"), counts.join(", "));
 }
 
 /// A duration, also in days.

@@ -97,13 +97,10 @@ fn of_history(path: &Path, args: &Args) -> anyhow::Result<u8> {
     let CheckReport { verdict, remarks, how_checked, .. } = args.check.judge_alone(path)?;
     let how_checked = how_checked
         .ok_or_else(|| usage(format!("{} is part of a run; name its directory", path.display())))?;
-    let html = reports::history_page(
-        &verdict,
-        &HistoryInfo { remarks, ..how_checked.info.clone() },
-        &how_checked.proof(),
-    )?;
-    let folder = page.parent().filter(|folder| !folder.as_os_str().is_empty());
-    folder.map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(&page, html)).map_err(|error| {
+    let proof = how_checked.proof();
+    let html = reports::history_page(&verdict, &HistoryInfo { remarks, ..how_checked.info }, &proof)?;
+    let folder = page.parent().map_or(Ok(()), fs::create_dir_all);
+    folder.and_then(|()| fs::write(&page, html)).map_err(|error| {
         usage(format!("cannot write {}: {error}; choose another file with --out", page.display()))
     })?;
     print!("{}", reports::headline(&verdict));

@@ -74,10 +74,10 @@ pub(crate) fn search(
         let has_tolerated = output.iter().any(|log| !tolerated(log).is_empty());
         let logs = of_node(paths, node, target.system());
         for path in logs.iter().filter(|log| output.contains(log) || !has_tolerated) {
-            let searched = block_in_place(|| search_file(path, &rules, &tolerated(path)));
-            lines += searched.lines;
+            let (searched, found) = block_in_place(|| search_file(path, &rules, &tolerated(path)));
+            lines += searched;
             let file = path.strip_prefix(&paths.dir).unwrap_or(path).display().to_string();
-            events.extend(searched.found.into_iter().take(FINDINGS_LIMIT).map(|(line, text)| {
+            events.extend(found.into_iter().take(FINDINGS_LIMIT).map(|(line, text)| {
                 let (node, file) = (node.clone(), file.clone());
                 RunEvent::ForbiddenLog { time: now, node, file, line, text }
             }));
@@ -108,36 +108,31 @@ impl<'a> Rules<'a> {
     }
 }
 
-#[derive(Default)]
-struct Searched {
-    lines: u64,
-    found: Vec<(u64, String)>,
-}
-
-fn search_file(path: &Path, rules: &Rules<'_>, tolerated: &[Range<u64>]) -> Searched {
-    let mut searched = Searched::default();
-    let Ok(file) = File::open(path) else { return searched };
+/// The number of lines of a log, and the forbidden ones with their numbers.
+fn search_file(path: &Path, rules: &Rules<'_>, tolerated: &[Range<u64>]) -> (u64, Vec<(u64, String)>) {
+    let (mut lines, mut found) = (0, Vec::new());
+    let Ok(file) = File::open(path) else { return (lines, found) };
     let mut input = BufReader::new(file);
     let (mut bytes, mut offset) = (Vec::new(), 0);
     // A forbidden line that begins a crash report, until the line with its message.
     let mut report: Option<(Message, String)> = None;
     while (&mut input).take(LINE_LIMIT_BYTES).read_until(b'\n', &mut bytes).is_ok_and(|read| read > 0) {
-        searched.lines += 1;
+        lines += 1;
         let text = plain(&bytes);
         let is_tolerated = tolerated.iter().any(|part| part.contains(&offset));
         // A secret that is cut would not be found afterwards.
         let plain_text = || redact::text(text.trim_end(), &rules.secrets);
         if let Some((place, first)) = report.take_if(|(place, _)| place.is(&text)) {
-            searched.found.pop();
-            searched.found.push((searched.lines, shown(&place.joined(&first, &plain_text()))));
+            found.pop();
+            found.push((lines, shown(&place.joined(&first, &plain_text()))));
         } else if report.is_none() && !is_tolerated && rules.forbid(&text) {
-            searched.found.push((searched.lines, shown(plain_text().trim())));
+            found.push((lines, shown(plain_text().trim())));
             report = Message::after(&text).map(|place| (place, plain_text()));
         }
         offset += bytes.len() as u64;
         bytes.clear();
     }
-    searched
+    (lines, found)
 }
 
 /// Adds what the logs say about crashes that no forbidden line explains. A program that ends itself often says why in its last

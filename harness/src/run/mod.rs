@@ -26,7 +26,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::Context;
 use checker::{Budget, RunOutcome, Verdict};
 use history::text::count;
-use history::{History, Nanos, RunEvent, RunInfo, RunPaths, read_history};
+use history::{History, Nanos, RunEvent, RunInfo, RunPaths};
 use targets::system::System;
 use tokio::sync::watch;
 
@@ -107,7 +107,7 @@ fn conclude(
     let (checked, recorded) = checked.with_context(kept)?;
     let verdict = redact::value(checked.verdict, &secrets);
     remarks.extend(checked.remarks);
-    let first_anomaly_seconds = first_anomaly_of(&recorded.0, &paths, &verdict);
+    let first_anomaly_seconds = first_anomaly(&recorded.0, &paths, &verdict);
     let last_operation = last_operation(&recorded.0);
     // The report must not show what was removed from the file.
     let recorded = secrets.is_empty().then_some(recorded);
@@ -187,12 +187,7 @@ fn print_if_flaky(store: &Path, verdict: &Verdict) {
 }
 
 /// The end of the operations that prove the first anomaly, in seconds since the start of the load.
-pub(crate) fn first_anomaly(paths: &RunPaths, verdict: &Verdict) -> Option<f64> {
-    let (history, _) = read_history(&paths.history()).ok()?;
-    first_anomaly_of(&history, paths, verdict)
-}
-
-fn first_anomaly_of(history: &History, paths: &RunPaths, verdict: &Verdict) -> Option<f64> {
+pub(crate) fn first_anomaly(history: &History, paths: &RunPaths, verdict: &Verdict) -> Option<f64> {
     let (events, _) = history::read_run_events(&paths.nemesis()).ok()?;
     let (load, operations) = (load_began(&events)?, &history.operations);
     let end = |index: &u64| {

@@ -58,7 +58,7 @@ impl Network {
         let (clients, peers) = fixed.unwrap_or((CLIENT_PORT, PEER_PORT));
         let mut network = Self::default();
         for (i, node) in nodes.iter().enumerate() {
-            let host = links.address(node).unwrap_or_else(|| block.node(i));
+            let host = links.address(node).unwrap_or_else(|| block.side(Side::Own, i));
             let listens = ListenAddresses { clients: (host, clients).into(), peers: (host, peers).into() };
             network.listens.insert(node.clone(), listens);
         }
@@ -134,7 +134,7 @@ impl Network {
             let own = listens.clients.ip();
             let at = |side, port| SocketAddr::from((block.side(side, i), port));
             if !links.are_switched() {
-                check_free(block.node(i), ports)?;
+                check_free(block.side(Side::Own, i), ports)?;
             }
             for port in &ports.clients {
                 let opened = links.listen_clients(at(Side::Clients, *port), node, (own, *port).into()).await;
@@ -213,11 +213,6 @@ impl AddressBlock {
         )
     }
 
-    /// The address of the `i`-th node.
-    pub(crate) fn node(&self, i: usize) -> Ipv4Addr {
-        self.side(Side::Own, i)
-    }
-
     /// One of the addresses by which the `i`-th node is reached.
     pub(crate) fn side(&self, side: Side, i: usize) -> Ipv4Addr {
         let host = u8::try_from(side as usize + i).expect("invariant: clusters are small");
@@ -255,8 +250,8 @@ mod tests {
     #[test]
     fn blocks_of_two_runs_differ() {
         let (a, b) = (AddressBlock::claim().unwrap(), AddressBlock::claim().unwrap());
-        assert_ne!(a.node(0), b.node(0));
-        assert_ne!(a.node(0), a.node(1));
-        assert!(a.node(0).is_loopback());
+        assert_ne!(a.side(Side::Own, 0), b.side(Side::Own, 0));
+        assert_ne!(a.side(Side::Own, 0), a.side(Side::Own, 1));
+        assert!(a.side(Side::Own, 0).is_loopback());
     }
 }
