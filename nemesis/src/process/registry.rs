@@ -6,13 +6,11 @@
 //! servers are long-lived.
 
 use std::collections::{BTreeSet, HashMap};
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use history::NodeId;
 use parking_lot::RwLock;
 
-use crate::Endpoint;
 use crate::process::procfs::{self, Identity};
 
 /// The shared table. Clones refer to the same table.
@@ -24,7 +22,6 @@ struct Known {
     /// The process that adopts orphans of nodes; 0 if there is none.
     guardian: i32,
     mains: Vec<(NodeId, i32)>,
-    lent: HashMap<SocketAddr, Endpoint>,
 }
 
 impl Registry {
@@ -57,37 +54,12 @@ impl Registry {
         self.sockets().collect()
     }
 
-    /// Attributes connections from `address`, which belongs to the harness, to another endpoint until the loan is
-    /// dropped. Probes travel in the name of a node this way.
-    pub(crate) fn lend(&self, address: SocketAddr, endpoint: Endpoint) -> BorrowedAddress {
-        self.0.write().lent.insert(address, endpoint);
-        BorrowedAddress { registry: self.clone(), address }
-    }
-
-    /// The endpoint in whose name a connection of the harness travels.
-    pub(crate) fn borrower(&self, address: SocketAddr) -> Option<Endpoint> {
-        self.0.read().lent.get(&address).cloned()
-    }
-
     fn sockets(&self) -> impl Iterator<Item = (u64, NodeId)> {
         let mains = self.0.read().mains.clone();
         mains.into_iter().flat_map(|(node, _)| {
             let sockets = self.tree(&node).into_iter().flat_map(|process| procfs::sockets(process.pid));
             sockets.map(move |inode| (inode, node.clone()))
         })
-    }
-}
-
-/// An address of the harness that is attributed to another endpoint.
-#[derive(Debug)]
-pub(crate) struct BorrowedAddress {
-    registry: Registry,
-    address: SocketAddr,
-}
-
-impl Drop for BorrowedAddress {
-    fn drop(&mut self) {
-        self.registry.0.write().lent.remove(&self.address);
     }
 }
 
@@ -107,15 +79,5 @@ mod tests {
         registry.set_main(&node, Some(std::process::id().cast_signed()));
         assert_eq!(registry.owner(inode), Some(node.clone()));
         assert_eq!(registry.owners().get(&inode), Some(&node));
-    }
-
-    #[test]
-    fn loan_ends_when_dropped() {
-        let registry = Registry::default();
-        let address: SocketAddr = "127.0.0.1:9".parse().unwrap();
-        let loan = registry.lend(address, Endpoint::Clients);
-        assert_eq!(registry.borrower(address), Some(Endpoint::Clients));
-        drop(loan);
-        assert_eq!(registry.borrower(address), None);
     }
 }
