@@ -2,11 +2,14 @@
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
+use std::path::Path;
 
 /// How much of a line is quoted.
 const QUOTED_CHARS: usize = 160;
 /// How much of a log counts as its end.
-const TAIL_BYTES: u64 = 4 << 10;
+const TAIL_BYTES: u64 = 64 << 10;
+/// How many of its last lines are shown.
+const TAIL_LINES: usize = 5;
 
 /// `1 operation`, `2 operations`.
 pub fn count(number: usize, noun: &str) -> String {
@@ -46,19 +49,31 @@ pub fn quoted(line: &[u8]) -> String {
     format!("`{}`", shortened(&start, QUOTED_CHARS).replace(char::is_control, "\u{fffd}"))
 }
 
-/// The end of a log. It begins with a whole word, because the last part of a secret is not recognized.
-pub fn tail(mut log: &File) -> Option<String> {
+/// The last lines of a log that are not blank. Only whole lines, because the last part of a secret is not recognized.
+fn tail(mut log: &File) -> Option<Vec<String>> {
     let length = log.metadata().ok()?.len();
     let start = length.saturating_sub(TAIL_BYTES);
     let mut bytes = vec![0; (length - start) as usize];
     log.seek(SeekFrom::Start(start)).and_then(|_| log.read_exact(&mut bytes)).ok()?;
-    let cut = bytes.iter().take_while(|byte| start > 0 && !byte.is_ascii_whitespace()).count();
-    Some(String::from_utf8_lossy(&bytes[cut..]).into_owned())
+    let text = String::from_utf8_lossy(&bytes);
+    let lines: Vec<&str> =
+        text.lines().skip(usize::from(start > 0)).filter(|line| !line.trim().is_empty()).collect();
+    Some(
+        lines[lines.len().saturating_sub(TAIL_LINES)..]
+            .iter()
+            .map(|line| shortened(line, QUOTED_CHARS))
+            .collect(),
+    )
+}
+
+/// The end of a command's output, in one line.
+pub fn last_lines(output: &Path) -> String {
+    File::open(output).ok().as_ref().and_then(tail).unwrap_or_default().join(" ")
 }
 
 /// The last line of a log in quotes, which usually says why a program exited.
 pub fn last_message(log: &File) -> Option<String> {
-    tail(log)?.lines().rfind(|line| !line.trim().is_empty()).map(|line| quoted(line.as_bytes()))
+    tail(log)?.last().map(|line| quoted(line.as_bytes()))
 }
 
 #[cfg(test)]
@@ -81,12 +96,12 @@ mod tests {
     }
 
     #[test]
-    fn end_of_a_log_has_whole_words() {
-        let mut log = tempfile::tempfile().unwrap();
-        assert_eq!(last_message(&log), None);
+    fn end_of_a_log_has_no_line_without_its_beginning() {
+        let mut log = tempfile::NamedTempFile::new().unwrap();
+        assert_eq!(last_message(log.as_file()), None);
         writeln!(log, "first\nlast\n").unwrap();
-        assert_eq!(last_message(&log).unwrap(), "`last`");
-        write!(log, "{} failed", "secret".repeat(1000)).unwrap();
-        assert_eq!(tail(&log).unwrap(), " failed");
+        assert_eq!(last_message(log.as_file()).unwrap(), "`last`");
+        writeln!(log, "{}\nopen  sesame\nfailed", "open sesame ".repeat(10_000)).unwrap();
+        assert_eq!(last_lines(log.path()), "open  sesame failed");
     }
 }

@@ -16,11 +16,11 @@
 //! The command runs below the guardian like a node, so nothing that it starts outlives the run; `end` must stop what
 //! `start` leaves running. Its output is kept in the run directory. The evidence is its exit status.
 
-use std::path::Path;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use history::NodeId;
+use history::text::last_lines;
 
 use crate::Cluster;
 use crate::fault::{Fault, FaultError, Request, Scope, Skip, words};
@@ -41,8 +41,6 @@ pub(crate) const COMMAND: Description = Description {
 
 /// The time limit of a command.
 const LIMIT: Duration = Duration::from_secs(60);
-/// How much of a command's output is quoted.
-const QUOTED_WORDS: usize = 50;
 
 /// A fault that the user defined.
 struct Command {
@@ -102,7 +100,7 @@ impl Command {
         };
         let name = NodeId(format!("{}-{step}", self.name));
         let status = processes.execute(&name, command, LIMIT).await?;
-        let printed = tail(&output);
+        let printed = last_lines(&output);
         match status {
             Some(ExitStatus::Code(0)) => Ok(printed),
             Some(status) => Err(failed(format!("{status}; it printed: {printed}"))),
@@ -128,11 +126,4 @@ impl Command {
         let own = variables.into_iter().map(|(name, value)| (format!("SHAKEDOWN_{name}"), value));
         own.chain(path).collect()
     }
-}
-
-/// The last characters of a command's output, in one line.
-pub(super) fn tail(output: &Path) -> String {
-    let text = std::fs::File::open(output).ok().as_ref().and_then(history::text::tail).unwrap_or_default();
-    let words: Vec<&str> = text.split_whitespace().collect();
-    words[words.len().saturating_sub(QUOTED_WORDS)..].join(" ")
 }

@@ -17,11 +17,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use history::NodeId;
+use history::text::last_lines;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::Cluster;
 use crate::fault::{Fault, FaultError, Request, Scope, Skip, list};
-use crate::faults::command::tail;
 use crate::faults::description::{Argument, Description, Need, resolve};
 use crate::process::kill::KILL;
 use crate::recovery::external_answers;
@@ -153,7 +153,7 @@ impl Affected {
             let _ = child.kill().await;
             return Err(failed(format!("not over after {} s (`timeout`)", limit.as_secs_f64())));
         };
-        let (status, printed) = (ended.map_err(|error| failed(error.to_string()))?, tail(&log));
+        let (status, printed) = (ended.map_err(|error| failed(error.to_string()))?, last_lines(&log));
         match status.success() {
             true => Ok(printed),
             false if printed.is_empty() => Err(failed(status.to_string())),
