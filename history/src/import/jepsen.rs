@@ -18,7 +18,7 @@ const ECHOING: [&str; 10] =
     ["write", "put", "append", "delete", "add", "remove", "enqueue", "push", "acquire", "release"];
 
 /// Functions without an argument.
-pub(super) const WITHOUT_ARGUMENT: [&str; 6] = ["read", "get", "dequeue", "pop", "acquire", "release"];
+const WITHOUT_ARGUMENT: [&str; 6] = ["read", "get", "dequeue", "pop", "acquire", "release"];
 
 /// An open operation.
 struct Open {
@@ -34,6 +34,10 @@ pub(super) struct Interpreter {
     pub(super) independent: bool,
     /// Whether all records have an index, and each is larger than the previous one.
     pub(super) has_continuous_indices: bool,
+    /// Whether a last value that may be incomplete is unknown.
+    pub(super) is_cut: bool,
+    /// The line of such a value.
+    pub(super) cut: Option<u64>,
     open: FxHashMap<Process, Open>,
     /// The fields of the first record, which all others must have too.
     has_times: bool,
@@ -50,7 +54,7 @@ pub(super) struct Interpreter {
 impl Interpreter {
     /// The event of the next record.
     pub(super) fn event(&mut self, record: Record) -> Result<Event, String> {
-        let Record { mut event, has_index, has_time, marks, .. } = record;
+        let Record { line, mut event, has_index, has_time, marks } = record;
         if self.count == 0 {
             (self.has_times, self.has_indices, self.has_continuous_indices) =
                 (has_time, has_index, has_index);
@@ -64,6 +68,9 @@ impl Interpreter {
         }
         self.place(&mut event);
         self.identify(&mut event)?;
+        if marks.may_be_cut {
+            self.doubt_value(&mut event, line);
+        }
         if self.independent {
             self.split(&mut event)?;
         }
@@ -104,6 +111,30 @@ impl Interpreter {
         event.process = *process;
         process.0 += u32::from(event.kind == EventKind::Info);
         Ok(())
+    }
+
+    /// For a completion whose value may be incomplete. That does not matter if it only repeats the argument of its invocation.
+    fn doubt_value(&mut self, event: &mut Event, line: u64) {
+        let argument = self.open.get(&event.process).and_then(|open| open.argument.clone());
+        let is_repetition = match (event.f.as_str(), &event.value, argument.unwrap_or_default()) {
+            ("acquire" | "release", Value::Null, _) => true,
+            (_, _, Value::Null) => false,
+            ("cas", value, _) => value.is_array(),
+            (_, value, argument) => {
+                value.is_null() || key_text(argument).starts_with(&key_text(value.clone()))
+            }
+        };
+        if is_repetition {
+            event.value = Value::Null;
+            return;
+        }
+        self.cut = Some(line);
+        if self.is_cut {
+            // An operation that only reads has then no effect and no result.
+            let has_no_effect = event.kind == EventKind::Fail || event.f == "read" || event.f == "get";
+            event.kind = if has_no_effect { EventKind::Fail } else { EventKind::Info };
+            event.value = Value::Null;
+        }
     }
 
     /// Splits `[key value]`. A completion may have `nil` instead, as some crashed operations do.

@@ -108,14 +108,15 @@ impl Inner {
             Format::Plume | Format::Dbcop => {
                 return sessions::read(format, &start.text, input).map(Self::Complete);
             }
-            Format::JepsenLog => Stream::Log(LogLines::new(Lines::new(input), choices.is_cut)),
+            Format::JepsenLog => Stream::Log(LogLines::new(Lines::new(input))),
             Format::Edn | Format::PorcupineKv => Stream::Edn(Forms::new(Source::new(input))),
             Format::Csv => Stream::Table(Table::of_csv(input, choices)?.into()),
             _ if has_rows => Stream::Table(Table::of_objects(input, choices)?.into()),
             _ => Stream::Json(Objects::new(Source::new(input))),
         };
         let mut stream = if choices.is_newest_first { stream.reversed()? } else { stream };
-        let records = Records::new(&mut stream, independent, format == Format::PorcupineKv)?;
+        let mut records = Records::new(&mut stream, independent, format == Format::PorcupineKv)?;
+        records.interpreter.is_cut = choices.is_cut;
         Ok(Self::Records(Box::new(records), stream))
     }
 
@@ -284,7 +285,8 @@ impl EventReader {
         let mut history = pairing.finish(self.header().cloned());
         if let Inner::Records(records, stream) = &self.inner {
             self.doubts.unsuccessful = records.unsuccessful;
-            self.doubts.cut = stream.cut();
+            let of_operations = stream.table().filter(|table| table.is_sorted());
+            self.doubts.cut = of_operations.map_or(records.interpreter.cut, |table| table.cut);
             if stream.table().is_some() {
                 self.doubts.cas_results =
                     cas_results::interpret(&mut history.operations, self.choices.cas_result);

@@ -7,7 +7,6 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::edn::Entries;
-use super::jepsen::{WITHOUT_ARGUMENT, may_echo};
 use super::{key_text, shortened};
 use crate::{Event, EventKind, Nanos, NodeId, Process, canonical, stamp};
 
@@ -38,33 +37,8 @@ pub(super) struct Marks {
     pub(super) is_anonymous: bool,
     /// The operation did not succeed, and may have taken effect.
     pub(super) is_unsuccessful: bool,
-}
-
-impl Record {
-    /// For a completion on a last line without a line break. Returns whether it has a result that may be incomplete, which becomes
-    /// unknown if it `is_cut`. An argument that the completion repeats is removed.
-    pub(super) fn doubt_value(&mut self, is_cut: bool) -> bool {
-        let Event { kind, f, value, .. } = &mut self.event;
-        let is_result = match value {
-            _ if *kind != EventKind::Ok || value.is_null() => false,
-            _ if WITHOUT_ARGUMENT.contains(&f.as_str()) => true,
-            // These values show where they end.
-            Value::Bool(_) => return false,
-            Value::Array(_) | Value::Object(_) if !may_echo(f) => return false,
-            // The pair of a compare-and-set, or its beginning.
-            Value::Array(_) => false,
-            Value::String(text) if text.starts_with(['[', '(']) => false,
-            _ => matches!(f.as_str(), "cas" | "contains" | "generate" | "send"),
-        };
-        if is_cut || !is_result {
-            *value = Value::Null;
-        }
-        if is_cut && is_result {
-            // An operation that only reads has then no effect and no result.
-            *kind = if f == "read" || f == "get" { EventKind::Fail } else { EventKind::Info };
-        }
-        is_result
-    }
+    /// The file ends with the value of this completion, and nothing shows that the value is complete.
+    pub(super) may_be_cut: bool,
 }
 
 /// The known fields of an operation map, without validation. Missing fields are `null`.
@@ -183,7 +157,7 @@ pub(super) fn record(line: u64, fields: Fields) -> Result<Option<Record>, String
         is_repeated: fields.repeated == true,
         independent: fields.independent.as_bool(),
         is_anonymous: name.is_null(),
-        is_unsuccessful: false,
+        ..Marks::default()
     };
     Ok(Some(Record { line, event, has_index: index.is_some(), has_time: time.is_some(), marks }))
 }

@@ -33,15 +33,6 @@ impl Stream {
         Ok(Self::Reversed(Box::new(self), records))
     }
 
-    /// The line of the last value, if it may be incomplete.
-    pub(super) fn cut(&self) -> Option<u64> {
-        match self {
-            Self::Log(lines) => lines.cut,
-            Self::Table(table) => table.cut,
-            _ => None,
-        }
-    }
-
     /// The table, if the file is one.
     pub(super) fn table(&self) -> Option<&Table> {
         match self {

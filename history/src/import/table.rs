@@ -121,7 +121,15 @@ impl Table {
             if kind == EventKind::Invoke {
                 return Err("its argument may be incomplete".into());
             }
-            self.cut = record.doubt_value(self.choices.is_cut).then_some(line);
+            if let Some(last @ (Column::Value | Column::Output)) = self.columns.last() {
+                record.marks.may_be_cut = match self.value(cells, last)? {
+                    Value::String(text) if text.trim_start_matches('#').starts_with(['[', '(', '{']) => {
+                        return Err("a bracket is not closed".into());
+                    }
+                    Value::Null => cells.text(last).is_empty(),
+                    value => value.is_number() || value.is_string(),
+                };
+            }
         }
         Ok(event)
     }

@@ -1,6 +1,7 @@
 //! Equality of values, and arguments that are taken from completions.
 
-use history::Operation;
+use history::import::Choices;
+use history::{EventReader, Operation, ReadOptions};
 use serde_json::{Value, json};
 
 use crate::{error_of, events, history_of, temporary};
@@ -185,8 +186,21 @@ fn process_may_have_another_name_or_be_missing() {
 }
 
 #[test]
-fn last_result_needs_no_line_break() {
+fn last_value_needs_no_line_break() {
     for text in [
+        "0 :invoke :write nil\n0 :ok :write 5",
+        "0 :invoke :enqueue nil\n0 :ok :enqueue \"a\"",
+        "0 :invoke :cas nil\n0 :ok :cas [1 2]",
+        "0 :invoke :write 5\n0 :ok :write {:value 5, :version 1}",
+        "0 :invoke :add 5\n0 :ok :add 17",
+        "0 :invoke :read [7 nil]\n1 :invoke :write [7 nil]\n1 :ok :write [7 5]",
+        "0 :invoke :send [1 2]\n0 :info :send 7",
+        "0 :ok :write 5",
+        "0 :info :write 5",
+        "process,type,f,value\n0,invoke,write,\n0,ok,write,5",
+        "process,type,f,value\n0,invoke,cas,\n0,ok,cas,2->3",
+        "process,type,f,value,output\n0,invoke,write,,\n0,ok,write,5,",
+        "process,type,f,value,latency\n0,invoke,write,,\n0,ok,write,5,1",
         "process,type,f,value\n0,invoke,cas,2->3\n0,ok,cas,false",
         "process,type,f,value\n0,invoke,cas,2->3\n0,ok,cas,0",
         "0 :invoke :contains 1\n0 :ok :contains true",
@@ -194,6 +208,34 @@ fn last_result_needs_no_line_break() {
         "0 :invoke :txn [[:r 1 nil]]\n0 :ok :txn [[:r 1 2]]",
     ] {
         assert_eq!(shown(text), shown(&format!("{text}\n")), "{text}");
+    }
+}
+
+#[test]
+fn last_value_is_in_doubt_unless_it_is_closed_or_repeats_the_argument() {
+    let mut choices = Choices::default();
+    choices.is_cut = true;
+    for (lines, is_in_doubt, if_cut) in [
+        ("0 :invoke :write nil\n0 :ok :write 1", true, "Info null"),
+        ("0 :invoke :write 12\n0 :ok :write 1", false, "Ok null"),
+        ("0 :invoke :write nil\n0 :fail :write 1", true, "Fail null"),
+        ("0 :invoke :read nil\n0 :ok :read 1", true, "Fail null"),
+        ("0 :invoke :read nil\n0 :ok :read [1]", false, "Ok [1]"),
+        ("0 :invoke :read nil\n0 :ok :read nil", false, "Ok null"),
+        ("0,invoke,read,\n0,ok,read,", true, "Fail null"),
+        ("0,invoke,read,\n0,ok,read,[1]", false, "Ok [1]"),
+        ("0,invoke,read,\n0,ok,read,[[1]", false, "Info null"),
+        ("0,invoke,write,12\n0,ok,write,", false, "Ok null"),
+        ("0,invoke,acquire,\n0,ok,acquire,", false, "Ok null"),
+        ("0,invoke,cas,2->34\n0,ok,cas,2->3", false, "Ok true"),
+        ("0,invoke,cas,2->3\n0,ok,cas,", true, "Info null"),
+    ] {
+        let names = if lines.contains(',') { "process,type,f,value\n" } else { "" };
+        let path = temporary(format!("{names}{lines}"));
+        let mut reader = EventReader::open_as(&path, ReadOptions::default(), None, choices).unwrap();
+        let Operation { outcome, output, .. } = reader.read_history().unwrap().operations.get(0);
+        assert_eq!(format!("{outcome:?} {output}"), if_cut, "{lines}");
+        assert_eq!(reader.doubts().cut.is_some(), is_in_doubt, "{lines}");
     }
 }
 

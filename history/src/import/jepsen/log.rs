@@ -29,15 +29,11 @@ pub(in crate::import) struct LogLines {
     is_logged: Option<bool>,
     /// The line at which the history is repeated without a logger.
     repeated_from: Option<u64>,
-    /// The last line, if it has no line break and its value may be incomplete.
-    pub(in crate::import) cut: Option<u64>,
-    is_cut: bool,
 }
 
 impl LogLines {
-    /// `is_cut`: whether the last value is unknown if there is no line break after it.
-    pub(in crate::import) fn new(lines: Lines, is_cut: bool) -> Self {
-        Self { lines, is_logged: None, repeated_from: None, cut: None, is_cut }
+    pub(in crate::import) fn new(lines: Lines) -> Self {
+        Self { lines, is_logged: None, repeated_from: None }
     }
 
     /// The next line: the record of a client, or `None` if it is not one.
@@ -69,7 +65,8 @@ impl LogLines {
             return Err(Stop::Invalid(line, reason));
         }
         let mut record = Record { line, event, ..Record::default() };
-        self.cut = (!text.ends_with('\n') && record.doubt_value(self.is_cut)).then_some(line);
+        let is_open = matches!(record.event.value, Value::Number(_) | Value::String(_));
+        record.marks.may_be_cut = is_open && !text.ends_with(['\n', '"']);
         Ok(Some((line, Some(record))))
     }
 }
@@ -203,8 +200,7 @@ mod tests {
             "INFO  jepsen.util - 0\t:invoke\t:cas\t[1",
             "INFO  jepsen.tuil - 0\t:invoke\t:write\t3",
         ] {
-            let mut log =
-                LogLines::new(Lines::new(Box::new(std::io::Cursor::new(format!("\n\n{text}\n")))), false);
+            let mut log = LogLines::new(Lines::new(Box::new(std::io::Cursor::new(format!("\n\n{text}\n")))));
             assert!(matches!(log.next(), Err(Stop::Invalid(3, _))), "{text}");
         }
     }
