@@ -161,6 +161,11 @@ impl Timeline {
         self.detector.span.has_fallen && !self.detector.span.has_risen
     }
 
+    /// Whether further events can still show that the newest lines are first.
+    pub(crate) fn may_be_newest_first(&self) -> bool {
+        !matches!(self.rule, Rule::Recorded) && !self.detector.span.has_risen
+    }
+
     /// Whether time goes back further than a wait for the lock of the file explains.
     pub(crate) fn has_long_step(&self) -> bool {
         self.detector.is_significant(self.detector.longest_step)

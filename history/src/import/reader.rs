@@ -9,7 +9,7 @@ use super::edn::Forms;
 use super::jepsen::log::LogLines;
 use super::json::Objects;
 use super::lines::Times;
-use super::records::{Records, Stream};
+use super::records::{OLDEST_MISSING, Records, Stream};
 use super::source::Source;
 use super::table::{Table, cas_results};
 use super::{Format, adopt_completions, etcd, sessions};
@@ -235,35 +235,62 @@ impl EventReader {
     pub fn read_history(&mut self) -> Result<History, ReadError> {
         let is_complete = self.times.events == 0;
         let history = self.pair();
-        let is_newest_first = self.times.timeline.as_ref().is_some_and(Timeline::is_newest_first);
-        if is_complete && self.order.is_none() && is_newest_first {
-            return self.read_reversed();
+        if is_complete && self.order != Some(Order::Lines) && self.is_newest_first(history.is_err()) {
+            let reversed = self.read_reversed();
+            // Lines that are known to be ordered by times can also fall by chance.
+            let may_be_chance =
+                self.order.is_some() && self.truncation().is_none() && self.files[0].is_file();
+            return if may_be_chance && history.is_ok() { reversed.or(history) } else { reversed };
         }
         // Concatenated logs are often not well-formed either. This error explains the reason, so it is checked first.
         let order = self.found_order()?;
         if self.order.is_some() || order == Order::Lines || !is_complete {
             return history;
         }
+        self.reject_pipe()?;
+        *self = Self::open_as(&self.files[0], self.options, Some(order), self.choices)?;
+        self.pair()
+    }
+
+    fn reject_pipe(&self) -> Result<(), ReadError> {
         if !self.files[0].is_file() {
             let reason = "this history has to be read twice to sort it by time, which is not possible with a pipe; save it \
                           to a file";
             return Err(self.error(reason));
         }
-        *self = Self::open_as(&self.files[0], self.options, Some(order), self.choices)?;
-        self.pair()
+        Ok(())
+    }
+
+    /// Whether the times only fall. If reading `has_failed` before they could, the file is read again for its times alone: most
+    /// completions are invalid above their invocations.
+    fn is_newest_first(&self, has_failed: bool) -> bool {
+        let is_possible =
+            |reader: &Self| reader.times.timeline.as_ref().is_some_and(Timeline::may_be_newest_first);
+        let is_known = self.times.timeline.as_ref().is_some_and(Timeline::is_newest_first);
+        if is_known || !has_failed || !is_possible(self) || !self.files[0].is_file() {
+            return is_known;
+        }
+        let options = ReadOptions { independent: Some(false), ..self.options };
+        let Ok(mut again) = Self::open_with(&self.files[0], options) else { return false };
+        while is_possible(&again) && matches!(again.next_event(), Ok(Some(_))) {}
+        again.is_newest_first(false)
     }
 
     /// Reads a file whose newest lines are first. Log viewers do not keep the order of lines with equal times, so those are
     /// concurrent.
     fn read_reversed(&mut self) -> Result<History, ReadError> {
+        self.reject_pipe()?;
         let choices = Choices { is_newest_first: true, ..self.choices };
         let explain = |_: &Path, error: &str| {
             let reason = "the times fall from line to line, as in an export with the newest lines first";
-            Some(format!("{reason}, but read from the end {error}; sort the file by time"))
+            let is_truncated = error.ends_with(OLDEST_MISSING);
+            (!is_truncated).then(|| format!("{reason}, but read from the end {error}; sort the file by time"))
         };
         let reader = Self::open_as(&self.files[0], self.options, Some(Order::Times), choices);
-        let read = reader.and_then(|mut reader| reader.pair().inspect(|_| *self = reader));
-        read.map_err(|error| error.reworded(explain))
+        let mut reader = reader.map_err(|error| error.reworded(explain))?;
+        let history = reader.pair().map_err(|error| error.reworded(explain))?;
+        *self = reader;
+        Ok(history)
     }
 
     fn pair(&mut self) -> Result<History, ReadError> {

@@ -14,6 +14,8 @@ use crate::{Event, Truncation};
 
 /// The maximum number of records that are examined to detect independent keys.
 const EXAMINED_RECORDS: usize = 256;
+/// Why a truncated file cannot be read from the end: later operations may have observed the missing ones.
+pub(super) const OLDEST_MISSING: &str = "the newest lines are first, so the oldest operations are missing";
 
 /// The records of a file.
 pub(super) enum Stream {
@@ -28,8 +30,8 @@ pub(super) enum Stream {
 impl Stream {
     /// Reads all records, to return the last one first.
     pub(super) fn reversed(mut self) -> Result<Self, Stop> {
-        let records = std::iter::from_fn(|| until_truncation(self.next(), &mut None).transpose());
-        let records = records.collect::<Result<_, _>>()?;
+        let records = std::iter::from_fn(|| self.next().transpose());
+        let records = records.collect::<Result<_, _>>().map_err(|stop| stop.needing_all(OLDEST_MISSING))?;
         Ok(Self::Reversed(Box::new(self), records))
     }
 

@@ -222,8 +222,12 @@ impl Table {
         let text = |column| Some(cells.text(column).into_owned()).filter(|text| !text.is_empty());
         let key = record::text(self.value(cells, Column::Key)?);
         let client = cells.text(Column::Process);
+        // A process ends with an unknown outcome. If the newest lines are first, that is its first line.
+        if kind == EventKind::Info && self.choices.is_newest_first {
+            self.clients.retire(&client);
+        }
         let name = self.clients.process(&client);
-        if kind == EventKind::Info {
+        if kind == EventKind::Info && !self.choices.is_newest_first {
             self.clients.retire(&client);
         }
         let Some(process) = record::process(&name, kind == EventKind::Info)? else { return Ok(None) };
