@@ -158,10 +158,8 @@ impl Adoption<'_> {
 
     /// The value that a compare-and-set expects, if it is known.
     fn expected(&self, at: usize) -> Option<ValueId> {
-        self.is_cas(at)
-            .then(|| self.operations.values().elements(self.operations.input(at)))?
-            .first()
-            .copied()
+        let input = self.operations.input(at);
+        if self.is_cas(at) { self.operations.values().elements(input).first().copied() } else { None }
     }
 
     /// The value that an operation writes, if its argument has one.

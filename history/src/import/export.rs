@@ -85,14 +85,13 @@ impl<W: Write> EdnWriter<W> {
         {
             (event.index, self.last_time) = (self.written, event.time);
             self.written += 1;
-            let is_invocation = event.kind == EventKind::Invoke;
-            let mark = if is_invocation {
-                None
+            if event.kind == EventKind::Invoke {
+                write_event(&mut self.output, &event, None)?;
+                self.arguments.insert(event.process, event.value);
             } else {
-                as_jepsen(self.arguments.remove(&event.process), &mut event)
-            };
-            write_event(&mut self.output, &event, mark)?;
-            self.arguments.extend(is_invocation.then_some((event.process, event.value)));
+                let mark = as_jepsen(self.arguments.remove(&event.process), &mut event);
+                write_event(&mut self.output, &event, mark)?;
+            }
         }
         Ok(())
     }

@@ -290,11 +290,8 @@ pub fn write_initial_values(history: &mut History) -> Vec<(Value, Value)> {
 
 /// The keys and values that a committed transaction read.
 fn reads(operations: &Operations, at: usize) -> impl Iterator<Item = (ValueId, ValueId)> {
-    steps(
-        operations.values(),
-        if operations.is_ok(at) { operations.output(at) } else { ValueId::ABSENT },
-        "r",
-    )
+    let result = if operations.is_ok(at) { operations.output(at) } else { ValueId::ABSENT };
+    steps(operations.values(), result, "r")
 }
 
 /// Whether a read returned an element, or a sum, that the operations of the history cannot explain. The object may then not have been

@@ -102,7 +102,9 @@ impl Source {
         let length = read.map_err(|error| Stop::of_read(self.line, error))?;
         self.before += self.end as u64;
         (self.start, self.end) = (0, length);
-        self.input.take_if(|_| length == 0);
+        if length == 0 {
+            self.input = None;
+        }
         Ok(length > 0)
     }
 }

@@ -110,8 +110,11 @@ impl Workloads {
             Kind::Assignment if event.f == "debug-topic-partitions" => return false,
             Kind::Assignment => {
                 parts.for_each(as_text);
-                self.final_consumers.remove(&event.process);
-                self.final_consumers.extend(event.is_final.then_some(event.process));
+                if event.is_final {
+                    self.final_consumers.insert(event.process);
+                } else {
+                    self.final_consumers.remove(&event.process);
+                }
             }
             Kind::Messages if event.f == "send" => parts.take(1).for_each(as_text),
             Kind::Messages => parts.filter_map(|message| message.get_mut(0)).for_each(as_text),

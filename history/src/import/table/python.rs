@@ -22,7 +22,9 @@ impl Parser<'_> {
     /// Skips blanks, and `token` if it follows.
     fn eat(&mut self, token: char) -> bool {
         self.rest = self.rest.trim_ascii_start();
-        self.rest.strip_prefix(token).inspect(|rest| self.rest = rest).is_some()
+        let Some(rest) = self.rest.strip_prefix(token) else { return false };
+        self.rest = rest;
+        true
     }
 
     fn value(&mut self, depth: usize) -> Option<Value> {
