@@ -3,13 +3,13 @@
 //! A state is an index into the sorted list of all observed strings ([`texts`]), so the search copies no
 //! strings. The sequential model is [`crate::model::Kv`].
 
-use history::{Operations, ValueId, Values};
+use history::{NameId, Operations, ValueId, Values};
 use rustc_hash::FxHashSet;
 
 use super::super::calls::Call;
 use super::super::object::{Case, Contrast, Object, Removal, Shape, Shortcut, ShortcutOf};
 use super::register::{RegisterCall, RegisterObject, matched};
-use super::{any_of, function, malformed_input, unknown_function};
+use super::{any_of, malformed_input, unknown_function};
 use crate::CheckError;
 use crate::meter::Poller;
 use crate::model::{Effect, Register, RegisterOp, RegisterRet};
@@ -29,26 +29,31 @@ pub(crate) enum Input {
     Delete,
 }
 
+/// The names of the functions.
+pub(crate) const FUNCTIONS: [&str; 5] = ["get", "put", "append", "cas", "delete"];
+
 impl Input {
-    /// The input of a recorded operation.
-    pub(crate) fn of(
+    /// The input of a recorded operation, given its function and all [`FUNCTIONS`], either as names or as ids.
+    pub(crate) fn of<F: PartialEq>(
         operations: &Operations,
         at: usize,
+        function: F,
+        [get, put, append, cas, delete]: [F; 5],
         is_text: impl Fn(ValueId) -> bool,
     ) -> Result<Self, CheckError> {
         let (input, malformed) = (operations.input(at), |shape| Err(malformed_input(operations, at, shape)));
-        match function(operations, at) {
-            "get" => Ok(Self::Get),
-            "put" if is_text(input) => Ok(Self::Put(input)),
-            "append" if is_text(input) => Ok(Self::Append(input)),
-            "put" | "append" => malformed("a string"),
-            "cas" => match operations.values().list(input) {
+        match function {
+            f if f == get => Ok(Self::Get),
+            f if f == put && is_text(input) => Ok(Self::Put(input)),
+            f if f == append && is_text(input) => Ok(Self::Append(input)),
+            f if f == put || f == append => malformed("a string"),
+            f if f == cas => match operations.values().list(input) {
                 Some(&[expected, new]) if is_text(new) && (expected.is_absent() || is_text(expected)) => {
                     Ok(Self::Cas { expected, new })
                 }
                 _ => malformed("a pair [expected, new] of strings; null expects nothing"),
             },
-            "delete" => Ok(Self::Delete),
+            f if f == delete => Ok(Self::Delete),
             _ => Err(unknown_function(operations, at, "key", "`get`, `put`, `append`, `cas` and `delete`")),
         }
     }
@@ -65,6 +70,8 @@ type KvCall = Call<Input, RegisterRet>;
 pub(crate) struct KvObject<'a> {
     values: &'a Values,
     texts: Texts<'a>,
+    /// The ids of the [`FUNCTIONS`], which are faster to compare than their names.
+    functions: [Option<NameId>; 5],
     /// Gets, puts and compare-and-sets are those of this register.
     register: RegisterObject<'a>,
 }
@@ -86,7 +93,9 @@ impl<'a> KvObject<'a> {
                 observe(*expected);
             }
         }
-        Self { values, texts: Texts::new(values, &is_observed), register: RegisterObject::new(operations) }
+        let functions = FUNCTIONS.map(|name| operations.names().find(name));
+        let texts = Texts::new(values, &is_observed);
+        Self { values, texts, functions, register: RegisterObject::new(operations) }
     }
 
     fn append(&self, state: Text, suffix: ValueId) -> Text {
@@ -168,7 +177,7 @@ impl Object for KvObject<'_> {
     }
 
     fn op(&self, operations: &Operations, at: usize) -> Result<Input, CheckError> {
-        Input::of(operations, at, |id| self.texts.is_text(id))
+        Input::of(operations, at, Some(operations.function(at)), self.functions, |id| self.texts.is_text(id))
     }
 
     fn ret(&self, op: &Input, output: ValueId, values: &Values) -> Result<RegisterRet, Shape> {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use history::{Operations, ValueId, Values};
 use rustc_hash::FxHashSet;
 
-use super::super::object::{CallOf, Object, Shape};
-use super::super::objects::kv::{GOT, Input};
+use super::super::object::{CallOf, Object, Shape, function};
+use super::super::objects::kv::{FUNCTIONS, GOT, Input};
 use super::super::objects::register::matched;
 use super::super::objects::specified_by;
 use crate::CheckError;
@@ -24,7 +24,8 @@ impl Object for PlainKv {
         let values = operations.values();
         let text = |id| values.str(id).map(Arc::from);
         let certain = |id| text(id).unwrap_or_default();
-        Ok(match Input::of(operations, at, |id| values.str(id).is_some())? {
+        let is_text = |id| values.str(id).is_some();
+        Ok(match Input::of(operations, at, function(operations, at), FUNCTIONS, is_text)? {
             Input::Get => KvOp::Get,
             Input::Put(id) => KvOp::Put(certain(id)),
             Input::Append(id) => KvOp::Append(certain(id)),
