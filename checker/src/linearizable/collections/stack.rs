@@ -46,7 +46,7 @@ pub(super) fn decide(spans: &mut Spans<'_>, poller: &mut Poller<'_>) -> Result<O
     let mut deadlines = of_unremoved(spans, poller)?;
     let mut progress = Progress::Certain;
     for _ in 0..MAX_ROUNDS {
-        sort_by_key(&mut deadlines, |one| (one.time, spans.all[one.unremoved as usize].insert_end));
+        deadlines.sort_by_key(|deadline| (deadline.time, spans.all[deadline.unremoved as usize].insert_end));
         spans.assign(deadlines.iter().map(|deadline| deadline.unremoved).collect());
         match missed(spans, &deadlines) {
             Some(proof) if progress == Progress::Certain => return Ok(Some(illegal(proof))),
