@@ -42,12 +42,17 @@ pub(super) fn filled(
             _ => covered.push((span.insert_end, span.remove_start)),
         }
     }
-    let is_covered = |empty: &&Interval| {
+    let is_covered = |empty: &Interval| {
         let begun = covered.partition_point(|(after, _)| *after < empty.start);
         begun > 0 && empty.end < covered[begun - 1].1
     };
-    poller.check()?;
-    let first = empty_removes.iter().filter(is_covered).min_by_key(|empty| (empty.end, empty.id));
+    let mut first: Option<&Interval> = None;
+    for empty in empty_removes {
+        poller.spend(STEP)?;
+        if first.is_none_or(|first| (empty.end, empty.id) < (first.end, first.id)) && is_covered(empty) {
+            first = Some(empty);
+        }
+    }
     let Some(empty) = first else { return Ok(None) };
     let mut proof = spans.proof(&chain(in_order(), empty), empty.end);
     proof.push(empty.id);
