@@ -8,3 +8,4 @@ mod locks;
 mod metamorphic;
 mod reference;
 mod registers;
+mod slices;
