@@ -8,7 +8,7 @@
 use crate::parts::Parts;
 use crate::register::Register;
 use crate::rw_register::RwRegister;
-use crate::set::Set;
+use crate::set::SET;
 use crate::{Feature, Properties};
 
 /// The workload `agreement`.
@@ -26,7 +26,7 @@ pub(crate) fn agreement() -> Parts {
             replicas: true,
             ..Properties::default()
         },
-        choices: &[&[&Register, &Set, &RwRegister]],
+        choices: &[&[&Register, &SET, &RwRegister]],
         claim: None,
     }
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::generator::mix;
 use crate::keys::{Distribution, Keys};
-use crate::{Decision, Properties, Rng, Step, Template, Update, Workload};
+use crate::{Decision, Properties, Rng, Simple, Step, Template, Update};
 
 const KEYS: Keys = Keys { prefix: "c", busy: 6, templates_each: 12, distribution: Distribution::Uniform };
 /// The mix of operations in percent.
@@ -17,39 +17,32 @@ const MIX: [(u64, &str); 2] = [(40, "read"), (60, "add")];
 const NUMBERS: [i64; 6] = [1, 2, 3, 5, -1, -2];
 
 /// The workload `counter`.
-#[derive(Debug, Clone, Copy)]
-pub struct Counter;
+pub const COUNTER: Simple = Simple {
+    properties: || Properties {
+        name: "counter",
+        description: "add to counters with guarded transactions and read them; linearizability per counter",
+        needs: &Update::FEATURES,
+        default_rate: 300.0,
+        claim: Some(Claim::Linearizable),
+        spec: Some(Spec::Counter),
+        functions: &[("add", 30), ("read", 30)],
+        readers: &["read"],
+        writers: &["add"],
+        overlaps: 20,
+        ..Properties::default()
+    },
+    template,
+    final_templates: |used| KEYS.used(used).map(read).collect(),
+};
 
-impl Workload for Counter {
-    fn properties(&self) -> Properties {
-        Properties {
-            name: "counter",
-            description: "add to counters with guarded transactions and read them; linearizability per counter",
-            needs: &Update::FEATURES,
-            default_rate: 300.0,
-            claim: Some(Claim::Linearizable),
-            spec: Some(Spec::Counter),
-            functions: &[("add", 30), ("read", 30)],
-            readers: &["read"],
-            writers: &["add"],
-            overlaps: 20,
-            ..Properties::default()
-        }
+fn template(seed: u64, worker: u32, _workers: u32, i: u64) -> Template {
+    let mut rng = Rng::of(seed, worker, i);
+    let key = KEYS.name(KEYS.draw(&mut rng, i));
+    if mix(&mut rng, &MIX) == "read" {
+        return read(key);
     }
-
-    fn template(&self, seed: u64, worker: u32, _workers: u32, i: u64) -> Template {
-        let mut rng = Rng::of(seed, worker, i);
-        let key = KEYS.name(KEYS.draw(&mut rng, i));
-        if mix(&mut rng, &MIX) == "read" {
-            return read(key);
-        }
-        let number = NUMBERS[rng.below(NUMBERS.len() as u64) as usize];
-        Update::of("add", key, json!(number), add).into()
-    }
-
-    fn final_templates(&self, used: u64) -> Vec<Template> {
-        KEYS.used(used).map(read).collect()
-    }
+    let number = NUMBERS[rng.below(NUMBERS.len() as u64) as usize];
+    Update::of("add", key, json!(number), add).into()
 }
 
 fn read(key: String) -> Template {

@@ -11,7 +11,7 @@ use crate::keys::{Distribution, Keys};
 use crate::list_append::read_together;
 use crate::request::Copies;
 use crate::workload::only_reads;
-use crate::{Feature, Properties, Request, Rng, Step, Template, Workload};
+use crate::{Feature, Properties, Request, Rng, Simple, Step, Template};
 
 pub(crate) const KEYS: Keys =
     Keys { prefix: "o", busy: 4, templates_each: 25, distribution: Distribution::Uniform };
@@ -20,38 +20,31 @@ const MIX: [(u64, Option<Copies>); 4] =
     [(25, None), (25, Some(Copies::One)), (25, Some(Copies::Hedged)), (25, Some(Copies::Late))];
 
 /// The workload `exactly-once`.
-#[derive(Debug, Clone, Copy)]
-pub struct ExactlyOnce;
+pub const EXACTLY_ONCE: Simple = Simple {
+    properties: || Properties {
+        name: "exactly-once",
+        description: "append to lists with writes that are resent, duplicated and delayed; each takes effect once",
+        needs: &[Feature::Transactions, Feature::Lists, Feature::NumberedWrites],
+        default_rate: 400.0,
+        claim: Some(Claim::Isolation(Isolation::StrictSerializable)),
+        spec: Some(Spec::ListAppend),
+        functions: &[("r", 50), ("append", 50)],
+        readers: &["r"],
+        writers: &["append"],
+        overlaps: 50,
+        ..Properties::default()
+    },
+    template,
+    final_templates: |used| read_together(KEYS.used(used).collect()),
+};
 
-impl Workload for ExactlyOnce {
-    fn properties(&self) -> Properties {
-        Properties {
-            name: "exactly-once",
-            description: "append to lists with writes that are resent, duplicated and delayed; each takes effect once",
-            needs: &[Feature::Transactions, Feature::Lists, Feature::NumberedWrites],
-            default_rate: 400.0,
-            claim: Some(Claim::Isolation(Isolation::StrictSerializable)),
-            spec: Some(Spec::ListAppend),
-            functions: &[("r", 50), ("append", 50)],
-            readers: &["r"],
-            writers: &["append"],
-            overlaps: 50,
-            ..Properties::default()
+fn template(seed: u64, worker: u32, workers: u32, i: u64) -> Template {
+    let mut rng = Rng::of(seed, worker, i);
+    let key = KEYS.name(KEYS.draw(&mut rng, i));
+    match mix(&mut rng, &MIX) {
+        Some(copies) if !only_reads(worker, workers) => {
+            Request::AppendOnce { key, element: unique(worker, workers, i), copies }.into()
         }
-    }
-
-    fn template(&self, seed: u64, worker: u32, workers: u32, i: u64) -> Template {
-        let mut rng = Rng::of(seed, worker, i);
-        let key = KEYS.name(KEYS.draw(&mut rng, i));
-        match mix(&mut rng, &MIX) {
-            Some(copies) if !only_reads(worker, workers) => {
-                Request::AppendOnce { key, element: unique(worker, workers, i), copies }.into()
-            }
-            _ => Request::transaction(vec![Step::Read { key }]).into(),
-        }
-    }
-
-    fn final_templates(&self, used: u64) -> Vec<Template> {
-        read_together(KEYS.used(used).collect())
+        _ => Request::transaction(vec![Step::Read { key }]).into(),
     }
 }

@@ -6,7 +6,7 @@
 use checker::lease;
 
 use crate::keys::Distribution;
-use crate::{Feature, Properties, Request, Rng, Template, Workload};
+use crate::{Feature, Properties, Request, Rng, Simple, Template};
 
 /// The times to live of one generation of leases. Faults outlast the short ones, and the long one must be there at the end.
 const SECONDS: [i64; 3] = [1, 2, 86_400];
@@ -19,45 +19,42 @@ const GENERATIONS: u64 = 10;
 const READ_EVERY: u64 = 3;
 
 /// The workload `lease`.
-#[derive(Debug, Clone, Copy)]
-pub struct Lease;
+pub const LEASE: Simple = Simple {
+    properties: || Properties {
+        name: "lease",
+        description: "grant leases, renew them and read their keys; none ends before its time, and none comes back",
+        needs: &[Feature::Registers, Feature::Leases],
+        default_rate: 200.0,
+        checks: &[lease],
+        functions: &[("grant-lease", 5), ("renew-lease", 100), ("read", 50)],
+        readers: &["read"],
+        writers: &["grant-lease", "renew-lease"],
+        ..Properties::default()
+    },
+    template,
+    final_templates,
+};
 
-impl Workload for Lease {
-    fn properties(&self) -> Properties {
-        Properties {
-            name: "lease",
-            description: "grant leases, renew them and read their keys; none ends before its time, and none comes back",
-            needs: &[Feature::Registers, Feature::Leases],
-            default_rate: 200.0,
-            checks: &[lease],
-            functions: &[("grant-lease", 5), ("renew-lease", 100), ("read", 50)],
-            readers: &["read"],
-            writers: &["grant-lease", "renew-lease"],
-            ..Properties::default()
-        }
+fn template(seed: u64, worker: u32, workers: u32, i: u64) -> Template {
+    let (newest, turn) = (i / TEMPLATES_EACH, i % TEMPLATES_EACH);
+    let new = newest * PER_GENERATION + turn;
+    if turn < PER_GENERATION && new % u64::from(workers) == u64::from(worker) {
+        return Request::Grant { key: name(new), seconds: seconds(new) }.into();
     }
+    let mut rng = Rng::of(seed, worker, i);
+    let is_read = rng.below(READ_EVERY) == 0;
+    let ages = if is_read { Distribution::Uniform } else { Distribution::Exponential };
+    let generation = newest.saturating_sub(ages.rank(&mut rng, GENERATIONS));
+    let lease = generation * PER_GENERATION + rng.below(PER_GENERATION);
+    match is_read {
+        true => Request::Read { key: name(lease) }.into(),
+        false => Request::Renew { key: name(lease), seconds: seconds(lease) }.into(),
+    }
+}
 
-    fn template(&self, seed: u64, worker: u32, workers: u32, i: u64) -> Template {
-        let (newest, turn) = (i / TEMPLATES_EACH, i % TEMPLATES_EACH);
-        let new = newest * PER_GENERATION + turn;
-        if turn < PER_GENERATION && new % u64::from(workers) == u64::from(worker) {
-            return Request::Grant { key: name(new), seconds: seconds(new) }.into();
-        }
-        let mut rng = Rng::of(seed, worker, i);
-        let is_read = rng.below(READ_EVERY) == 0;
-        let ages = if is_read { Distribution::Uniform } else { Distribution::Exponential };
-        let generation = newest.saturating_sub(ages.rank(&mut rng, GENERATIONS));
-        let lease = generation * PER_GENERATION + rng.below(PER_GENERATION);
-        match is_read {
-            true => Request::Read { key: name(lease) }.into(),
-            false => Request::Renew { key: name(lease), seconds: seconds(lease) }.into(),
-        }
-    }
-
-    fn final_templates(&self, used: u64) -> Vec<Template> {
-        let leases = 0..(used / TEMPLATES_EACH + 1) * PER_GENERATION;
-        leases.map(|lease| Request::Read { key: name(lease) }.into()).collect()
-    }
+fn final_templates(used: u64) -> Vec<Template> {
+    let leases = 0..(used / TEMPLATES_EACH + 1) * PER_GENERATION;
+    leases.map(|lease| Request::Read { key: name(lease) }.into()).collect()
 }
 
 fn name(lease: u64) -> String {

@@ -49,30 +49,30 @@ pub use prefixed::Prefixed;
 pub use request::{Call, Feature, Guard, Request, Shape, Step};
 pub use template::{Invocation, Template};
 pub use update::{Decision, Update};
-pub use workload::{Check, Promised, Properties, Run, Workload};
+pub use workload::{Check, Promised, Properties, Run, Simple, Workload};
 
 /// Every workload, in the order of `list workloads`.
 pub fn all() -> Vec<Box<dyn Workload>> {
     vec![
         Box::new(mixed::mixed()),
         Box::new(register::Register),
-        Box::new(set::Set),
-        Box::new(list_append::ListAppend),
+        Box::new(set::SET),
+        Box::new(list_append::LIST_APPEND),
         Box::new(rw_register::RwRegister),
         Box::new(bank::Bank),
-        Box::new(counter::Counter),
-        Box::new(queue::Queue),
-        Box::new(message_queue::MessageQueue { is_ordered: false }),
-        Box::new(message_queue::MessageQueue { is_ordered: true }),
-        Box::new(lock::Lock),
-        Box::new(lease::Lease),
-        Box::new(unique_ids::UniqueIds),
-        Box::new(long_fork::LongFork),
-        Box::new(write_skew::WriteSkew),
-        Box::new(watch::Watch),
-        Box::new(log::Log),
+        Box::new(counter::COUNTER),
+        Box::new(queue::QUEUE),
+        Box::new(message_queue::MESSAGE_QUEUE),
+        Box::new(message_queue::ORDERED_MESSAGE_QUEUE),
+        Box::new(lock::LOCK),
+        Box::new(lease::LEASE),
+        Box::new(unique_ids::UNIQUE_IDS),
+        Box::new(long_fork::LONG_FORK),
+        Box::new(write_skew::WRITE_SKEW),
+        Box::new(watch::WATCH),
+        Box::new(log::LOG),
         Box::new(sessions::Sessions),
-        Box::new(exactly_once::ExactlyOnce),
+        Box::new(exactly_once::EXACTLY_ONCE),
         Box::new(membership::Membership),
         Box::new(agreement::agreement()),
         Box::new(availability::Availability),

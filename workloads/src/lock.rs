@@ -10,45 +10,38 @@ use serde_json::{Value, json};
 
 use crate::generator::unique;
 use crate::keys::{Distribution, Keys};
-use crate::{Decision, Properties, Rng, Step, Template, Update, Workload};
+use crate::{Decision, Properties, Rng, Simple, Step, Template, Update};
 
 const KEYS: Keys = Keys { prefix: "m", busy: 4, templates_each: 12, distribution: Distribution::Uniform };
 /// The value of a free lock in place of its holder.
 const FREE: i64 = 0;
 
 /// The workload `lock`.
-#[derive(Debug, Clone, Copy)]
-pub struct Lock;
+pub const LOCK: Simple = Simple {
+    properties: || Properties {
+        name: "lock",
+        description: "acquire locks with fencing tokens and release them, with guarded transactions; linearizability per lock",
+        needs: &Update::FEATURES,
+        default_rate: 250.0,
+        sequence: Some(2),
+        claim: Some(Claim::Linearizable),
+        spec: Some(Spec::Mutex),
+        functions: &[("acquire", 30), ("release", 15)],
+        readers: &["acquire"],
+        writers: &["acquire", "release"],
+        overlaps: 20,
+        ..Properties::default()
+    },
+    template,
+    final_templates: |used| KEYS.used(used).map(|key| acquire(key, i64::from(u32::MAX))).collect(),
+};
 
-impl Workload for Lock {
-    fn properties(&self) -> Properties {
-        Properties {
-            name: "lock",
-            description: "acquire locks with fencing tokens and release them, with guarded transactions; linearizability per lock",
-            needs: &Update::FEATURES,
-            default_rate: 250.0,
-            sequence: Some(2),
-            claim: Some(Claim::Linearizable),
-            spec: Some(Spec::Mutex),
-            functions: &[("acquire", 30), ("release", 15)],
-            readers: &["acquire"],
-            writers: &["acquire", "release"],
-            overlaps: 20,
-            ..Properties::default()
-        }
-    }
-
-    /// Every second operation releases what the one before acquired.
-    fn template(&self, seed: u64, worker: u32, workers: u32, i: u64) -> Template {
-        let turn = i / 2;
-        let key = KEYS.name(KEYS.draw(&mut Rng::of(seed, worker, turn), 2 * turn));
-        let holder = unique(worker, workers, turn);
-        if i.is_multiple_of(2) { acquire(key, holder) } else { release(key, holder) }
-    }
-
-    fn final_templates(&self, used: u64) -> Vec<Template> {
-        KEYS.used(used).map(|key| acquire(key, i64::from(u32::MAX))).collect()
-    }
+/// Every second operation releases what the one before acquired.
+fn template(seed: u64, worker: u32, workers: u32, i: u64) -> Template {
+    let turn = i / 2;
+    let key = KEYS.name(KEYS.draw(&mut Rng::of(seed, worker, turn), 2 * turn));
+    let holder = unique(worker, workers, turn);
+    if i.is_multiple_of(2) { acquire(key, holder) } else { release(key, holder) }
 }
 
 fn acquire(key: String, holder: i64) -> Template {

@@ -19,7 +19,7 @@ use crate::client::ask;
 use crate::generator::{mix, unique};
 use crate::keys::{Distribution, Keys};
 use crate::workload::only_reads;
-use crate::{Client, Completion, Feature, Properties, Request, Rng, Step, Template, Workload};
+use crate::{Client, Completion, Feature, Properties, Request, Rng, Simple, Step, Template};
 
 /// A partition is used for some 200 messages, because polls read all of it.
 const PARTITIONS: Keys =
@@ -34,10 +34,6 @@ const MOST_MESSAGES: u64 = 3;
 const READ_TOGETHER: usize = 8;
 /// The mix of operations of sending workers in percent.
 const MIX: [(u64, &str); 4] = [(45, "send"), (20, "txn"), (1, "crash"), (34, "poll")];
-
-/// The workload `log`.
-#[derive(Debug, Clone, Copy)]
-pub struct Log;
 
 /// An operation on the log.
 #[derive(Debug, Clone)]
@@ -209,60 +205,61 @@ impl Consumer {
     }
 }
 
-impl Workload for Log {
-    fn properties(&self) -> Properties {
-        Properties {
-            name: "log",
-            description: "send messages to partitions and poll them, with transactions on lists; the guarantees of Kafka without consumer groups",
-            needs: &[Feature::Transactions, Feature::Lists],
-            native: Some(Feature::Logs),
-            default_rate: 300.0,
-            sequence: Some(ASSIGNED_TEMPLATES),
-            checks: &[checker::log],
-            functions: &[("send", 100), ("poll", 50)],
-            readers: &["poll"],
-            writers: &["send"],
-            overlaps: 50,
-            ..Properties::default()
-        }
-    }
+/// The workload `log`.
+pub const LOG: Simple = Simple {
+    properties: || Properties {
+        name: "log",
+        description: "send messages to partitions and poll them, with transactions on lists; the guarantees of Kafka without consumer groups",
+        needs: &[Feature::Transactions, Feature::Lists],
+        native: Some(Feature::Logs),
+        default_rate: 300.0,
+        sequence: Some(ASSIGNED_TEMPLATES),
+        checks: &[checker::log],
+        functions: &[("send", 100), ("poll", 50)],
+        readers: &["poll"],
+        writers: &["send"],
+        overlaps: 50,
+        ..Properties::default()
+    },
+    template,
+    final_templates,
+};
 
-    fn template(&self, seed: u64, worker: u32, workers: u32, i: u64) -> Template {
-        let assigned_at = i - i % ASSIGNED_TEMPLATES;
-        let rng = &mut Rng::of(seed, worker, assigned_at);
-        let partitions = PARTITIONS.draw_different(rng, assigned_at, ASSIGNED_PARTITIONS);
-        let partitions = partitions.into_iter().map(|partition| PARTITIONS.name(partition));
-        if i == assigned_at {
-            return Action::Assign(partitions.collect()).into();
-        }
-        let positions = partitions.map(|partition| (partition, 0)).collect();
-        let mut rng = Rng::of(seed, worker, i);
-        let message = |rng: &mut Rng, place: u64| {
-            let value = unique(worker, workers, i * MOST_MESSAGES + place);
-            Message { partition: PARTITIONS.name(PARTITIONS.draw(rng, i)), value }
-        };
-        match mix(&mut rng, &MIX) {
-            _ if only_reads(worker, workers) => Action::Poll(positions),
-            "send" => Action::Send(message(&mut rng, 0)),
-            "txn" => {
-                let messages = 1 + rng.below(MOST_MESSAGES);
-                Action::Transact(positions, (0..messages).map(|place| message(&mut rng, place)).collect())
-            }
-            "crash" => Action::Crash,
-            _ => Action::Poll(positions),
-        }
-        .into()
+fn template(seed: u64, worker: u32, workers: u32, i: u64) -> Template {
+    let assigned_at = i - i % ASSIGNED_TEMPLATES;
+    let rng = &mut Rng::of(seed, worker, assigned_at);
+    let partitions = PARTITIONS.draw_different(rng, assigned_at, ASSIGNED_PARTITIONS);
+    let partitions = partitions.into_iter().map(|partition| PARTITIONS.name(partition));
+    if i == assigned_at {
+        return Action::Assign(partitions.collect()).into();
     }
+    let positions = partitions.map(|partition| (partition, 0)).collect();
+    let mut rng = Rng::of(seed, worker, i);
+    let message = |rng: &mut Rng, place: u64| {
+        let value = unique(worker, workers, i * MOST_MESSAGES + place);
+        Message { partition: PARTITIONS.name(PARTITIONS.draw(rng, i)), value }
+    };
+    match mix(&mut rng, &MIX) {
+        _ if only_reads(worker, workers) => Action::Poll(positions),
+        "send" => Action::Send(message(&mut rng, 0)),
+        "txn" => {
+            let messages = 1 + rng.below(MOST_MESSAGES);
+            Action::Transact(positions, (0..messages).map(|place| message(&mut rng, place)).collect())
+        }
+        "crash" => Action::Crash,
+        _ => Action::Poll(positions),
+    }
+    .into()
+}
 
-    /// The second poll finds nothing, which shows that the first reached the end.
-    fn final_templates(&self, used: u64) -> Vec<Template> {
-        let partitions: Vec<String> = PARTITIONS.used(used).collect();
-        let read = |together: &[String]| {
-            let poll = Action::Poll(together.iter().map(|partition| (partition.clone(), 0)).collect());
-            [Action::Assign(together.to_vec()), poll.clone(), poll].map(Template::from)
-        };
-        partitions.chunks(READ_TOGETHER).flat_map(read).collect()
-    }
+/// The second poll finds nothing, which shows that the first reached the end.
+fn final_templates(used: u64) -> Vec<Template> {
+    let partitions: Vec<String> = PARTITIONS.used(used).collect();
+    let read = |together: &[String]| {
+        let poll = Action::Poll(together.iter().map(|partition| (partition.clone(), 0)).collect());
+        [Action::Assign(together.to_vec()), poll.clone(), poll].map(Template::from)
+    };
+    partitions.chunks(READ_TOGETHER).flat_map(read).collect()
 }
 
 #[cfg(test)]

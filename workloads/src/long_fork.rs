@@ -8,7 +8,7 @@
 use checker::{causal_reverse, long_fork};
 use serde_json::{Value, json};
 
-use crate::{Decision, Properties, Rng, Step, Template, Update, Workload};
+use crate::{Decision, Properties, Rng, Simple, Step, Template, Update};
 
 /// The elements of a group, the same number from each of its rounds.
 const GROUP: u64 = 4;
@@ -18,41 +18,34 @@ const ROUNDS: u64 = 2;
 const FINAL_GROUPS: u64 = 50;
 
 /// The workload `long-fork`.
-#[derive(Debug, Clone, Copy)]
-pub struct LongFork;
+pub const LONG_FORK: Simple = Simple {
+    properties: || Properties {
+        name: "long-fork",
+        description: "insert single elements, read groups of them in transactions; all reads agree on one order, that of real time",
+        needs: &Update::FEATURES,
+        default_rate: 500.0,
+        checks: &[long_fork, causal_reverse],
+        functions: &[("insert", 50), ("read", 50)],
+        readers: &["read"],
+        writers: &["insert"],
+        overlaps: 20,
+        ..Properties::default()
+    },
+    template,
+    // Elements are never removed, so the first groups show a loss as well as the last.
+    final_templates: |_| (0..FINAL_GROUPS).map(read).collect(),
+};
 
-impl Workload for LongFork {
-    fn properties(&self) -> Properties {
-        Properties {
-            name: "long-fork",
-            description: "insert single elements, read groups of them in transactions; all reads agree on one order, that of real time",
-            needs: &Update::FEATURES,
-            default_rate: 500.0,
-            checks: &[long_fork, causal_reverse],
-            functions: &[("insert", 50), ("read", 50)],
-            readers: &["read"],
-            writers: &["insert"],
-            overlaps: 20,
-            ..Properties::default()
-        }
+/// While every second worker inserts, the others read the elements of this round or the one before: a complete group shows
+/// every loss. Then they swap roles.
+fn template(seed: u64, worker: u32, workers: u32, i: u64) -> Template {
+    let (worker_number, inserters) = (u64::from(worker), u64::from(workers.div_ceil(2)));
+    if (worker_number + i).is_multiple_of(2) {
+        return insert(element(i, worker_number / 2, inserters));
     }
-
-    /// While every second worker inserts, the others read the elements of this round or the one before: a complete group shows
-    /// every loss. Then they swap roles.
-    fn template(&self, seed: u64, worker: u32, workers: u32, i: u64) -> Template {
-        let (worker_number, inserters) = (u64::from(worker), u64::from(workers.div_ceil(2)));
-        if (worker_number + i).is_multiple_of(2) {
-            return insert(element(i, worker_number / 2, inserters));
-        }
-        let mut rng = Rng::of(seed, worker, i);
-        let round = i.saturating_sub(ROUNDS * rng.below(2));
-        read(element(round, rng.below(inserters), inserters) / GROUP)
-    }
-
-    /// Elements are never removed, so the first groups show a loss as well as the last.
-    fn final_templates(&self, _used: u64) -> Vec<Template> {
-        (0..FINAL_GROUPS).map(read).collect()
-    }
+    let mut rng = Rng::of(seed, worker, i);
+    let round = i.saturating_sub(ROUNDS * rng.below(2));
+    read(element(round, rng.below(inserters), inserters) / GROUP)
 }
 
 /// The element that an inserter inserts in a round. Elements of neighbouring inserters and rounds have adjacent numbers.

@@ -19,56 +19,51 @@ use crate::client::ask;
 use crate::generator::{mix, unique};
 use crate::keys::{Distribution, Keys};
 use crate::queue::{append, head, tail};
-use crate::{Client, Completion, Feature, Guard, Properties, Request, Rng, Step, Template, Update, Workload};
+use crate::{
+    Client, Completion, Feature, Guard, Properties, Request, Rng, Simple, Step, Template, Update, Workload,
+};
 
 const KEYS: Keys = Keys { prefix: "q", busy: 6, templates_each: 40, distribution: Distribution::Uniform };
 /// The mix of operations in percent.
 const MIX: [(u64, &str); 3] = [(52, "publish"), (43, "receive"), (5, "requeue")];
 
 /// The workload `message-queue`.
-#[derive(Debug, Clone, Copy)]
-pub struct MessageQueue {
-    /// Whether messages must arrive in order. This is the workload `ordered-message-queue`.
-    pub is_ordered: bool,
-}
+pub const MESSAGE_QUEUE: Simple = Simple {
+    properties: || Properties {
+        name: "message-queue",
+        description: "publish messages, and receive and acknowledge them; each is delivered at least once",
+        needs: &Update::FEATURES,
+        native: Some(Feature::MessageQueues),
+        default_rate: 250.0,
+        checks: &[message_queue],
+        functions: &[("publish", 30), ("receive", 30), ("requeue", 1)],
+        readers: &["receive"],
+        writers: &["publish"],
+        overlaps: 20,
+        is_emptied: true,
+        ..Properties::default()
+    },
+    template,
+    final_templates: |used| KEYS.used(used).map(|key| Delivery { key, acknowledges: true }.into()).collect(),
+};
 
-impl Workload for MessageQueue {
-    fn properties(&self) -> Properties {
-        if self.is_ordered {
-            return Properties {
-                name: "ordered-message-queue",
-                description: "as message-queue; each consumer also receives the messages of a publisher in order",
-                checks: &[message_queue, delivery_order],
-                ..Self { is_ordered: false }.properties()
-            };
-        }
-        Properties {
-            name: "message-queue",
-            description: "publish messages, and receive and acknowledge them; each is delivered at least once",
-            needs: &Update::FEATURES,
-            native: Some(Feature::MessageQueues),
-            default_rate: 250.0,
-            checks: &[message_queue],
-            functions: &[("publish", 30), ("receive", 30), ("requeue", 1)],
-            readers: &["receive"],
-            writers: &["publish"],
-            overlaps: 20,
-            is_emptied: true,
-            ..Properties::default()
-        }
-    }
+/// The workload `ordered-message-queue`.
+pub const ORDERED_MESSAGE_QUEUE: Simple = Simple {
+    properties: || Properties {
+        name: "ordered-message-queue",
+        description: "as message-queue; each consumer also receives the messages of a publisher in order",
+        checks: &[message_queue, delivery_order],
+        ..MESSAGE_QUEUE.properties()
+    },
+    ..MESSAGE_QUEUE
+};
 
-    fn template(&self, seed: u64, worker: u32, workers: u32, i: u64) -> Template {
-        let mut rng = Rng::of(seed, worker, i);
-        let key = KEYS.name(KEYS.draw(&mut rng, i));
-        match mix(&mut rng, &MIX) {
-            "publish" => append("publish", key, unique(worker, workers, i)).into(),
-            function => Delivery { key, acknowledges: function == "receive" }.into(),
-        }
-    }
-
-    fn final_templates(&self, used: u64) -> Vec<Template> {
-        KEYS.used(used).map(|key| Delivery { key, acknowledges: true }.into()).collect()
+fn template(seed: u64, worker: u32, workers: u32, i: u64) -> Template {
+    let mut rng = Rng::of(seed, worker, i);
+    let key = KEYS.name(KEYS.draw(&mut rng, i));
+    match mix(&mut rng, &MIX) {
+        "publish" => append("publish", key, unique(worker, workers, i)).into(),
+        function => Delivery { key, acknowledges: function == "receive" }.into(),
     }
 }
 

@@ -3,12 +3,12 @@
 //! Clients perform the operations of other workloads in turns, as far as the target offers what they need, and each kind is
 //! checked as in its own workload.
 
-use crate::exactly_once::ExactlyOnce;
-use crate::list_append::ListAppend;
+use crate::exactly_once::EXACTLY_ONCE;
+use crate::list_append::LIST_APPEND;
 use crate::parts::Parts;
 use crate::register::Register;
 use crate::rw_register::RwRegister;
-use crate::set::Set;
+use crate::set::SET;
 use crate::{Feature, Properties};
 
 /// The workload `mixed`.
@@ -34,10 +34,10 @@ pub(crate) fn mixed() -> Parts {
             ..Properties::default()
         },
         choices: &[
-            &[&Register, &ListAppend, &Set, &ExactlyOnce],
-            &[&Register, &ListAppend, &Set],
-            &[&Register, &RwRegister, &Set],
-            &[&Register, &Set],
+            &[&Register, &LIST_APPEND, &SET, &EXACTLY_ONCE],
+            &[&Register, &LIST_APPEND, &SET],
+            &[&Register, &RwRegister, &SET],
+            &[&Register, &SET],
         ],
         claim: None,
     }

@@ -3,21 +3,21 @@
 use checker::{Budget, CheckError, CheckOutcome, CheckResult, Claim, Finding};
 use history::{History, Operation};
 
-use crate::exactly_once::{self, ExactlyOnce};
-use crate::list_append::{self, ListAppend};
+use crate::exactly_once::{self, EXACTLY_ONCE};
+use crate::list_append::{self, LIST_APPEND};
 use crate::register::{self, Register};
 use crate::rw_register::{self, RwRegister};
-use crate::set::Set;
+use crate::set::SET;
 use crate::workload::only_reads;
 use crate::{Feature, Properties, Template, Workload};
 
 /// The workloads that can be parts, each with the prefix of its keys. The set has no keys.
 const POSSIBLE: [(&dyn Workload, &str); 5] = [
     (&Register, register::KEYS.prefix),
-    (&Set, ""),
-    (&ListAppend, list_append::KEYS.0.prefix),
+    (&SET, ""),
+    (&LIST_APPEND, list_append::KEYS.0.prefix),
     (&RwRegister, rw_register::KEYS.0.prefix),
-    (&ExactlyOnce, exactly_once::KEYS.prefix),
+    (&EXACTLY_ONCE, exactly_once::KEYS.prefix),
 ];
 
 /// A workload that consists of others.

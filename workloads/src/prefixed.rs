@@ -53,7 +53,6 @@ impl Client for Prefixed {
 
 #[cfg(test)]
 mod tests {
-
     use serde_json::json;
 
     use super::*;

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::generator::{mix, unique};
 use crate::keys::{Distribution, Keys};
-use crate::{Decision, Feature, Properties, Rng, Step, Template, Update, Workload};
+use crate::{Decision, Feature, Properties, Rng, Simple, Step, Template, Update};
 
 const KEYS: Keys = Keys { prefix: "q", busy: 6, templates_each: 12, distribution: Distribution::Uniform };
 /// The mix of operations in percent.
@@ -18,39 +18,32 @@ const MIX: [(u64, &str); 2] = [(45, "enqueue"), (55, "dequeue")];
 const FINAL_DEQUEUES: usize = 6;
 
 /// The workload `queue`.
-#[derive(Debug, Clone, Copy)]
-pub struct Queue;
+pub const QUEUE: Simple = Simple {
+    properties: || Properties {
+        name: "queue",
+        description: "enqueue and dequeue unique values, with guarded transactions; linearizability per queue",
+        needs: &Update::FEATURES,
+        native: Some(Feature::Queues),
+        default_rate: 250.0,
+        claim: Some(Claim::Linearizable),
+        spec: Some(Spec::Queue),
+        functions: &[("enqueue", 30), ("dequeue", 30)],
+        readers: &["dequeue"],
+        writers: &["enqueue"],
+        overlaps: 20,
+        ..Properties::default()
+    },
+    template,
+    final_templates: |used| KEYS.used(used).flat_map(|key| vec![dequeue(key); FINAL_DEQUEUES]).collect(),
+};
 
-impl Workload for Queue {
-    fn properties(&self) -> Properties {
-        Properties {
-            name: "queue",
-            description: "enqueue and dequeue unique values, with guarded transactions; linearizability per queue",
-            needs: &Update::FEATURES,
-            native: Some(Feature::Queues),
-            default_rate: 250.0,
-            claim: Some(Claim::Linearizable),
-            spec: Some(Spec::Queue),
-            functions: &[("enqueue", 30), ("dequeue", 30)],
-            readers: &["dequeue"],
-            writers: &["enqueue"],
-            overlaps: 20,
-            ..Properties::default()
-        }
+fn template(seed: u64, worker: u32, workers: u32, i: u64) -> Template {
+    let mut rng = Rng::of(seed, worker, i);
+    let key = KEYS.name(KEYS.draw(&mut rng, i));
+    if mix(&mut rng, &MIX) == "dequeue" {
+        return dequeue(key);
     }
-
-    fn template(&self, seed: u64, worker: u32, workers: u32, i: u64) -> Template {
-        let mut rng = Rng::of(seed, worker, i);
-        let key = KEYS.name(KEYS.draw(&mut rng, i));
-        if mix(&mut rng, &MIX) == "dequeue" {
-            return dequeue(key);
-        }
-        append("enqueue", key, unique(worker, workers, i)).into()
-    }
-
-    fn final_templates(&self, used: u64) -> Vec<Template> {
-        KEYS.used(used).flat_map(|key| vec![dequeue(key); FINAL_DEQUEUES]).collect()
-    }
+    append("enqueue", key, unique(worker, workers, i)).into()
 }
 
 /// Adds an element to a queue, by an operation with this name.

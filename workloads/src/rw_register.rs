@@ -13,7 +13,7 @@ use crate::generator::{mix, unique};
 use crate::keys::{Distribution, Keys, TransactionKeys};
 use crate::list_append::read_together;
 use crate::workload::only_reads;
-use crate::{Feature, Properties, Request, Rng, Step, Template, Workload};
+use crate::{Feature, Properties, Request, Rng, Simple, Step, Template, Workload};
 
 pub(crate) const KEYS: TransactionKeys =
     TransactionKeys(Keys { prefix: "r", busy: 6, templates_each: 20, distribution: Distribution::Zipf });
@@ -62,7 +62,7 @@ impl Workload for RwRegister {
     }
 
     fn fitted(&self, offers: &[Feature]) -> Option<Box<dyn Workload>> {
-        offers.contains(&Feature::Messages).then(|| Box::new(Repeated) as Box<dyn Workload>)
+        offers.contains(&Feature::Messages).then(|| Box::new(REPEATED) as Box<dyn Workload>)
     }
 
     fn template(&self, seed: u64, worker: u32, workers: u32, i: u64) -> Template {
@@ -92,31 +92,24 @@ fn steps(rng: &mut Rng, worker: u32, workers: u32, i: u64) -> Vec<Step> {
 }
 
 /// The same, but half of the transactions that write go on: they read the last key that they have written, and write it again.
-struct Repeated;
+const REPEATED: Simple = Simple {
+    properties: || RwRegister.properties(),
+    template: repeated,
+    final_templates: |used| RwRegister.final_templates(used),
+};
 
-impl Workload for Repeated {
-    fn properties(&self) -> Properties {
-        RwRegister.properties()
+fn repeated(seed: u64, worker: u32, workers: u32, i: u64) -> Template {
+    let mut rng = Rng::of(seed, worker, i);
+    let mut steps = steps(&mut rng, worker, workers, i);
+    if let Some(Step::Write { key, .. }) = steps.last().cloned().filter(|_| rng.below(2) == 0) {
+        let value = unique(worker, workers, i * VALUES_EACH + MOST_KEYS);
+        steps.extend([Step::Read { key: key.clone() }, Step::Write { key, value }]);
     }
-
-    fn template(&self, seed: u64, worker: u32, workers: u32, i: u64) -> Template {
-        let mut rng = Rng::of(seed, worker, i);
-        let mut steps = steps(&mut rng, worker, workers, i);
-        if let Some(Step::Write { key, .. }) = steps.last().cloned().filter(|_| rng.below(2) == 0) {
-            let value = unique(worker, workers, i * VALUES_EACH + MOST_KEYS);
-            steps.extend([Step::Read { key: key.clone() }, Step::Write { key, value }]);
-        }
-        Request::transaction(steps).into()
-    }
-
-    fn final_templates(&self, used: u64) -> Vec<Template> {
-        RwRegister.final_templates(used)
-    }
+    Request::transaction(steps).into()
 }
 
 #[cfg(test)]
 mod tests {
-
     use checker::{Budget, CheckOutcome};
 
     use super::*;
@@ -135,8 +128,8 @@ mod tests {
         for (defect, outcome) in
             [(Defect::None, CheckOutcome::Valid), (Defect::Halves, CheckOutcome::Violation)]
         {
-            let history = memory::run(&Repeated, defect, &[Feature::Transactions], 9, 150);
-            let findings = Repeated.check(&history, &Budget::default()).unwrap();
+            let history = memory::run(&REPEATED, defect, &[Feature::Transactions], 9, 150);
+            let findings = REPEATED.check(&history, &Budget::default()).unwrap();
             assert_eq!(findings[0].result.outcome, outcome, "{defect:?}");
         }
     }

@@ -6,7 +6,7 @@
 use checker::{Claim, Spec, set_full};
 
 use crate::generator::unique;
-use crate::{Feature, Properties, Request, Rng, Template, Workload};
+use crate::{Feature, Properties, Request, Rng, Simple, Template};
 
 /// The operations after which reads become rarer. A read returns the whole set, so the size of the history would otherwise grow
 /// with the square of its length.
@@ -15,37 +15,30 @@ const ALIKE: u64 = 5000;
 const READS: u64 = 400;
 
 /// The workload `set`.
-#[derive(Debug, Clone, Copy)]
-pub struct Set;
+pub const SET: Simple = Simple {
+    properties: || Properties {
+        name: "set",
+        description: "add unique elements to one set, read it whole, finally from every node; nothing lost, stale or invented",
+        needs: &[Feature::Set],
+        default_rate: 250.0,
+        claim: Some(Claim::Linearizable),
+        spec: Some(Spec::Set),
+        checks: &[set_full],
+        functions: &[("add", 100), ("read", 20)],
+        readers: &["read"],
+        writers: &["add"],
+        overlaps: 100,
+        ..Properties::default()
+    },
+    template,
+    final_templates: |_| vec![read()],
+};
 
-impl Workload for Set {
-    fn properties(&self) -> Properties {
-        Properties {
-            name: "set",
-            description: "add unique elements to one set, read it whole, finally from every node; nothing lost, stale or invented",
-            needs: &[Feature::Set],
-            default_rate: 250.0,
-            claim: Some(Claim::Linearizable),
-            spec: Some(Spec::Set),
-            checks: &[set_full],
-            functions: &[("add", 100), ("read", 20)],
-            readers: &["read"],
-            writers: &["add"],
-            overlaps: 100,
-            ..Properties::default()
-        }
-    }
-
-    fn template(&self, seed: u64, worker: u32, workers: u32, i: u64) -> Template {
-        let before = i * u64::from(workers);
-        match Rng::of(seed, worker, i).below(before.max(ALIKE)) {
-            0..READS => read(),
-            _ => Request::Add { element: unique(worker, workers, i) }.into(),
-        }
-    }
-
-    fn final_templates(&self, _used: u64) -> Vec<Template> {
-        vec![read()]
+fn template(seed: u64, worker: u32, workers: u32, i: u64) -> Template {
+    let before = i * u64::from(workers);
+    match Rng::of(seed, worker, i).below(before.max(ALIKE)) {
+        0..READS => read(),
+        _ => Request::Add { element: unique(worker, workers, i) }.into(),
     }
 }
 
@@ -58,11 +51,12 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+    use crate::Workload;
     use crate::memory::{request, requests};
 
     #[test]
     fn size_of_reads_grows_linearly_with_the_run() {
-        let is_read = |i: &u64| request(Set.template(1, 0, 1, *i)) == Request::ReadAll;
+        let is_read = |i: &u64| request(SET.template(1, 0, 1, *i)) == Request::ReadAll;
         let read = |operations: u64| (0..operations).filter(is_read).sum::<u64>();
         let (short, long) = (read(5000), read(50_000));
         assert!((10 * short..25 * short).contains(&long), "{short} elements, and then {long}");
@@ -71,7 +65,7 @@ mod tests {
     #[test]
     fn elements_are_unique_over_all_workers() {
         let mut seen = BTreeSet::new();
-        for request in requests(&Set, 300).filter(|request| *request != Request::ReadAll) {
+        for request in requests(&SET, 300).filter(|request| *request != Request::ReadAll) {
             assert!(matches!(request, Request::Add { element } if seen.insert(element)), "{request:?}");
         }
         assert!((2600..2900).contains(&seen.len()), "{} of 3000 are adds", seen.len());

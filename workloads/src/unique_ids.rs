@@ -6,39 +6,28 @@
 use checker::growing_ids;
 use serde_json::{Value, json};
 
-use crate::{Decision, Properties, Step, Template, Update, Workload};
+use crate::{Decision, Properties, Simple, Step, Template, Update};
 
 /// The key of the last identifier.
 const KEY: &str = "id";
 
 /// The workload `unique-ids`.
-#[derive(Debug, Clone, Copy)]
-pub struct UniqueIds;
-
-impl Workload for UniqueIds {
-    fn properties(&self) -> Properties {
-        Properties {
-            name: "unique-ids",
-            description: "generate identifiers with guarded transactions; unique, and growing in real time",
-            needs: &Update::FEATURES,
-            default_rate: 150.0,
-            checks: &[growing_ids],
-            functions: &[("generate", 50)],
-            readers: &["generate"],
-            writers: &["generate"],
-            overlaps: 20,
-            ..Properties::default()
-        }
-    }
-
-    fn template(&self, _seed: u64, _worker: u32, _workers: u32, _i: u64) -> Template {
-        generate()
-    }
-
-    fn final_templates(&self, _used: u64) -> Vec<Template> {
-        vec![generate()]
-    }
-}
+pub const UNIQUE_IDS: Simple = Simple {
+    properties: || Properties {
+        name: "unique-ids",
+        description: "generate identifiers with guarded transactions; unique, and growing in real time",
+        needs: &Update::FEATURES,
+        default_rate: 150.0,
+        checks: &[growing_ids],
+        functions: &[("generate", 50)],
+        readers: &["generate"],
+        writers: &["generate"],
+        overlaps: 20,
+        ..Properties::default()
+    },
+    template: |_, _, _, _| generate(),
+    final_templates: |_| vec![generate()],
+};
 
 fn generate() -> Template {
     let decide = |_: &Update, last: &[Option<i64>]| {

@@ -13,7 +13,7 @@ use checker::watch;
 
 use crate::generator::{mix, reserve, unique};
 use crate::keys::{Distribution, Keys};
-use crate::{Feature, Properties, Request, Rng, Template, Workload};
+use crate::{Feature, Properties, Request, Rng, Simple, Template};
 
 const KEYS: Keys = Keys { prefix: "w", busy: 4, templates_each: 60, distribution: Distribution::Uniform };
 /// The key of the watches that stay open. It is used during the whole run.
@@ -35,55 +35,52 @@ const MIX: [(u64, &str); 7] = [
 ];
 
 /// The workload `watch`.
-#[derive(Debug, Clone, Copy)]
-pub struct Watch;
+pub const WATCH: Simple = Simple {
+    properties: || Properties {
+        name: "watch",
+        description: "write registers and watch them; every watcher gets every change once, in one order",
+        needs: &[Feature::Watches],
+        optional: &[("delete", Feature::Deletes)],
+        default_rate: 400.0,
+        checks: &[watch],
+        // Not `delete`, which stored runs of earlier versions lack.
+        functions: &[("write", 50), ("watch", 50)],
+        readers: &["watch"],
+        writers: &["write"],
+        overlaps: 20,
+        ..Properties::default()
+    },
+    template,
+    final_templates,
+};
 
-impl Workload for Watch {
-    fn properties(&self) -> Properties {
-        Properties {
-            name: "watch",
-            description: "write registers and watch them; every watcher gets every change once, in one order",
-            needs: &[Feature::Watches],
-            optional: &[("delete", Feature::Deletes)],
-            default_rate: 400.0,
-            checks: &[watch],
-            // Not `delete`, which stored runs of earlier versions lack.
-            functions: &[("write", 50), ("watch", 50)],
-            readers: &["watch"],
-            writers: &["write"],
-            overlaps: 20,
-            ..Properties::default()
-        }
+fn template(seed: u64, worker: u32, workers: u32, i: u64) -> Template {
+    if reserve(worker, workers, 3) == 2 {
+        return match i % FUTURE_EVERY {
+            1 => Request::TakeChanges { key: FUTURE_KEY.to_owned(), after: FUTURE }.into(),
+            _ => Template::KeepWatching { key: LASTING_KEY.to_owned() },
+        };
     }
+    let mut rng = Rng::of(seed, worker, i);
+    let value = unique(worker, workers, i);
+    let key = KEYS.name(KEYS.draw(&mut rng, i));
+    match mix(&mut rng, &MIX) {
+        "write" => Request::Put { key, value }.into(),
+        "write lasting" => Request::Put { key: LASTING_KEY.to_owned(), value }.into(),
+        "write future" => Request::Put { key: FUTURE_KEY.to_owned(), value }.into(),
+        "delete" => Request::Remove { key }.into(),
+        "delete lasting" => Request::Remove { key: LASTING_KEY.to_owned() }.into(),
+        "watch" => Template::WatchOn { key, is_final: false },
+        _ => Request::Scan { key }.into(),
+    }
+}
 
-    fn template(&self, seed: u64, worker: u32, workers: u32, i: u64) -> Template {
-        if reserve(worker, workers, 3) == 2 {
-            return match i % FUTURE_EVERY {
-                1 => Request::TakeChanges { key: FUTURE_KEY.to_owned(), after: FUTURE }.into(),
-                _ => Template::KeepWatching { key: LASTING_KEY.to_owned() },
-            };
-        }
-        let mut rng = Rng::of(seed, worker, i);
-        let value = unique(worker, workers, i);
-        let key = KEYS.name(KEYS.draw(&mut rng, i));
-        match mix(&mut rng, &MIX) {
-            "write" => Request::Put { key, value }.into(),
-            "write lasting" => Request::Put { key: LASTING_KEY.to_owned(), value }.into(),
-            "write future" => Request::Put { key: FUTURE_KEY.to_owned(), value }.into(),
-            "delete" => Request::Remove { key }.into(),
-            "delete lasting" => Request::Remove { key: LASTING_KEY.to_owned() }.into(),
-            "watch" => Template::WatchOn { key, is_final: false },
-            _ => Request::Scan { key }.into(),
-        }
-    }
-
-    /// A restarted node has only later changes, so its final watchers begin with a read.
-    fn final_templates(&self, used: u64) -> Vec<Template> {
-        KEYS.used(used)
-            .chain([LASTING_KEY, FUTURE_KEY].map(str::to_owned))
-            .flat_map(|key| {
-                [Request::Scan { key: key.clone() }.into(), Template::WatchOn { key, is_final: true }]
-            })
-            .collect()
-    }
+/// A restarted node has only later changes, so its final watchers begin with a read.
+fn final_templates(used: u64) -> Vec<Template> {
+    KEYS.used(used)
+        .chain([LASTING_KEY, FUTURE_KEY].map(str::to_owned))
+        .flat_map(|key| {
+            [Request::Scan { key: key.clone() }.into(), Template::WatchOn { key, is_final: true }]
+        })
+        .collect()
 }

@@ -213,6 +213,27 @@ impl dyn Workload + '_ {
     }
 }
 
+/// A workload that defines only what every [`Workload`] has to. The fields are the methods of the same names.
+pub struct Simple {
+    pub(crate) properties: fn() -> Properties,
+    pub(crate) template: fn(seed: u64, worker: u32, workers: u32, i: u64) -> Template,
+    pub(crate) final_templates: fn(used: u64) -> Vec<Template>,
+}
+
+impl Workload for Simple {
+    fn properties(&self) -> Properties {
+        (self.properties)()
+    }
+
+    fn template(&self, seed: u64, worker: u32, workers: u32, i: u64) -> Template {
+        (self.template)(seed, worker, workers, i)
+    }
+
+    fn final_templates(&self, used: u64) -> Vec<Template> {
+        (self.final_templates)(used)
+    }
+}
+
 /// `full` for loads of 20 seconds and more, proportionally less for shorter ones, at least 1 unless nothing is required.
 pub(crate) fn scaled(full: u64, load_seconds: f64) -> u64 {
     const FULL_SECONDS: f64 = 20.0;

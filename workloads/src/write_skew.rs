@@ -6,7 +6,7 @@
 use checker::write_skew;
 use serde_json::{Value, json};
 
-use crate::{Decision, Properties, Step, Template, Update, Workload};
+use crate::{Decision, Properties, Simple, Step, Template, Update};
 
 /// The tables. A row is inserted into one of them after a look into both.
 const TABLES: [&str; 2] = ["left", "right"];
@@ -14,35 +14,28 @@ const TABLES: [&str; 2] = ["left", "right"];
 const FINAL_PAIRS: u64 = 50;
 
 /// The workload `write-skew`.
-#[derive(Debug, Clone, Copy)]
-pub struct WriteSkew;
+pub const WRITE_SKEW: Simple = Simple {
+    properties: || Properties {
+        name: "write-skew",
+        description: "insert a row unless another one exists, with guarded transactions; at most one row per key",
+        needs: &Update::FEATURES,
+        default_rate: 500.0,
+        checks: &[write_skew],
+        functions: &[("insert", 100)],
+        readers: &["insert"],
+        writers: &["insert"],
+        overlaps: 20,
+        ..Properties::default()
+    },
+    template,
+    // Rows are never removed, so every final insert must be refused.
+    final_templates: |_| (0..FINAL_PAIRS).map(|pair| insert(pair, 0)).collect(),
+};
 
-impl Workload for WriteSkew {
-    fn properties(&self) -> Properties {
-        Properties {
-            name: "write-skew",
-            description: "insert a row unless another one exists, with guarded transactions; at most one row per key",
-            needs: &Update::FEATURES,
-            default_rate: 500.0,
-            checks: &[write_skew],
-            functions: &[("insert", 100)],
-            readers: &["insert"],
-            writers: &["insert"],
-            overlaps: 20,
-            ..Properties::default()
-        }
-    }
-
-    /// Two neighbouring workers insert for the same key.
-    fn template(&self, _seed: u64, worker: u32, workers: u32, i: u64) -> Template {
-        let pairs = u64::from(workers.div_ceil(2));
-        insert(i * pairs + u64::from(worker / 2), worker as usize % TABLES.len())
-    }
-
-    /// Rows are never removed, so every final insert must be refused.
-    fn final_templates(&self, _used: u64) -> Vec<Template> {
-        (0..FINAL_PAIRS).map(|pair| insert(pair, 0)).collect()
-    }
+/// Two neighbouring workers insert for the same key.
+fn template(_seed: u64, worker: u32, workers: u32, i: u64) -> Template {
+    let pairs = u64::from(workers.div_ceil(2));
+    insert(i * pairs + u64::from(worker / 2), worker as usize % TABLES.len())
 }
 
 fn insert(pair: u64, table: usize) -> Template {
