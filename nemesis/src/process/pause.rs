@@ -47,7 +47,10 @@ impl Fault for Pause {
     }
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
-        self.paused = pause_all(cluster, &self.victims.nodes).await?;
+        // One by one, so that the heal resumes those that were paused before an error.
+        for node in &self.victims.nodes {
+            self.paused.extend(pause_all(cluster, std::slice::from_ref(node)).await?);
+        }
         any_left(&self.paused, &self.victims.nodes)
     }
 
