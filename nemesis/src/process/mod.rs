@@ -408,8 +408,10 @@ impl Processes {
 
     /// The output files of a node.
     pub(crate) fn outputs(&self, node: &NodeId) -> Vec<PathBuf> {
-        self.get(node, |state| vec![state.command.stderr.clone(), state.command.stdout.clone()])
-            .unwrap_or_default()
+        let both = |state: &NodeState| vec![state.command.stderr.clone(), state.command.stdout.clone()];
+        let mut files = self.get(node, both).unwrap_or_default();
+        files.dedup();
+        files
     }
 
     /// The last process of a node that exited, and its exit status.
