@@ -2,8 +2,8 @@
 
 use std::time::Instant;
 
+use history::FaultPhase;
 use history::FaultPhase::*;
-use history::FaultPhase::{self};
 use history::{NodeId, RunEvent};
 use nemesis::{Cluster, Kind};
 

@@ -105,7 +105,7 @@ async fn node_keeps_the_new_version_when_the_downgrade_is_refused() {
     let (mut scene, run, other) = upgraded().await;
     std::fs::write(scene.directory.join("poison"), format!("fatal: {REFUSAL} by 1")).unwrap();
     scene.end(run).await;
-    assert_eq!(first_failure(scene.host.unread().as_slice()), None);
+    assert_eq!(first_failure(scene.host.all_events()), None);
     assert!(all_execute(&scene, other));
     for i in 1..=NODES {
         let log = scene.host.log(&n(i));

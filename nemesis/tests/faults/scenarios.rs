@@ -1,7 +1,7 @@
 //! Scenarios: the effects of their steps, and scripts that cannot continue.
 
+use history::FaultPhase;
 use history::FaultPhase::*;
-use history::FaultPhase::{self};
 use nemesis::procfs::TaskCount;
 use nemesis::{Endpoint, Kind, Link, NodeStatus};
 
@@ -50,6 +50,16 @@ async fn no_start_waits_for_a_node_that_needs_the_others() {
         scene.system().needs_all = true;
         let events = scene.run_well(&[scenario(script, FOR_EVER)]).await;
         assert_eq!(details(&events, Effect), [format!("all {steps} steps were done")], "{events:#?}");
+    }
+}
+
+#[tokio::test]
+async fn only_a_double_arrow_cuts_the_way_back() {
+    let mut scene = Scene::new().await;
+    for (cut, links) in [("cut L -> R clients", 3), ("cut L <-> R clients", 6)] {
+        let script = format!("wait leader as L; others as R; {cut}");
+        let events = scene.run_well(&[scenario(&script, FOR_EVER)]).await;
+        assert_eq!(details(&events, Verified), [format!("{cut}: {links} probes were stopped")]);
     }
 }
 

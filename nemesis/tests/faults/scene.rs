@@ -9,8 +9,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use history::FaultPhase;
 use history::FaultPhase::*;
-use history::FaultPhase::{self};
 use history::{Framing, NodeId, RunEvent, ScheduledFault};
 use nemesis::links::{ANY_PORT, LinkStats, Unattributed};
 use nemesis::procfs::{Identity, Image, TaskCount};
