@@ -117,11 +117,13 @@ impl Corruption {
         let begin = self.page * PAGE_BYTES;
         let common = begin.max(offset)..(begin + self.right.len() as u64).min(offset + bytes.len() as u64);
         let includes = inode == self.inode && !common.is_empty();
-        for at in common.take_while(|_| includes && self.form == Form::Read) {
-            let (read, in_page) = (&mut bytes[(at - offset) as usize], (at - begin) as usize);
-            // Pages that were written since are returned unchanged.
-            if *read == self.right[in_page] {
-                *read = self.wrong[in_page];
+        if includes && self.form == Form::Read {
+            for at in common {
+                let (read, in_page) = (&mut bytes[(at - offset) as usize], (at - begin) as usize);
+                // Pages that were written since are returned unchanged.
+                if *read == self.right[in_page] {
+                    *read = self.wrong[in_page];
+                }
             }
         }
         includes

@@ -42,9 +42,9 @@ impl Place {
         Ok(renameat_with(&*self.directory, &self.name, &*to.directory, &to.name, flags)?)
     }
 
-    /// The inode of the directory, and that with this name if there is one.
+    /// The inode of the directory, and after it that with this name if there is one.
     fn inodes(&self) -> io::Result<Vec<u64>> {
-        Ok([self.directory.stat()?].into_iter().chain(self.stat()).map(|stat| stat.st_ino).collect())
+        Ok([self.directory.stat()?].into_iter().chain(self.stat().ok()).map(|stat| stat.st_ino).collect())
     }
 }
 
@@ -140,7 +140,8 @@ impl Journal {
         let replaced = if replaces { self.move_to_trash(&to)? } else { None };
         let renamed = from.rename(&to, flags);
         // Two names of the same inode are both kept.
-        if renamed.is_err() || (old.get(1) == new.get(1) && replaces) {
+        let is_same_inode = old.get(1) == new.get(1);
+        if renamed.is_err() || (is_same_inode && replaces) {
             self.discard(&replaced);
             return renamed;
         }

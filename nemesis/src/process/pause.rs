@@ -95,7 +95,9 @@ impl Fault for Pause {
 pub(super) async fn pause_all(cluster: &dyn Cluster, nodes: &[NodeId]) -> Result<Running, FaultError> {
     let mut paused = Vec::new();
     for (node, identity) in cluster.processes().running(nodes) {
-        paused.extend(unless_ended(cluster.processes().pause(&node).await)?.and(Some((node, identity))));
+        if unless_ended(cluster.processes().pause(&node).await)?.is_some() {
+            paused.push((node, identity));
+        }
     }
     Ok(paused)
 }

@@ -212,6 +212,7 @@ impl Record<'_> {
     async fn heal(&self, mut fault: Box<dyn Fault>, nodes: &[NodeId], mut leader: Option<NodeId>) {
         self.step(FaultPhase::Healing, nodes, String::new()).await;
         let healed = fault.heal(self.cluster).await;
+        // This releases the locks of its nodes.
         drop(fault);
         self.check_leader(nodes, &mut leader).await;
         match healed {

@@ -17,8 +17,11 @@ pub fn resolved(schedule: &[ScheduledFault], events: &[RunEvent], load: Nanos) -
     let (mut injected, mut healing) = (Vec::new(), HashMap::new());
     for event in events {
         let RunEvent::Fault { time, fault, phase, detail, .. } = event else { continue };
-        injected.extend((*phase == FaultPhase::Injected).then_some((*time, fault, detail)));
-        healing.extend((*phase == FaultPhase::Healing).then_some((fault, *time)));
+        match phase {
+            FaultPhase::Injected => injected.push((*time, fault, detail)),
+            FaultPhase::Healing => _ = healing.insert(fault, *time),
+            _ => {}
+        }
     }
     let faults = injected.into_iter().filter_map(|(time, index, detail)| {
         let mut fault = schedule.get(*index as usize)?.clone();

@@ -201,6 +201,7 @@ impl Shared {
                 (Some(node), None)
             }
         };
+        // Messages of clients come from no node.
         let Some(node) = node.filter(|_| state.seen >= self.trigger.number) else { return };
         let Some(powerless) = state.aim.take() else { return };
         state.held = Some(self.hold(Place { node: node.clone(), to }, &powerless, state.seen));
