@@ -31,6 +31,7 @@ use tokio::sync::{OwnedMutexGuard, mpsc, watch};
 
 use crate::clock::{ClockFile, NodeClock, Reader};
 use crate::disk::{Disk, DiskError, Inodes, Loss, Pace, cut_files};
+use crate::fault::unless_ended;
 use crate::guardian::{ExitStatus, Guardian, GuardianError, NodeSignal, OpenExecutable, Pipes, SpawnCommand};
 use crate::process::procfs::Identity;
 use crate::{EventSink, Registry};
@@ -345,8 +346,8 @@ impl Processes {
     pub(crate) async fn end(&self, node: &NodeId) -> Result<(), ProcessError> {
         let Some(identity) = self.identity(node) else { return Ok(()) };
         // The process may exit by itself at the same moment; only its end matters.
-        let _ = self.kill(node).await;
-        self.ended(node, identity).await.map(drop)
+        let killed = unless_ended(self.kill(node).await);
+        self.ended(node, identity).await.map(drop).map_err(|alive| killed.err().unwrap_or(alive))
     }
 
     /// Pauses the process tree of a node; returns how many processes got `SIGSTOP`.
