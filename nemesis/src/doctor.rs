@@ -177,9 +177,8 @@ async fn examine_processes(guardian: Command) -> Result<[ProbeResult; 3], Failur
     let (guardian, mut events) = Guardian::start(guardian)?;
     let node = start_idler(&guardian, None).await?;
     if !procfs::descendants(guardian.pid()).contains(&node) {
-        return Err(
-            format!("{node} is not listed below the guardian; is CONFIG_PROC_CHILDREN missing?").into()
-        );
+        let reason = format!("{node} is not listed below the guardian; is CONFIG_PROC_CHILDREN missing?");
+        return Err(reason.into());
     }
     let pause = pause(&guardian, node).await;
     let parent_death = parent_death(&guardian, node).await;

@@ -71,8 +71,8 @@ struct ChangedClock {
     clock: Arc<NodeClock>,
     area: Area,
     movement: Movement,
-    /// Distinguishes its probes from others.
-    name: String,
+    /// Distinguishes its probes from those of other faults.
+    id: u32,
     readings_before: u64,
     /// Whether the node has read the new time.
     verified: bool,
@@ -97,18 +97,9 @@ impl Fault for WrongClock {
         for node in victims.nodes.clone() {
             let Some(clock) = processes.clock(&node) else { continue };
             let Some(_claim) = clock.claim(area) else { continue };
-            let (name, movement) = (format!("clock-{}-{node}", request.id.0), draw(&mut rng, area));
+            let (id, movement) = (request.id.0, draw(&mut rng, area));
             let (readings_before, verified) = (clock.wrong_readings(area), false);
-            clocks.push(ChangedClock {
-                node,
-                clock,
-                area,
-                movement,
-                name,
-                readings_before,
-                verified,
-                _claim,
-            });
+            clocks.push(ChangedClock { node, clock, area, movement, id, readings_before, verified, _claim });
         }
         let moves = list(clocks.iter().map(|moved| format!("{} {}", moved.node, moved.movement)));
         let scope = Scope::of_nodes(request, cluster, &victims.nodes, &[]).with(moves);
@@ -184,7 +175,7 @@ impl ChangedClock {
     }
 
     async fn probe(&self, cluster: &dyn Cluster, step: &str, skew: Skew) -> Result<String, FaultError> {
-        let name = NodeId(format!("{}-{step}", self.name));
+        let name = NodeId(format!("clock-{}-{}-{step}", self.id, self.node));
         let off = probe::send(cluster.processes(), &name, &self.clock, self.area, &skew).await?;
         Ok(format!("{} (a probe with its clock is off by {off})", self.node))
     }

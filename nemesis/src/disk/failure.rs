@@ -176,12 +176,7 @@ impl Failures {
 
     /// How many operations it has affected so far.
     pub(crate) fn hits(&self, fault: FaultId) -> u64 {
-        self.state
-            .lock()
-            .activity
-            .iter()
-            .find(|active| active.fault == fault)
-            .map_or(0, |activity| activity.hits)
+        self.state.lock().activity.iter().find(|active| active.fault == fault).map_or(0, |active| active.hits)
     }
 
     /// Sets how fsyncs end from now on, including pending ones.

@@ -69,8 +69,8 @@ struct Custom {
 struct Affected {
     node: NodeId,
     commands: CustomFault,
-    /// The directory of its logs, and the beginning of their names.
-    logs: (PathBuf, String),
+    /// The beginning of the paths of its logs.
+    logs: PathBuf,
     /// An idle connection to the node, from before the fault.
     connection: Option<TcpStream>,
 }
@@ -84,7 +84,7 @@ impl Fault for Custom {
         for node in &victims.nodes {
             let commands = cluster.custom_fault(name, node);
             let commands = commands.ok_or_else(|| Skip(format!("the system has no fault `{name}`")))?;
-            let logs = (cluster.directory().join("commands"), format!("{name}-{}-{node}", request.id.0));
+            let logs = cluster.directory().join("commands").join(format!("{name}-{}-{node}", request.id.0));
             nodes.push(Affected { node: node.clone(), commands, logs, connection: None });
         }
         let scope = Scope::of_nodes(request, cluster, &victims.nodes, &victims.nodes);
@@ -146,7 +146,8 @@ impl Affected {
     async fn execute(&self, step: &str, words: &[String]) -> Result<String, FaultError> {
         let CustomFault { directory, timeout: limit, .. } = &self.commands;
         let failed = |reason: String| FaultError::NotVerified(format!("{}: {reason}", shown(words)));
-        let log = self.logs.0.join(format!("{}-{step}.log", self.logs.1));
+        let mut log = self.logs.clone();
+        log.as_mut_os_string().push(format!("-{step}.log"));
         let mut child = spawn(words, directory, &log).map_err(|error| failed(error.to_string()))?;
         let Ok(ended) = timeout(*limit, child.wait()).await else {
             // It may have ended meanwhile.

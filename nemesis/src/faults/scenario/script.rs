@@ -51,7 +51,13 @@ const STEPS_LIMIT: usize = 200;
 const NAMES_LIMIT: usize = 12;
 /// The longest sleep.
 const SLEEP_LIMIT: Duration = Duration::from_secs(3600);
+
+/// The syntax that an error names.
+type Expected = &'static str;
+
 const A_STEP: Expected = "a step: wait, pick, others, cut, isolate, slow, reset, heal, kill, term, power, start, pause, resume, remove, add, try, sleep or needs";
+const A_WAIT: Expected = "`wait leader as L`, `wait new leader as L`, `wait L leads`, `wait uncommitted on L`, or an event such as \
+     `wait acked as M`";
 const A_PICK: Expected = "`pick follower as F` or `pick 2 followers as A B`, with as many names";
 const A_WAY: Expected = "`L -> R` or `L <-> R`, with one or more names, or `clients`, on both sides";
 const A_CHANGE: Expected = "`remove F`, `remove F at M`, `add F` or `add F at M`";
@@ -303,11 +309,6 @@ impl Step {
         }
     }
 }
-
-type Expected = &'static str;
-
-const A_WAIT: Expected = "`wait leader as L`, `wait new leader as L`, `wait L leads`, `wait uncommitted on L`, or an event such as \
-     `wait acked as M`";
 
 fn step(words: &[&str]) -> Result<Step, Expected> {
     Ok(match words {
