@@ -1,5 +1,6 @@
 //! What a file must not say: names that are taken, placeholders without a value, ports that do not exist.
 
+use std::ops::Range;
 use std::path::{Component, PathBuf};
 use std::slice;
 
@@ -70,17 +71,29 @@ pub(super) fn inner_path(name: &Spanned<String>) -> Result<PathBuf, TextError> {
     Ok(path)
 }
 
-pub(super) fn ports(description: &Description) -> Result<Ports, TextError> {
-    let values = Values::default().with("ip", "127.0.0.1").with("port", description.port());
-    let of_url = |url: &Template| status::address(&values.fill(url)).map(|address| address.port());
-    let mut status = Vec::new();
+/// The URL of `ready` with its place in the file, and that of `status.ask`, whose place is unknown.
+fn urls(description: &Description) -> Vec<(&Template, Option<Range<usize>>)> {
+    let mut urls = Vec::new();
     if let Some(ready) = &description.ready
         && let Ready::Http(url) | Ready::Tcp(url) = ready.get_ref()
     {
-        status.push(of_url(url).map_err(|reason| TextError::at(ready.span(), reason))?);
+        urls.push((url, Some(ready.span())));
     }
     if let Some(Question::Url(url)) = description.status.as_ref().map(|status| &status.ask) {
-        status.push(of_url(url).map_err(|reason| format!("status.ask: {reason}"))?);
+        urls.push((url, None));
+    }
+    urls
+}
+
+pub(super) fn ports(description: &Description) -> Result<Ports, TextError> {
+    let values = Values::default().with("ip", "127.0.0.1").with("port", description.port());
+    let mut status = Vec::new();
+    for (url, place) in urls(description) {
+        let wrong = |reason| match place {
+            Some(place) => TextError::at(place, reason),
+            None => format!("status.ask: {reason}").into(),
+        };
+        status.push(status::address(&values.fill(url)).map_err(wrong)?.port());
     }
     let mut clients = vec![description.port()];
     clients.extend(description.ports.iter().filter(|port| **port != description.port()));
@@ -133,15 +146,11 @@ pub(super) fn placeholders(description: &Description) -> Result<Secrets, TextErr
             checked.map_err(|reason| TextError::at(word.span(), reason))?;
         }
     }
-    if let Some(ready) = &description.ready
-        && let Ready::Http(url) | Ready::Tcp(url) = ready.get_ref()
-    {
-        let checked = placeholders_of(url, OF_QUESTION, description, &mut secrets);
-        checked.map_err(|reason| TextError::at(ready.span(), reason))?;
-    }
-    if let Some(Question::Url(url)) = description.status.as_ref().map(|status| &status.ask) {
-        placeholders_of(url, OF_QUESTION, description, &mut secrets)
-            .map_err(|why| format!("status.ask: {why}"))?;
+    // In a URL, a placeholder without a value is sent as it stands, which a server may accept.
+    for name in urls(description).into_iter().flat_map(|(url, _)| url.0.names()) {
+        if let Some(Ok(value)) = variable(name).map(std::env::var) {
+            secrets.0.insert(name.to_owned(), value);
+        }
     }
     Ok(secrets)
 }

@@ -132,9 +132,10 @@ fn secret_is_no_part_of_the_line_that_installs_a_server() {
 }
 
 #[test]
-fn variables_in_the_urls_of_nodes_are_read() {
+fn variables_in_urls_are_read_and_placeholders_without_a_value_are_accepted() {
+    let url = "http://{ip}:8001/?token={env.PATH}&ignored={name}{env.NOT_SET}{value.none}";
     for key in ["ready = 'URL'", "status = { ask = 'URL', leader = 'yes' }"] {
-        let (_dir, system) = read(&(key.replace("URL", "http://{ip}:8001/?token={env.PATH}") + FILE));
+        let (_dir, system) = read(&(key.replace("URL", url) + FILE));
         assert_eq!(system.unwrap().secrets(), [std::env::var("PATH").unwrap()], "{key}");
     }
 }
