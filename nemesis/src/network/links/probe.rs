@@ -169,7 +169,7 @@ impl ProbeConnection {
         let (listener, address) = bind(ANY_PORT).await?;
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
-        let (accepted, _) = listener.accept().await?;
+        let accepted = accept_from(&listener, &stream).await?;
         let route = Route::new(&links.0.table, link, links.upstream(address), framing, true);
         let ((series, receiver), mut tasks) = (Series::begin(), JoinSet::new());
         tasks.spawn(route.serve(Socket::new(accepted)));
@@ -205,6 +205,16 @@ impl ProbeConnection {
     }
 }
 
+/// Accepts the connection of this client. If the proxy got that of a stranger, probes would reach the receiver past the link.
+async fn accept_from(listener: &TcpListener, client: &TcpStream) -> io::Result<TcpStream> {
+    loop {
+        let (accepted, peer) = listener.accept().await?;
+        if peer == client.local_addr()? {
+            return Ok(accepted);
+        }
+    }
+}
+
 /// The receiver sends nothing, so a readable connection was closed or reset.
 fn is_open(stream: &TcpStream) -> bool {
     matches!(stream.try_read(&mut [0]), Err(error) if error.kind() == io::ErrorKind::WouldBlock)
@@ -230,5 +240,19 @@ async fn read_labels(listener: TcpListener, framing: Option<Framing>, receiver: 
             Err(_) => return,
         }
         framed.truncate(framing.header_bytes + LABEL_BYTES);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn earlier_connection_is_not_taken_for_the_probe() {
+        let (listener, address) = bind(ANY_PORT).await.unwrap();
+        let _earlier = TcpStream::connect(address).await.unwrap();
+        let probe = TcpStream::connect(address).await.unwrap();
+        let accepted = accept_from(&listener, &probe).await.unwrap();
+        assert_eq!(accepted.peer_addr().unwrap(), probe.local_addr().unwrap());
     }
 }
