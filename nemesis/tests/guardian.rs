@@ -14,8 +14,9 @@ use std::time::Duration;
 
 use cluster::{MARK, TestHost, has_role, role_command};
 use common::{eventually, n, within};
+use futures_util::FutureExt;
 use history::RunEvent;
-use nemesis::guardian::ExitStatus;
+use nemesis::guardian::{ExitStatus, Guardian, Mounter};
 use nemesis::procfs::{self, Identity, TaskCount};
 use rustix::process::Signal;
 use tokio::sync::mpsc;
@@ -282,4 +283,27 @@ async fn other_guardians_survive_the_end_of_one() {
     eventually("the loss is known", || dying.processes.guardian_died()).await;
     assert!(survivor.exists());
     assert_eq!(other.processes.identity(&n(1)), Some(survivor));
+}
+
+#[tokio::test]
+async fn descriptor_of_a_cancelled_request_does_not_go_to_the_next() {
+    // A mock that answers each request with a pipe that contains the request.
+    const MOCK: &str = "
+import os, socket, sys
+descriptors = socket.socket(fileno=1)
+for request in sys.stdin.buffer:
+    reader, writer = os.pipe()
+    os.write(writer, request)
+    os.close(writer)
+    socket.send_fds(descriptors, [b'0'], [reader])
+    os.write(0, sys.argv[1].encode())
+";
+    let reply = serde_json::json!({"Reply": {"Ok": [Mounter::Guardian, 1]}});
+    let mut mock = std::process::Command::new("python3");
+    mock.args(["-c", MOCK, &format!("{reply}\n")]);
+    let (guardian, _events) = Guardian::start(mock).unwrap();
+    assert!(guardian.mount("cancelled".as_ref(), false).now_or_never().is_none());
+    let (pipe, _) = guardian.mount("awaited".as_ref(), false).await.unwrap();
+    let request = std::io::read_to_string(fs::File::from(pipe)).unwrap();
+    assert!(request.contains("awaited"), "{request}");
 }

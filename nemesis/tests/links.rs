@@ -11,6 +11,7 @@ use common::{LIMIT, eventually, n, within};
 use history::Framing;
 use nemesis::links::{ANY_PORT, FaultId, LinkStats, Odds, ProbeEnds, Rule, Unattributed};
 use nemesis::{Endpoint, Link, Links, Registry};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
@@ -365,6 +366,37 @@ async fn message_faults_affect_message_probes_only() {
         pair.links.lift(FAULT);
     }
     assert_eq!(pair.stats(), LinkStats::default());
+}
+
+#[tokio::test]
+async fn long_series_has_a_result_whether_all_messages_arrive_or_none() {
+    const COUNT: usize = 5_000;
+    let (links, link) = (Pair::new().await.links, Pair::forth());
+    links.set_framing(FRAMING).await.unwrap();
+    let probe = async || links.probe_series(&link, COUNT, LIMIT).await.unwrap().unwrap();
+    assert!(probe().await.is_clean());
+    links.impose(FAULT, &link, Rule { messages: Odds { lost: 1, ..Odds::NONE }, ..Rule::OPEN });
+    assert_eq!(probe().await.lost, COUNT);
+}
+
+#[tokio::test]
+async fn relay_outlasts_a_lack_of_descriptors() {
+    // The limit applies to all threads, so the test needs a process of its own.
+    const ALONE: &str = "SHAKEDOWN_TEST_ALONE";
+    if std::env::var_os(ALONE).is_none() {
+        let mut test = std::process::Command::new(std::env::current_exe().unwrap());
+        let output = test.arg("relay_outlasts_a_lack_of_descriptors").env(ALONE, "1").output().unwrap();
+        assert!(String::from_utf8_lossy(&output.stdout).contains(" 1 passed"), "{output:?}");
+        return;
+    }
+    let pair = Pair::new().await;
+    let relay = pair.links.listen_past(ANY_PORT, pair.server.local_addr().unwrap()).await.unwrap();
+    let _client = std::net::TcpStream::connect(relay).unwrap();
+    let usual = getrlimit(Resource::Nofile);
+    setrlimit(Resource::Nofile, Rlimit { current: Some(0), ..usual }).unwrap();
+    tokio::time::sleep(PROBE_WAIT).await;
+    setrlimit(Resource::Nofile, usual).unwrap();
+    pair.accept().await;
 }
 
 #[tokio::test]
