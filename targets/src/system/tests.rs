@@ -78,6 +78,13 @@ fn run_keeps_description_scripts_and_templates() {
     assert_eq!(kept, ["mykv.toml", "mykv.py", "node.template"].map(PathBuf::from));
 }
 
+#[test]
+fn run_keeps_a_file_that_only_joining_nodes_get() {
+    let members = "[members]\nlist = ['true']\nadd = ['true']\nremove = ['true']\njoin = ['mykv.py']";
+    let (_dir, system) = read(&(FILE.replace("mykv.py", "-V") + members));
+    assert!(system.unwrap().kept_files().contains(&"mykv.py".into()));
+}
+
 /// The same system with a server apart from its command, and with settings.
 fn with_settings() -> String {
     let keys = r#"

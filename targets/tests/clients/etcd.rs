@@ -1,13 +1,14 @@
-//! etcd: the data of members, and pages of a large set.
+//! etcd: the data of members, their administration, and pages of a large set.
 
 use std::net::SocketAddr;
 use std::sync::Mutex;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use history::NodeId;
 use serde_json::{Value, json};
 use targets::etcd::Etcd;
-use targets::{Replica, StatusProbe, Target};
+use targets::{Peer, Replica, StatusProbe, Target};
 use workloads::{Completion, Request};
 
 use crate::servers::{self, answer, serve};
@@ -120,4 +121,27 @@ async fn set_is_read_in_pages_of_one_revision() {
     // The key that follows `set/1` is `set/1\0`.
     let expected = json!([["c2V0Lw==", null], ["c2V0LzEA", "7"], ["c2V0LzIA", "7"]]);
     assert_eq!(asked.map(|range| json!([range["key"], range["revision"]])).collect::<Value>(), expected);
+}
+
+#[tokio::test]
+async fn member_reports_its_status_and_is_administered() {
+    let address = servers::free();
+    let advertised = format!("--initial-advertise-peer-urls=http://{address}");
+    let cluster = format!("--initial-cluster=default=http://{address}");
+    let Some(server) = servers::etcd(&[&advertised, &cluster]) else { return };
+    let client = server.address;
+    let leader = eventually(async || probe().leadership(client).await.filter(|status| status.leads)).await;
+    assert!(leader.expect("it leads").term > 0);
+    let peer = |number, address| Peer { node: NodeId::numbered(number), address, client };
+    let nodes = [peer(1, address), peer(2, servers::free())];
+    let [member, other] = &nodes;
+    let (operator, membership) = (Etcd.operator().unwrap().unwrap(), Etcd.membership().unwrap().unwrap());
+    for operation in Etcd.properties().operations {
+        operator.operate(operation, client).await.expect(operation);
+    }
+    operator.transfer(client, member).await.unwrap();
+    assert_eq!(membership.members(member, &nodes).await, Ok([member.node.clone()].into()));
+    assert_eq!(membership.remove(member, other).await, Err(format!("{} is not a member", other.address)));
+    let twice = membership.add(member, member).await.unwrap_err();
+    assert!(twice.contains("Peer URLs already exists"), "{twice}");
 }

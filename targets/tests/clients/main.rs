@@ -4,6 +4,7 @@
 mod etcd;
 mod http;
 mod postgres;
+mod raft;
 mod redis;
 mod servers;
 mod tables;
