@@ -251,7 +251,8 @@ impl Guardian {
     async fn exchange(&self, request: Request) -> Result<Answer, GuardianError> {
         // A path may contain any bytes.
         let line = serde_json::to_string(&request).context("cannot write to the guardian");
-        let (line, (reply, answer)) = (line.map_err(GuardianError::Refused)? + "\n", oneshot::channel());
+        let line = line.map_err(GuardianError::Refused)? + "\n";
+        let (reply, answer) = oneshot::channel();
         self.orders.send(Order::Ask { line, reply }).await.map_err(|_| GuardianError::Gone)?;
         let answered = tokio::time::timeout(ANSWER_LIMIT, answer).await.map_err(|_| GuardianError::Silent)?;
         answered.map_err(|_| GuardianError::Gone)?.map_err(GuardianError::Refused)

@@ -167,8 +167,10 @@ impl Fault for MessageFault {
         let mut left = undisturbed(links, &self.links.all);
         let healed = left.len();
         while !left.is_empty() {
-            let mut probes = send_series(links, &left, self.probe_length()).await?.into_iter();
-            left.retain(|_| !probes.next().flatten().is_some_and(|probe| probe.is_clean()));
+            let probes = send_series(links, &left, self.probe_length()).await?;
+            let affected =
+                zip(left, probes).filter(|(_, probe)| !probe.is_some_and(|probe| probe.is_clean()));
+            left = affected.map(|(link, _)| link).collect();
             // Another fault may have started meanwhile.
             left = undisturbed(links, &left);
             if !left.is_empty() && Instant::now() > deadline {

@@ -80,7 +80,6 @@ fn find(
             found.insert(found.partition_point(|other| *other < bypass), bypass);
         }
     }
-
     found
 }
 

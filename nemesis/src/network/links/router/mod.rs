@@ -13,7 +13,6 @@
 //! nodes, and does not know what programs do.
 
 mod client;
-
 mod network;
 mod node;
 mod path;
