@@ -92,8 +92,11 @@ impl EtcdClient {
             let (page, unreadable) = (answer.json::<Page<E>>()?, || unreadable(&answer.body));
             // Responses have the latest revision in their header, whatever the request says.
             let revision = revision.get_or_insert(page.header.revision);
-            let last = page.kvs.into_iter().try_fold(None, |_, entry| take(entry).map(Some));
-            let Some(last) = last.ok_or_else(unreadable)?.filter(|_| page.more) else {
+            let mut last = None;
+            for entry in page.kvs {
+                last = Some(take(entry).ok_or_else(unreadable)?);
+            }
+            let Some(last) = last.filter(|_| page.more) else {
                 return Ok(revision.clone());
             };
             // The key that follows has a zero byte more.
@@ -189,7 +192,6 @@ struct Response {
     header: Header,
     #[serde(default)]
     kvs: Vec<KeyValue>,
-
     /// The number of deleted keys, unless it is zero.
     deleted: Option<String>,
     #[serde(default)]

@@ -80,7 +80,6 @@ pub(super) struct Program {
     pub(super) input: ChildStdin,
     pub(super) output: BufReader<ChildStdout>,
     pub(super) offer: Offer,
-
     log: PathBuf,
 }
 

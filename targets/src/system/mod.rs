@@ -9,7 +9,6 @@
 mod check;
 mod file;
 mod installed;
-
 mod running;
 mod setting;
 mod status;
