@@ -17,7 +17,6 @@ use history::{Nanos, Operation, Outcome, RunEvent};
 use self::axis::Axis;
 use self::scene::{Bar, Names, Scene, process_name};
 use crate::faults::Fault;
-use crate::text::at;
 
 /// The widths of drawings for screens and paper, and for phones, in CSS pixels.
 pub(crate) const WIDE: f64 = 1000.0;
@@ -61,7 +60,7 @@ impl<'a> Background<'a> {
         let (first, last) = (operations.first()?.call, operations.last()?.call);
         self.events.iter().find_map(|event| match event {
             RunEvent::Held { time, since, detail, .. } if (first..=last).contains(time) => {
-                Some(format!(" At {} {detail}.", at(*since)))
+                Some(format!(" At {since} {detail}."))
             }
             _ => None,
         })

@@ -13,7 +13,7 @@ use crate::diagram::Diagram;
 use crate::faults::{self, Fault};
 use crate::load::Run;
 use crate::svg::{Anchor, Svg, through};
-use crate::text::{at, shortened};
+use crate::text::shortened;
 
 /// The most messages of a drawing.
 const MAX_MESSAGES: usize = 40;
@@ -141,7 +141,7 @@ fn arrow(svg: &mut Svg, from: f64, to: f64, y: f64, sent: &Message, faults: &[Fa
     let lost = || format!("{kind} to {}: lost{}", sent.message.dest, fault.unwrap_or_default());
     let label = if sent.arrived.is_some() { kind.to_owned() } else { lost() };
     svg.open_tooltip(&sent.message.body.to_string());
-    svg.text(4.0, y + 4.0, Anchor::Start, "label", &at(sent.arrived.unwrap_or(sent.sent)));
+    svg.text(4.0, y + 4.0, Anchor::Start, "label", &sent.arrived.unwrap_or(sent.sent).to_string());
     if sent.arrived.is_some() {
         svg.line(from, y, to - 7.0 * direction, y, "tick");
         let back = to - 8.0 * direction;

@@ -112,11 +112,6 @@ pub(crate) fn plural(n: usize, word: &str) -> String {
     format!("{} {word}{}", grouped(n as u64), if n == 1 { "" } else { "s" })
 }
 
-/// A point on the time axis: `14.203 s`.
-pub(crate) fn at(time: Nanos) -> String {
-    time.to_string()
-}
-
 /// A point in time with a number of decimals, or the line number in a history without timestamps.
 pub(crate) fn moment(time: Nanos, decimals: usize) -> String {
     if time.line().is_some() { time.to_string() } else { seconds(time, decimals) }

@@ -13,7 +13,7 @@ use crate::logs::{self, NearLine};
 use crate::op::OpRow;
 use crate::proof::{MAX_ANOMALIES, Proof};
 use crate::surroundings::{self, Surroundings};
-use crate::text::{at, clip};
+use crate::text::clip;
 use crate::{cycle, spread};
 
 /// How many operations of one anomaly the table shows, and how many it shows at once.
@@ -158,7 +158,7 @@ fn focus(run: &Run, anomaly: &Anomaly, operations: &[Operation]) -> Option<Focus
     };
     let times = || run.events.iter().filter(incident).map(RunEvent::time);
     // There may be several. The sentence names the time of this one.
-    let named = times().find(|time| anomaly.explanation.contains(&at(*time)));
+    let named = times().find(|time| anomaly.explanation.contains(&time.to_string()));
     named.or_else(|| times().next()).map(Focus::at)
 }
 
@@ -167,7 +167,7 @@ fn faults(run: &Run, focus: &Focus, operations: &[Operation]) -> Vec<String> {
     let ends = operations.iter().flat_map(|operation| [Some(operation.call), operation.ret]).flatten();
     let (first, last) = (ends.clone().fold(focus.from, Nanos::min), ends.fold(focus.to, Nanos::max));
     let active = active(&run.faults, first - RADIUS, last + RADIUS).into_iter().map(|(fault, (from, to))| {
-        let until = if fault.healed.is_some() { &at(to) } else { "the end of the run (not healed)" };
+        let until = if fault.healed.is_some() { &to.to_string() } else { "the end of the run (not healed)" };
         format!("{}, from {from} to {until}", clip(&fault.label(), 120))
     });
     active.take(MAX_FAULTS).collect()

@@ -12,7 +12,7 @@ use crate::load::Run;
 use crate::logs::names;
 use crate::metrics::Metrics;
 use crate::summary::nemesis_words;
-use crate::text::{at, by_outcome, bytes, clip, grouped, plural, span, span_ms, versioned, wall};
+use crate::text::{by_outcome, bytes, clip, grouped, plural, span, span_ms, versioned, wall};
 
 /// How many files are listed.
 const MAX_FILES: usize = 300;
@@ -159,5 +159,5 @@ fn silence(run: &Run) -> Option<String> {
     let (from, to) = longest_silence(run.info.nodes.len(), &run.history, &run.events)?;
     let election_ms = run.origin.election_timeout_ms.unwrap_or(ELECTION_TIMEOUT_MS);
     let is_long = to - from > Nanos(election_ms.saturating_mul(SILENT_ELECTIONS * 1_000_000));
-    is_long.then(|| format!("{} from {} on: no operation of any client succeeded", span(to - from), at(from)))
+    is_long.then(|| format!("{} from {from} on: no operation of any client succeeded", span(to - from)))
 }

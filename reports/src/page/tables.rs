@@ -13,7 +13,7 @@ use crate::faults::Fault;
 use crate::load::{Run, is_inside};
 use crate::metrics::{FaultRow, Metrics, Quantiles};
 use crate::partition::fault_words;
-use crate::text::{at, clip, grouped, joined, or_dash, span};
+use crate::text::{clip, grouped, joined, or_dash, span};
 
 /// How many functions are shown.
 const MAX_FUNCTIONS: usize = 40;
@@ -114,7 +114,8 @@ pub(super) fn details(fault: &Fault) -> String {
 
 /// The start, the end and the duration.
 pub(super) fn times(Fault { window, healed, .. }: &Fault) -> [String; 3] {
-    [window.map(|(from, _)| at(from)), healed.map(at), window.map(|(from, to)| span(to - from))].map(or_dash)
+    let [start, end] = [window.map(|(from, _)| from), *healed].map(|time| Some(time?.to_string()));
+    [start, end, window.map(|(from, to)| span(to - from))].map(or_dash)
 }
 
 pub(super) fn status(fault: &Fault) -> &'static str {
