@@ -6,11 +6,10 @@ mod common;
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Child, Stdio};
+use std::time::Duration;
 
-use common::{SHAKEDOWN, has, script, wait_for};
+use crate::common::{Folder, SHAKEDOWN, has, wait_for, within};
 
 /// Longer than the cleanup takes on an overloaded machine.
 const LIMIT: Duration = Duration::from_secs(30);
@@ -23,39 +22,33 @@ fn kills() -> u32 {
 
 /// A server with processes that are hard to find: a background child, and a grandchild in a session of its own after a double
 /// fork. Both inherit the environment that identifies them.
-fn messy_server(dir: &Path) -> std::path::PathBuf {
+fn write_messy_server(dir: &Folder) {
     let text = format!("#!/bin/sh\nsleep 600 &\n(setsid sleep 601 &)\nexec {SHAKEDOWN} \"$@\"\n");
-    script(&dir.join("messy"), &text)
+    dir.write("messy", &text);
 }
 
 /// Every second run uses a switch.
-fn start(dir: &Path, i: u32) -> Child {
-    let server = messy_server(dir);
+fn start(dir: &Folder, i: u32) -> Child {
+    write_messy_server(dir);
     let disks = if has("disks (FUSE)") { ",power,slow-disk" } else { "" };
     let (packets, net) = match i % 2 == 1 && has("network namespaces (switch)") {
         true => (",packet", "switch"),
         false => ("", "links"),
     };
     let nemesis = format!("pause,kill,partition{disks}{packets}");
-    Command::new(SHAKEDOWN)
-        .args(["run", "--nodes", "3", "--time-limit", "30s", "--net", net, "--nemesis", &nemesis, "--binary"])
-        .arg(server)
-        .current_dir(dir)
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-        .expect("the run starts")
+    let mut run = dir.command(&format!("run --nodes 3 --time-limit 30s --net {net} --nemesis {nemesis}"));
+    run.arg("--binary").arg(dir.join("messy")).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
 }
 
 /// Processes whose environment or arguments name the directory of the test.
-fn survivors(dir: &Path) -> Vec<(i32, String)> {
-    let mark = dir.to_str().unwrap().as_bytes();
+fn survivors(dir: &Folder) -> Vec<(i32, String)> {
+    let mark = dir.path().to_str().unwrap().as_bytes();
     let names = |bytes: &[u8]| bytes.windows(mark.len()).any(|window| window == mark);
     let processes = fs::read_dir("/proc").unwrap().flatten().filter_map(|entry| {
         let pid: i32 = entry.file_name().to_str()?.parse().ok()?;
         let read = |file: &str| fs::read(entry.path().join(file)).unwrap_or_default();
         let (environment, arguments) = (read("environ"), read("cmdline"));
-        let is_here = fs::read_link(entry.path().join("cwd")).is_ok_and(|cwd| cwd.starts_with(dir));
+        let is_here = fs::read_link(entry.path().join("cwd")).is_ok_and(|cwd| cwd.starts_with(dir.path()));
         let is_ours = is_here || names(&environment) || names(&arguments);
         is_ours.then(|| (pid, String::from_utf8_lossy(&arguments).replace('\0', " ")))
     });
@@ -63,7 +56,7 @@ fn survivors(dir: &Path) -> Vec<(i32, String)> {
 }
 
 /// The inodes of the open sockets of a run and its descendants.
-fn sockets(dir: &Path) -> BTreeSet<u64> {
+fn sockets(dir: &Folder) -> BTreeSet<u64> {
     let descriptors = survivors(dir)
         .into_iter()
         .filter_map(|(pid, _)| fs::read_dir(format!("/proc/{pid}/fd")).ok())
@@ -96,16 +89,8 @@ fn guardian_of(orchestrator: i32) -> Option<i32> {
     })
 }
 
-fn wait_until_gone(dir: &Path, what: &str) {
-    let deadline = Instant::now() + LIMIT;
-    loop {
-        let left = survivors(dir);
-        if left.is_empty() {
-            return;
-        }
-        assert!(Instant::now() < deadline, "{what}: still there: {left:?}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+fn wait_until_gone(dir: &Folder, what: &str) {
+    assert!(within(LIMIT, || survivors(dir).is_empty()), "{what}: still there: {:?}", survivors(dir));
 }
 
 fn kill(pid: i32) {
@@ -125,13 +110,11 @@ fn no_process_socket_or_mount_survives_the_orchestrator_or_the_guardian() {
     let mounted = mounts();
     let of = kills();
     // Two at a time, one of them with a switch.
-    let (held, guardians) = std::thread::scope(|scope| {
+    let [even, odd] = std::thread::scope(|scope| {
         let halves = [0, 1].map(|first| scope.spawn(move || kill_runs((first..of).step_by(2), of)));
-        halves
-            .map(|half| half.join().unwrap())
-            .into_iter()
-            .fold((BTreeSet::new(), 0), |(held, all), half| (&held | &half.0, all + half.1))
+        halves.map(|half| half.join().unwrap())
     });
+    let (held, guardians) = (&even.0 | &odd.0, even.1 + odd.1);
     assert!(guardians > of / 2, "the guardian was there in only {guardians} of {of} moments");
     assert!(held.len() > of as usize, "the runs held only {} sockets", held.len());
     assert!(held.is_disjoint(&listening()), "listening sockets are left");
@@ -147,19 +130,12 @@ echo '{"shakedown":1,"functions":["read","write","cas"]}'
 sleep 600
 "#;
     const START_LIMIT: Duration = Duration::from_secs(20);
-    let dir = tempfile::tempdir().unwrap();
-    let dir = dir.path().canonicalize().unwrap();
-    script(&dir.join("client"), CLIENT);
-    let mut run = Command::new(SHAKEDOWN)
-        .args(["overhead", "--clients", "2", "--out", "run", "--", "./client"])
-        .current_dir(&dir)
-        .spawn()
-        .unwrap();
-    let deadline = Instant::now() + START_LIMIT;
-    while survivors(&dir).iter().filter(|(_, arguments)| arguments.starts_with("sleep")).count() < 2 {
-        assert!(Instant::now() < deadline, "the client programs did not start: {:?}", survivors(&dir));
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    let dir = Folder::new();
+    dir.write("client", CLIENT);
+    let mut command = dir.command("overhead --clients 2 --out run -- ./client");
+    let mut run = command.stdout(Stdio::inherit()).stderr(Stdio::inherit()).spawn().unwrap();
+    let clients = || survivors(&dir).iter().filter(|(_, arguments)| arguments.starts_with("sleep")).count();
+    assert!(within(START_LIMIT, || clients() >= 2), "the clients did not start: {:?}", survivors(&dir));
     kill(run.id().cast_signed());
     run.wait().unwrap();
     wait_until_gone(&dir, "orchestrator killed while its client programs ran");
@@ -168,8 +144,7 @@ sleep 600
 /// Kills the orchestrator of a run, and the guardian of another one, at each of these times. Returns their sockets and the number
 /// of guardians.
 fn kill_runs(moments: impl Iterator<Item = u32>, of: u32) -> (BTreeSet<u64>, u32) {
-    let dir = tempfile::tempdir().unwrap();
-    let dir = dir.path().canonicalize().unwrap();
+    let dir = Folder::new();
     let mut held = BTreeSet::new();
     let mut guardians = 0;
     for i in moments {
@@ -186,12 +161,8 @@ fn kill_runs(moments: impl Iterator<Item = u32>, of: u32) -> (BTreeSet<u64>, u32
             guardians += 1;
             held.extend(sockets(&dir));
             kill(guardian);
-            let relatives = |(pid, _): &(i32, String)| *pid != run.id().cast_signed();
-            let deadline = Instant::now() + LIMIT;
-            while survivors(&dir).iter().any(relatives) {
-                assert!(Instant::now() < deadline, "guardian killed: still there: {:?}", survivors(&dir));
-                std::thread::sleep(Duration::from_millis(20));
-            }
+            let is_alone = || survivors(&dir).iter().all(|(pid, _)| *pid == run.id().cast_signed());
+            assert!(within(LIMIT, is_alone), "guardian killed: still there: {:?}", survivors(&dir));
         } else {
             kill(run.id().cast_signed());
         }

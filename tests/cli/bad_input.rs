@@ -5,7 +5,7 @@ use std::net::TcpListener;
 
 use expect_test::expect;
 
-use crate::folder::{Folder, assert_has, ended, stderr};
+use crate::common::{Folder, assert_has, ended, stderr};
 
 #[test]
 fn nothing_is_stored_for_a_run_that_was_never_planned() {

@@ -1,6 +1,6 @@
 //! `shakedown check` on several files, on the standard input, and on a set that is read late.
 
-use crate::folder::{Folder, assert_has};
+use crate::common::{Folder, assert_has};
 
 #[test]
 fn each_file_has_a_line_and_the_exit_code_is_that_of_the_most_serious_outcome() {

@@ -2,10 +2,9 @@
 
 use std::io::Write;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use crate::common::{SHAKEDOWN, has_server};
-use crate::folder::{Folder, Running};
+use crate::common::{Folder, Running, SHAKEDOWN, has_server, within};
 
 /// The time limit of every line.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -38,11 +37,7 @@ fn assert_completes(shell: &str, setup: &str) {
     for (typed, completed) in [(&*format!("{setup}; shakedown ready"), "ready")].into_iter().chain(LINES) {
         dir.save("words", &[]);
         write!(terminal.0.stdin.as_mut().unwrap(), "{typed}\r").unwrap();
-        let deadline = Instant::now() + PATIENCE;
-        while !dir.read("words").ends_with('\n') {
-            assert!(Instant::now() < deadline, "{typed:?}: {}", dir.read("screen"));
-            std::thread::sleep(Duration::from_millis(10));
-        }
+        assert!(within(PATIENCE, || dir.read("words").ends_with('\n')), "{typed:?}: {}", dir.read("screen"));
         assert_eq!(dir.read("words").trim(), completed, "{typed:?}");
     }
 }

@@ -9,8 +9,7 @@ use expect_test::expect;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::common::{SHAKEDOWN, wait_for};
-use crate::folder::{Folder, Running, assert_has, ended, signal, stdout};
+use crate::common::{Folder, Running, SHAKEDOWN, assert_has, ended, signal, stdout, wait_for};
 
 /// Free addresses. They stay free, because their host is unique and connections come from 127.0.0.1.
 fn free_addresses(count: usize) -> Vec<String> {

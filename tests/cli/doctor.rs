@@ -3,7 +3,7 @@
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
-use crate::folder::{Folder, assert_has, ended, stdout};
+use crate::common::{Folder, assert_has, ended, stdout};
 
 /// Runs the doctor with a search path that contains its own tools, and no server.
 fn ask(code: i32, names: &str) -> String {

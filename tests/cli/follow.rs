@@ -5,11 +5,10 @@ use std::io::Write;
 use std::process::Output;
 
 use checker::{RunOutcome, Verdict};
-use history::{RunEvent, read_run_events};
+use history::RunEvent;
 use rustix::process::Signal;
 
-use crate::common::{latest, said, typed, verdict, wait_for};
-use crate::folder::{Folder, ended, signal};
+use crate::common::{Folder, ended, said, signal, wait_for};
 
 /// Writes a simulated history to `h.jsonl`, and returns its lines.
 fn generated(dir: &Folder, model: &str, violations: u32) -> Vec<String> {
@@ -51,7 +50,7 @@ fn file_that_stops_growing_gets_the_verdict_of_the_whole_file() {
     for model in ["register", "versioned-register", "mutex", "append-list"] {
         let lines = generated(&dir, model, 0);
         let checks = ["check --json h.jsonl --follow --until-idle 300ms", "check --json h.jsonl"];
-        let [followed, whole] = checks.map(|line| parsed(0, &typed(dir.path(), line)));
+        let [followed, whole] = checks.map(|line| parsed(0, &dir.output(line)));
         assert_eq!((followed.outcome, followed.operations), (whole.outcome, whole.operations), "{model}");
         assert_eq!(followed.workload, whole.workload);
         assert_eq!(followed.operations.ok + followed.operations.info, (lines.len() as u64 - 1).div_ceil(2));
@@ -62,7 +61,7 @@ fn file_that_stops_growing_gets_the_verdict_of_the_whole_file() {
 fn interrupt_prints_the_verdict_of_the_present_file() {
     let dir = Folder::new();
     let lines = generated(&dir, "register", 0);
-    let path = dir.path().canonicalize().unwrap().join("growing.jsonl");
+    let path = dir.join("growing.jsonl");
     // The last line is incomplete.
     std::fs::write(&path, lines[..2001].concat().trim_end().trim_end_matches('}')).unwrap();
     let child = dir.command("check --follow --json growing.jsonl").spawn().unwrap();
@@ -85,9 +84,8 @@ fn run_with_fail_fast_ends_at_the_first_violation() {
     // Local reads are sometimes stale even without faults.
     let line = "run --read-consistency local --nemesis none --time-limit 10m --seed 1 --fail-fast --expect violation";
     dir.run(0, line);
-    let paths = latest(dir.path());
-    assert_eq!(verdict(&paths).outcome, RunOutcome::Violation);
-    let (events, _) = read_run_events(&paths.nemesis()).unwrap();
+    assert_eq!(dir.verdict().outcome, RunOutcome::Violation);
+    let events = dir.events();
     let ended = events.iter().filter(|event| matches!(event, RunEvent::FailedFast { .. })).count();
     assert_eq!(ended, 1, "the load lasted no ten minutes");
 }

@@ -3,8 +3,7 @@
 use checker::simulation::SimulatedModel;
 use history::{HistoryReader, read_history};
 
-use crate::common::typed;
-use crate::folder::{Folder, assert_has, stderr};
+use crate::common::{Folder, assert_has, stderr};
 
 #[test]
 fn history_of_every_model_is_readable() {
@@ -29,7 +28,7 @@ fn same_arguments_give_the_same_bytes_in_files_and_on_stdout() {
     let dir = Folder::new();
     let generate = |out: &str, seed: u64| {
         let line = format!("generate --model kv --operations 300 --violations 1 --seed {seed} --out {out}");
-        typed(dir.path(), &line).stdout
+        dir.output(&line).stdout
     };
     let read = |name: &str| std::fs::read(dir.join(name)).unwrap();
     generate("a.jsonl", 3);

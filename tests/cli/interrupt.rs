@@ -4,12 +4,11 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
-use history::{RunEvent, RunPaths, read_run_events};
+use history::{RunEvent, RunPaths};
 use rustix::fs::{Mode, OFlags};
 use rustix::process::Signal;
 
-use crate::common::{latest, verdict, wait_for};
-use crate::folder::{Folder, Running, signal};
+use crate::common::{Folder, Running, signal, wait_for};
 
 fn start(dir: &Folder, more: &str) -> Running {
     Running(dir.command(&format!("run --nodes 1 --nemesis none --time-limit 10m {more}")).spawn().unwrap())
@@ -38,17 +37,17 @@ fn interrupt_ends_the_load_even_if_stderr_is_closed_and_the_report_can_be_rewrit
     drop((run.0.stdout.take(), run.0.stderr.take()));
     let code = interrupted(run);
     assert!(matches!(code, Some(0 | 3)), "{code:?}");
-    let paths = latest(dir.path());
-    let (events, _) = read_run_events(&paths.nemesis()).unwrap();
+    let paths = dir.latest();
+    let events = dir.events();
     assert!(events.iter().any(|event| matches!(event, RunEvent::Interrupted { .. })));
 
     // The state of a run that was killed before its check.
-    let before = verdict(&paths);
+    let before = dir.verdict();
     assert!(before.reason.contains("The run was interrupted"), "{}", before.reason);
     fs::remove_file(paths.verdict()).unwrap();
     fs::remove_file(paths.report()).unwrap();
     dir.run(0, "report store/latest");
-    assert_eq!(verdict(&paths).reason, before.reason);
+    assert_eq!(dir.verdict().reason, before.reason);
     assert!(paths.report().exists());
 }
 

@@ -8,7 +8,6 @@ mod check_files;
 mod completions;
 mod ctl;
 mod doctor;
-mod folder;
 mod follow;
 mod generate;
 mod interrupt;

@@ -1,49 +1,48 @@
 //! A machine that has neither a server nor its driver: commands say what is missing, and `shakedown reproduce` installs it.
 
-use std::process::Command;
+use std::process::Output;
 
-use crate::common::{SHAKEDOWN, said, script};
+use crate::common::{Folder, ended, said};
 
-/// Reproduces a bug where all installers only say that they were called, and fail. Returns the exit code and the output.
-fn reproduce(arguments: &[&str]) -> (Option<i32>, String) {
-    let dir = tempfile::tempdir().unwrap();
+/// Runs a command that finds only the programs of a folder.
+fn without_programs(dir: &Folder, line: &str) -> Output {
+    dir.command(line).env("PATH", dir.path()).env("XDG_DATA_HOME", dir.path()).output().unwrap()
+}
+
+/// Reproduces a bug where all installers only say that they were called, and fail. Returns the output.
+fn reproduce(code: i32, arguments: &str) -> String {
+    let dir = Folder::new();
     for installer in ["apt-get", "go", "mvn", "python3"] {
         // `python3 -c` only asks what Python can do.
         let text = format!("#!/bin/sh\n[ $1 = -c ] && exit\necho called {installer} $1\nexit 1\n");
-        script(&dir.path().join(installer), &text);
+        dir.write(installer, &text);
     }
-    std::os::unix::fs::symlink("/bin/sh", dir.path().join("sh")).unwrap();
-    let mut command = Command::new(SHAKEDOWN);
-    command.arg("reproduce").args(arguments).env("PATH", dir.path()).env("XDG_DATA_HOME", dir.path());
-    let output = command.current_dir(&dir).output().unwrap();
-    (output.status.code(), said(&output))
+    std::os::unix::fs::symlink("/bin/sh", dir.join("sh")).unwrap();
+    ended(code, &without_programs(&dir, &format!("reproduce {arguments}")))
 }
 
 #[test]
 fn server_that_is_no_old_release_is_installed_if_that_is_wanted() {
-    let (code, said) = reproduce(&["--yes", "nats-7564"]);
-    assert!(code == Some(5) && said.contains("called go install"), "{said}");
-    let (code, said) = reproduce(&["nats-7564"]);
-    assert!(code == Some(5) && said.contains("To install:") && !said.contains("called"), "{said}");
+    let said = reproduce(5, "--yes nats-7564");
+    assert!(said.contains("called go install"), "{said}");
+    let said = reproduce(5, "nats-7564");
+    assert!(said.contains("To install:") && !said.contains("called"), "{said}");
 }
 
 #[test]
 fn only_the_driver_is_installed_for_a_build_of_the_user() {
-    let (code, said) = reproduce(&["--yes", "nats-7564", "--binary", "/bin/sh"]);
-    assert!(code == Some(5) && said.contains("called python3 -m") && !said.contains("go install"), "{said}");
-    let (code, said) = reproduce(&["--yes", "etcd-20418", "--binary", "/bin/sh", "--dry-run"]);
-    assert!(code == Some(0) && !said.contains("called"), "{said}");
+    let said = reproduce(5, "--yes nats-7564 --binary /bin/sh");
+    assert!(said.contains("called python3 -m") && !said.contains("go install"), "{said}");
+    let said = reproduce(0, "--yes etcd-20418 --binary /bin/sh --dry-run");
+    assert!(!said.contains("called"), "{said}");
 }
 
 #[test]
 fn every_shipped_system_says_what_a_new_machine_lacks() {
     for shipped in targets::shipped::Shipped::all() {
-        for arguments in [&["install", "--yes"][..], &["run"], &["try"]] {
-            let dir = tempfile::tempdir().unwrap();
-            let mut command = Command::new(SHAKEDOWN);
-            command.args(arguments).arg(shipped.name).current_dir(&dir);
-            let output = command.env("PATH", dir.path()).env("XDG_DATA_HOME", dir.path()).output().unwrap();
-            let said = said(&output);
+        for arguments in ["install --yes", "run", "try"] {
+            let dir = Folder::new();
+            let said = said(&without_programs(&dir, &format!("{arguments} {}", shipped.name)));
             assert!(said.contains("not found: "), "{arguments:?} {}: {said}", shipped.name);
         }
     }

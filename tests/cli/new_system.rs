@@ -4,7 +4,7 @@ use std::fs;
 
 use expect_test::expect;
 
-use crate::folder::{Folder, assert_has};
+use crate::common::{Folder, assert_has};
 
 #[test]
 fn files_of_a_new_system_are_complete_and_never_overwritten() {

@@ -2,7 +2,7 @@
 
 use expect_test::expect;
 
-use crate::folder::{Folder, assert_has};
+use crate::common::{Folder, assert_has};
 
 /// A write of 5, one of 7, and a read that returns 5, as tools write them that know no clock.
 const WITHOUT_TIMES: [(&str, &[&str]); 4] = [

@@ -1,6 +1,6 @@
 //! `shakedown rerun`.
 
-use crate::folder::{Folder, assert_has, stderr};
+use crate::common::{Folder, assert_has, stderr};
 
 const EXITS: &[&str] = &["#!/bin/sh", "exit 3"];
 

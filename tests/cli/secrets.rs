@@ -7,8 +7,7 @@ use std::process::Output;
 
 use flate2::read::GzDecoder;
 
-use crate::common::{latest, said, verdict};
-use crate::folder::Folder;
+use crate::common::{Folder, said};
 
 const DESCRIPTION: &str = r#"
 name = "kv"
@@ -83,8 +82,8 @@ fn assert_has_no_secrets(place: &str, text: &str) {
 fn no_file_of_a_run_has_secrets_in_any_notation() {
     let dir = Folder::in_memory();
     let output = run(&dir, "");
-    let paths = latest(dir.path());
-    assert!(verdict(&paths).operations.ok > 0, "{}", said(&output));
+    let paths = dir.latest();
+    assert!(dir.verdict().operations.ok > 0, "{}", said(&output));
     assert_has_no_secrets("the terminal", &said(&output));
     let (mut removed, files) = (0, files(&paths.dir));
     for file in &files {
@@ -105,8 +104,8 @@ fn file_that_keeps_its_secrets_is_deleted_after_the_verdict() {
     let dir = Folder::in_memory();
     // The copy without secrets cannot be written.
     let output = run(&dir, "os.makedirs('own.redacted/full'); open('own.log', 'w').write(token)");
-    let paths = latest(dir.path());
-    assert!(verdict(&paths).operations.ok > 0 && paths.report().exists(), "{}", said(&output));
+    let paths = dir.latest();
+    assert!(dir.verdict().operations.ok > 0 && paths.report().exists(), "{}", said(&output));
     assert!(said(&output).contains("nodes/n1/own.log was deleted"), "{}", said(&output));
     assert!(!paths.dir.join("nodes/n1/own.log").exists());
 }

@@ -14,7 +14,7 @@
 use std::fmt::Write;
 use std::path::Path;
 
-use crate::common::{script, shakedown};
+use crate::common::Folder;
 
 #[test]
 fn commands_print_what_the_transcripts_contain() {
@@ -40,7 +40,7 @@ fn cases(text: &str) -> impl Iterator<Item = &str> {
 
 /// Runs the commands of a case; returns it with what they printed.
 fn repeat(case: &str) -> String {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = Folder::new();
     let (mut transcript, mut saved) = (String::new(), 0);
     let mut files: Vec<(&str, Vec<&str>)> = Vec::new();
     let mut lines = case.lines().peekable();
@@ -57,12 +57,12 @@ fn repeat(case: &str) -> String {
             };
             files.push(file);
         } else if let Some(command) = line.strip_prefix("$ ") {
-            files[saved..].iter().for_each(|(name, lines)| save(dir.path(), name, lines));
+            files[saved..].iter().for_each(|(name, lines)| dir.save(name, lines));
             saved = files.len();
             let is_printed =
                 |line: &&str| !line.is_empty() && !line.starts_with("$ ") && !line.starts_with("> ");
             while lines.next_if(is_printed).is_some() {}
-            transcript += &printed(dir.path(), command);
+            transcript += &printed(&dir, command);
         } else if let Some((_, text)) = files[saved..].last_mut() {
             text.push(line);
         }
@@ -71,10 +71,9 @@ fn repeat(case: &str) -> String {
 }
 
 /// The exit code, the first paragraph or what certain words begin, and the notes.
-fn printed(dir: &Path, command: &str) -> String {
+fn printed(dir: &Folder, command: &str) -> String {
     let (command, words) = command.split_once(" | ").unwrap_or((command, ""));
-    let arguments: Vec<&str> = command.split(' ').collect();
-    let output = shakedown(dir, &arguments);
+    let output = dir.output(command);
     let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
     let paragraph = stdout.lines().take_while(|line| !words.is_empty() || !line.is_empty());
     let shown = paragraph
@@ -83,30 +82,23 @@ fn printed(dir: &Path, command: &str) -> String {
     let notes = stderr.lines().filter(|line| !line.is_empty());
     let mut text = format!("{}", output.status.code().unwrap());
     shown.chain(notes).for_each(|line| writeln!(text, " {}", line.trim()).unwrap());
-    text.replace(dir.to_str().unwrap(), "FOLDER")
+    text.replace(dir.path().to_str().unwrap(), "FOLDER")
 }
 
-/// Writes a file, with its operations in the format that its name says.
-pub(crate) fn save(dir: &Path, name: &str, lines: &[&str]) {
-    let (mut text, mut place) = (String::new(), 0);
-    for line in lines {
-        match line.strip_prefix('~') {
-            Some(operation) => {
-                text += &events(name, place, text.lines().count(), operation);
-                place += 1;
+impl Folder {
+    /// Writes a file, with its operations in the format that its name says.
+    pub(crate) fn save(&self, name: &str, lines: &[&str]) {
+        let (mut text, mut place) = (String::new(), 0);
+        for line in lines {
+            match line.strip_prefix('~') {
+                Some(operation) => {
+                    text += &events(name, place, text.lines().count(), operation);
+                    place += 1;
+                }
+                None => writeln!(text, "{line}").unwrap(),
             }
-            None => writeln!(text, "{line}").unwrap(),
         }
-    }
-    if let Some(torn) = text.strip_suffix("\\\n") {
-        text.truncate(torn.len());
-    }
-    let file = dir.join(name);
-    std::fs::create_dir_all(file.parent().unwrap()).unwrap();
-    if text.starts_with("#!") {
-        script(&file, &text);
-    } else {
-        std::fs::write(file, text).unwrap();
+        self.write(name, text.strip_suffix("\\\n").unwrap_or(&text));
     }
 }
 

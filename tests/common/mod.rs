@@ -2,95 +2,66 @@
 
 #![allow(dead_code, reason = "every test program uses its own part")]
 
-use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+mod folder;
+
+use std::process::{Child, Command, Output};
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
-use history::{RunEvent, RunInfo, RunPaths, ScheduledFault};
+use rustix::process::{Pid, Signal, kill_process};
+
+pub(crate) use self::folder::Folder;
 
 /// The binary under test.
 pub(crate) const SHAKEDOWN: &str = env!("CARGO_BIN_EXE_shakedown");
+/// The repository.
+pub(crate) const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
 /// More than anything takes that a test waits for, also on an overloaded machine.
 const PATIENCE: Duration = Duration::from_secs(600);
-/// More than the runs of a test write.
-const RUN_BYTES: u64 = 2 << 30;
-
-/// An empty folder for runs, in memory if there is room. A disk that others use as well can need longer to sync than an election
-/// takes, and then the cluster has no leader.
-pub(crate) fn folder() -> tempfile::TempDir {
-    let has_room = |memory: rustix::fs::StatVfs| memory.f_bavail * memory.f_frsize > RUN_BYTES;
-    let is_in_memory = rustix::fs::statvfs("/dev/shm").is_ok_and(has_room);
-    let place = if is_in_memory { "/dev/shm".into() } else { std::env::temp_dir() };
-    tempfile::tempdir_in(place).expect("a folder for temporary files")
-}
-
-/// Runs the binary in a directory and waits for it. On a busy machine a load may last much longer until it has covered enough.
-pub(crate) fn shakedown(dir: &Path, arguments: &[&str]) -> Output {
-    let is_run = arguments.first() == Some(&"run") && !arguments.contains(&"--extend");
-    let patient = is_run.then_some("--extend=60s");
-    Command::new(SHAKEDOWN)
-        .args(arguments)
-        .args(patient)
-        .current_dir(dir)
-        .output()
-        .expect("the binary starts")
-}
-
-/// Runs a command line whose words have no blanks.
-pub(crate) fn typed(dir: &Path, line: &str) -> Output {
-    shakedown(dir, &line.split(' ').collect::<Vec<_>>())
-}
-
-/// Repeats the newest run with another time limit and these faults.
-pub(crate) fn rerun_with(dir: &Path, time_limit_ms: u64, schedule: &[ScheduledFault]) -> Output {
-    let first = latest(dir);
-    let mut run: serde_json::Value = serde_json::from_slice(&std::fs::read(first.run()).unwrap()).unwrap();
-    (run["time_limit_ms"], run["schedule"]) = (time_limit_ms.into(), serde_json::json!(schedule));
-    std::fs::write(first.run(), run.to_string()).unwrap();
-    let output = typed(dir, "rerun store/latest");
-    assert_ne!(first.dir, latest(dir).dir, "{}", said(&output));
-    output
-}
 
 /// The output of a command, for messages of failed assertions.
 pub(crate) fn said(output: &Output) -> String {
-    format!(
-        "exit {:?}\n--- stdout\n{}\n--- stderr\n{}",
-        output.status.code(),
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr)
-    )
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    format!("exit {:?}\n--- stdout\n{stdout}\n--- stderr\n{stderr}", output.status.code())
 }
 
-/// The newest run of a store below `dir`.
-pub(crate) fn latest(dir: &Path) -> RunPaths {
-    RunPaths::new(dir.join("store/latest").canonicalize().expect("a run was stored"))
+/// Checks the exit code of a command, and returns what it printed. Lines of the standard error begin with `2>`.
+#[track_caller]
+pub(crate) fn ended(code: i32, output: &Output) -> String {
+    assert_eq!(output.status.code(), Some(code), "{}", said(output));
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    stderr.lines().fold(stdout.into_owned(), |text, line| format!("{text}2> {}\n", line.trim_start()))
 }
 
-/// The verdict of a run.
-pub(crate) fn verdict(paths: &RunPaths) -> checker::Verdict {
-    serde_json::from_slice(&std::fs::read(paths.verdict()).expect("verdict.json")).expect("a verdict")
+/// The standard output in a text of [`ended`].
+pub(crate) fn stdout(text: &str) -> String {
+    text.split_inclusive('\n').filter(|line| !line.starts_with("2> ")).collect()
 }
 
-/// `run.json` of a run.
-pub(crate) fn info(paths: &RunPaths) -> RunInfo {
-    serde_json::from_slice(&std::fs::read(paths.run()).expect("run.json")).expect("a run")
+/// The standard error in a text of [`ended`].
+pub(crate) fn stderr(text: &str) -> String {
+    text.split_inclusive('\n').filter_map(|line| line.strip_prefix("2> ")).collect()
 }
 
-/// The number of leader changes.
-pub(crate) fn leader_changes(paths: &RunPaths) -> usize {
-    let (events, _) = history::read_run_events(&paths.nemesis()).expect("nemesis.jsonl");
-    let mut leaders: Vec<_> = events
-        .into_iter()
-        .filter_map(|event| match event {
-            RunEvent::Leader { node: Some(node), term, .. } => Some((node, term)),
-            _ => None,
-        })
-        .collect();
-    leaders.dedup();
-    leaders.len().saturating_sub(1)
+/// Looks for fragments in a text that has times or addresses.
+#[track_caller]
+pub(crate) fn assert_has(text: &str, fragments: &[&str]) {
+    assert!(fragments.iter().all(|part| text.contains(part)), "not all of {fragments:?} are in {text}");
+}
+
+pub(crate) fn signal(child: &Child, signal: Signal) {
+    kill_process(Pid::from_child(child), signal).unwrap();
+}
+
+/// A process that is killed with the test.
+pub(crate) struct Running(pub(crate) Child);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ended = self.0.kill();
+        let _ended = self.0.wait();
+    }
 }
 
 /// Whether a third-party server is installed. Without it the test is skipped with a message, or fails if it is required.
@@ -100,20 +71,17 @@ pub(crate) fn has_server(name: &str, package: &str) -> bool {
     let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
     let mut folders = std::env::split_paths(&path).chain(versions.map(|version| version.path().join("bin")));
     let found = folders.any(|folder| folder.join(name).is_file());
-    assert!(
-        found || !are_required(),
-        "{name} not found, and SHAKEDOWN_REQUIRE_TARGETS=1 (install {package})"
-    );
-    if !found {
-        println!("skipped: {name} not found (install {package})");
-        eprintln!("skipped: {name} not found (install {package})");
-    }
-    found
+    is_available(found, &format!("{name} not found (install {package})"))
 }
 
-/// Whether a missing server or mechanism is a failure, as on continuous integration.
-fn are_required() -> bool {
-    std::env::var_os("SHAKEDOWN_REQUIRE_TARGETS").is_some_and(|value| value == "1")
+/// Reports a missing server or mechanism, which is a failure on continuous integration.
+fn is_available(found: bool, missing: &str) -> bool {
+    if !found {
+        let is_required = std::env::var_os("SHAKEDOWN_REQUIRE_TARGETS").is_some_and(|value| value == "1");
+        assert!(!is_required, "{missing}, and SHAKEDOWN_REQUIRE_TARGETS=1");
+        println!("skipped: {missing}");
+    }
+    found
 }
 
 /// Whether a mechanism of `shakedown doctor` is available. Without it the test is skipped; where it is required, it fails.
@@ -123,32 +91,26 @@ pub(crate) fn has(mechanism: &str) -> bool {
         String::from_utf8_lossy(&output.stdout).into_owned()
     });
     let found = FINDINGS.contains(&format!("yes  {mechanism}"));
-    assert!(
-        found || !are_required(),
-        "`shakedown doctor` finds no {mechanism}, and SHAKEDOWN_REQUIRE_TARGETS=1"
-    );
-    if !found {
-        println!("skipped: faults of {mechanism}; see `shakedown doctor`");
-    }
-    found
+    is_available(found, &format!("`shakedown doctor` finds no {mechanism}"))
+}
+
+/// Whether a condition becomes true within a time.
+#[must_use]
+pub(crate) fn within(limit: Duration, mut is_true: impl FnMut() -> bool) -> bool {
+    poll(limit, || is_true().then_some(())).is_some()
 }
 
 /// Waits until there is a value.
-pub(crate) fn wait_for<T>(what: &str, mut get: impl FnMut() -> Option<T>) -> T {
-    let start = Instant::now();
-    loop {
-        if let Some(found) = get() {
-            return found;
-        }
-        assert!(start.elapsed() < PATIENCE, "waited in vain for {what}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+pub(crate) fn wait_for<T>(what: &str, get: impl FnMut() -> Option<T>) -> T {
+    poll(PATIENCE, get).unwrap_or_else(|| panic!("waited in vain for {what}"))
 }
 
-/// Writes an executable script.
-pub(crate) fn script(path: &Path, text: &str) -> PathBuf {
-    use std::os::unix::fs::PermissionsExt;
-    std::fs::write(path, text).expect("the script can be written");
-    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755)).expect("and made executable");
-    path.to_owned()
+fn poll<T>(limit: Duration, mut get: impl FnMut() -> Option<T>) -> Option<T> {
+    let start = Instant::now();
+    loop {
+        match get() {
+            None if start.elapsed() < limit => std::thread::sleep(Duration::from_millis(20)),
+            found => return found,
+        }
+    }
 }

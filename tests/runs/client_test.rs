@@ -1,22 +1,20 @@
 //! `shakedown try` with correct clients, and with clients that have one bug each.
 
-use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Output;
 
-use crate::common::{SHAKEDOWN, folder, has_server, said, script};
+use crate::common::{Folder, ROOT, assert_has, ended, has_server};
 
 /// A secret of the systems.
 const PASSWORD: &str = "open-sesame";
 
 /// Tests a client of a small key-value store.
 fn tested(nodes: usize, client: &str) -> Output {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).display();
     let description = format!(
         r#"
             name = "store"
             nodes = {nodes}
             command = [
-                "python3", "{root}/examples/python-kv/mykv.py", "--id", "{{index}}", "--listen", "{{ip}}:8001",
+                "python3", "{ROOT}/examples/python-kv/mykv.py", "--id", "{{index}}", "--listen", "{{ip}}:8001",
                 "--peers", "{{peers}}", "--data", "{{data}}", "--copies", "async",
             ]
             port = 8001
@@ -30,26 +28,21 @@ fn tested(nodes: usize, client: &str) -> Output {
 
 /// The output of `shakedown try`, whose logs are removed.
 fn tries(description: &str) -> Output {
-    output_of(folder().path(), &["try", "system.toml"], description)
+    output_of(&Folder::in_memory(), "try system.toml", description)
 }
 
 /// The output of a command about a system that is described in a folder.
-fn output_of(dir: &Path, arguments: &[&str], description: &str) -> Output {
-    std::fs::write(dir.join("system.toml"), description).unwrap();
-    let mut command = Command::new(SHAKEDOWN);
-    command.args(arguments).current_dir(dir).env("TMPDIR", dir).env("PASSWORD", PASSWORD);
-    command.output().expect("the binary starts")
+fn output_of(dir: &Folder, line: &str, description: &str) -> Output {
+    dir.write("system.toml", description);
+    dir.command(line).env("TMPDIR", dir.path()).env("PASSWORD", PASSWORD).output().unwrap()
 }
 
 fn program(bug: &str) -> String {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).display();
-    format!(r#"client = ["python3", "{root}/tests/clients/faulty.py", "{bug}", "{{ip}}:{{port}}"]"#)
+    format!(r#"client = ["python3", "{ROOT}/tests/clients/faulty.py", "{bug}", "{{ip}}:{{port}}"]"#)
 }
 
 fn finds(bug: &str, summary: &str) {
-    let output = tested(1, &program(bug));
-    assert_eq!(output.status.code(), Some(1), "{}", said(&output));
-    assert!(said(&output).contains(summary), "{}", said(&output));
+    assert_has(&ended(1, &tested(1, &program(bug))), &[summary]);
 }
 
 #[test]
@@ -80,9 +73,8 @@ fn correct_clients_pass_although_reads_are_stale() {
         write = { send = "PUT /kv/{key}", body = "{value}", ok = [204], fail = [503] }
     "#;
     for client in [program("none").as_str(), http] {
-        let output = tested(2, client);
-        assert!(output.status.success(), "{}", said(&output));
-        assert!(!said(&output).contains("ot tested"), "{}", said(&output));
+        let text = ended(0, &tested(2, client));
+        assert!(!text.contains("ot tested"), "{text}");
     }
 }
 
@@ -101,8 +93,7 @@ fn client_for_redis_passes() {
         read = "GET {key}"
         write = "SET {key} {value}"
     "#;
-    let output = tries(description);
-    assert!(output.status.success(), "{}", said(&output));
+    ended(0, &tries(description));
 }
 
 #[test]
@@ -116,9 +107,7 @@ fn cluster_that_does_not_start_is_no_bug_of_the_client() {
         read = "GET {key}"
         write = "SET {key} {value}"
     "#;
-    let output = tries(description);
-    assert_eq!(output.status.code(), Some(5), "{}", said(&output));
-    assert!(said(&output).contains("no disk"), "{}", said(&output));
+    assert_has(&ended(5, &tries(description)), &["no disk"]);
 }
 
 /// A server that answers every request with the same status and text.
@@ -154,34 +143,22 @@ fn refusing(keys: &str) -> String {
 
 #[test]
 fn run_without_a_successful_write_shows_the_error_of_the_client() {
-    let dir = folder();
-    std::fs::write(dir.path().join("refusing.py"), REFUSING).unwrap();
+    let dir = Folder::in_memory();
+    dir.write("refusing.py", REFUSING);
     let description = refusing("start_timeout = '2s'\n[settings.strict]\nabout = 'nothing else'");
-    let arguments = ["run", "system.toml", "--nemesis", "none", "--setting", "strict"];
-    let output = output_of(dir.path(), &arguments, &description);
-    assert_eq!(output.status.code(), Some(5), "{}", said(&output));
-    for text in [
-        "through n1: 503: ",
-        "→ PUT /kv/shakedown 1",
-        "no quorum",
-        "shakedown try system.toml --setting strict",
-    ] {
-        assert!(said(&output).contains(text), "{text}: {}", said(&output));
-    }
+    let text = ended(5, &output_of(&dir, "run system.toml --nemesis none --setting strict", &description));
+    assert_has(&text, &["through n1: 503: ", "→ PUT /kv/shakedown 1", "no quorum"]);
+    assert_has(&text, &["shakedown try system.toml --setting strict"]);
 }
 
 #[test]
 fn failed_init_script_is_shown_with_the_beginning_and_the_end_of_its_log() {
-    let dir = folder();
-    std::fs::write(dir.path().join("refusing.py"), REFUSING).unwrap();
-    std::fs::write(dir.path().join("count.sh"), "echo first for $CLUSTER; seq 100; echo last $KEY; exit 3")
-        .unwrap();
-    script(&dir.path().join("create.sh"), "#!/bin/sh\n. \"$(dirname \"$0\")/count.sh\"\n");
+    let dir = Folder::in_memory();
+    dir.write("refusing.py", REFUSING);
+    dir.write("count.sh", "echo first for $CLUSTER; seq 100; echo last $KEY; exit 3");
+    dir.write("create.sh", "#!/bin/sh\n. \"$(dirname \"$0\")/count.sh\"\n");
     let keys = "init = ['./create.sh']\nenv = { CLUSTER = 'cluster-{index}', KEY = '{env.PASSWORD}' }";
-    let output = output_of(dir.path(), &["try", "system.toml"], &refusing(keys));
-    assert_eq!(output.status.code(), Some(5), "{}", said(&output));
-    for text in ["create.sh ended with exit status 3", "first for cluster-1", "more lines", "last [removed]"]
-    {
-        assert!(said(&output).contains(text), "{text}: {}", said(&output));
-    }
+    let text = ended(5, &output_of(&dir, "try system.toml", &refusing(keys)));
+    assert_has(&text, &["create.sh ended with exit status 3"]);
+    assert_has(&text, &["first for cluster-1", "more lines", "last [removed]"]);
 }

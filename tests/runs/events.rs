@@ -2,17 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use history::{Nanos, RunEvent, ScheduledFault, read_run_events};
+use history::{Nanos, RunEvent, ScheduledFault};
 
-use crate::common::{folder, latest, rerun_with, said, typed};
+use crate::common::Folder;
 
 /// Each event is awaited through all elections and returns, because a single one may be missed.
 #[test]
 fn elections_and_returns_of_raft_are_seen_on_the_links() {
-    let dir = folder();
-    let output =
-        typed(dir.path(), "run --nodes 3 --workload register --nemesis kill --time-limit 2s --extend 0");
-    assert!(matches!(output.status.code(), Some(0 | 3)), "{}", said(&output));
+    let dir = Folder::in_memory();
+    dir.run_any(&[0, 3], "run --nodes 3 --workload register --nemesis kill --time-limit 2s --extend 0");
     let fault = |kind: &str, selector: &str, at, duration| {
         let (at, duration) = (Nanos::from_millis(at), Nanos::from_millis(duration));
         ScheduledFault { at, duration, kind: kind.into(), selector: selector.into(), seed: 1 }
@@ -21,9 +19,8 @@ fn elections_and_returns_of_raft_are_seen_on_the_links() {
     let mut schedule = events.map(|event| fault(&format!("hold@{event}"), "all", 500, 60_000)).to_vec();
     schedule.extend((0..5).map(|round| fault("kill", "leader", 1000 + 1500 * round, 1000)));
 
-    let output = rerun_with(dir.path(), 8500, &schedule);
-    assert!(matches!(output.status.code(), Some(0 | 3)), "{}", said(&output));
-    let (recorded, _) = read_run_events(&latest(dir.path()).nemesis()).unwrap();
+    dir.rerun_with(&[0, 3], 8500, &schedule);
+    let recorded = dir.events();
     let held = recorded.iter().filter_map(|event| match event {
         RunEvent::Held { on, .. } => Some(on.as_str()),
         _ => None,

@@ -1,14 +1,13 @@
 //! The systems in `examples/`, with the anomalies and guarantees that their files state.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
+use checker::RunOutcome::{Valid, Violation};
 use checker::{Budget, CheckOutcome, RunOutcome, Verdict, linearizable_register};
-use history::{NodeId, read_history};
+use history::NodeId;
 
-use crate::common::{folder, has_server, latest, said, shakedown, verdict};
-
-const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples");
+use crate::common::{Folder, ROOT, has_server};
 
 /// The faults of this seed hit the first node, which is the primary.
 const SEED: &str = "2";
@@ -20,94 +19,68 @@ const LOAD_WITH_FAULTS: &str = "4s";
 /// The load for a mistake that not every fault shows. It ends at the first violation.
 const LOAD_UNTIL_VIOLATION: &str = "40s";
 
-/// Runs a system; returns the verdict.
-fn run(dir: &Path, file: &Path, nemesis: &str, more: &[&str]) -> Verdict {
-    let file = file.to_str().expect("a path in UTF-8");
+/// Runs a system, with options after its file, that must have this outcome.
+#[track_caller]
+fn run(dir: &Folder, outcome: RunOutcome, system: &str, nemesis: &str) -> Verdict {
     let load = match nemesis {
-        _ if more.contains(&"--fail-fast") => LOAD_UNTIL_VIOLATION,
+        _ if system.contains("--fail-fast") => LOAD_UNTIL_VIOLATION,
         "none" => LOAD,
         _ => LOAD_WITH_FAULTS,
     };
-    let arguments = ["run", file, "--seed", SEED, "--time-limit", load, "--nemesis", nemesis];
-    let output = shakedown(dir, &[&arguments[..], more].concat());
-    assert!([Some(0), Some(1)].contains(&output.status.code()), "{file} {nemesis}: {}", said(&output));
-    verdict(&latest(dir))
+    dir.judged(outcome, &format!("run {system} --seed {SEED} --time-limit {load} --nemesis {nemesis}"))
 }
 
 #[test]
 fn asynchronous_copies_give_stale_reads_and_lose_writes() {
-    let dir = folder();
-    let file = Path::new(EXAMPLES).join("python-kv/async.toml");
-    assert_eq!(run(dir.path(), &file, "none", &[]).outcome, RunOutcome::Violation);
-    assert_eq!(run(dir.path(), &file, "kill", &["--extend", "0"]).outcome, RunOutcome::Violation);
+    let dir = Folder::in_memory();
+    run(&dir, Violation, "$ROOT/examples/python-kv/async.toml", "none");
+    run(&dir, Violation, "$ROOT/examples/python-kv/async.toml --extend 0", "kill");
     // The primary knows every write that it has acknowledged, so its reads are old only when writes were lost.
-    let (mut history, _) = read_history(&latest(dir.path()).history()).unwrap();
-    history
-        .operations
-        .retain(|operation| operation.f != "read" || operation.node == Some(NodeId::numbered(1)));
+    let (mut history, primary) = (dir.history(), Some(NodeId::numbered(1)));
+    history.operations.retain(|operation| operation.f != "read" || operation.node == primary);
     let finding = linearizable_register(&history, &Budget::default()).unwrap();
     assert_eq!(finding.result.outcome, CheckOutcome::Violation, "{:?}", finding.result);
 }
 
 #[test]
 fn synchronous_copies_are_linearizable_under_faults() {
-    let dir = folder();
-    let file = Path::new(EXAMPLES).join("python-kv/sync.toml");
-    let verdict = run(dir.path(), &file, "kill,partition", &[]);
-    assert_eq!(verdict.outcome, RunOutcome::Valid, "{}", verdict.reason);
+    run(&Folder::in_memory(), Valid, "$ROOT/examples/python-kv/sync.toml", "kill,partition");
 }
 
-/// Builds the store in Go with its client program; returns the copy of its file.
-fn go_store(dir: &Path) -> PathBuf {
-    let sources = Path::new(EXAMPLES).join("go-kv");
+/// A folder with the store in Go, its client program and its file; `None` without Go.
+fn go_store() -> Option<Folder> {
+    let dir = has_server("go", "golang-go").then(Folder::in_memory)?;
+    let sources = Path::new(ROOT).join("examples/go-kv");
     let mut build = Command::new("go");
     build.args(["build", "-o"]).arg(dir.join("bin/")).arg("./...").current_dir(&sources);
     assert!(build.status().unwrap().success());
-    let file = dir.join("gokv.toml");
-    std::fs::copy(sources.join("gokv.toml"), &file).unwrap();
-    file
+    std::fs::copy(sources.join("gokv.toml"), dir.join("gokv.toml")).unwrap();
+    Some(dir)
 }
 
 #[test]
 fn store_behind_a_client_program_is_linearizable_unless_reads_are_local() {
-    if !has_server("go", "golang-go") {
-        return;
-    }
-    let dir = folder();
-    let file = go_store(dir.path());
-    let verdict = run(dir.path(), &file, "kill,partition", &[]);
-    assert_eq!(verdict.outcome, RunOutcome::Valid, "{}", verdict.reason);
-    let verdict = run(dir.path(), &file, "partition", &["--node-arg=-reads=local"]);
-    assert_eq!(verdict.outcome, RunOutcome::Violation, "{}", verdict.reason);
+    let Some(dir) = go_store() else { return };
+    run(&dir, Valid, "gokv.toml", "kill,partition");
+    run(&dir, Violation, "gokv.toml --node-arg=-reads=local", "partition");
 }
 
 #[test]
 fn client_program_for_all_clients_has_no_bug() {
-    if !has_server("go", "golang-go") {
-        return;
-    }
-    let dir = folder();
-    let file = go_store(dir.path());
-    let output = shakedown(dir.path(), &["try", file.to_str().expect("a path in UTF-8")]);
-    assert!(output.status.success(), "{}", said(&output));
-    assert!(!said(&output).contains("ot tested"), "{}", said(&output));
+    let Some(dir) = go_store() else { return };
+    let text = dir.run(0, "try gokv.toml");
+    assert!(!text.contains("ot tested"), "{text}");
 }
 
 #[test]
 fn client_program_of_the_manual_is_correct_under_faults() {
-    if !has_server("go", "golang-go") || !has_server("node", "nodejs") {
-        return;
-    }
-    let dir = folder();
+    let Some(dir) = go_store().filter(|_| has_server("node", "nodejs")) else { return };
     let manual = include_str!("../../docs/client-programs.md");
     let (_, example) = manual.split_once("```javascript\n").expect("an example");
     let (program, _) = example.split_once("```").expect("its end");
-    std::fs::write(dir.path().join("client.js"), program).unwrap();
-    let file = go_store(dir.path());
-    let text = std::fs::read_to_string(&file).unwrap();
-    std::fs::write(&file, text.replace(r#"["bin/client""#, r#"["node", "client.js""#)).unwrap();
-    let verdict = run(dir.path(), &file, "kill", &[]);
-    assert_eq!(verdict.outcome, RunOutcome::Valid, "{}", verdict.reason);
+    dir.write("client.js", program);
+    dir.write("gokv.toml", &dir.read("gokv.toml").replace(r#"["bin/client""#, r#"["node", "client.js""#));
+    run(&dir, Valid, "gokv.toml", "kill");
 }
 
 #[test]
@@ -115,28 +88,17 @@ fn redis_loses_acknowledged_writes_in_a_kill_only_without_its_log() {
     if !has_server("redis-server", "redis-server") {
         return;
     }
-    let dir = folder();
-    let file = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/targets/systems/redis/redis.toml"));
-    let verdict = run(dir.path(), file, "kill", &[]);
-    assert_eq!(verdict.outcome, RunOutcome::Valid, "{}", verdict.reason);
-    let verdict = run(dir.path(), file, "kill", &["--setting", "no-log"]);
-    assert_eq!(verdict.outcome, RunOutcome::Violation, "{}", verdict.reason);
-}
-
-/// Runs the shop; returns the verdict and the name of the run directory.
-fn shop(dir: &Path, more: &[&str]) -> Verdict {
-    let file = Path::new(EXAMPLES).join("shop/shop.toml");
-    run(dir, &file, "kill", more)
+    let dir = Folder::in_memory();
+    run(&dir, Valid, "$ROOT/targets/systems/redis/redis.toml", "kill");
+    run(&dir, Violation, "$ROOT/targets/systems/redis/redis.toml --setting no-log", "kill");
 }
 
 #[test]
 fn shop_sells_a_seat_twice_only_if_it_confirms_a_sale_before_it_is_in_the_journal() {
-    let dir = folder();
-    let verdict = shop(dir.path(), &[]);
-    assert_eq!(verdict.outcome, RunOutcome::Valid, "{}", verdict.reason);
-    let verdict = shop(dir.path(), &["--setting", "late-journal", "--fail-fast"]);
-    assert_eq!(verdict.outcome, RunOutcome::Violation, "{}", verdict.reason);
+    let dir = Folder::in_memory();
+    let shop = "$ROOT/examples/shop/shop.toml";
+    run(&dir, Valid, shop, "kill");
+    let reason = run(&dir, Violation, &format!("{shop} --setting late-journal --fail-fast"), "kill").reason;
     // The seat was sold again, or its sale was lost.
-    let says_who = verdict.reason.starts_with("Seat k") && verdict.reason.contains("but was sold to ");
-    assert!(says_who, "{}", verdict.reason);
+    assert!(reason.starts_with("Seat k") && reason.contains("but was sold to "), "{reason}");
 }

@@ -1,10 +1,8 @@
 //! Programs that speak Maelstrom's protocol: correct ones are valid, and the first sentence says what is wrong with others.
 
-use std::path::Path;
+use checker::RunOutcome::{self, Valid, Violation};
 
-use checker::RunOutcome;
-
-use crate::common::{folder, latest, said, script, shakedown, verdict};
+use crate::common::{Folder, assert_has};
 
 /// Answers every request with its own fields.
 const ECHO: &str = r#"#!/usr/bin/env python3
@@ -70,22 +68,23 @@ for line in sys.stdin:
     print(json.dumps({"src": message["dest"], "dest": message["src"], "body": answer}), flush=True)
 "#;
 
-/// The outcome of a short run of a program, and its reason.
-fn run(dir: &Path, program: &str, more: &[&str]) -> (RunOutcome, String) {
-    script(&dir.join("program.py"), program);
-    let arguments = ["run", "./program.py", "--time-limit", "2s", "--seed", "1"];
-    let output = shakedown(dir, &[&arguments, more].concat());
-    assert!(dir.join("store/latest").exists(), "{}", said(&output));
-    let verdict = verdict(&latest(dir));
-    (verdict.outcome, verdict.reason)
+const RUN: &str = "run ./program.py --time-limit 2s --seed 1";
+
+fn folder_with(program: &str) -> Folder {
+    let dir = Folder::in_memory();
+    dir.write("program.py", program);
+    dir
+}
+
+/// The reason for the outcome that a short run of a program must have.
+#[track_caller]
+fn run(outcome: RunOutcome, program: &str, options: &str) -> String {
+    folder_with(program).judged(outcome, &format!("{RUN} {options}")).reason
 }
 
 #[test]
 fn correct_program_is_valid_also_under_partitions() {
-    let dir = folder();
-    let options = ["--workload", "echo", "--nodes", "3", "--nemesis", "partition,kill"];
-    let (outcome, reason) = run(dir.path(), ECHO, &options);
-    assert_eq!(outcome, RunOutcome::Valid, "{reason}");
+    run(Valid, ECHO, "--workload echo --nodes 3 --nemesis partition,kill");
 }
 
 #[test]
@@ -97,9 +96,9 @@ fn mistakes_are_explained_with_their_line() {
         (ECHO.replace(r#"message["src"], "#, r#""n7", "#), "sent a message to `n7`, which does not exist"),
         (print("if 'echo' in line: raise KeyError('neighbours')"), "KeyError: 'neighbours'"),
     ] {
-        let dir = folder();
-        let (outcome, reason) = run(dir.path(), &program, &["--workload", "echo", "--nodes", "1"]);
-        assert!(outcome != RunOutcome::Valid && reason.contains(words), "{reason}");
+        let dir = folder_with(&program);
+        let text = dir.run_any(&[1, 3, 5], &format!("{RUN} --workload echo --nodes 1"));
+        assert!(dir.verdict().outcome != Valid && dir.verdict().reason.contains(words), "{text}");
     }
 }
 
@@ -109,14 +108,10 @@ fn failed_request_violates_total_availability_at_any_isolation_level() {
     let failure = r#"if body["type"] == "txn" and body["msg_id"] == 7:
         answer = {"type": "error", "code": 13, "text": "busy", "in_reply_to": 7}
     print("#;
-    let outcome_with = |more: &[&str]| {
-        let options = ["--workload", "txn-rw-register", "--isolation", "read-committed", "--nodes", "1"];
-        run(folder().path(), &ALONE.replace("print(", failure), &[&options, more].concat())
-    };
-    let (outcome, reason) = outcome_with(&["--availability", "0.5"]);
-    assert_eq!(outcome, RunOutcome::Valid, "{reason}");
-    let (outcome, reason) = outcome_with(&["--availability", "total"]);
-    assert_eq!(outcome, RunOutcome::Violation);
+    let program = ALONE.replace("print(", failure);
+    let options = "--workload txn-rw-register --isolation read-committed --nodes 1";
+    run(Valid, &program, &format!("{options} --availability 0.5"));
+    let reason = run(Violation, &program, &format!("{options} --availability total"));
     assert!(reason.starts_with("`txn` [[") && reason.contains("(via n0) failed at "), "{reason}");
     assert!(reason.contains(": error 13: busy. "), "{reason}");
 }
@@ -127,8 +122,7 @@ fn messages_that_still_arrive_are_not_lost() {
     let slowly = r#"answer["messages"] = seen[: int(len(seen) * (time.time() - start) / 17)]"#;
     let program = ALONE.replace(r#"answer["messages"] = seen"#, slowly);
     let program = program.replace("import json, sys", "import json, sys, time\nstart = time.time()");
-    let (outcome, reason) = run(folder().path(), &program, &["--workload", "broadcast", "--nodes", "1"]);
-    assert_eq!(outcome, RunOutcome::Valid, "{reason}");
+    run(Valid, &program, "--workload broadcast --nodes 1");
 }
 
 /// One node is a correct system. Two that do not talk are none, and the first sentence names what shows it.
@@ -142,15 +136,9 @@ fn nodes_that_do_not_talk_are_a_violation_of_every_workload() {
         ("kafka", "has two messages at offset"),
         ("txn-rw-register", "An update of key r"),
     ] {
-        let outcome_with = |nodes: &str| {
-            let dir = folder();
-            let own = if workload == "g-counter" { "--node-arg=counter" } else { "--node-arg=other" };
-            let options = ["--workload", workload, "--rate", "200", "--nodes", nodes, own];
-            run(dir.path(), ALONE, &options)
-        };
-        let (outcome, reason) = outcome_with("1");
-        assert_eq!(outcome, RunOutcome::Valid, "{workload}: {reason}");
-        let (outcome, reason) = outcome_with("2");
-        assert!(outcome == RunOutcome::Violation && reason.contains(words), "{workload}: {reason}");
+        let own = if workload == "g-counter" { "counter" } else { "other" };
+        let options = format!("--workload {workload} --rate 200 --node-arg={own}");
+        run(Valid, ALONE, &format!("{options} --nodes 1"));
+        assert_has(&run(Violation, ALONE, &format!("{options} --nodes 2")), &[words]);
     }
 }

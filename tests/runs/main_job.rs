@@ -1,87 +1,77 @@
 //! The main job with real processes, short. The full-length runs are `cargo xtask acceptance`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::common::{folder, has_server, info, latest, leader_changes, said, shakedown, typed, verdict};
 use checker::RunOutcome;
-use history::{History, Nanos, RunInfo, read_history};
+use history::{History, Nanos, RunEvent, RunInfo};
+
+use crate::common::{Folder, assert_has, has_server, stdout};
 
 #[test]
 fn raft_is_valid_under_faults_and_the_files_agree() {
-    let dir = folder();
-    let output = typed(dir.path(), "run --time-limit 10s --seed 1");
-    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
-    let paths = latest(dir.path());
-    let recorded = verdict(&paths);
-    assert_eq!(recorded.outcome, RunOutcome::Valid);
+    let dir = Folder::in_memory();
+    let recorded = dir.judged(RunOutcome::Valid, "run --time-limit 10s --seed 1");
     assert!(recorded.faults.iter().all(|fault| fault.evidenced > 0), "{:?}", recorded.faults);
-    assert!(leader_changes(&paths) > 0);
-    let report = std::fs::read_to_string(paths.report()).unwrap();
-    assert!(report.contains("<svg") && report.contains(&recorded.run_id));
+    let leaders = dir.events().into_iter().filter_map(|event| match event {
+        RunEvent::Leader { node, term, .. } => Some((node?, term)),
+        _ => None,
+    });
+    assert!(leaders.collect::<BTreeSet<_>>().len() > 1, "the leader has not changed");
+    assert_has(&dir.read("store/latest/report.html"), &["<svg", &recorded.run_id]);
 
-    let run_dir = paths.dir.to_str().unwrap();
-    for history in [run_dir, paths.history().to_str().unwrap()] {
-        let checked = shakedown(dir.path(), &["check", history, "--json"]);
-        assert_eq!(checked.status.code(), Some(0), "{}", said(&checked));
-        let again: checker::Verdict = serde_json::from_slice(&checked.stdout).unwrap();
+    for history in [dir.latest().dir, dir.latest().history()] {
+        let checked = dir.run(0, &format!("check {} --json", history.display()));
+        let again: checker::Verdict = serde_json::from_str(&stdout(&checked)).unwrap();
         assert_eq!((again.outcome, &again.reason), (recorded.outcome, &recorded.reason));
         assert_eq!((&again.coverage, &again.faults), (&recorded.coverage, &recorded.faults));
     }
-    rerun_repeats_templates_and_schedule(dir.path(), run_dir);
+    rerun_repeats_templates_and_schedule(&dir);
 }
 
 #[test]
 fn transactions_of_raft_are_strict_serializable() {
-    let dir = folder();
+    let dir = Folder::in_memory();
     for (workload, check) in [("list-append", "strict-serializable"), ("bank", "bank")] {
         let load = "--nodes 3 --time-limit 3s --nemesis none";
-        let output = typed(dir.path(), &format!("run --workload {workload} {load}"));
-        assert_eq!(output.status.code(), Some(0), "{}", said(&output));
-        let recorded = verdict(&latest(dir.path()));
+        dir.run(0, &format!("run --workload {workload} {load}"));
+        let recorded = dir.verdict();
         assert!(recorded.checks.iter().any(|row| row.name == check), "{:?}", recorded.checks);
     }
 }
 
 #[test]
 fn raft_is_valid_during_membership_changes() {
-    let dir = folder();
+    let dir = Folder::in_memory();
     for workload in ["log", "membership", "agreement"] {
         let load = "--nodes 3 --time-limit 8s --seed 1 --nemesis membership,kill";
-        let output = typed(dir.path(), &format!("run --workload {workload} {load}"));
-        assert_eq!(output.status.code(), Some(0), "{workload}: {}", said(&output));
+        dir.run(0, &format!("run --workload {workload} {load}"));
     }
 }
 
 #[test]
 fn impossible_availability_limits_are_violated_with_measured_times() {
-    let dir = folder();
+    let dir = Folder::in_memory();
     let load = "--nodes 3 --nemesis kill --time-limit 5s --seed 1";
-    let output = typed(dir.path(), &format!("run --workload availability --availability 0s/0s {load}"));
-    assert_eq!(output.status.code(), Some(1), "{}", said(&output));
-    let anomaly = &verdict(&latest(dir.path())).anomalies[0];
+    dir.run(1, &format!("run --workload availability --availability 0s/0s {load}"));
+    let anomaly = &dir.verdict().anomalies[0];
     assert!(["unavailable", "slow-recovery"].contains(&anomaly.kind.as_str()), "{anomaly:?}");
     assert!(anomaly.explanation.contains("(limit 0 s)"), "{anomaly:?}");
 }
 
-fn rerun_repeats_templates_and_schedule(dir: &std::path::Path, run_dir: &str) {
-    let first = history::RunPaths::new(run_dir);
-    let output = shakedown(dir, &["rerun", run_dir]);
-    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
-    assert!(String::from_utf8_lossy(&output.stdout).contains("1 of 1 reproduced"), "{}", said(&output));
-    let second = latest(dir);
-    assert_ne!(first.dir, second.dir);
-    assert_eq!(info(&first).plan_id, info(&second).plan_id);
+fn rerun_repeats_templates_and_schedule(dir: &Folder) {
+    let (run_dir, first, a) = (dir.latest().dir, dir.info(), appends(&dir.history()));
+    assert_has(&stdout(&dir.run(0, &format!("rerun {}", run_dir.display()))), &["1 of 1 reproduced"]);
+    let (second, b) = (dir.info(), appends(&dir.history()));
+    assert_ne!(run_dir, dir.latest().dir);
+    assert_eq!(first.plan_id, second.plan_id);
     // On a busy machine either run may be extended, with faults of its own.
-    let planned = |run| {
-        let RunInfo { mut schedule, time_limit_ms, .. } = info(run);
+    let [first, second] = [first, second].map(|RunInfo { mut schedule, time_limit_ms, .. }| {
         schedule.retain(|fault| fault.at < Nanos::from_millis(time_limit_ms));
         schedule
-    };
-    assert!(!planned(&first).is_empty());
-    assert_eq!(planned(&first), planned(&second));
-    let (a, b) = (read_history(&first.history()).unwrap().0, read_history(&second.history()).unwrap().0);
+    });
+    assert!(!first.is_empty());
+    assert_eq!(first, second);
     // A worker that falls behind skips templates, so each run lacks some of the other's.
-    let (a, b) = (appends(&a), appends(&b));
     let both: Vec<&i64> = a.keys().filter(|element| b.contains_key(element)).collect();
     assert!(both.len() > 10, "{} of {} and {}", both.len(), a.len(), b.len());
     both.into_iter().for_each(|element| assert_eq!(a[element], b[element], "{element}"));
@@ -101,11 +91,10 @@ fn appends(history: &History) -> BTreeMap<i64, String> {
 /// Clients that wait for a paused node, or that write, are slower than the others.
 #[test]
 fn fast_and_slow_clients_use_the_same_keys() {
-    let dir = folder();
+    let dir = Folder::in_memory();
     let load = "--nodes 3 --rate 0 --nemesis pause --time-limit 6s --extend 0 --seed 1";
-    let output = typed(dir.path(), &format!("run --workload list-append {load}"));
-    assert!(matches!(output.status.code(), Some(0 | 3)), "{}", said(&output));
-    let history = read_history(&latest(dir.path()).history()).unwrap().0;
+    dir.run_any(&[0, 3], &format!("run --workload list-append {load}"));
+    let history = dir.history();
     let load = history.operations.iter().filter(|operation| !operation.is_final);
     let keys = load.map(|operation| operation.input[0][1].as_str().unwrap()[1..].parse::<u64>().unwrap());
     // The odd ones are short-lived, and have a window of their own.
@@ -121,14 +110,11 @@ fn fast_and_slow_clients_use_the_same_keys() {
 
 #[test]
 fn resolved_rerun_injects_faults_into_the_same_nodes() {
-    let dir = folder();
-    let output = typed(dir.path(), "run --nemesis kill --nodes 3 --time-limit 6s --seed 4");
-    assert!(matches!(output.status.code(), Some(0 | 3)), "{}", said(&output));
-    let first = latest(dir.path());
-    let output = shakedown(dir.path(), &["rerun", first.dir.to_str().unwrap(), "--resolved"]);
-    assert!(matches!(output.status.code(), Some(0 | 3)), "{}", said(&output));
-    let second = latest(dir.path());
-    let (planned, carried_out) = (info(&first), info(&second));
+    let dir = Folder::in_memory();
+    dir.run_any(&[0, 3], "run --nemesis kill --nodes 3 --time-limit 6s --seed 4");
+    let planned = dir.info();
+    dir.run_any(&[0, 3], &format!("rerun {} --resolved", dir.latest().dir.display()));
+    let carried_out = dir.info();
     assert_ne!(planned.plan_id, carried_out.plan_id);
     let (restart, faults) = carried_out.schedule.split_last().unwrap();
     assert_eq!((restart.kind.as_str(), restart.selector.as_str()), ("kill", "all"), "after the load");
@@ -144,22 +130,18 @@ fn resolved_rerun_injects_faults_into_the_same_nodes() {
 
 #[test]
 fn raft_set_is_valid_under_faults() {
-    let dir = folder();
-    let output = typed(dir.path(), "run --workload set --time-limit 8s --seed 2 --nodes 3");
-    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
+    Folder::in_memory().run(0, "run --workload set --time-limit 8s --seed 2 --nodes 3");
 }
 
 #[test]
 fn raft_with_local_reads_has_stale_reads() {
-    let dir = folder();
+    let dir = Folder::in_memory();
     let load = "--workload register --time-limit 8s --seed 3 --nodes 3";
-    let output = typed(dir.path(), &format!("run {load} --read-consistency local"));
-    assert_eq!(output.status.code(), Some(1), "{}", said(&output));
-    let paths = latest(dir.path());
-    let anomaly = &verdict(&paths).anomalies[0];
+    dir.run(1, &format!("run {load} --read-consistency local"));
+    let anomaly = &dir.verdict().anomalies[0];
     assert_eq!(anomaly.kind, "nonlinearizable");
     assert!((2..=24).contains(&anomaly.operations.len()), "{anomaly:?}");
-    let report = std::fs::read_to_string(paths.report()).unwrap();
+    let report = dir.read("store/latest/report.html");
     assert!(anomaly.operations.iter().all(|index| report.contains(&format!(">{index}<"))), "{anomaly:?}");
 }
 
@@ -168,13 +150,11 @@ fn etcd_has_stale_reads_only_with_serializable_reads() {
     if !has_server("etcd", "etcd-server") {
         return;
     }
-    let dir = folder();
-    let output = typed(dir.path(), "run etcd --time-limit 12s --seed 1 --nodes 3");
-    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
+    let dir = Folder::in_memory();
+    dir.run(0, "run etcd --time-limit 12s --seed 1 --nodes 3");
     let local = "--workload register --read-consistency local --expect violation:nonlinearizable";
-    let output = typed(dir.path(), &format!("run etcd --time-limit 10s --seed 1 --nodes 3 {local}"));
-    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
-    assert_eq!(verdict(&latest(dir.path())).outcome, RunOutcome::Violation);
+    dir.run(0, &format!("run etcd --time-limit 10s --seed 1 --nodes 3 {local}"));
+    assert_eq!(dir.verdict().outcome, RunOutcome::Violation);
 }
 
 #[test]
@@ -182,8 +162,7 @@ fn watches_of_etcd_are_complete_although_nodes_are_killed() {
     if !has_server("etcd", "etcd-server") {
         return;
     }
-    let dir = folder();
+    let dir = Folder::in_memory();
     let load = "--workload watch --time-limit 8s --seed 1 --nodes 3";
-    let output = typed(dir.path(), &format!("run etcd --nemesis kill {load}"));
-    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
+    dir.run(0, &format!("run etcd --nemesis kill {load}"));
 }

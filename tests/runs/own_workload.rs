@@ -1,12 +1,10 @@
 //! Workloads that a description defines: runs keep their programs, and a check of the user decides about a run.
 
 use std::fs;
-use std::path::Path;
 
 use checker::RunOutcome;
-use tempfile::TempDir;
 
-use crate::common::{folder, latest, said, shakedown, verdict};
+use crate::common::{Folder, assert_has};
 
 const SHOP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/shop");
 
@@ -26,8 +24,8 @@ fn with_check(text: &str) -> String {
 }
 
 /// A folder with the files of the shop.
-fn shop() -> TempDir {
-    let dir = folder();
+fn shop() -> Folder {
+    let dir = Folder::in_memory();
     for file in fs::read_dir(SHOP).unwrap().map(|file| file.unwrap().path()).filter(|path| path.is_file()) {
         fs::copy(&file, dir.path().join(file.file_name().unwrap())).unwrap();
     }
@@ -37,47 +35,32 @@ fn shop() -> TempDir {
 #[test]
 fn try_shows_that_a_model_does_not_fit_the_client() {
     let dir = shop();
-    let correct = shakedown(dir.path(), &["try", "shop.toml"]);
-    assert_eq!(correct.status.code(), Some(0), "{}", said(&correct));
-    let model = fs::read_to_string(dir.path().join("seats.py")).unwrap();
+    dir.run(0, "try shop.toml");
+    let model = dir.read("seats.py");
     let wrong = model.replace("int(state.removeprefix(SOLD))", "state.removeprefix(SOLD)");
     assert_ne!(wrong, model);
-    fs::write(dir.path().join("seats.py"), wrong).unwrap();
-    let output = shakedown(dir.path(), &["try", "shop.toml"]);
-    assert_eq!(output.status.code(), Some(1), "{}", said(&output));
-    assert!(said(&output).contains("`python3 seats.py` does not accept the results"), "{}", said(&output));
+    dir.write("seats.py", &wrong);
+    assert_has(&dir.run(1, "try shop.toml"), &["`python3 seats.py` does not accept the results"]);
 }
 
 #[test]
 fn run_is_judged_by_the_programs_that_it_had() {
     let dir = shop();
-    let run = |file: &str| {
-        let arguments = ["run", file, "--time-limit", "1s", "--nemesis", "none", "--seed", "1"];
-        let output = shakedown(dir.path(), &arguments);
-        (said(&output), verdict(&latest(dir.path())))
-    };
-    let again = |command: &str| shakedown(dir.path(), &[command, "store/latest"]);
-    let (text, valid) = run("shop.toml");
-    assert_eq!((valid.outcome, valid.workload.as_str()), (RunOutcome::Valid, "seats"), "{text}");
-    fs::write(dir.path().join("seats.py"), "raise SystemExit('changed')").unwrap();
-    for command in ["check", "rerun"] {
-        let output = again(command);
-        assert_eq!(output.status.code(), Some(0), "{command}: {}", said(&output));
-    }
+    let load = "--time-limit 1s --nemesis none --seed 1";
+    assert_eq!(dir.judged(RunOutcome::Valid, &format!("run shop.toml {load}")).workload, "seats");
+    dir.write("seats.py", "raise SystemExit('changed')");
+    dir.run(0, "check store/latest");
+    dir.run(0, "rerun store/latest");
 
-    let description = fs::read_to_string(dir.path().join("shop.toml")).unwrap();
-    fs::write(dir.path().join("orders.toml"), with_check(&description)).unwrap();
-    fs::write(dir.path().join("check.py"), CHECK).unwrap();
-    let (text, violation) = run("orders.toml");
+    dir.write("orders.toml", &with_check(&dir.read("shop.toml")));
+    dir.write("check.py", CHECK);
+    let (text, violation) = (dir.run(1, &format!("run orders.toml {load}")), dir.verdict());
     assert!(text.contains("the workload `register` is the one of orders.toml"), "{text}");
     assert_eq!(violation.anomalies[0].kind, "sold", "{text}");
     assert!(violation.reason.starts_with("Seat k") && violation.checks[0].name == "register", "{text}");
-    assert!(fs::read_to_string(latest(dir.path()).junit()).unwrap().contains("was sold."));
+    assert!(dir.read("store/latest/junit.xml").contains("was sold."));
     // The original has changed too, so that the copy counts.
-    for (path, text) in [("check.py", ""), ("store/latest/target/check.py", "print('all good')")] {
-        fs::write(Path::new(dir.path()).join(path), text).unwrap();
-    }
-    let output = again("check");
-    assert_eq!(output.status.code(), Some(5), "{}", said(&output));
-    assert!(said(&output).contains("`python3 check.py` wrote `all good` instead of"), "{}", said(&output));
+    dir.write("check.py", "");
+    dir.write("store/latest/target/check.py", "print('all good')");
+    assert_has(&dir.run(5, "check store/latest"), &["`python3 check.py` wrote `all good` instead of"]);
 }

@@ -2,38 +2,41 @@
 //! failure.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
-use crate::common::{folder, has, has_server, latest, said, shakedown, typed, verdict};
-use checker::{RunOutcome, Verdict};
+use checker::RunOutcome::{self, Valid, Violation};
+use checker::Verdict;
+
+use crate::common::{Folder, has, has_server, said};
 
 /// The load time in which every anomaly below occurs many times.
 const LOAD: &str = "3s";
 /// The load time for a fault and the recovery from it.
 const LOAD_WITH_FAULTS: &str = "4s";
 
-/// Runs a workload at an isolation level without faults; returns the verdict.
-fn run(dir: &Path, level: &str, workload: &str) -> Verdict {
-    let more = ["--isolation", level, "--nemesis", "none", "--time-limit", LOAD, "--node-arg=--fsync=off"];
-    judged(dir, workload, &more)
+/// A folder for runs; `None` without the server.
+fn folder() -> Option<Folder> {
+    has_server("postgres", "postgresql").then(Folder::in_memory)
 }
 
-/// Runs a workload under faults of a kind, with additional server settings.
-fn run_under(dir: &Path, nemesis: &str, workload: &str, settings: &[&str]) -> Verdict {
-    let faults = ["--nemesis", nemesis, "--time-limit", LOAD_WITH_FAULTS];
-    judged(dir, workload, &[&faults[..], settings].concat())
+/// Runs a workload at an isolation level without faults. It must have this outcome.
+fn run(dir: &Folder, outcome: RunOutcome, level: &str, workload: &str) -> Verdict {
+    let options = format!("--isolation {level} --nemesis none --time-limit {LOAD} --node-arg=--fsync=off");
+    dir.judged(outcome, &format!("run postgres --seed 1 --workload {workload} {options}"))
 }
 
-fn judged(dir: &Path, workload: &str, more: &[&str]) -> Verdict {
-    let arguments = ["run", "postgres", "--seed", "1", "--workload", workload];
-    let output = shakedown(dir, &[&arguments[..], more].concat());
-    assert!([Some(0), Some(1)].contains(&output.status.code()), "{workload} {more:?}: {}", said(&output));
-    verdict(&latest(dir))
+/// Runs with some options under kills, and with others under power failures. Both must have this outcome.
+fn run_under_faults(outcome: RunOutcome, kill: &str, power: &str) {
+    let Some(dir) = folder() else { return };
+    let run = format!("run postgres --seed 1 --time-limit {LOAD_WITH_FAULTS}");
+    dir.judged(outcome, &format!("{run} --nemesis kill {kill}"));
+    if has("disks (FUSE)") {
+        dir.judged(outcome, &format!("{run} --nemesis power {power}"));
+    }
 }
 
 /// The anomalies of the last run, checked for a stronger consistency model than its level promises.
-fn anomalies(dir: &Path, claim: &str) -> BTreeSet<String> {
-    let output = shakedown(dir, &["check", "store/latest", "--consistency", claim, "--json"]);
+fn anomalies(dir: &Folder, claim: &str) -> BTreeSet<String> {
+    let output = dir.output(&format!("check store/latest --consistency {claim} --json"));
     let judged: Verdict = serde_json::from_slice(&output.stdout).expect("a verdict");
     assert_ne!(judged.outcome, RunOutcome::Unknown, "{}", said(&output));
     judged.anomalies.into_iter().map(|anomaly| anomaly.kind).collect()
@@ -41,79 +44,48 @@ fn anomalies(dir: &Path, claim: &str) -> BTreeSet<String> {
 
 #[test]
 fn read_committed_loses_updates() {
-    if !has_server("postgres", "postgresql") {
-        return;
-    }
-    let dir = folder();
-    assert_eq!(run(dir.path(), "read-committed", "list-append").outcome, RunOutcome::Valid);
-    let found = anomalies(dir.path(), "serializable");
+    let Some(dir) = folder() else { return };
+    run(&dir, Valid, "read-committed", "list-append");
+    let found = anomalies(&dir, "serializable");
     assert!(found.contains("lost-update"), "{found:?}");
     for (workload, anomaly) in [("counter", "nonlinearizable"), ("bank", "wrong-total")] {
-        let verdict = run(dir.path(), "read-committed", workload);
-        assert_eq!(verdict.outcome, RunOutcome::Violation, "{workload}: {}", verdict.reason);
+        let verdict = run(&dir, Violation, "read-committed", workload);
         assert!(verdict.anomalies.iter().any(|found| found.kind == anomaly), "{:?}", verdict.anomalies);
     }
 }
 
 #[test]
 fn repeatable_read_has_write_skew_and_no_lost_updates() {
-    if !has_server("postgres", "postgresql") {
-        return;
-    }
-    let dir = folder();
-    assert_eq!(run(dir.path(), "repeatable-read", "list-append").outcome, RunOutcome::Valid);
-    assert_eq!(anomalies(dir.path(), "serializable"), BTreeSet::from(["G2-item".to_owned()]));
+    let Some(dir) = folder() else { return };
+    run(&dir, Valid, "repeatable-read", "list-append");
+    assert_eq!(anomalies(&dir, "serializable"), BTreeSet::from(["G2-item".to_owned()]));
     for workload in ["counter", "bank"] {
-        let verdict = run(dir.path(), "repeatable-read", workload);
-        assert_eq!(verdict.outcome, RunOutcome::Valid, "{workload}: {}", verdict.reason);
+        run(&dir, Valid, "repeatable-read", workload);
     }
 }
 
 #[test]
 fn serializable_shows_no_anomaly() {
-    if !has_server("postgres", "postgresql") {
-        return;
-    }
-    let dir = folder();
+    let Some(dir) = folder() else { return };
     for workload in ["list-append", "counter", "bank"] {
-        let verdict = run(dir.path(), "serializable", workload);
-        assert_eq!(verdict.outcome, RunOutcome::Valid, "{workload}: {}", verdict.reason);
+        run(&dir, Valid, "serializable", workload);
     }
 }
 
 #[test]
 fn default_run_says_that_it_has_no_transactions() {
-    if !has_server("postgres", "postgresql") {
-        return;
-    }
-    let output = typed(folder().path(), "run postgres --nemesis none --time-limit 1s");
+    let Some(dir) = folder() else { return };
+    let output = dir.output("run postgres --nemesis none --time-limit 1s");
     assert!(said(&output).contains("`mixed` leaves out transactions"), "{}", said(&output));
 }
 
 #[test]
 fn acknowledged_writes_survive_a_kill_and_a_power_failure() {
-    if !has_server("postgres", "postgresql") {
-        return;
-    }
-    let dir = folder();
-    let mut runs = vec![("kill", "list-append")];
-    runs.extend(has("disks (FUSE)").then_some(("power", "set")));
-    for (nemesis, workload) in runs {
-        let verdict = run_under(dir.path(), nemesis, workload, &[]);
-        assert_eq!(verdict.outcome, RunOutcome::Valid, "{nemesis} {workload}: {}", verdict.reason);
-    }
+    run_under_faults(Valid, "--workload list-append", "--workload set");
 }
 
 #[test]
 fn acknowledged_writes_are_lost_with_asynchronous_commit() {
-    if !has_server("postgres", "postgresql") {
-        return;
-    }
-    let dir = folder();
-    let mut runs = vec![("kill", "--node-arg=--synchronous_commit=off")];
-    runs.extend(has("disks (FUSE)").then_some(("power", "--node-arg=--fsync=off")));
-    for (nemesis, setting) in runs {
-        let verdict = run_under(dir.path(), nemesis, "set", &[setting]);
-        assert_eq!(verdict.outcome, RunOutcome::Violation, "{nemesis} {setting}: {}", verdict.reason);
-    }
+    let without = |setting: &str| format!("--workload set --node-arg=--{setting}=off");
+    run_under_faults(Violation, &without("synchronous_commit"), &without("fsync"));
 }

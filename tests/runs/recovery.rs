@@ -1,29 +1,28 @@
 //! What happens after the load: servers are idle, faults end, and nodes catch up or do not.
 
-use std::path::{Path, PathBuf};
-
 use checker::RunOutcome;
-use history::{FaultPhase, Nanos, RunEvent, ScheduledFault, read_run_events};
+use history::{FaultPhase, Nanos, RunEvent, ScheduledFault};
 
-use crate::common::{folder, latest, rerun_with, said, shakedown, typed, verdict};
+use crate::common::Folder;
 
-/// Writes the example with synchronous copies after some replacements in its server and its description; returns the description.
-fn store(dir: &Path, server: &[(&str, &str)], description: &[(&str, &str)]) -> PathBuf {
+const RUN: &str = "run store.toml --workload register --nemesis none";
+
+/// A folder with the example with synchronous copies, after some replacements in its server and its description `store.toml`.
+fn store(server: &[(&str, &str)], description: &[(&str, &str)]) -> Folder {
     let changed = |text: &str, changes: &[(&str, &str)]| {
         changes.iter().fold(text.to_owned(), |text, (from, to)| {
             assert!(text.contains(from), "{from}");
             text.replace(from, to)
         })
     };
-    std::fs::write(dir.join("mykv.py"), changed(include_str!("../../examples/python-kv/mykv.py"), server))
-        .unwrap();
-    let file = dir.join("store.toml");
-    std::fs::write(&file, changed(include_str!("../../examples/python-kv/sync.toml"), description)).unwrap();
-    file
+    let dir = Folder::in_memory();
+    dir.write("mykv.py", &changed(include_str!("../../examples/python-kv/mykv.py"), server));
+    dir.write("store.toml", &changed(include_str!("../../examples/python-kv/sync.toml"), description));
+    dir
 }
 
 /// Nodes report the length of their logs. The last one stops copying the log if it `is_stuck`.
-fn run_with_index(dir: &Path, is_stuck: bool) -> std::process::Output {
+fn store_with_index(is_stuck: bool) -> Folder {
     let server = [
         (r#"b"primary" if self.node.is_primary else b"copy""#, "self.node.state()"),
         (
@@ -48,38 +47,32 @@ fn run_with_index(dir: &Path, is_stuck: bool) -> std::process::Output {
             "        time.sleep(0.02 * self.node.is_stuck())\n        start = int(self",
         ),
     ];
-    let file =
-        store(dir, &server, &[("leader = \"primary\"", "leader = \"primary\"\napplied = \"applied\"")]);
-    let load = ["--workload", "register", "--nemesis", "none", "--time-limit", "2s"];
-    shakedown(dir, &[&["run", file.to_str().unwrap()], &load[..]].concat())
+    store(&server, &[("leader = \"primary\"", "leader = \"primary\"\napplied = \"applied\"")])
 }
 
 /// The nodes and indices of all replicas that a run recorded.
-fn replicas(dir: &Path) -> Vec<(String, u64)> {
-    let (events, _) = read_run_events(&latest(dir).nemesis()).unwrap();
+fn replicas(dir: &Folder) -> Vec<(String, u64)> {
     let replica = |event| match event {
         RunEvent::Replica { node, applied, .. } => Some((node.0, applied)),
         _ => None,
     };
-    events.into_iter().filter_map(replica).collect()
+    dir.events().into_iter().filter_map(replica).collect()
 }
 
 #[test]
 fn node_that_never_catches_up_is_a_violation() {
-    let dir = folder();
-    let output = run_with_index(dir.path(), true);
-    assert_eq!(output.status.code(), Some(1), "{}", said(&output));
-    let anomalies = verdict(&latest(dir.path())).anomalies;
+    let dir = store_with_index(true);
+    dir.run(1, &format!("{RUN} --time-limit 2s"));
+    let anomalies = dir.verdict().anomalies;
     assert_eq!(anomalies.iter().map(|anomaly| anomaly.kind.as_str()).collect::<Vec<_>>(), ["replica-stuck"]);
     assert!(anomalies[0].explanation.contains("Node n3 does not catch up"), "{anomalies:?}");
 }
 
 #[test]
 fn run_does_not_wait_for_nodes_that_have_caught_up() {
-    let dir = folder();
-    let output = run_with_index(dir.path(), false);
-    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
-    let replicas = replicas(dir.path());
+    let dir = store_with_index(false);
+    dir.run(0, &format!("{RUN} --time-limit 2s"));
+    let replicas = replicas(&dir);
     let nodes: Vec<&str> = replicas.iter().map(|(node, _)| node.as_str()).collect();
     assert_eq!(nodes, ["n1", "n1", "n2", "n3"], "the leader comes first, and no node is asked twice");
     assert!(replicas.iter().all(|(_, applied)| *applied >= replicas[0].1), "{replicas:?}");
@@ -88,51 +81,41 @@ fn run_does_not_wait_for_nodes_that_have_caught_up() {
 /// The servers of this example read the time only for an answer, and without `[status]` nothing asks them for their state.
 #[test]
 fn clock_fault_that_lasts_longer_than_the_load_is_healed() {
-    let dir = folder();
     let description = include_str!("../../examples/python-kv/sync.toml");
     let (_, status) = description.split_once("[status]").unwrap();
     let silent = [("ready   = \"http://{ip}:8001/health\"\n", ""), ("[status]", ""), (status, "")];
-    let file = store(dir.path(), &[], &silent);
+    let dir = store(&[], &silent);
     // The effect of a fault is recorded when it ends, so the second run uses all of its extension.
-    let load = ["--workload=register", "--nemesis=clock", "--rate=200", "--time-limit=3s", "--extend", "10s"];
-    let output = shakedown(dir.path(), &[&["run", file.to_str().unwrap()], &load[..]].concat());
-    assert!(matches!(output.status.code(), Some(0 | 3)), "{}", said(&output));
+    let load = "--workload=register --nemesis=clock --rate=200 --time-limit=3s --extend 10s";
+    dir.run_any(&[0, 3], &format!("run store.toml {load}"));
     let (at, duration) = (Nanos::from_millis(500), Nanos::from_millis(3_600_000));
     let fault = ScheduledFault { at, duration, kind: "clock".into(), selector: "all".into(), seed: 1 };
 
-    let output = rerun_with(dir.path(), 3000, &[fault]);
-    let second = latest(dir.path());
-    assert_eq!(verdict(&second).outcome, RunOutcome::Valid, "{}", said(&output));
-    let (events, _) = read_run_events(&second.nemesis()).unwrap();
+    dir.rerun_with(&[0], 3000, &[fault]);
+    assert_eq!(dir.verdict().outcome, RunOutcome::Valid);
+    let events = dir.events();
     let is_healed = |event: &RunEvent| matches!(event, RunEvent::Fault { phase: FaultPhase::Healed, .. });
     assert!(events.iter().any(is_healed), "{events:#?}");
 }
 
+fn has_failed_fast(dir: &Folder) -> bool {
+    dir.events().iter().any(|event| matches!(event, RunEvent::FailedFast { .. }))
+}
+
 #[test]
 fn crash_ends_the_load_of_a_run_with_fail_fast() {
-    let dir = folder();
     let append = "                self.log.add(lines.splitlines(keepends=True))\n";
     let crash =
         format!("{append}                if len(self.log.lines) > 20:\n                    os._exit(3)\n");
-    store(dir.path(), &[(append, &crash)], &[]);
-    let line = "run store.toml --workload register --nemesis none --time-limit 10m --fail-fast --expect violation:crash";
-    let output = typed(dir.path(), line);
-    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
-    let (events, _) = read_run_events(&latest(dir.path()).nemesis()).unwrap();
-    assert!(
-        events.iter().any(|event| matches!(event, RunEvent::FailedFast { .. })),
-        "the load lasted ten minutes"
-    );
+    let dir = store(&[(append, &crash)], &[]);
+    dir.run(0, &format!("{RUN} --time-limit 10m --fail-fast --expect violation:crash"));
+    assert!(has_failed_fast(&dir), "the load lasted ten minutes");
 }
 
 #[test]
 fn stale_read_that_the_claim_allows_does_not_end_the_load() {
-    let dir = folder();
     let claim = "claim = \"monotonic-reads\"\nnodes   = 3";
-    store(dir.path(), &[("*self.node.read(self.path)", "404, b\"\"")], &[("nodes   = 3", claim)]);
-    let line = "run store.toml --workload register --nemesis none --time-limit 5s --fail-fast";
-    let output = typed(dir.path(), line);
-    let (events, _) = read_run_events(&latest(dir.path()).nemesis()).unwrap();
-    assert!(!events.iter().any(|event| matches!(event, RunEvent::FailedFast { .. })), "{}", said(&output));
-    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
+    let dir = store(&[("*self.node.read(self.path)", "404, b\"\"")], &[("nodes   = 3", claim)]);
+    let text = dir.run(0, &format!("{RUN} --time-limit 5s --fail-fast"));
+    assert!(!has_failed_fast(&dir), "{text}");
 }

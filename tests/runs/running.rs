@@ -10,11 +10,9 @@ use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 use checker::RunOutcome;
 use serde_json::Value;
-use tempfile::TempDir;
 
-use crate::common::{SHAKEDOWN, folder, latest, said, verdict, wait_for};
+use crate::common::{Folder, ROOT, SHAKEDOWN, assert_has, ended, wait_for};
 
-const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 /// The ports of the nodes for clients.
 const PORTS: [u16; 3] = [8001, 8002, 8003];
 
@@ -30,23 +28,19 @@ fn free_host(port: u16) -> String {
 
 /// Three nodes that the test has started, until it is dropped.
 struct Cluster {
-    folder: TempDir,
+    folder: Folder,
     host: String,
 }
 
 impl Cluster {
     fn start() -> Self {
-        let cluster = Self { folder: folder(), host: free_host(PORTS[0]) };
+        let cluster = Self { folder: Folder::in_memory(), host: free_host(PORTS[0]) };
         let example = Path::new(ROOT).join("examples/running-cluster");
-        fs::copy(example.join("node.sh"), cluster.folder.path().join("node.sh")).unwrap();
+        fs::copy(example.join("node.sh"), cluster.folder.join("node.sh")).unwrap();
         let description = fs::read_to_string(example.join("staging.toml")).unwrap();
-        cluster.describe(&description.replace("127.0.0.1", &cluster.host));
+        cluster.folder.write("staging.toml", &description.replace("127.0.0.1", &cluster.host));
         PORTS.iter().for_each(|port| cluster.node("start", *port));
         cluster
-    }
-
-    fn describe(&self, description: &str) {
-        fs::write(self.folder.path().join("staging.toml"), description).unwrap();
     }
 
     fn command(&self, program: &str) -> Command {
@@ -69,12 +63,8 @@ impl Cluster {
     /// The status and the body of an answer; `None` if there is none.
     fn ask(&self, method: &str, key: &str, body: &str) -> Option<(u16, String)> {
         let mut stream = TcpStream::connect((self.host.as_str(), PORTS[0])).ok()?;
-        let length = body.len();
-        write!(
-            stream,
-            "{method} /kv/{key} HTTP/1.1\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{body}"
-        )
-        .ok()?;
+        let headers = format!("Connection: close\r\nContent-Length: {}", body.len());
+        write!(stream, "{method} /kv/{key} HTTP/1.1\r\n{headers}\r\n\r\n{body}").ok()?;
         let mut answer = String::new();
         stream.read_to_string(&mut answer).ok()?;
         let (head, body) = answer.split_once("\r\n\r\n")?;
@@ -83,7 +73,7 @@ impl Cluster {
 
     /// The keys of all writes that were ever made.
     fn written_keys(&self) -> BTreeSet<String> {
-        let log = fs::read_to_string(self.folder.path().join("data/n1/log")).unwrap();
+        let log = self.folder.read("data/n1/log");
         let key = |line| serde_json::from_str::<[String; 2]>(line).unwrap()[0].replace("/kv/", "");
         log.lines().map(key).collect()
     }
@@ -119,29 +109,27 @@ fn cluster_is_tested_twice_while_another_program_uses_it() {
     wait_for("the cluster", || cluster.ask("PUT", "theirs", "0").filter(|(status, _)| *status == 204));
     let is_over = AtomicBool::new(false);
     let first = "run staging.toml --seed 7 --time-limit 5s --extend 60s --nemesis restart";
-    let description = fs::read_to_string(cluster.folder.path().join("staging.toml")).unwrap();
+    let description = cluster.folder.read("staging.toml");
     let (outputs, wrong) = std::thread::scope(|scope| {
         let other = scope.spawn(|| use_for_something_else(&cluster, &is_over));
         let outputs = [first, "rerun store/latest"].map(|line| {
             let output = cluster.shakedown(line);
-            cluster.describe(&format!("# It has changed since the first run.\n{description}"));
+            cluster
+                .folder
+                .write("staging.toml", &format!("# It has changed since the first run.\n{description}"));
             output
         });
         is_over.store(true, Ordering::Relaxed);
         (outputs, other.join().unwrap())
     });
     let load = format!("Loading {0}:8001, {0}:8002, {0}:8003 with ", cluster.host);
-    for output in &outputs {
-        assert!(output.status.success() && said(output).contains(&load), "{}", said(output));
-        assert!(
-            !said(output).contains("target/staging.toml"),
-            "the scripts beside it are needed: {}",
-            said(output)
-        );
+    for text in outputs.map(|output| ended(0, &output)) {
+        assert_has(&text, &[&load]);
+        assert!(!text.contains("target/staging.toml"), "the scripts beside it are needed: {text}");
     }
     assert_eq!(wrong, Vec::<String>::new());
-    assert!(verdict(&latest(cluster.folder.path())).faults[0].effective > 0);
-    let runs = fs::read_dir(cluster.folder.path().join("store")).unwrap().flatten();
+    assert!(cluster.folder.verdict().faults[0].effective > 0);
+    let runs = fs::read_dir(cluster.folder.join("store")).unwrap().flatten();
     let records = runs.filter_map(|run| fs::read(run.path().join("run.json")).ok());
     let prefix =
         |record: Vec<u8>| serde_json::from_slice::<Value>(&record).unwrap()["key_prefix"].to_string();
@@ -158,11 +146,10 @@ fn cluster_is_tested_twice_while_another_program_uses_it() {
 #[test]
 fn command_that_fails_is_no_violation() {
     let cluster = Cluster::start();
-    let description = fs::read_to_string(cluster.folder.path().join("staging.toml")).unwrap();
-    cluster.describe(&description.replace("./node.sh", "false"));
-    let output = cluster.shakedown("run staging.toml --time-limit 2s --extend 0");
-    assert_eq!(output.status.code(), Some(5), "{}", said(&output));
-    let verdict = verdict(&latest(cluster.folder.path()));
+    let description = cluster.folder.read("staging.toml");
+    cluster.folder.write("staging.toml", &description.replace("./node.sh", "false"));
+    ended(5, &cluster.shakedown("run staging.toml --time-limit 2s --extend 0"));
+    let verdict = cluster.folder.verdict();
     assert_eq!(verdict.outcome, RunOutcome::Infrastructure);
     assert!(verdict.reason.contains("false: exit status: 1"), "{}", verdict.reason);
 }
@@ -170,13 +157,10 @@ fn command_that_fails_is_no_violation() {
 #[test]
 fn client_that_uses_the_keys_of_other_runs_is_found() {
     let cluster = Cluster::start();
-    let correct = cluster.shakedown("try staging.toml");
-    assert!(correct.status.success() && said(&correct).contains("Other key"), "{}", said(&correct));
+    assert_has(&ended(0, &cluster.shakedown("try staging.toml")), &["Other key"]);
     let nodes = PORTS.map(|port| format!("'{}:{port}'", cluster.host)).join(", ");
     let client =
         format!(r#"client = ["python3", "{ROOT}/tests/clients/faulty.py", "shared", "{{ip}}:{{port}}"]"#);
-    cluster.describe(&format!("name = 'staging'\nnodes = [{nodes}]\n{client}\n"));
-    let faulty = cluster.shakedown("try staging.toml");
-    assert_eq!(faulty.status.code(), Some(1), "{}", said(&faulty));
-    assert!(said(&faulty).contains("uses the data of other runs"), "{}", said(&faulty));
+    cluster.folder.write("staging.toml", &format!("name = 'staging'\nnodes = [{nodes}]\n{client}\n"));
+    assert_has(&ended(1, &cluster.shakedown("try staging.toml")), &["uses the data of other runs"]);
 }
