@@ -15,7 +15,8 @@ use crate::{Event, Truncation};
 /// The maximum number of records that are examined to detect independent keys.
 const EXAMINED_RECORDS: usize = 256;
 /// Why a truncated file cannot be read from the end: later operations may have observed the missing ones.
-pub(super) const OLDEST_MISSING: &str = "the newest lines are first, so the oldest operations are missing";
+pub(super) const OLDEST_MISSING: &str =
+    "the newest lines are first, so the oldest operations are missing. If none is, add a line break";
 
 /// The records of a file.
 pub(super) enum Stream {

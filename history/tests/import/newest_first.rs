@@ -39,8 +39,7 @@ fn any_event_may_be_the_newest() {
 
 #[test]
 fn truncated_file_is_rejected() {
-    let expected =
-        "4: the last line is incomplete; the newest lines are first, so the oldest operations are missing";
+    let expected = "4: the last line is incomplete; the newest lines are first, so the oldest operations are missing. If none is, add a line break";
     assert_eq!(error_of(format!("{NAMES}{WRITE}1,ok,wr"), None), expected);
 }
 
