@@ -112,6 +112,7 @@ async fn node_keeps_the_new_version_when_the_downgrade_is_refused() {
         let at = scene.host.output(&n(i)).find("fatal:").expect("it said so") as u64;
         assert!(scene.processes.tolerated_log_parts(&log).iter().any(|part| part.contains(&at)));
     }
+    drop(scene.host.unread());
     let (_, events) = scene.run_whole(&[at_once(Kind::Upgrade, "all")]).await;
     assert_eq!(phases(&events, 0), [Skipped], "there is nothing left to upgrade");
     scene.flows().await;
