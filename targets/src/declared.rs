@@ -113,14 +113,11 @@ impl Table {
     }
 
     /// The client of a process, which sends its requests to one address. It does not connect yet.
-    ///
-    /// # Errors
-    /// When the client cannot be created.
-    pub fn client(&self, address: SocketAddr, timeout: Duration) -> Result<Box<dyn Client>, reqwest::Error> {
-        Ok(match self.protocol {
-            Protocol::Http => Box::new(HttpClient::new(self.clone(), address, timeout)?),
+    pub fn client(&self, address: SocketAddr, timeout: Duration) -> Box<dyn Client> {
+        match self.protocol {
+            Protocol::Http => Box::new(HttpClient::new(self.clone(), address, timeout)),
             Protocol::Redis => Box::new(RedisClient::new(self.clone(), address, timeout)),
-        })
+        }
     }
 
     pub(crate) fn entry(&self, function: Function) -> Option<&Entry> {

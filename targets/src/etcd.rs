@@ -120,22 +120,22 @@ impl Target for Etcd {
         NodeCommand { args, env: kept.into(), ..NodeCommand::default() }
     }
 
-    fn client(&self, options: &ClientOptions) -> Result<Box<dyn Client>, reqwest::Error> {
-        let http = http::client(self.request_timeout())?;
+    fn client(&self, options: &ClientOptions) -> Box<dyn Client> {
+        let http = http::client(self.request_timeout());
         let address = options.endpoints[&options.home];
-        Ok(Box::new(Watcher::new(EtcdClient { http, address, serializable: options.reads == Reads::Local })))
+        Box::new(Watcher::new(EtcdClient { http, address, serializable: options.reads == Reads::Local }))
     }
 
-    fn status_probe(&self) -> Result<Box<dyn StatusProbe>, reqwest::Error> {
-        Ok(Box::new(Admin(http::client(PAGE_TIMEOUT)?)))
+    fn status_probe(&self) -> Box<dyn StatusProbe> {
+        Box::new(Admin(http::client(PAGE_TIMEOUT)))
     }
 
-    fn operator(&self) -> Option<Result<Box<dyn Operator>, reqwest::Error>> {
-        Some(http::client(OPERATION_TIMEOUT).map(|http| Box::new(Admin(http)) as _))
+    fn operator(&self) -> Option<Box<dyn Operator>> {
+        Some(Box::new(Admin(http::client(OPERATION_TIMEOUT))))
     }
 
-    fn membership(&self) -> Option<Result<Box<dyn Membership>, reqwest::Error>> {
-        Some(http::client(MEMBERSHIP_TIMEOUT).map(|http| Box::new(Admin(http)) as _))
+    fn membership(&self) -> Option<Box<dyn Membership>> {
+        Some(Box::new(Admin(http::client(MEMBERSHIP_TIMEOUT))))
     }
 
     fn promise(&self, _isolation: Option<IsolationLevel>) -> Option<Promise> {

@@ -16,10 +16,7 @@ pub const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remo
 pub const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A client that sends each request at most once, and only to the address of the request.
-///
-/// # Errors
-/// When the client cannot be set up.
-pub fn client(timeout: Duration) -> Result<Client, reqwest::Error> {
+pub fn client(timeout: Duration) -> Client {
     Client::builder()
         .no_proxy()
         .redirect(reqwest::redirect::Policy::none())
@@ -30,6 +27,7 @@ pub fn client(timeout: Duration) -> Result<Client, reqwest::Error> {
         .connect_timeout(CONNECT_TIMEOUT.min(timeout))
         .timeout(timeout)
         .build()
+        .expect("invariant: only the set-up of TLS can fail, and there is none")
 }
 
 /// Sends, and reads the whole answer.

@@ -53,11 +53,11 @@ impl Target for Liar {
         NodeCommand { args, ..NodeCommand::default() }
     }
 
-    fn client(&self, options: &ClientOptions) -> Result<Box<dyn Client>, reqwest::Error> {
+    fn client(&self, options: &ClientOptions) -> Box<dyn Client> {
         Raft.client(options)
     }
 
-    fn status_probe(&self) -> Result<Box<dyn StatusProbe>, reqwest::Error> {
+    fn status_probe(&self) -> Box<dyn StatusProbe> {
         Raft.status_probe()
     }
 

@@ -109,18 +109,18 @@ impl Target for Postgres {
         NodeCommand { args, env, ..NodeCommand::default() }
     }
 
-    fn client(&self, options: &ClientOptions) -> Result<Box<dyn Client>, reqwest::Error> {
+    fn client(&self, options: &ClientOptions) -> Box<dyn Client> {
         let level = options.isolation.unwrap_or(LEVELS[0]);
         let address = options.endpoints[&options.home];
-        Ok(Box::new(PostgresClient::new(address, level, self.request_timeout())))
+        Box::new(PostgresClient::new(address, level, self.request_timeout()))
     }
 
-    fn status_probe(&self) -> Result<Box<dyn StatusProbe>, reqwest::Error> {
-        Ok(Box::new(PostgresStatus::default()))
+    fn status_probe(&self) -> Box<dyn StatusProbe> {
+        Box::new(PostgresStatus::default())
     }
 
-    fn operator(&self) -> Option<Result<Box<dyn Operator>, reqwest::Error>> {
-        Some(Ok(Box::new(Self)))
+    fn operator(&self) -> Option<Box<dyn Operator>> {
+        Some(Box::new(Self))
     }
 
     fn promise(&self, isolation: Option<IsolationLevel>) -> Option<Promise> {

@@ -101,21 +101,21 @@ impl Target for Raft {
         NodeCommand { args, ..NodeCommand::default() }
     }
 
-    fn client(&self, options: &ClientOptions) -> Result<Box<dyn Client>, reqwest::Error> {
-        let http = http::client(self.request_timeout())?;
-        Ok(Box::new(Watcher::new(RaftClient::new(http, options.clone()))))
+    fn client(&self, options: &ClientOptions) -> Box<dyn Client> {
+        let http = http::client(self.request_timeout());
+        Box::new(Watcher::new(RaftClient::new(http, options.clone())))
     }
 
-    fn status_probe(&self) -> Result<Box<dyn StatusProbe>, reqwest::Error> {
-        Ok(Box::new(Admin(http::client(STATUS_TIMEOUT)?)))
+    fn status_probe(&self) -> Box<dyn StatusProbe> {
+        Box::new(Admin(http::client(STATUS_TIMEOUT)))
     }
 
-    fn operator(&self) -> Option<Result<Box<dyn Operator>, reqwest::Error>> {
-        Some(http::client(OPERATOR_TIMEOUT).map(|http| Box::new(Admin(http)) as _))
+    fn operator(&self) -> Option<Box<dyn Operator>> {
+        Some(Box::new(Admin(http::client(OPERATOR_TIMEOUT))))
     }
 
-    fn membership(&self) -> Option<Result<Box<dyn Membership>, reqwest::Error>> {
-        Some(http::client(OPERATOR_TIMEOUT).map(|http| Box::new(Admin(http)) as _))
+    fn membership(&self) -> Option<Box<dyn Membership>> {
+        Some(Box::new(Admin(http::client(OPERATOR_TIMEOUT))))
     }
 
     fn promise(&self, _isolation: Option<IsolationLevel>) -> Option<Promise> {

@@ -368,30 +368,18 @@ pub trait Target: Send + Sync {
     fn command(&self, launch: &Launch) -> NodeCommand;
 
     /// Creates the client of a process. It does not connect yet.
-    ///
-    /// # Errors
-    /// When the client cannot be created.
-    fn client(&self, options: &ClientOptions) -> Result<Box<dyn Client>, reqwest::Error>;
+    fn client(&self, options: &ClientOptions) -> Box<dyn Client>;
 
     /// Creates a client for the status of nodes.
-    ///
-    /// # Errors
-    /// When the client cannot be created.
-    fn status_probe(&self) -> Result<Box<dyn StatusProbe>, reqwest::Error>;
+    fn status_probe(&self) -> Box<dyn StatusProbe>;
 
     /// Creates a client for administrative operations; `None` when there are none.
-    ///
-    /// # Errors
-    /// When the client cannot be created.
-    fn operator(&self) -> Option<Result<Box<dyn Operator>, reqwest::Error>> {
+    fn operator(&self) -> Option<Box<dyn Operator>> {
         None
     }
 
     /// Creates a client for membership changes; `None` when the members are fixed.
-    ///
-    /// # Errors
-    /// When the client cannot be created.
-    fn membership(&self) -> Option<Result<Box<dyn Membership>, reqwest::Error>> {
+    fn membership(&self) -> Option<Box<dyn Membership>> {
         None
     }
 

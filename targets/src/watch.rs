@@ -132,7 +132,7 @@ mod tests {
     /// Watches until revision 9. Each line is a revision. After the last line the server closes the stream if `ends`.
     async fn watch(lines: &str, ends: bool) -> Result<Value, Exchange> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let client = http::client(Duration::from_secs(5)).unwrap();
+        let client = http::client(Duration::from_secs(5));
         let url = format!("http://{}", listener.local_addr().unwrap());
         let answer = format!("HTTP/1.1 200 OK\r\n\r\n{lines}");
         let server = async {
@@ -175,7 +175,7 @@ mod tests {
 
     impl Watches for Numbers {
         fn watch_request(&self, _: &str, after: i64) -> RequestBuilder {
-            http::client(Duration::from_secs(5)).unwrap().get(format!("http://{}/{after}", self.0))
+            http::client(Duration::from_secs(5)).get(format!("http://{}/{after}", self.0))
         }
 
         fn changes(line: &str) -> Result<Vec<Change>, Exchange> {

@@ -177,7 +177,7 @@ fn run(workload: &dyn Workload, injection: Injection, load: Vec<Vec<Template>>) 
         let endpoints = BTreeMap::from([(NodeId::numbered(1), listener.local_addr().unwrap())]);
         tokio::spawn(liar::serve(vec![listener], injection));
         // As in a run, the load starts only when the node reports that it is ready.
-        let status = targets::find("liar").unwrap().status_probe().unwrap();
+        let status = targets::find("liar").unwrap().status_probe();
         assert!(status.is_intact(endpoints[&NodeId::numbered(1)]).await);
         let clients = Clients { endpoints, clock: Clock::start(), events: Arc::default() };
         clients.one_by_one(workload.opening_templates(), false).await;
@@ -275,5 +275,5 @@ fn connect(clients: &Clients) -> Box<dyn Client> {
         isolation: None,
         follow_hints: true,
     };
-    targets::find("liar").unwrap().client(&options).unwrap()
+    targets::find("liar").unwrap().client(&options)
 }

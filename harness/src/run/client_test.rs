@@ -104,11 +104,11 @@ async fn test(
     let mut observers = Observers::start(cluster, object).await?;
     let home = observers.writable(cluster, deadline).await.map_err(hide_secrets)?;
     let mut tested = cluster.linked(&home).await?;
-    functions::call_all(offered, &mut tested, output).await?;
-    own_functions::call_all(system, &mut tested, output).await?;
+    functions::call_all(offered, &mut tested, output).await;
+    own_functions::call_all(system, &mut tested, output).await;
     if system.addresses().is_some() {
         let mut other = cluster.unlinked(&plan.target.for_new_run().shared(), &home).await?;
-        functions::test_separation(offered, &mut tested, &mut other, output).await?;
+        functions::test_separation(offered, &mut tested, &mut other, output).await;
     }
     further(system, cluster, output).await;
     for (i, (functions, workloads)) in functions::missing(system).into_iter().enumerate() {
@@ -139,7 +139,7 @@ async fn without_faults(system: &System, cluster: &RunCluster, output: &Output<'
         }
     }
     let mut tested = cluster.linked(home).await?;
-    own_functions::call_all(system, &mut tested, output).await?;
+    own_functions::call_all(system, &mut tested, output).await;
     further(system, cluster, output).await;
     output.line("Not tested", "faults: they need `read` and `write`, which show what an operation did");
     Ok(())
@@ -197,7 +197,7 @@ async fn faults(mut testbed: Testbed<'_>, output: &Output<'_>) -> anyhow::Result
         output.line("Not tested", "faults: no other client can read what this one writes");
         return Ok(Fault::ALL.len());
     }
-    testbed.counts_effects = testbed.can_count_effects().await?;
+    testbed.counts_effects = testbed.can_count_effects().await;
     if !testbed.counts_effects {
         let reason =
             "a value that was overwritten came back without any fault, or the nodes did not agree on it";

@@ -135,9 +135,9 @@ impl RunCluster {
         };
         let cluster = Self {
             launches,
-            probe: probe.context("cannot set up the status probe")?,
-            operator: target.operator().transpose().context("cannot set up operations")?,
-            membership: target.membership().transpose().context("cannot set up membership changes")?,
+            probe,
+            operator: target.operator(),
+            membership: target.membership(),
             target,
             processes,
             links,
@@ -248,7 +248,7 @@ impl RunCluster {
     }
 
     /// A client of a process.
-    pub(crate) fn client(&self, options: &ClientOptions) -> Result<Box<dyn Client>, reqwest::Error> {
+    pub(crate) fn client(&self, options: &ClientOptions) -> Box<dyn Client> {
         client(&*self.target, self.programs.as_ref(), options)
     }
 
@@ -351,15 +351,15 @@ fn client(
     target: &dyn Target,
     programs: Option<&ClientPrograms>,
     options: &ClientOptions,
-) -> Result<Box<dyn Client>, reqwest::Error> {
+) -> Box<dyn Client> {
     let client = match programs {
         Some(programs) => programs.client(&options.home),
-        None => target.client(options)?,
+        None => target.client(options),
     };
-    Ok(match target.system() {
+    match target.system() {
         Some(system) => system.separated(client),
         None => client,
-    })
+    }
 }
 
 /// Asks the client program of a node whether it leads. There are no terms.

@@ -95,7 +95,7 @@ async fn read_all(load: &Arc<Load>, nodes: &[NodeId]) -> Vec<Operation> {
 async fn read(load: Arc<Load>, node: NodeId) -> Option<Operation> {
     let template = load.workload.final_templates(0).pop()?;
     let invocation = Observed::default().resolve(&template)?.for_target(&load.offers);
-    let mut client = (load.connect)(&node, true).ok()?;
+    let mut client = (load.connect)(&node, true);
     let call = load.recorder.clock.now();
     let Completion::Ok(output) = invocation.perform(&mut *client).await else { return None };
     Some(Operation {
@@ -142,13 +142,14 @@ pub(super) async fn empty_queues(
 ) -> anyhow::Result<()> {
     let deadline = Instant::now() + limit;
     let sessions = nodes.map(|(number, node)| Session::open(load.clone(), load.workers + number, node, true));
-    let mut sessions: Vec<Session> = sessions.collect::<Result<_, _>>()?;
+    let mut sessions: Vec<Session> = sessions.collect();
     loop {
         let mut running = JoinSet::new();
         for mut session in sessions {
             let (templates, stop) = (templates.clone(), stop.clone());
             running.spawn(async move {
-                session.complete_each(&templates, deadline, &stop).await.map(|()| session)
+                session.complete_each(&templates, deadline, &stop).await;
+                Ok(session)
             });
         }
         sessions = join(running, "a client panicked while it emptied the queues").await?;

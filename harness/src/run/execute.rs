@@ -186,7 +186,7 @@ impl Run<'_> {
         let connect = move |home: &NodeId, follow_hints| {
             let endpoints = connected.endpoints.clone();
             let options = ClientOptions { home: home.clone(), endpoints, reads, isolation, follow_hints };
-            connected.client(&options).with_context(|| format!("cannot create a client of {home}"))
+            connected.client(&options)
         };
         Arc::new(Load {
             offers: cluster.target.offers().to_vec(),

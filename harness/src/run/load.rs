@@ -34,7 +34,7 @@ const PATIENT_TIMEOUTS: u32 = 10;
 const SKIPPED_PAUSE: Duration = Duration::from_millis(1);
 
 /// Creates the client of a process, from its node and whether it follows hints about the leader.
-pub(crate) type Connect = Box<dyn Fn(&NodeId, bool) -> anyhow::Result<Box<dyn Client>> + Send + Sync>;
+pub(crate) type Connect = Box<dyn Fn(&NodeId, bool) -> Box<dyn Client> + Send + Sync>;
 
 /// What all workers share.
 pub(crate) struct Load {
@@ -72,7 +72,7 @@ impl Load {
         let follow_hints = self.workload.follows_hints(worker, self.workers);
         let mut home =
             Home::new(&self.client_nodes, self.seed, worker, follow_hints, self.election_timeout, self.start);
-        let mut session = Session::open(self.clone(), worker, home.node().clone(), follow_hints)?;
+        let mut session = Session::open(self.clone(), worker, home.node().clone(), follow_hints);
         let mut alarm = Alarm::new().context("cannot create a timer")?;
         let (sequence, mut used) = (self.workload.properties().sequence.unwrap_or(1), 0);
         for turn in 0.. {
@@ -94,17 +94,17 @@ impl Load {
                 }
                 continue;
             };
-            let is_served = session.perform(invocation, intended, false).await?;
+            let is_served = session.perform(invocation, intended, false).await;
             let now = self.recorder.clock.now();
             if is_served {
                 if home.served(now) {
-                    session.go_to(home.node().clone())?;
+                    session.go_to(home.node().clone());
                 }
                 continue;
             }
             let (pause, leaves) = home.refused(now);
             if leaves {
-                session.go_to(home.node().clone())?;
+                session.go_to(home.node().clone());
             }
             if !self.wait_until(now + pause.into(), &mut alarm, &mut stop).await? {
                 break;
@@ -133,7 +133,7 @@ impl Load {
     /// Performs the operations before the load through one node. It is an error if one is not acknowledged.
     pub(crate) async fn open(self: Arc<Self>, home: NodeId) -> anyhow::Result<()> {
         let (templates, process) = (self.workload.opening_templates(), self.process_stride - 1);
-        let is_answered = self.one_by_one(&templates, process, home, &watch::channel(false).1, false).await?;
+        let is_answered = self.one_by_one(&templates, process, home, &watch::channel(false).1, false).await;
         ensure!(is_answered, "the workload could not start: its first operations were not answered");
         Ok(())
     }
@@ -146,7 +146,7 @@ impl Load {
         home: NodeId,
         stop: watch::Receiver<bool>,
     ) -> anyhow::Result<bool> {
-        self.clone().one_by_one(&templates, self.workers + node, home, &stop, true).await
+        Ok(self.clone().one_by_one(&templates, self.workers + node, home, &stop, true).await)
     }
 
     /// Performs operations in order, each until it is answered or the attempts are used up; returns whether all were answered.
@@ -157,15 +157,15 @@ impl Load {
         home: NodeId,
         stop: &watch::Receiver<bool>,
         is_final: bool,
-    ) -> anyhow::Result<bool> {
-        let mut session = Session::open(self.clone(), process, home, true)?;
+    ) -> bool {
+        let mut session = Session::open(self.clone(), process, home, true);
         let pause = PATIENT_PAUSE.max(self.election_timeout * PATIENT_TIMEOUTS / PATIENT_ATTEMPTS);
         for template in templates.iter().filter(|template| self.is_wanted(template)) {
             let (mut answered, mut attempts, mut parts) = (false, 0, 0);
             while attempts < PATIENT_ATTEMPTS && parts < MOST_PARTS {
                 let intended = self.recorder.clock.now();
                 let Some(invocation) = session.observed.resolve(template) else { break };
-                answered = *stop.borrow() || session.perform(invocation, intended, is_final).await?;
+                answered = *stop.borrow() || session.perform(invocation, intended, is_final).await;
                 if answered && (*stop.borrow() || !session.observed.may_have_more()) {
                     break;
                 } else if answered {
@@ -177,10 +177,10 @@ impl Load {
             }
             // The rest is skipped for a node that does not answer.
             if !answered {
-                return Ok(false);
+                return false;
             }
         }
-        Ok(true)
+        true
     }
 
     /// Whether a template uses one of the requested keys, or no key.
@@ -210,14 +210,9 @@ pub(super) struct Session {
 }
 
 impl Session {
-    pub(super) fn open(
-        load: Arc<Load>,
-        process: u32,
-        home: NodeId,
-        follow_hints: bool,
-    ) -> anyhow::Result<Self> {
-        let client = (load.connect)(&home, follow_hints)?;
-        Ok(Self { load, process, home, follow_hints, client, observed: Observed::default() })
+    pub(super) fn open(load: Arc<Load>, process: u32, home: NodeId, follow_hints: bool) -> Self {
+        let client = (load.connect)(&home, follow_hints);
+        Self { load, process, home, follow_hints, client, observed: Observed::default() }
     }
 
     /// See [`Client::has_nothing_for`].
@@ -226,12 +221,7 @@ impl Session {
     }
 
     /// Performs one operation; returns whether it ended `ok`. After an unknown outcome the process is replaced.
-    async fn perform(
-        &mut self,
-        invocation: Invocation,
-        intended: Nanos,
-        is_final: bool,
-    ) -> anyhow::Result<bool> {
+    async fn perform(&mut self, invocation: Invocation, intended: Nanos, is_final: bool) -> bool {
         let invocation = invocation.for_target(&self.load.offers);
         let clock = self.load.recorder.clock;
         let recorded = |time, intended, event| Event {
@@ -252,13 +242,13 @@ impl Session {
         self.load.recorder.client(completed).await;
         self.observed.learn(&invocation, &completion);
         match completion {
-            Completion::Ok(_) => return Ok(true),
+            Completion::Ok(_) => return true,
             Completion::Fail(_) => {}
             Completion::Info(_) => self.process += self.load.process_stride,
         }
         // The old connection may be in any state.
-        self.client = (self.load.connect)(&self.home, self.follow_hints)?;
-        Ok(false)
+        self.client = (self.load.connect)(&self.home, self.follow_hints);
+        false
     }
 
     /// Performs each of these final operations until it has returned everything, or is not answered. After the deadline the first one
@@ -268,32 +258,30 @@ impl Session {
         templates: &[Template],
         deadline: Instant,
         stop: &watch::Receiver<bool>,
-    ) -> anyhow::Result<()> {
+    ) {
         let load = self.load.clone();
         for template in templates.iter().filter(|template| load.is_wanted(template)) {
             for _ in 0..MOST_PARTS {
                 let Some(invocation) = self.observed.resolve(template) else { break };
                 if *stop.borrow() {
-                    return Ok(());
+                    return;
                 }
-                let is_answered = self.perform(invocation, load.recorder.clock.now(), true).await?;
+                let is_answered = self.perform(invocation, load.recorder.clock.now(), true).await;
                 if !is_answered && Instant::now() > deadline {
-                    return Ok(());
+                    return;
                 }
                 if !is_answered || !self.observed.may_have_more() {
                     break;
                 }
             }
         }
-        Ok(())
     }
 
     /// Continues with another node, as a new process.
-    fn go_to(&mut self, node: NodeId) -> anyhow::Result<()> {
+    fn go_to(&mut self, node: NodeId) {
         self.process += self.load.process_stride;
         self.home = node;
-        self.client = (self.load.connect)(&self.home, self.follow_hints)?;
-        Ok(())
+        self.client = (self.load.connect)(&self.home, self.follow_hints);
     }
 }
 

@@ -80,7 +80,7 @@ fn recorded(args: &Args, time: Duration, dir: &Path) -> anyhow::Result<(u64, Nan
         }
         let (mut load, ending) = load(dir, args.clients, args.rate, time)?;
         if let Some(programs) = programs.clone() {
-            load.connect = Box::new(move |home, _| Ok(programs.client(home)));
+            load.connect = Box::new(move |home, _| programs.client(home));
         }
         let load = Arc::new(load);
         workers(&load, &watch::Sender::new(Stop::No), std::future::pending()).await?;
@@ -116,7 +116,7 @@ fn load(dir: &Path, clients: u32, rate: f64, time: Duration) -> anyhow::Result<(
     let (recorder, ending) = Recorder::start(&RunPaths::new(dir), &header, clock)?;
     let start = clock.now();
     let load = Load {
-        connect: Box::new(|_, _| Ok(Box::new(Ready))),
+        connect: Box::new(|_, _| Box::new(Ready)),
         workload: Arc::new(Register),
         offers: vec![Feature::Registers, Feature::CompareAndSet],
         recorder,
@@ -199,7 +199,7 @@ mod tests {
         let (mut load, ending) = load(dir.path(), 1, 0.0, Duration::ZERO).unwrap();
         load.election_timeout = Duration::from_secs(1);
         let is_back = move || clock.now() > Nanos::from_millis(5000);
-        load.connect = Box::new(move |_, _| Ok(if is_back() { Box::new(Ready) } else { Box::new(Refusing) }));
+        load.connect = Box::new(move |_, _| if is_back() { Box::new(Ready) } else { Box::new(Refusing) });
         let (load, templates) = (Arc::new(load), Arc::new(Register.final_templates(1)));
         load.clone()
             .final_reads(templates.clone(), 0, NodeId::numbered(1), watch::channel(false).1)

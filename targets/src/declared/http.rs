@@ -69,9 +69,9 @@ pub(super) struct HttpClient {
 }
 
 impl HttpClient {
-    pub(super) fn new(table: Table, address: SocketAddr, timeout: Duration) -> Result<Self, reqwest::Error> {
+    pub(super) fn new(table: Table, address: SocketAddr, timeout: Duration) -> Self {
         let headers = table.headers.map(&table.constants).expect("invariant: they were checked");
-        Ok(Self { http: http::client(timeout)?, address, headers, table, answer: None })
+        Self { http: http::client(timeout), address, headers, table, answer: None }
     }
 }
 

@@ -109,12 +109,12 @@ impl Target for Maelstrom {
         NodeCommand { env: std::env::vars_os().filter_map(text).collect(), ..NodeCommand::default() }
     }
 
-    fn client(&self, options: &ClientOptions) -> Result<Box<dyn Client>, reqwest::Error> {
-        Ok(Box::new(MaelstromClient::new(options, self.request_timeout())))
+    fn client(&self, options: &ClientOptions) -> Box<dyn Client> {
+        Box::new(MaelstromClient::new(options, self.request_timeout()))
     }
 
-    fn status_probe(&self) -> Result<Box<dyn StatusProbe>, reqwest::Error> {
-        Ok(Box::new(NoStatus))
+    fn status_probe(&self) -> Box<dyn StatusProbe> {
+        Box::new(NoStatus)
     }
 
     fn forbidden_log(&self) -> Vec<&str> {

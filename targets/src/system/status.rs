@@ -62,22 +62,16 @@ impl Answers {
 
 impl System {
     /// Asks nodes for their state. `advertised` has what each node advertises to the others, by the address at which it is asked.
-    ///
-    /// # Errors
-    /// When the client cannot be created.
-    pub fn probe(
-        &self,
-        advertised: BTreeMap<SocketAddr, IpAddr>,
-    ) -> Result<Box<dyn StatusProbe>, reqwest::Error> {
-        Ok(Box::new(Arc::new(Probe {
-            http: http::client(LIMIT)?,
+    pub fn probe(&self, advertised: BTreeMap<SocketAddr, IpAddr>) -> Box<dyn StatusProbe> {
+        Box::new(Arc::new(Probe {
+            http: http::client(LIMIT),
             values: self.common(),
             here: self.here.clone(),
             ready: self.description.ready.as_ref().map(|ready| ready.get_ref().clone()),
             status: self.description.status.clone(),
             advertised,
             answers: Mutex::default(),
-        })))
+        }))
     }
 
     /// Runs one of the commands of `[members]`.

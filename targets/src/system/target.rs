@@ -230,7 +230,7 @@ impl Target for System {
         NodeCommand { args: args.collect(), env: env.collect(), files: files.collect() }
     }
 
-    fn client(&self, options: &ClientOptions) -> Result<Box<dyn workloads::Client>, reqwest::Error> {
+    fn client(&self, options: &ClientOptions) -> Box<dyn workloads::Client> {
         let (address, timeout) = (options.endpoints[&options.home], self.request_timeout());
         match &self.description.client {
             Client::Table(table) => table.client(address, timeout),
@@ -238,13 +238,13 @@ impl Target for System {
         }
     }
 
-    fn status_probe(&self) -> Result<Box<dyn StatusProbe>, reqwest::Error> {
+    fn status_probe(&self) -> Box<dyn StatusProbe> {
         self.probe(BTreeMap::new())
     }
 
-    fn membership(&self) -> Option<Result<Box<dyn Membership>, reqwest::Error>> {
+    fn membership(&self) -> Option<Box<dyn Membership>> {
         self.description.members.as_ref()?;
-        Some(Ok(Box::new(self.clone())))
+        Some(Box::new(self.clone()))
     }
 
     fn promise(&self, _isolation: Option<IsolationLevel>) -> Option<Promise> {

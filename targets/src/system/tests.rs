@@ -213,7 +213,7 @@ fn setting_changes_requests_of_clients_and_the_promise() {
             follow_hints: false,
         };
         let read = workloads::Request::Read { key: "k1".to_owned() };
-        assert_eq!(system.client(&options).unwrap().transcript(&read).sent, sent);
+        assert_eq!(system.client(&options).transcript(&read).sent, sent);
         let documented = Promise::documented(promise, "https://kv.test/");
         assert_eq!(system.promise(None), Some(documented));
     }
@@ -240,7 +240,7 @@ fn probe(ask: &str, more: &str) -> (TempDir, Box<dyn StatusProbe>, SocketAddr) {
     let status = format!("[status]\nask = {ask}\nleader = \"leader 10.0.0.9\"\n{more}");
     let (dir, system) = read(&(FILE.to_owned() + &status));
     let node = SocketAddr::from(([127, 0, 0, 9], 8001));
-    let probe = system.unwrap().probe([(node, [10, 0, 0, 9].into())].into()).unwrap();
+    let probe = system.unwrap().probe([(node, [10, 0, 0, 9].into())].into());
     (dir, probe, node)
 }
 

@@ -20,7 +20,7 @@ const MANY_KEYS: usize = 2500;
 const TRANSACTION_KEYS: usize = 128;
 
 fn probe() -> Box<dyn StatusProbe> {
-    Etcd.status_probe().expect("a probe")
+    Etcd.status_probe()
 }
 
 async fn replica(member: SocketAddr) -> Replica {
@@ -135,7 +135,7 @@ async fn member_reports_its_status_and_is_administered() {
     let peer = |number, address| Peer { node: NodeId::numbered(number), address, client };
     let nodes = [peer(1, address), peer(2, servers::free())];
     let [member, other] = &nodes;
-    let (operator, membership) = (Etcd.operator().unwrap().unwrap(), Etcd.membership().unwrap().unwrap());
+    let (operator, membership) = (Etcd.operator().unwrap(), Etcd.membership().unwrap());
     for operation in Etcd.properties().operations {
         operator.operate(operation, client).await.expect(operation);
     }

@@ -12,7 +12,7 @@ use crate::servers::{self, answer, serve};
 use crate::{LONG, SHORT, assert_all_functions_work, assert_registers_work, documented, read, table, write};
 
 fn client(text: &str, address: SocketAddr) -> Box<dyn Client> {
-    table(Protocol::Http, text).expect(text).client(address, SHORT).expect("a client")
+    table(Protocol::Http, text).expect(text).client(address, SHORT)
 }
 
 const WRITE: &str = "write = { send = 'PUT /{key}', body = '{value}' }";
@@ -58,7 +58,7 @@ fn store() -> SocketAddr {
 #[tokio::test]
 async fn documented_functions_work_with_a_store() {
     let calls = documented("GET /elements").remove(0);
-    let mut client = calls.client(store(), LONG).expect("a client");
+    let mut client = calls.client(store(), LONG);
     assert_all_functions_work(&mut *client).await;
 }
 
@@ -66,7 +66,7 @@ async fn documented_functions_work_with_a_store() {
 async fn documented_functions_work_with_etcd() {
     let calls = documented("/v3/kv/txn").remove(0);
     let Some(server) = servers::etcd(&[]) else { return };
-    let mut client = calls.client(server.address, LONG).expect("a client");
+    let mut client = calls.client(server.address, LONG);
     assert_registers_work(&mut *client).await;
 }
 
@@ -86,7 +86,7 @@ async fn request_is_sent_as_the_table_describes_it() {
         |name: &str| constants.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned());
     calls.set_variables(&environment).expect("it is set");
     assert!(!format!("{calls:?}").contains("a/b"));
-    let mut client = calls.client(address, LONG).expect("a client");
+    let mut client = calls.client(address, LONG);
     assert_eq!(client.invoke(&write("k 1", -5)).await, Completion::Ok(Value::Null));
     let request = requests.recv_timeout(LONG).expect("a request");
     assert!(

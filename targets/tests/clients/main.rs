@@ -47,7 +47,7 @@ fn client_of(target: &dyn Target, address: SocketAddr) -> Box<dyn Client> {
     let (home, reads) = (NodeId::numbered(1), Reads::Linearizable);
     let endpoints = [(home.clone(), address)].into();
     let options = ClientOptions { home, endpoints, reads, isolation: None, follow_hints: false };
-    target.client(&options).expect("a client")
+    target.client(&options)
 }
 
 /// Repeats an attempt until it succeeds; `None` if that takes too long.

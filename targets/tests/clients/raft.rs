@@ -29,7 +29,7 @@ fn node(number: usize, applied: u64) -> (Peer, Receiver<String>) {
 #[tokio::test]
 async fn members_are_accepted_only_from_a_node_that_is_up_to_date() {
     let nodes = [node(1, 7).0, node(2, 7).0, node(3, 6).0];
-    let (probe, membership) = (Raft.status_probe().unwrap(), Raft.membership().unwrap().unwrap());
+    let (probe, membership) = (Raft.status_probe(), Raft.membership().unwrap());
     for (node, leads) in nodes.iter().zip([true, false]) {
         let leadership = eventually(async || probe.leadership(node.client).await).await;
         assert_eq!(leadership, Some(Leadership { leads, term: 3 }));
@@ -43,8 +43,8 @@ async fn members_are_accepted_only_from_a_node_that_is_up_to_date() {
 #[tokio::test]
 async fn changes_reach_the_leader() {
     let ((leader, requests), (follower, _)) = (node(1, 7), node(2, 7));
-    let membership = Raft.membership().unwrap().unwrap();
-    Raft.operator().unwrap().unwrap().transfer(leader.client, &follower).await.unwrap();
+    let membership = Raft.membership().unwrap();
+    Raft.operator().unwrap().transfer(leader.client, &follower).await.unwrap();
     membership.add(&leader, &follower).await.unwrap();
     membership.promote(&leader, &follower).await.unwrap();
     membership.remove(&follower, &leader).await.unwrap();

@@ -14,14 +14,14 @@ fn calls(text: &str) -> Table {
 }
 
 fn client(table: &str, address: SocketAddr) -> Box<dyn Client> {
-    calls(table).client(address, LONG).expect("a client")
+    calls(table).client(address, LONG)
 }
 
 #[tokio::test]
 async fn documented_functions_work_with_a_real_server() {
     let Some(server) = servers::redis(&[]) else { return };
     let calls = documented("[client.redis]").remove(0);
-    let mut client = calls.client(server.address, LONG).expect("a client");
+    let mut client = calls.client(server.address, LONG);
     assert_all_functions_work(&mut *client).await;
 }
 
@@ -47,7 +47,7 @@ async fn placeholder_stays_one_word_and_setup_comes_first() {
     let mut with_password = |password: &str| {
         let environment = |name: &str| Some(if name == "value.database" { "2" } else { password }.to_owned());
         calls.set_variables(&environment).expect("they are set");
-        calls.client(server.address, LONG).expect("a client")
+        calls.client(server.address, LONG)
     };
     let refused = with_password("wrong").invoke(&write("a b", 1)).await;
     assert!(matches!(&refused, Completion::Fail(why) if why.contains("WRONGPASS")), "{refused:?}");
@@ -74,7 +74,7 @@ async fn refusal_of_a_replica_means_no_effect() {
     let (ip, port) = (primary.address.ip().to_string(), primary.address.port().to_string());
     let Some(replica) = servers::redis(&["--replicaof", &ip, &port]) else { return };
     let calls = documented("[client.redis]").remove(0);
-    let mut client = calls.client(replica.address, LONG).expect("a client");
+    let mut client = calls.client(replica.address, LONG);
     for request in [write("k", 1), cas("k", 1, 2)] {
         let completion = client.invoke(&request).await;
         // A script is only refused when it writes.
@@ -102,7 +102,7 @@ async fn late_reply_is_not_taken_for_the_next_one() {
             }
         }
     });
-    let mut client = calls("read = 'GET {key}'").client(address, SHORT).expect("a client");
+    let mut client = calls("read = 'GET {key}'").client(address, SHORT);
     assert!(matches!(client.invoke(&read("k")).await, Completion::Fail(why) if why.contains("timeout")));
     assert_eq!(client.invoke(&read("k")).await, Completion::Ok(json!(2)));
 }
@@ -115,6 +115,6 @@ fn placeholders_stand_for_constants_and_arguments() {
     let error = calls.set_variables(&|name| (name == "env.TOKEN").then(String::new)).unwrap_err();
     assert_eq!(error, "`{value.level}` needs the key `level` in [values]");
     calls.set_variables(&|_| Some("{key}".to_owned())).expect("they are set");
-    let client = calls.client(servers::free(), LONG).expect("a client");
+    let client = calls.client(servers::free(), LONG);
     assert_eq!(client.transcript(&write("k1", -5)).sent, "k1=LTU= {key} e2tleX0= e2tleX0=");
 }

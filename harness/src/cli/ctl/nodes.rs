@@ -87,7 +87,7 @@ impl Nodes {
     pub(super) fn new(at: Vec<String>, timeout: Duration) -> anyhow::Result<Self> {
         let runtime =
             Builder::new_current_thread().enable_all().build().context("cannot start the runtime")?;
-        let http = http::client(EXCHANGE_LIMIT.min(timeout)).context("cannot set up the HTTP client")?;
+        let http = http::client(EXCHANGE_LIMIT.min(timeout));
         Ok(Self { runtime, http, at, timeout, deadline: Instant::now() + timeout })
     }
 

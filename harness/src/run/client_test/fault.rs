@@ -118,15 +118,15 @@ impl<'a> Testbed<'a> {
     }
 
     /// Whether other clients can tell a write that takes effect twice: without a fault it must take effect once.
-    pub(super) async fn can_count_effects(&mut self) -> anyhow::Result<bool> {
+    pub(super) async fn can_count_effects(&mut self) -> bool {
         let (key, first, second) = (self.object.key(self.next()), self.next(), self.next());
         let limit = self.tested.timeout();
-        let exchange = self.tested.invoke(&self.object.write(&key, first)).await?;
-        Ok(exchange.is_ok()
+        let exchange = self.tested.invoke(&self.object.write(&key, first)).await;
+        exchange.is_ok()
             && self.observers.see(&key, first, VISIBLE_LIMIT).await
             && (!self.object.is_overwritten()
                 || self.observers.overwrite(&self.home, &key, second, limit).await)
-            && self.observers.effects(&key, first, second).await == Effects::One)
+            && self.observers.effects(&key, first, second).await == Effects::One
     }
 
     /// Writes under a fault. The client succeeds before, so that it has a connection if it keeps any.
@@ -134,7 +134,7 @@ impl<'a> Testbed<'a> {
         let deadline = Instant::now() + RECOVERY_LIMIT;
         loop {
             let (key, value) = (self.object.key(self.next()), self.next());
-            let exchange = self.tested.invoke(&self.object.write(&key, value)).await?;
+            let exchange = self.tested.invoke(&self.object.write(&key, value)).await;
             if exchange.is_ok() {
                 break;
             }
@@ -145,8 +145,8 @@ impl<'a> Testbed<'a> {
             tokio::time::sleep(PAUSE).await;
         }
         let shown = match fault {
-            Fault::LostReply | Fault::Reset => self.lose_reply(fault == Fault::Reset).await?,
-            Fault::LostRequest | Fault::Hanging => self.lose_request(fault == Fault::Hanging).await?,
+            Fault::LostReply | Fault::Reset => self.lose_reply(fault == Fault::Reset).await,
+            Fault::LostRequest | Fault::Hanging => self.lose_request(fault == Fault::Hanging).await,
             Fault::Refused => self.refuse().await?,
         };
         Ok(match shown {
@@ -159,20 +159,20 @@ impl<'a> Testbed<'a> {
     }
 
     /// The write takes effect and its reply is lost. Another client overwrites the value before the tested one gives up.
-    async fn lose_reply(&mut self, is_reset: bool) -> anyhow::Result<WriteResult> {
+    async fn lose_reply(&mut self, is_reset: bool) -> WriteResult {
         let (key, first, second) = (self.object.key(self.next()), self.next(), self.next());
-        let (exchange, lost) = self.write_without_reply(&key, first, second, is_reset).await?;
+        let (exchange, lost) = self.write_without_reply(&key, first, second, is_reset).await;
         let Some(lost) = lost else {
             // Perhaps the client connects for each operation.
             self.delay = self.tested.timeout() / DELAY_PART;
-            return Ok(WriteResult::Nothing("the reply could not be separated from the write".to_owned()));
+            return WriteResult::Nothing("the reply could not be separated from the write".to_owned());
         };
         let effects = match lost {
             Lost::Overwritten if self.counts_effects => self.observers.effects(&key, first, second).await,
             _ => Effects::Unknown,
         };
         let seen = format!("another client had read {first} before this answer");
-        Ok(match exchange.completion {
+        match exchange.completion {
             _ if effects == Effects::Two => {
                 WriteResult::Bug(Bug::SENT_TWICE, exchange, self.seen_twice(first, second))
             }
@@ -184,7 +184,7 @@ impl<'a> Testbed<'a> {
                 "another client could not overwrite the value on all nodes in time".to_owned(),
             ),
             _ => WriteResult::Correct(exchange),
-        })
+        }
     }
 
     /// Delays the reply until other clients see the write, and then discards it. Returns `None` for the loss if the client had its
@@ -195,7 +195,7 @@ impl<'a> Testbed<'a> {
         first: i64,
         second: i64,
         is_reset: bool,
-    ) -> anyhow::Result<(Exchange, Option<Lost>)> {
+    ) -> (Exchange, Option<Lost>) {
         let Self { tested, observers, link, home, object, .. } = self;
         let (request, limit) = (object.write(key, first), tested.timeout());
         link.links.impose(HOLDS, &link.requests.reversed(), Rule::late(self.delay, Duration::ZERO));
@@ -218,7 +218,7 @@ impl<'a> Testbed<'a> {
             let is_in_time = settled.is_some_and(|settled| settled < answered);
             if is_in_time { Lost::Overwritten } else { Lost::Present }
         });
-        Ok((exchange?, lost))
+        (exchange, lost)
     }
 
     fn seen_twice(&self, first: i64, second: i64) -> String {
@@ -231,7 +231,7 @@ impl<'a> Testbed<'a> {
     }
 
     /// The request is held and then discarded, at once or after the client has given up.
-    async fn lose_request(&mut self, hangs: bool) -> anyhow::Result<WriteResult> {
+    async fn lose_request(&mut self, hangs: bool) -> WriteResult {
         let (key, value, limit) = (self.object.key(self.next()), self.next(), self.tested.timeout());
         let (request, before) = (self.object.write(&key, value), self.link.stats());
         self.link.links.impose(HOLDS, &self.link.requests, Rule::HOLD);
@@ -244,19 +244,19 @@ impl<'a> Testbed<'a> {
         };
         let (exchange, ()) = tokio::join!(self.tested.invoke(&request), interfere);
         self.link.restore().await;
-        self.compared(exchange?, &key, value).await
+        self.compared(exchange, &key, value).await
     }
 
     /// The client gets an address that refuses connections.
     async fn refuse(&mut self) -> anyhow::Result<WriteResult> {
         let (key, value) = (self.object.key(self.next()), self.next());
         let (mut refused, _reserved) = self.cluster.refused(&self.home).await?;
-        let exchange = refused.invoke(&self.object.write(&key, value)).await?;
-        self.compared(exchange, &key, value).await
+        let exchange = refused.invoke(&self.object.write(&key, value)).await;
+        Ok(self.compared(exchange, &key, value).await)
     }
 
     /// Compares an answer with the effect of a write that did not arrive, unless the client sent it again.
-    async fn compared(&mut self, exchange: Exchange, key: &str, value: i64) -> anyhow::Result<WriteResult> {
+    async fn compared(&mut self, exchange: Exchange, key: &str, value: i64) -> WriteResult {
         let (bug, seen) = match exchange.completion {
             _ if self.tested.is_too_late(&exchange) => (Bug::NO_ANSWER, String::new()),
             Completion::Ok(_) if !self.observers.see(key, value, VISIBLE_LIMIT).await => {
@@ -265,9 +265,9 @@ impl<'a> Testbed<'a> {
             Completion::Fail(_) if self.observers.see(key, value, ABSENT_FOR).await => {
                 (Bug::FAILED_BUT_APPLIED, format!("another client read {value} later"))
             }
-            _ => return Ok(WriteResult::Correct(exchange)),
+            _ => return WriteResult::Correct(exchange),
         };
-        Ok(WriteResult::Bug(bug, exchange, seen))
+        WriteResult::Bug(bug, exchange, seen)
     }
 }
 

@@ -12,11 +12,7 @@ use crate::plan::own_workload;
 use crate::run::cluster::node_client::{Exchange, NodeClient};
 
 /// Calls each function until it answers as expected, as long as it has no effect before. Prints the exchanges.
-pub(super) async fn call_all(
-    offered: &[Feature],
-    tested: &mut NodeClient,
-    output: &Output<'_>,
-) -> anyhow::Result<()> {
+pub(super) async fn call_all(offered: &[Feature], tested: &mut NodeClient, output: &Output<'_>) {
     for (request, expected) in offered.iter().flat_map(|feature| calls(*feature, offered)) {
         // That includes a compare-and-set that did not match, and an empty queue.
         let had_no_effect = |answer: &Value| request.is_read() || *answer == false || answer.is_null();
@@ -25,14 +21,13 @@ pub(super) async fn call_all(
             Completion::Fail(_) => false,
             Completion::Info(_) => true,
         };
-        let (function, exchange) = (request.function(), tested.repeat(&request, &is_last).await?);
+        let (function, exchange) = (request.function(), tested.repeat(&request, &is_last).await);
         match (&exchange.completion, &exchange.problem) {
             (Completion::Ok(answer), _) if expected.fits(answer) => output.exchange(function, &exchange),
             (_, Some(problem)) => output.bug(function, Bug::PROTOCOL, &exchange, problem),
             (_, None) => output.bug(function, Bug::FUNCTION, &exchange, &format!("expected: {expected}")),
         }
     }
-    Ok(())
 }
 
 /// The time to live of a lease that must not expire.
@@ -152,14 +147,14 @@ pub(super) async fn test_separation(
     tested: &mut NodeClient,
     other: &mut NodeClient,
     output: &Output<'_>,
-) -> anyhow::Result<()> {
+) {
     for object in Object::all_of(offered) {
         let key = object.key(VALUE);
         let has_value = |read: &Exchange| object.shows(read, VALUE);
-        let written = tested.repeat(&object.write(&key, VALUE), &Exchange::is_ok).await?;
+        let written = tested.repeat(&object.write(&key, VALUE), &Exchange::is_ok).await;
         // A register may be copied late. What is taken out of a queue could not be seen by the other run.
-        let is_seen = object.is_taken() || has_value(&tested.repeat(&object.read(&key), &has_value).await?);
-        let read = other.repeat(&object.read(&key), &Exchange::is_ok).await?;
+        let is_seen = object.is_taken() || has_value(&tested.repeat(&object.read(&key), &has_value).await);
+        let read = other.repeat(&object.read(&key), &Exchange::is_ok).await;
         let word = format!("Other {}", object.name());
         match &read.completion {
             _ if !written.is_ok() || !is_seen => {
@@ -174,7 +169,6 @@ pub(super) async fn test_separation(
             }
         }
     }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -51,7 +51,7 @@ impl Observers {
         let mut last = String::new();
         loop {
             for client in &mut self.clients {
-                let (exchange, node) = (client.invoke(&request).await?, client.options.home.clone());
+                let (exchange, node) = (client.invoke(&request).await, client.options.home.clone());
                 let (Completion::Fail(why) | Completion::Info(why)) = exchange.completion else {
                     return Ok(node);
                 };
@@ -77,9 +77,7 @@ impl Observers {
         let read = self.object.read(&self.object.key(FIRST_NUMBER));
         let has_value = |exchange| self.object.shows(&exchange, FIRST_NUMBER);
         for i in (0..self.clients.len()).rev() {
-            if !holds_by(deadline, PERIOD, async || self.clients[i].invoke(&read).await.is_ok_and(has_value))
-                .await
-            {
+            if !holds_by(deadline, PERIOD, async || has_value(self.clients[i].invoke(&read).await)).await {
                 self.clients.remove(i);
             }
         }
@@ -95,7 +93,7 @@ impl Observers {
         let request = self.object.read(key);
         let mut all = Vec::new();
         for observer in &mut self.clients {
-            if let Ok(Completion::Ok(answer)) = observer.invoke(&request).await.map(|read| read.completion) {
+            if let Completion::Ok(answer) = observer.invoke(&request).await.completion {
                 all.push(self.object.values(&answer));
             }
         }
@@ -118,7 +116,7 @@ impl Observers {
         let Some(observer) = self.clients.iter_mut().find(|observer| observer.options.home == *home) else {
             return false;
         };
-        let is_written = observer.invoke(&request).await.is_ok_and(|write| write.is_ok());
+        let is_written = observer.invoke(&request).await.is_ok();
         let everywhere = vec![[value]; self.clients.len()];
         is_written
             && holds_by(Instant::now() + limit, PERIOD, async || self.read(key).await == everywhere).await

@@ -24,11 +24,7 @@ const SEED: u64 = 1;
 const KEYS: &str = "k9000";
 
 /// Calls the functions of all workloads that the client supports, and prints the exchanges.
-pub(super) async fn call_all(
-    system: &System,
-    tested: &mut NodeClient,
-    output: &Output<'_>,
-) -> anyhow::Result<()> {
+pub(super) async fn call_all(system: &System, tested: &mut NodeClient, output: &Output<'_>) {
     for (number, definition) in system.own_workloads().into_iter().enumerate() {
         // On one key, operations soon find what earlier ones left.
         let one_key = Definition { keys: definition.keys.map(|_| 1), ..definition };
@@ -36,7 +32,7 @@ pub(super) async fn call_all(
         if !system.lacks(&workload).is_empty() {
             continue;
         }
-        let called = call(&workload, &format!("{KEYS}{number}"), tested).await?;
+        let called = call(&workload, &format!("{KEYS}{number}"), tested).await;
         let bugs = output.bugs.get();
         show(&workload, &called.exchanges, output);
         let has_results = called.exchanges.values().any(Exchange::is_ok);
@@ -45,7 +41,6 @@ pub(super) async fn call_all(
             judge(&one_key, &workload, &called.history, output);
         }
     }
-    Ok(())
 }
 
 /// What happened when the functions were called.
@@ -57,7 +52,7 @@ struct Called {
 }
 
 /// Performs operations on keys that begin with `prefix`.
-async fn call(workload: &dyn Workload, prefix: &str, tested: &mut NodeClient) -> anyhow::Result<Called> {
+async fn call(workload: &dyn Workload, prefix: &str, tested: &mut NodeClient) -> Called {
     let (mut exchanges, mut observed) = (BTreeMap::<_, Exchange>::new(), Observed::default());
     let (clock, mut operations) = (Clock::start(), Vec::new());
     for i in 0..MOST {
@@ -70,7 +65,7 @@ async fn call(workload: &dyn Workload, prefix: &str, tested: &mut NodeClient) ->
         let is_done = |exchange: &Exchange| exchange.is_ok() || exchange.problem.is_some();
         let is_known = exchanges.get(sent.function()).is_some_and(is_done);
         let call = clock.now();
-        let exchange = tested.invoke(&sent).await?;
+        let exchange = tested.invoke(&sent).await;
         operations.push(Operation { index: i, call, ret: Some(clock.now()), ..recorded(&sent, &exchange) });
         observed.learn(&Invocation::Request(request), &exchange.completion);
         if !is_known {
@@ -80,7 +75,7 @@ async fn call(workload: &dyn Workload, prefix: &str, tested: &mut NodeClient) ->
             break;
         }
     }
-    Ok(Called { exchanges, history: History { header: None, operations: operations.into_iter().collect() } })
+    Called { exchanges, history: History { header: None, operations: operations.into_iter().collect() } }
 }
 
 /// An operation without its times.

@@ -212,7 +212,7 @@ mod tests {
             }
         });
         let peer = Peer { node: NodeId::numbered(1), address, client: address };
-        let membership = targets::find("etcd").unwrap().membership().unwrap().unwrap();
+        let membership = targets::find("etcd").unwrap().membership().unwrap();
         let error = membership.add(&peer, &peer).await.map_err(request_error).unwrap_err();
         // The client closes its connection in another task.
         tokio::task::spawn_blocking(move || serving.join().unwrap()).await.unwrap();

@@ -55,16 +55,16 @@ pub(crate) struct NodeClient {
 }
 
 impl NodeClient {
-    pub(crate) async fn invoke(&mut self, request: &Request) -> anyhow::Result<Exchange> {
+    pub(crate) async fn invoke(&mut self, request: &Request) -> Exchange {
         let new = || super::client(&*self.target, self.programs.as_ref(), &self.options);
-        let mut client = self.client.take().map_or_else(new, Ok).context("cannot create a client")?;
+        let mut client = self.client.take().unwrap_or_else(new);
         let problems = || self.programs.as_ref().map(ClientPrograms::problems).unwrap_or_default();
         let (known, start) = (problems(), Instant::now());
         let completion = client.invoke(request).await;
         let (took, transcript) = (start.elapsed(), client.transcript(request));
         let problem = problems().into_iter().find(|problem| !known.contains(problem));
         self.client = matches!(completion, Completion::Ok(_)).then_some(client);
-        Ok(Exchange { completion, transcript, took, problem })
+        Exchange { completion, transcript, took, problem }
     }
 
     /// Repeats a request until its exchange `is_done`, or for too long; returns the last exchange.
@@ -72,12 +72,12 @@ impl NodeClient {
         &mut self,
         request: &Request,
         is_done: &dyn Fn(&Exchange) -> bool,
-    ) -> anyhow::Result<Exchange> {
+    ) -> Exchange {
         let deadline = Instant::now() + REPEAT_LIMIT;
         loop {
-            let exchange = self.invoke(request).await?;
+            let exchange = self.invoke(request).await;
             if is_done(&exchange) || Instant::now() > deadline {
-                return Ok(exchange);
+                return exchange;
             }
             tokio::time::sleep(PAUSE).await;
         }

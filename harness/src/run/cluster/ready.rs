@@ -257,7 +257,7 @@ impl RunCluster {
 
     /// Performs a request through one node.
     pub(super) async fn attempt(&self, node: &NodeId, request: &Request) -> Result<(), String> {
-        let mut client = self.client(&self.own_options(node)).map_err(|error| format!("{node}: {error}"))?;
+        let mut client = self.client(&self.own_options(node));
         match client.invoke(request).await {
             Completion::Ok(_) => Ok(()),
             Completion::Fail(why) | Completion::Info(why) => {
