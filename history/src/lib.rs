@@ -13,6 +13,8 @@
 
 mod batch;
 mod canonical;
+#[doc(hidden)]
+pub mod cluster;
 pub mod columns;
 pub mod event;
 pub mod file;

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use history::NodeId;
+use history::cluster::Reply;
 
 use crate::guardian::OpenExecutable;
 use crate::process::procfs::Image;
@@ -72,35 +73,6 @@ impl fmt::Display for Operation {
     }
 }
 
-/// Why a request to the system was not executed, as far as is known.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum RequestError {
-    /// The system gave this reason.
-    #[error("{0}")]
-    Refused(String),
-    /// There was no answer.
-    #[error("{0}")]
-    Unanswered(String),
-}
-
-impl RequestError {
-    /// Adds what the request was about.
-    pub(crate) fn about(self, what: impl fmt::Display) -> Self {
-        match self {
-            Self::Refused(reason) => Self::Refused(format!("{what}: {reason}")),
-            Self::Unanswered(reason) => Self::Unanswered(format!("{what}: {reason}")),
-        }
-    }
-
-    /// The error of a repeated request: the last one, but no silence after a refusal, which shows that the system answers.
-    pub(crate) fn after(self, earlier: Option<Self>) -> Self {
-        match (earlier, self) {
-            (Some(refusal @ Self::Refused(_)), Self::Unanswered(_)) => refusal,
-            (_, last) => last,
-        }
-    }
-}
-
 /// The status that a node reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NodeStatus {
@@ -111,11 +83,7 @@ pub struct NodeStatus {
 }
 
 /// Performs an operation on a node, and shows triggers that it is asked.
-pub(crate) async fn operate(
-    cluster: &dyn Cluster,
-    operation: &Operation,
-    node: &NodeId,
-) -> Result<String, RequestError> {
+pub(crate) async fn operate(cluster: &dyn Cluster, operation: &Operation, node: &NodeId) -> Reply<String> {
     cluster.links().tap().show(|| Observation::Asked(node));
     cluster.operate(operation, node).await
 }
@@ -148,7 +116,7 @@ pub trait Cluster: Send + Sync + 'static {
     ///
     /// # Errors
     /// The reason why nothing was done. A later attempt may succeed.
-    async fn operate(&self, operation: &Operation, node: &NodeId) -> Result<String, RequestError>;
+    async fn operate(&self, operation: &Operation, node: &NodeId) -> Reply<String>;
 
     /// Sends a read to a node, for one that does nothing without requests. It changes no data, and its result does not
     /// matter.
@@ -171,7 +139,7 @@ pub trait Cluster: Send + Sync + 'static {
     ///
     /// # Errors
     /// The reason why the node does not answer such a read.
-    async fn members(&self, asked: &NodeId) -> Result<BTreeSet<NodeId>, RequestError>;
+    async fn members(&self, asked: &NodeId) -> Reply<BTreeSet<NodeId>>;
 
     /// The arguments with which a node starts as a new member of a cluster of `members`, itself included. The first is
     /// the name of the program.

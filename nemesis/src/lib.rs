@@ -40,11 +40,12 @@ mod trigger;
 
 pub use async_trait::async_trait;
 pub use clock::{Area, ClockFile, Movement, NodeClock, Reader, Skew};
-pub use cluster::{Answer, Cluster, NodeStatus, Operation, RequestError, Upgrade};
+pub use cluster::{Answer, Cluster, NodeStatus, Operation, Upgrade};
 pub use disk::{Disk, Promises, UnknownPromises};
 pub use event_sink::EventSink;
 pub use fault::FaultError;
 pub use faults::{CustomFault, Kind, scenario};
+pub use history::cluster::RequestError;
 pub use links::Links;
 pub use links::audit::Bypass;
 pub use links::endpoint::{Endpoint, InvalidLink, Link};

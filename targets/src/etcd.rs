@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use history::NodeId;
+use history::cluster::Reply;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use workloads::{Client, Feature, Reads};
@@ -192,14 +193,14 @@ impl StatusProbe for Admin {
 
 #[async_trait]
 impl Operator for Admin {
-    async fn transfer(&self, leader: SocketAddr, to: &Peer) -> Result<String, String> {
+    async fn transfer(&self, leader: SocketAddr, to: &Peer) -> Reply<String> {
         let status = self.request(to.client, "maintenance/status", json!({})).await?;
         let member = status["header"]["member_id"].as_str().ok_or("the status has no member_id")?;
         self.request(leader, "maintenance/transfer-leadership", json!({"targetID": member})).await?;
         Ok(format!("transferred leadership to member {member}"))
     }
 
-    async fn operate(&self, operation: &str, node: SocketAddr) -> Result<String, String> {
+    async fn operate(&self, operation: &str, node: SocketAddr) -> Reply<String> {
         match operation {
             "compact" => {
                 let read = self.read(node).await?;
@@ -215,27 +216,27 @@ impl Operator for Admin {
                 let bytes = self.send(node, "maintenance/snapshot", json!({})).await?.len();
                 Ok(format!("read a snapshot of {bytes} bytes (base64 in JSON)"))
             }
-            other => Err(format!("etcd has no operation {other:?}")),
+            other => Err(format!("etcd has no operation {other:?}").into()),
         }
     }
 }
 
 #[async_trait]
 impl Membership for Admin {
-    async fn members(&self, contact: &Peer, nodes: &[Peer]) -> Result<BTreeSet<NodeId>, String> {
+    async fn members(&self, contact: &Peer, nodes: &[Peer]) -> Reply<BTreeSet<NodeId>> {
         // The member list is local state of the node. A preceding linearizable read ensures that it is up to date.
         self.read(contact.client).await?;
-        self.list_members(contact.client).await?.iter().map(|member| member.node(nodes)).collect()
+        self.list_members(contact.client).await?.iter().map(|member| Ok(member.node(nodes)?)).collect()
     }
 
-    async fn add(&self, contact: &Peer, member: &Peer) -> Result<String, String> {
+    async fn add(&self, contact: &Peer, member: &Peer) -> Reply<String> {
         let urls = json!({"peerURLs": [format!("http://{}", member.address)]});
         let added = self.request(contact.client, "cluster/member/add", urls).await?;
         let id = added["member"]["ID"].as_str().ok_or("the response has no member ID")?;
         Ok(format!("added {} as member {id}", member.address))
     }
 
-    async fn remove(&self, contact: &Peer, member: &Peer) -> Result<String, String> {
+    async fn remove(&self, contact: &Peer, member: &Peer) -> Reply<String> {
         let (members, peer) = (self.list_members(contact.client).await?, member.address);
         let member = members.iter().find(|member| member.peer() == Ok(peer));
         let id = &member.ok_or_else(|| format!("{peer} is not a member"))?.id;
@@ -297,7 +298,7 @@ impl Admin {
     }
 
     /// The members according to the local state of the node.
-    async fn list_members(&self, node: SocketAddr) -> Result<Vec<Member>, String> {
+    async fn list_members(&self, node: SocketAddr) -> Reply<Vec<Member>> {
         let path = "cluster/member/list";
         let answer = self.send(node, path, json!({})).await?;
         let listed: Members = serde_json::from_slice(&answer).map_err(|error| format!("{path}: {error}"))?;
@@ -305,21 +306,18 @@ impl Admin {
     }
 
     /// A linearizable read of nothing.
-    async fn read(&self, node: SocketAddr) -> Result<Value, String> {
+    async fn read(&self, node: SocketAddr) -> Reply<Value> {
         self.request(node, "kv/range", json!({"key": encode("k"), "count_only": true})).await
     }
 
-    async fn request(&self, node: SocketAddr, path: &str, body: Value) -> Result<Value, String> {
+    async fn request(&self, node: SocketAddr, path: &str, body: Value) -> Reply<Value> {
         let answer = self.send(node, path, body).await?;
-        serde_json::from_slice(&answer).map_err(|error| format!("{path}: {error}"))
+        serde_json::from_slice(&answer).map_err(|error| format!("{path}: {error}").into())
     }
 
-    async fn send(&self, node: SocketAddr, path: &str, body: Value) -> Result<Vec<u8>, String> {
-        let answer = http::exchange(self.at(node).post(path, &body)).await;
-        answer
-            .map_err(|failed| format!("{path}: {failed:?}"))?
-            .accepted()
-            .map_err(|why| format!("{path}: {why}"))
+    async fn send(&self, node: SocketAddr, path: &str, body: Value) -> Reply<Vec<u8>> {
+        let answer = http::ask(self.at(node).post(path, &body)).await;
+        answer.and_then(http::Answer::accepted).map_err(|error| error.about(path))
     }
 }
 

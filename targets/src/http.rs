@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use history::cluster::{Reply, RequestError};
 use history::text::shortened;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
 use reqwest::header::HeaderMap;
@@ -40,6 +41,11 @@ pub async fn exchange(request: RequestBuilder) -> Result<Answer, Exchange> {
     let headers = response.headers().clone();
     let body = response.bytes().await.map_err(|e| broken(&e))?.to_vec();
     Ok(Answer { status, headers, body })
+}
+
+/// Sends a request of an operator, and reads the whole answer.
+pub(crate) async fn ask(request: RequestBuilder) -> Reply<Answer> {
+    exchange(request).await.map_err(|failed| RequestError::Unanswered(format!("{failed:?}")))
 }
 
 /// Sends, and hands over the answer line by line while more are wanted.
@@ -98,8 +104,8 @@ impl Answer {
     }
 
     /// The body of an answer with the status 200; else the status and the body.
-    pub(crate) fn accepted(self) -> Result<Vec<u8>, String> {
-        if self.status == 200 { Ok(self.body) } else { Err(self.text()) }
+    pub(crate) fn accepted(self) -> Reply<Vec<u8>> {
+        if self.status == 200 { Ok(self.body) } else { Err(self.text().into()) }
     }
 
     /// The status and the body.

@@ -19,6 +19,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use checker::Isolation;
+use history::cluster::Reply;
+use history::cluster::RequestError::{Refused, Unanswered};
 use tokio::sync::Mutex;
 use workloads::{Client, Feature};
 
@@ -181,18 +183,18 @@ async fn answers(open: &Mutex<Option<tokio_postgres::Client>>, address: SocketAd
 
 #[async_trait]
 impl Operator for Postgres {
-    async fn transfer(&self, _leader: SocketAddr, _to: &Peer) -> Result<String, String> {
-        Err("there is only one server".to_owned())
+    async fn transfer(&self, _leader: SocketAddr, _to: &Peer) -> Reply<String> {
+        Err("there is only one server".into())
     }
 
-    async fn operate(&self, operation: &str, node: SocketAddr) -> Result<String, String> {
+    async fn operate(&self, operation: &str, node: SocketAddr) -> Reply<String> {
         let named = STATEMENTS.iter().find(|(name, _)| *name == operation);
         let (_, statement) = named.ok_or("PostgreSQL has no such operation")?;
         let done = async {
-            let session = connect(node).await.map_err(|error| format!("{error:?}"))?;
-            session.batch_execute(statement).await.map_err(|error| error.to_string())
+            let session = connect(node).await.map_err(|error| Unanswered(format!("{error:?}")))?;
+            session.batch_execute(statement).await.map_err(|error| Refused(error.to_string()))
         };
-        let late = |_| format!("not within {} s", OPERATION_TIMEOUT.as_secs());
+        let late = |_| Unanswered(format!("not within {} s", OPERATION_TIMEOUT.as_secs()));
         tokio::time::timeout(OPERATION_TIMEOUT, done).await.map_err(late)??;
         Ok(format!("executed `{statement}`"))
     }

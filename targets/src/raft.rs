@@ -13,8 +13,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use history::cluster::Reply;
 use history::{Framing, NodeId};
-use reqwest::RequestBuilder;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -171,41 +171,41 @@ struct Digests {
 struct Admin(reqwest::Client);
 
 impl Admin {
-    async fn post(&self, node: SocketAddr, path: &str, body: &Value) -> Result<Answer, String> {
-        send(self.0.post(format!("http://{node}/{path}")).json(body)).await
+    async fn post(&self, node: SocketAddr, path: &str, body: &Value) -> Reply<Answer> {
+        http::ask(self.0.post(format!("http://{node}/{path}")).json(body)).await
     }
 
-    async fn get<T: DeserializeOwned>(&self, node: SocketAddr, path: &str) -> Result<T, String> {
-        let body = send(self.0.get(format!("http://{node}/{path}"))).await?.accepted()?;
-        serde_json::from_slice(&body).map_err(|error| format!("/{path}: {error}"))
+    async fn get<T: DeserializeOwned>(&self, node: SocketAddr, path: &str) -> Reply<T> {
+        let body = http::ask(self.0.get(format!("http://{node}/{path}"))).await?.accepted()?;
+        serde_json::from_slice(&body).map_err(|error| format!("/{path}: {error}").into())
     }
 
-    async fn status(&self, node: SocketAddr) -> Result<Status, String> {
+    async fn status(&self, node: SocketAddr) -> Reply<Status> {
         self.get(node, "status").await
     }
 
     /// Whether the node leads, by a linearizable read, which a leader answers only after a majority has confirmed it. A follower
     /// names the leader, which is the inner error.
-    async fn confirm_leader(&self, node: SocketAddr) -> Result<Result<(), NodeId>, String> {
-        let answer = send(self.0.get(format!("http://{node}/kv/{OWN_KEY}"))).await?;
+    async fn confirm_leader(&self, node: SocketAddr) -> Reply<Result<(), NodeId>> {
+        let answer = http::ask(self.0.get(format!("http://{node}/kv/{OWN_KEY}"))).await?;
         match (answer.status, leader_hint(&answer)) {
             (200 | 404, _) => Ok(Ok(())),
             (421, Some(leader)) => Ok(Err(leader)),
-            _ => Err(answer.text()),
+            _ => Err(answer.text().into()),
         }
     }
 
     /// Checks that `follower` has applied all entries that the leader has committed. It does not wait for them.
-    async fn confirm_follower(&self, follower: &Peer, leader: &NodeId, nodes: &[Peer]) -> Result<(), String> {
+    async fn confirm_follower(&self, follower: &Peer, leader: &NodeId, nodes: &[Peer]) -> Reply<()> {
         let leader = nodes.iter().find(|peer| peer.node == *leader);
         let leader = leader.ok_or("it follows an unknown node")?;
         if self.confirm_leader(leader.client).await?.is_err() {
-            return Err(format!("{} is not the leader", leader.node));
+            return Err(format!("{} is not the leader", leader.node).into());
         }
         let commit = self.status(leader.client).await?.commit;
         let applied = self.status(follower.client).await?.applied;
         if applied < commit {
-            return Err(format!("it has applied {applied} of {commit} committed entries"));
+            return Err(format!("it has applied {applied} of {commit} committed entries").into());
         }
         Ok(())
     }
@@ -239,26 +239,26 @@ impl StatusProbe for Admin {
 
 #[async_trait]
 impl Operator for Admin {
-    async fn transfer(&self, leader: SocketAddr, to: &Peer) -> Result<String, String> {
+    async fn transfer(&self, leader: SocketAddr, to: &Peer) -> Reply<String> {
         accepted(self.post(leader, "leader", &json!({ "to": to.node })).await?)
     }
 
-    async fn operate(&self, operation: &str, _node: SocketAddr) -> Result<String, String> {
-        Err(format!("the Raft server has no operation {operation:?}"))
+    async fn operate(&self, operation: &str, _node: SocketAddr) -> Reply<String> {
+        Err(format!("the Raft server has no operation {operation:?}").into())
     }
 }
 
 #[async_trait]
 impl Membership for Admin {
     /// The list of a follower is accepted only if it has applied all entries that were committed before the request (ReadIndex).
-    async fn members(&self, contact: &Peer, nodes: &[Peer]) -> Result<BTreeSet<NodeId>, String> {
+    async fn members(&self, contact: &Peer, nodes: &[Peer]) -> Reply<BTreeSet<NodeId>> {
         if let Err(leader) = self.confirm_leader(contact.client).await? {
             self.confirm_follower(contact, &leader, nodes).await?;
         }
         self.get(contact.client, "members").await.map(Members::all)
     }
 
-    async fn add(&self, contact: &Peer, member: &Peer) -> Result<String, String> {
+    async fn add(&self, contact: &Peer, member: &Peer) -> Reply<String> {
         // The address is `null` because each node has its own address for every other node.
         let body = json!({ "add": { member.node.to_string(): null } });
         accepted(self.post(contact.client, "members", &body).await?)
@@ -266,7 +266,7 @@ impl Membership for Admin {
 
     /// If the member to remove leads, it gets the request too. Nothing is read before: a leader that is cut off answers no reads,
     /// but it takes the request.
-    async fn remove(&self, contact: &Peer, member: &Peer) -> Result<String, String> {
+    async fn remove(&self, contact: &Peer, member: &Peer) -> Reply<String> {
         let body = json!({ "remove": [member.node] });
         let mut answer = self.post(contact.client, "members", &body).await?;
         if answer.status == 421 && leader_hint(&answer).as_ref() == Some(&member.node) {
@@ -275,7 +275,7 @@ impl Membership for Admin {
         accepted(answer)
     }
 
-    async fn promote(&self, contact: &Peer, member: &Peer) -> Result<String, String> {
+    async fn promote(&self, contact: &Peer, member: &Peer) -> Reply<String> {
         let Members { voters, outgoing, .. } = self.get(contact.client, "members").await?;
         if voters.contains(&member.node) && outgoing.is_empty() {
             return Ok(format!("{} votes", member.node));
@@ -284,10 +284,6 @@ impl Membership for Admin {
     }
 }
 
-async fn send(request: RequestBuilder) -> Result<Answer, String> {
-    http::exchange(request).await.map_err(|failed| format!("{failed:?}"))
-}
-
-fn accepted(answer: Answer) -> Result<String, String> {
+fn accepted(answer: Answer) -> Reply<String> {
     Ok(String::from_utf8_lossy(&answer.accepted()?).into_owned())
 }

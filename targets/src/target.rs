@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use checker::{AvailabilityLimits, Claim, Isolation};
+use history::cluster::Reply;
 use history::{Framing, NodeId};
 use serde::Serialize;
 use workloads::{Client, Feature, Reads, Workload};
@@ -206,10 +207,10 @@ pub trait StatusProbe: Send + Sync {
 #[async_trait]
 pub trait Operator: Send + Sync {
     /// Requests a leadership transfer from the node with the client address `leader`. It does not wait for the new leader.
-    async fn transfer(&self, leader: SocketAddr, to: &Peer) -> Result<String, String>;
+    async fn transfer(&self, leader: SocketAddr, to: &Peer) -> Reply<String>;
 
     /// Performs one of the [`Properties::operations`] on the node with the client address `node`.
-    async fn operate(&self, operation: &str, node: SocketAddr) -> Result<String, String>;
+    async fn operate(&self, operation: &str, node: SocketAddr) -> Reply<String>;
 }
 
 /// A node and its addresses.
@@ -228,17 +229,17 @@ pub struct Peer {
 pub trait Membership: Send + Sync {
     /// The members, by a linearizable read: it includes all changes that were committed before. All members must be among
     /// `nodes`.
-    async fn members(&self, contact: &Peer, nodes: &[Peer]) -> Result<BTreeSet<NodeId>, String>;
+    async fn members(&self, contact: &Peer, nodes: &[Peer]) -> Reply<BTreeSet<NodeId>>;
 
     /// Adds a member.
-    async fn add(&self, contact: &Peer, member: &Peer) -> Result<String, String>;
+    async fn add(&self, contact: &Peer, member: &Peer) -> Reply<String>;
 
     /// Removes a member.
-    async fn remove(&self, contact: &Peer, member: &Peer) -> Result<String, String>;
+    async fn remove(&self, contact: &Peer, member: &Peer) -> Reply<String>;
 
     /// Makes a running learner a voter. It fails while the learner is not up to date. The default is for systems without
     /// learners.
-    async fn promote(&self, _contact: &Peer, member: &Peer) -> Result<String, String> {
+    async fn promote(&self, _contact: &Peer, member: &Peer) -> Reply<String> {
         Ok(format!("{} votes", member.node))
     }
 }

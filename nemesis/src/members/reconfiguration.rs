@@ -12,6 +12,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use history::NodeId;
+use history::cluster::Reply;
 
 use crate::cluster::operate;
 use crate::disk::blocking;
@@ -25,8 +26,6 @@ use crate::{Cluster, Operation, ProcessError, RequestError};
 
 /// How long the removal of a node may be refused, in election timeouts. No other fault starts meanwhile.
 const LEAVE_UNITS: u32 = 50;
-
-type Reply<T> = Result<T, RequestError>;
 
 /// A completed change of members.
 pub(crate) struct Change {

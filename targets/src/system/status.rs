@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use history::NodeId;
+use history::cluster::Reply;
+use history::cluster::RequestError::Unanswered;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use workloads::Completion;
@@ -80,7 +82,7 @@ impl System {
         command: fn(&Members) -> &Words,
         contact: &Peer,
         member: &Peer,
-    ) -> Result<String, String> {
+    ) -> Reply<String> {
         let members = self.description.members.as_ref().ok_or("there is no [members]")?;
         let values = self.common().with("ip", contact.client.ip()).with("advertised", contact.address.ip());
         let values = values.with("member.ip", member.address.ip()).with("name", &member.node);
@@ -124,8 +126,9 @@ impl Probe {
                 if let Some(answer) = answers.within(COMMAND_PERIOD) {
                     return answer;
                 }
-                let values = self.values(node);
-                run(&values.words(words), &self.here, status.timeout.unwrap_or(COMMAND_LIMIT)).await
+                let (words, limit) =
+                    (self.values(node).words(words), status.timeout.unwrap_or(COMMAND_LIMIT));
+                run(&words, &self.here, limit).await.map_err(|error| error.to_string())
             }
         };
         *answers.last.lock().unwrap_or_else(PoisonError::into_inner) = Some((Instant::now(), answer.clone()));
@@ -146,21 +149,16 @@ impl Probe {
 }
 
 /// Runs a command without a shell, in a folder; returns what it printed.
-async fn run(words: &[String], folder: &Path, limit: Duration) -> Result<String, String> {
+async fn run(words: &[String], folder: &Path, limit: Duration) -> Reply<String> {
     let (program, arguments) = words.split_first().ok_or("the command is empty")?;
     let mut command = tokio::process::Command::new(program);
     command.args(arguments).current_dir(folder).stdin(Stdio::null()).kill_on_drop(true);
-    let output = timeout(limit, command.output()).await;
-    let output =
-        output.map_err(|_| format!("{program} took longer than {} s (`timeout`)", limit.as_secs_f64()))?;
+    let late = |_| Unanswered(format!("{program} took longer than {} s (`timeout`)", limit.as_secs_f64()));
+    let output = timeout(limit, command.output()).await.map_err(late)?;
     let output = output.map_err(|error| format!("{program}: {error}"))?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
-    match output.status.success() {
-        true => Ok(text(&output.stdout)),
-        false => {
-            Err(format!("{program}: {}: {} {}", output.status, text(&output.stderr), text(&output.stdout)))
-        }
-    }
+    let (status, stdout, stderr) = (output.status, text(&output.stdout), text(&output.stderr));
+    if status.success() { Ok(stdout) } else { Err(format!("{program}: {status}: {stderr} {stdout}").into()) }
 }
 
 /// Whether something listens at an address, behind proxies too.
@@ -233,15 +231,15 @@ impl StatusProbe for Arc<Probe> {
 
 #[async_trait]
 impl Membership for System {
-    async fn members(&self, contact: &Peer, nodes: &[Peer]) -> Result<BTreeSet<NodeId>, String> {
+    async fn members(&self, contact: &Peer, nodes: &[Peer]) -> Reply<BTreeSet<NodeId>> {
         Ok(named(&self.administer(|members| &members.list, contact, contact).await?, nodes))
     }
 
-    async fn add(&self, contact: &Peer, member: &Peer) -> Result<String, String> {
+    async fn add(&self, contact: &Peer, member: &Peer) -> Reply<String> {
         self.administer(|members| &members.add, contact, member).await
     }
 
-    async fn remove(&self, contact: &Peer, member: &Peer) -> Result<String, String> {
+    async fn remove(&self, contact: &Peer, member: &Peer) -> Reply<String> {
         self.administer(|members| &members.remove, contact, member).await
     }
 }
@@ -283,8 +281,9 @@ mod tests {
         let words = |words: &[&str]| words.iter().map(ToString::to_string).collect::<Vec<_>>();
         let here = Path::new("/");
         assert_eq!(run(&words(&["echo", "$HOME; 'a'"]), here, LIMIT).await, Ok("$HOME; 'a'".to_owned()));
-        expect!["false: exit status: 1:  "]
-            .assert_eq(&run(&words(&["false"]), here, LIMIT).await.unwrap_err());
+        assert_eq!(run(&words(&["false"]), here, LIMIT).await, Err("false: exit status: 1:  ".into()));
+        let late = run(&words(&["sleep", "60"]), here, Duration::ZERO).await;
+        assert_eq!(late, Err(Unanswered("sleep took longer than 0 s (`timeout`)".to_owned())));
     }
 
     #[test]

@@ -141,7 +141,8 @@ async fn member_reports_its_status_and_is_administered() {
     }
     operator.transfer(client, member).await.unwrap();
     assert_eq!(membership.members(member, &nodes).await, Ok([member.node.clone()].into()));
-    assert_eq!(membership.remove(member, other).await, Err(format!("{} is not a member", other.address)));
+    let refusal = format!("{} is not a member", other.address).into();
+    assert_eq!(membership.remove(member, other).await, Err(refusal));
     let twice = membership.add(member, member).await.unwrap_err();
-    assert!(twice.contains("Peer URLs already exists"), "{twice}");
+    assert!(twice.to_string().contains("Peer URLs already exists"), "{twice}");
 }

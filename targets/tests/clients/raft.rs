@@ -37,7 +37,7 @@ async fn members_are_accepted_only_from_a_node_that_is_up_to_date() {
         assert_eq!(membership.members(node, &nodes).await, Ok([1, 2].map(NodeId::numbered).into()));
     }
     let lagging = membership.members(&nodes[2], &nodes).await;
-    assert_eq!(lagging.unwrap_err(), "it has applied 6 of 7 committed entries");
+    assert_eq!(lagging.unwrap_err(), "it has applied 6 of 7 committed entries".into());
 }
 
 #[tokio::test]

@@ -6,9 +6,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use history::NodeId;
-use nemesis::{
-    Cluster, CustomFault, Links, NodeStatus, Operation, Processes, RequestError, Upgrade, async_trait,
-};
+use history::cluster::Reply;
+use nemesis::{Cluster, CustomFault, Links, NodeStatus, Operation, Processes, Upgrade, async_trait};
 use targets::system::FaultCommands;
 use targets::{Launch, Membership, Peer};
 use workloads::Request;
@@ -24,18 +23,6 @@ impl RunCluster {
     /// The addresses of a node for membership changes.
     fn peer(&self, node: &NodeId) -> Result<Peer, String> {
         Ok(Peer { client: self.direct(node)?, address: self.launches[node].peers[node], node: node.clone() })
-    }
-
-    async fn administer(&self, operation: &Operation, node: &NodeId) -> Result<String, String> {
-        let operator = self.operator.as_ref().ok_or("this target offers no operations");
-        let asked = &self.peer(node)?;
-        match operation {
-            Operation::Transfer { to } => operator?.transfer(asked.client, &self.peer(to)?).await,
-            Operation::Named(name) => operator?.operate(name, asked.client).await,
-            Operation::Add { node } => self.membership()?.add(asked, &self.peer(node)?).await,
-            Operation::Remove { node } => self.membership()?.remove(asked, &self.peer(node)?).await,
-            Operation::Promote { node } => self.membership()?.promote(asked, &self.peer(node)?).await,
-        }
     }
 
     fn membership(&self) -> Result<&dyn Membership, &'static str> {
@@ -55,16 +42,6 @@ impl RunCluster {
             }
             tokio::time::sleep(WRITE_PAUSE).await;
         }
-    }
-}
-
-/// Whether a system has refused a request or not answered it. Targets describe a missing answer by its kind
-/// ([`workloads::outcome::Exchange`]), and that of a command by its time limit.
-fn request_error(reason: String) -> RequestError {
-    const SILENCE: [&str; 3] = ["NoAnswer(", "NotConnected(", " took longer than "];
-    match SILENCE.iter().any(|text| reason.contains(text)) {
-        true => RequestError::Unanswered(reason),
-        false => RequestError::Refused(reason),
     }
 }
 
@@ -97,8 +74,16 @@ impl Cluster for RunCluster {
         Some(CustomFault { start, heal, check, directory: system.here().to_owned(), timeout })
     }
 
-    async fn operate(&self, operation: &Operation, node: &NodeId) -> Result<String, RequestError> {
-        self.administer(operation, node).await.map_err(request_error)
+    async fn operate(&self, operation: &Operation, node: &NodeId) -> Reply<String> {
+        let operator = self.operator.as_ref().ok_or("this target offers no operations");
+        let asked = &self.peer(node)?;
+        match operation {
+            Operation::Transfer { to } => operator?.transfer(asked.client, &self.peer(to)?).await,
+            Operation::Named(name) => operator?.operate(name, asked.client).await,
+            Operation::Add { node } => self.membership()?.add(asked, &self.peer(node)?).await,
+            Operation::Remove { node } => self.membership()?.remove(asked, &self.peer(node)?).await,
+            Operation::Promote { node } => self.membership()?.promote(asked, &self.peer(node)?).await,
+        }
     }
 
     async fn read(&self, node: &NodeId) {
@@ -125,12 +110,9 @@ impl Cluster for RunCluster {
         self.membership.is_some()
     }
 
-    async fn members(&self, asked: &NodeId) -> Result<BTreeSet<NodeId>, RequestError> {
-        let members = async {
-            let nodes = self.nodes.iter().map(|node| self.peer(node)).collect::<Result<Vec<_>, _>>()?;
-            self.membership()?.members(&self.peer(asked)?, &nodes).await
-        };
-        members.await.map_err(request_error)
+    async fn members(&self, asked: &NodeId) -> Reply<BTreeSet<NodeId>> {
+        let nodes = self.nodes.iter().map(|node| self.peer(node)).collect::<Result<Vec<_>, _>>()?;
+        self.membership()?.members(&self.peer(asked)?, &nodes).await
     }
 
     fn arguments_to_join(&self, node: &NodeId, members: &BTreeSet<NodeId>) -> Vec<String> {
@@ -196,6 +178,8 @@ mod tests {
     use std::io::{Read, Write};
     use std::net::TcpListener;
 
+    use nemesis::RequestError;
+
     use super::*;
 
     /// The answer of etcd to a request to add a member, by a server that says `answer` to everything, or nothing.
@@ -213,7 +197,7 @@ mod tests {
         });
         let peer = Peer { node: NodeId::numbered(1), address, client: address };
         let membership = targets::find("etcd").unwrap().membership().unwrap();
-        let error = membership.add(&peer, &peer).await.map_err(request_error).unwrap_err();
+        let error = membership.add(&peer, &peer).await.unwrap_err();
         // The client closes its connection in another task.
         tokio::task::spawn_blocking(move || serving.join().unwrap()).await.unwrap();
         error
@@ -229,7 +213,5 @@ mod tests {
         );
         let silent = added(None).await;
         assert!(matches!(silent, RequestError::Unanswered(_)), "{silent:?}");
-        let command = request_error("./add.sh took longer than 10 s (`timeout`)".to_owned());
-        assert!(matches!(command, RequestError::Unanswered(_)), "{command:?}");
     }
 }

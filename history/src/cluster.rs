@@ -1,0 +1,47 @@
+//! What targets tell the nemesis about a cluster. For the crates of shakedown; not part of the public API.
+
+use std::fmt;
+
+/// Why a request to the system was not executed, as far as is known.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum RequestError {
+    /// The system gave this reason.
+    #[error("{0}")]
+    Refused(String),
+    /// There was no answer.
+    #[error("{0}")]
+    Unanswered(String),
+}
+
+impl RequestError {
+    /// Adds what the request was about.
+    pub fn about(self, what: impl fmt::Display) -> Self {
+        match self {
+            Self::Refused(reason) => Self::Refused(format!("{what}: {reason}")),
+            Self::Unanswered(reason) => Self::Unanswered(format!("{what}: {reason}")),
+        }
+    }
+
+    /// The error of a repeated request: the last one, but no silence after a refusal, which shows that the system answers.
+    pub fn after(self, earlier: Option<Self>) -> Self {
+        match (earlier, self) {
+            (Some(refusal @ Self::Refused(_)), Self::Unanswered(_)) => refusal,
+            (_, last) => last,
+        }
+    }
+}
+
+impl From<String> for RequestError {
+    fn from(reason: String) -> Self {
+        Self::Refused(reason)
+    }
+}
+
+impl From<&str> for RequestError {
+    fn from(reason: &str) -> Self {
+        Self::Refused(reason.to_owned())
+    }
+}
+
+/// The answer of a system to a request of its operator.
+pub type Reply<T> = Result<T, RequestError>;
