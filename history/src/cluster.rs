@@ -1,6 +1,8 @@
 //! What targets tell the nemesis about a cluster. For the crates of shakedown; not part of the public API.
 
 use std::fmt;
+use std::path::PathBuf;
+use std::time::Duration;
 
 /// Why a request to the system was not executed, as far as is known.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -45,3 +47,18 @@ impl From<&str> for RequestError {
 
 /// The answer of a system to a request of its operator.
 pub type Reply<T> = Result<T, RequestError>;
+
+/// The commands of a fault for one node. They are executed without a shell.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct CustomFault {
+    /// Applies the fault.
+    pub start: Vec<String>,
+    /// Ends it; empty for a fault that ends by itself.
+    pub heal: Vec<String>,
+    /// Succeeds when the node serves again; empty if its readiness is enough.
+    pub check: Vec<String>,
+    /// The working directory.
+    pub directory: PathBuf,
+    /// The time limit of each command, and of all attempts of `check` together.
+    pub timeout: Duration,
+}

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use history::NodeId;
+use history::cluster::CustomFault;
 use history::text::last_lines;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -41,21 +42,6 @@ pub(crate) const CUSTOM: Description = Description {
 const CHECK_PAUSE: Duration = Duration::from_millis(200);
 /// The time limit for a connection that shows whether a node closes it.
 const CONNECT_LIMIT: Duration = Duration::from_millis(500);
-
-/// The commands of a fault for one node. They are executed without a shell.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct CustomFault {
-    /// Applies the fault.
-    pub start: Vec<String>,
-    /// Ends it; empty for a fault that ends by itself.
-    pub heal: Vec<String>,
-    /// Succeeds when the node serves again; empty if its readiness is enough.
-    pub check: Vec<String>,
-    /// The working directory.
-    pub directory: PathBuf,
-    /// The time limit of each command, and of all attempts of `check` together.
-    pub timeout: Duration,
-}
 
 /// A fault that the user described.
 struct Custom {

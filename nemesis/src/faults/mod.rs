@@ -20,8 +20,6 @@ use crate::process::{kill, limit, pause, rolling_restart, starve};
 use crate::{Area, trigger};
 use description::{Argument, Description, Need, Removes};
 
-pub use custom::CustomFault;
-
 /// Defines [`Kind`] by lines `Variant => description`.
 macro_rules! registry {
     ($($kind:ident => $description:path,)*) => {

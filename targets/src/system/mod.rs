@@ -19,7 +19,6 @@ mod workload;
 pub use self::check::check_name;
 pub use self::file::StopSignal;
 pub use self::installed::{Missing, installer, packages};
-pub use self::running::FaultCommands;
 pub use self::setting::{Choice, over};
 
 use std::fs;

@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use history::NodeId;
+use history::cluster::CustomFault;
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use workloads::own::interned;
@@ -90,19 +91,6 @@ pub(super) struct FaultTable {
     /// The time limit of a command.
     #[serde(default = "seconds::<60>", deserialize_with = "time")]
     timeout: Duration,
-}
-
-/// The commands of a fault for one node.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FaultCommands {
-    /// Applies the fault.
-    pub start: Vec<String>,
-    /// Ends it; empty if it ends by itself.
-    pub heal: Vec<String>,
-    /// Succeeds when the node serves again; empty if the description does not say how to see that.
-    pub check: Vec<String>,
-    /// The time limit of each.
-    pub timeout: Duration,
 }
 
 impl Description {
@@ -256,11 +244,11 @@ impl System {
     }
 
     /// The commands of a fault for a node that clients reach at an address.
-    pub fn fault_commands(&self, fault: &str, node: &NodeId, address: SocketAddr) -> Option<FaultCommands> {
+    pub fn fault_commands(&self, fault: &str, node: &NodeId, address: SocketAddr) -> Option<CustomFault> {
         let FaultTable { start, heal, check, timeout } = self.description.fault.get(fault)?;
         let number: usize = index(node).parse().ok()?;
         let values = self.common().of(node).at(address).with("node", self.addresses()?.get(number - 1)?);
         let [start, heal, check] = [start, heal, check].map(|words| self.command_line(words, &values));
-        Some(FaultCommands { start, heal, check, timeout: *timeout })
+        Some(CustomFault { start, heal, check, directory: self.here.clone(), timeout: *timeout })
     }
 }

@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 use history::NodeId;
 use history::cluster::Reply;
 use nemesis::{Cluster, CustomFault, Links, NodeStatus, Operation, Processes, Upgrade, async_trait};
-use targets::system::FaultCommands;
 use targets::{Launch, Membership, Peer};
 use workloads::Request;
 
@@ -68,10 +67,7 @@ impl Cluster for RunCluster {
     }
 
     fn custom_fault(&self, name: &str, node: &NodeId) -> Option<CustomFault> {
-        let system = self.target.system()?;
-        let FaultCommands { start, heal, check, timeout } =
-            system.fault_commands(name, node, *self.direct.get(node)?)?;
-        Some(CustomFault { start, heal, check, directory: system.here().to_owned(), timeout })
+        self.target.system()?.fault_commands(name, node, self.address(node)?)
     }
 
     async fn operate(&self, operation: &Operation, node: &NodeId) -> Reply<String> {
