@@ -24,7 +24,7 @@ use serde_json::{Value, json};
 use workloads::{Client, Feature, Reads};
 
 use self::client::{EtcdClient, encode};
-use crate::target::{LeadershipFuture, Membership, Operator, Peer, Properties, StatusProbe};
+use crate::target::{Membership, Operator, Peer, Properties, StatusProbe};
 use crate::watch::Watcher;
 use crate::{
     ClientOptions, Executable, IsolationLevel, Launch, Leadership, NodeCommand, Promise, Replica, Target,
@@ -151,19 +151,16 @@ impl Target for Etcd {
 }
 
 /// Asks members for their state, and administers them.
-#[derive(Clone)]
 struct Admin(reqwest::Client);
 
 #[async_trait]
 impl StatusProbe for Admin {
-    fn leadership(&self, client: SocketAddr) -> LeadershipFuture {
+    async fn leadership(&self, client: SocketAddr) -> Option<Leadership> {
         let request = self.at(client).post("maintenance/status", &json!({})).timeout(STATUS_TIMEOUT);
-        Box::pin(async move {
-            let status: Value = http::exchange(request).await.ok()?.json().ok()?;
-            let leads = status.get("header")?["member_id"].as_str().is_some_and(|id| status["leader"] == id);
-            let term = status["raftTerm"].as_str().and_then(|term| term.parse().ok());
-            Some(Leadership { leads, term: term.unwrap_or(0) })
-        })
+        let status: Value = http::exchange(request).await.ok()?.json().ok()?;
+        let leads = status.get("header")?["member_id"].as_str().is_some_and(|id| status["leader"] == id);
+        let term = status["raftTerm"].as_str().and_then(|term| term.parse().ok());
+        Some(Leadership { leads, term: term.unwrap_or(0) })
     }
 
     async fn replica(&self, client: SocketAddr) -> Option<Replica> {

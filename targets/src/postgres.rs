@@ -14,7 +14,6 @@
 mod client;
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -25,7 +24,7 @@ use tokio::sync::Mutex;
 use workloads::{Client, Feature};
 
 use self::client::{PostgresClient, connect};
-use crate::target::{LeadershipFuture, Operator, Peer, Properties, StatusProbe};
+use crate::target::{Operator, Peer, Properties, StatusProbe};
 use crate::{ClientOptions, Executable, IsolationLevel, Launch, Leadership, NodeCommand, Promise, Target};
 
 /// The levels of PostgreSQL. Its `read-uncommitted` is the same as `read-committed`.
@@ -156,16 +155,14 @@ impl Target for Postgres {
 /// The status of the server, which counts as the leader whenever it answers. Keeps one session open, because requests are frequent.
 #[derive(Default)]
 struct PostgresStatus {
-    session: Arc<Mutex<Option<tokio_postgres::Client>>>,
+    session: Mutex<Option<tokio_postgres::Client>>,
 }
 
+#[async_trait]
 impl StatusProbe for PostgresStatus {
-    fn leadership(&self, client: SocketAddr) -> LeadershipFuture {
-        let session = self.session.clone();
-        Box::pin(async move {
-            tokio::time::timeout(STATUS_TIMEOUT, answers(&session, client)).await.ok()??;
-            Some(Leadership { leads: true, term: 1 })
-        })
+    async fn leadership(&self, client: SocketAddr) -> Option<Leadership> {
+        tokio::time::timeout(STATUS_TIMEOUT, answers(&self.session, client)).await.ok()??;
+        Some(Leadership { leads: true, term: 1 })
     }
 }
 

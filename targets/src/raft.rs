@@ -22,7 +22,7 @@ use workloads::{Client, Feature};
 
 use self::client::{RaftClient, leader_hint};
 use crate::http::{self, Answer};
-use crate::target::{LeadershipFuture, Membership, Operator, Peer, Properties, StatusProbe};
+use crate::target::{Membership, Operator, Peer, Properties, StatusProbe};
 use crate::watch::Watcher;
 use crate::{
     ClientOptions, Executable, IsolationLevel, Launch, Leadership, NodeCommand, Peering, Promise, Replica,
@@ -167,7 +167,6 @@ struct Digests {
 }
 
 /// Asks nodes for their state, and administers them.
-#[derive(Clone)]
 struct Admin(reqwest::Client);
 
 impl Admin {
@@ -213,12 +212,9 @@ impl Admin {
 
 #[async_trait]
 impl StatusProbe for Admin {
-    fn leadership(&self, client: SocketAddr) -> LeadershipFuture {
-        let admin = self.clone();
-        Box::pin(async move {
-            let status = admin.status(client).await.ok()?;
-            Some(Leadership { leads: status.role == "leader", term: status.term })
-        })
+    async fn leadership(&self, client: SocketAddr) -> Option<Leadership> {
+        let status = self.status(client).await.ok()?;
+        Some(Leadership { leads: status.role == "leader", term: status.term })
     }
 
     /// Both digests are needed: nodes can apply equal entries with different results, and later writes can overwrite a

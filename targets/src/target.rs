@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::pin::Pin;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -163,14 +162,11 @@ pub struct Replica {
     pub digest: String,
 }
 
-/// Returns a node's view of the leadership; `None` when it did not answer.
-pub type LeadershipFuture = Pin<Box<dyn Future<Output = Option<Leadership>> + Send>>;
-
 /// Requests the status of nodes, over connections that faults do not affect. The parameter `client` is the node's client address.
 #[async_trait]
 pub trait StatusProbe: Send + Sync {
-    /// Whether the node leads, and its term. The future can be spawned.
-    fn leadership(&self, client: SocketAddr) -> LeadershipFuture;
+    /// Whether the node leads, and its term; `None` when it did not answer.
+    async fn leadership(&self, client: SocketAddr) -> Option<Leadership>;
 
     /// The current state of the replica; `None` when the node did not answer, was still applying entries, or cannot be compared.
     async fn replica(&self, _client: SocketAddr) -> Option<Replica> {

@@ -67,7 +67,7 @@ pub(crate) struct RunCluster {
     pub(crate) nodes: Vec<NodeId>,
     /// The addresses for the harness, which bypass the links.
     direct: BTreeMap<NodeId, SocketAddr>,
-    probe: Box<dyn StatusProbe>,
+    probe: Arc<dyn StatusProbe>,
     ready_logs: ReadyLogs,
     /// The programs that perform the operations of clients, if the target has them.
     pub(crate) programs: Option<ClientPrograms>,
@@ -135,7 +135,7 @@ impl RunCluster {
         };
         let cluster = Self {
             launches,
-            probe,
+            probe: probe.into(),
             operator: target.operator(),
             membership: target.membership(),
             target,
@@ -314,9 +314,16 @@ impl RunCluster {
 
     /// Asks all nodes concurrently for the leader; the answer with the highest term counts.
     pub(crate) async fn leadership(&self) -> Option<(NodeId, Leadership)> {
-        let ask = |node: &NodeId| match &self.leader_programs {
-            Some(programs) => tokio::spawn(leads(programs.clone(), node.clone())),
-            None => tokio::spawn(self.probe.leadership(self.direct[node])),
+        let ask = |node: &NodeId| {
+            let (programs, probe) = (self.leader_programs.clone(), self.probe.clone());
+            let (node, address) = (node.clone(), self.direct[node]);
+            tokio::spawn(async move {
+                match programs {
+                    // Client programs know no terms.
+                    Some(programs) => programs.leads(&node).await.map(|leads| Leadership { leads, term: 0 }),
+                    None => probe.leadership(address).await,
+                }
+            })
         };
         let active = self.direct.keys().filter(|node| self.processes.is_active(node));
         let asked: Vec<_> = active.map(|node| (node.clone(), ask(node))).collect();
@@ -360,11 +367,6 @@ fn client(
         Some(system) => system.separated(client),
         None => client,
     }
-}
-
-/// Asks the client program of a node whether it leads. There are no terms.
-async fn leads(programs: ClientPrograms, node: NodeId) -> Option<Leadership> {
-    programs.leads(&node).await.map(|leads| Leadership { leads, term: 0 })
 }
 
 async fn links(

@@ -15,6 +15,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use async_trait::async_trait;
 use checker::Isolation;
 use history::NodeId;
 use serde_json::{Map, Value, json};
@@ -23,7 +24,7 @@ use workloads::{Client, Feature};
 use self::client::MaelstromClient;
 use self::topology::Topology;
 use crate::search::is_executable;
-use crate::target::{LeadershipFuture, Properties, StatusProbe};
+use crate::target::{Leadership, Properties, StatusProbe};
 use crate::{ClientOptions, Executable, IsolationLevel, Launch, NodeCommand, Peering, Target};
 
 /// What transactions may promise: every level, the strongest first.
@@ -140,9 +141,10 @@ pub fn greetings(
 /// The protocol has no messages about the state of a node.
 struct NoStatus;
 
+#[async_trait]
 impl StatusProbe for NoStatus {
-    fn leadership(&self, _client: SocketAddr) -> LeadershipFuture {
-        Box::pin(std::future::ready(None))
+    async fn leadership(&self, _client: SocketAddr) -> Option<Leadership> {
+        None
     }
 }
 

@@ -19,7 +19,7 @@ use workloads::outcome::completion;
 use super::System;
 use super::file::{Members, Question, Ready, Status, Words};
 use super::template::Values;
-use crate::target::{LeadershipFuture, Membership, StatusProbe};
+use crate::target::{Membership, StatusProbe};
 use crate::{Leadership, Peer, Replica, http};
 
 /// The time limit of an answer on loopback.
@@ -189,18 +189,15 @@ fn number_after(state: &str, text: &str) -> Option<u64> {
 
 #[async_trait]
 impl StatusProbe for Arc<Probe> {
-    fn leadership(&self, client: SocketAddr) -> LeadershipFuture {
-        let probe = Arc::clone(self);
-        Box::pin(async move {
-            let Some(status) = &probe.status else {
-                // Faults of clocks are verified by readings of the clock, and an idle node may have no other reason for one.
-                probe.is_ready(client).await;
-                return None;
-            };
-            let state = probe.clone().state(client).await?;
-            let term = status.term.as_ref().and_then(|text| number_after(&state, text)).unwrap_or(0);
-            Some(Leadership { leads: state.contains(&status.leader), term })
-        })
+    async fn leadership(&self, client: SocketAddr) -> Option<Leadership> {
+        let Some(status) = &self.status else {
+            // Faults of clocks are verified by readings of the clock, and an idle node may have no other reason for one.
+            self.is_ready(client).await;
+            return None;
+        };
+        let state = self.clone().state(client).await?;
+        let term = status.term.as_ref().and_then(|text| number_after(&state, text)).unwrap_or(0);
+        Some(Leadership { leads: state.contains(&status.leader), term })
     }
 
     async fn replica(&self, client: SocketAddr) -> Option<Replica> {
