@@ -124,8 +124,9 @@ impl RunCluster {
         let launches = launches(plan, &network, paths);
         let advertised = &launches[&nodes[0]].peers;
         let names_leader = target.system().is_some_and(System::client_names_leader);
-        let leader_programs = names_leader.then(|| programs(&target, &network.direct, advertised, paths));
-        let programs = programs(&target, &network.endpoints, advertised, paths);
+        let programs_at = |endpoints| target.system()?.client_programs(endpoints, advertised, &paths.dir);
+        let leader_programs = if names_leader { programs_at(&network.direct) } else { None };
+        let programs = programs_at(&network.endpoints);
         let probe = match target.system() {
             Some(system) => {
                 let pair = |(node, asked): (&NodeId, &SocketAddr)| (*asked, advertised[node].ip());
@@ -143,7 +144,7 @@ impl RunCluster {
             links,
             ready_logs: ReadyLogs::default(),
             programs,
-            leader_programs: leader_programs.flatten(),
+            leader_programs,
             endpoints: network.endpoints,
             nodes,
             direct: network.direct,
@@ -427,26 +428,6 @@ fn launches(plan: &Plan, network: &Network, paths: &RunPaths) -> BTreeMap<NodeId
         (node.clone(), launch)
     };
     network.listens.iter().map(launch).collect()
-}
-
-/// The client programs of a target that has them, for nodes that they reach at `endpoints`, and that advertise other addresses.
-fn programs(
-    target: &Arc<dyn Target>,
-    endpoints: &BTreeMap<NodeId, SocketAddr>,
-    advertised: &BTreeMap<NodeId, SocketAddr>,
-    paths: &RunPaths,
-) -> Option<ClientPrograms> {
-    let first = endpoints.first_key_value()?.0.clone();
-    let offer = target.system()?.offer().clone();
-    let (shared, dir) = (target.clone(), paths.dir.clone());
-    let (endpoints, advertised) = (endpoints.clone(), advertised.clone());
-    let command = move |node: &NodeId| {
-        let log = dir.join(format!("clients-{node}.log"));
-        shared.system()?.client_program(node, &endpoints, &advertised, log)
-    };
-    command(&first)?;
-    let command = move |node: &NodeId| command(node).expect("invariant: it does not depend on the node");
-    Some(ClientPrograms::new(target.request_timeout(), offer, command))
 }
 
 fn stop(target: &dyn Target) -> NodeSignal {

@@ -5,7 +5,6 @@
 //! faults. The caller measures memory and processor time from outside, and reads latencies from the recorded history. The cost of
 //! real clients is not included, unless the answers come from a client program.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::future::ready;
 use std::path::{Path, PathBuf};
@@ -99,13 +98,12 @@ fn programs(words: &[String], dir: &Path) -> anyhow::Result<Option<ClientProgram
     let command = ProgramCommand {
         program: program.into(),
         args: args.to_vec(),
-        env: BTreeMap::new(),
         directory: ".".into(),
         log: dir.join("clients.log"),
         supervisor: Some(ProgramCommand::THIS.into()),
     };
     let offer = greeting(&command, GREETING_LIMIT)?;
-    Ok(Some(ClientPrograms::new(PROGRAM_TIMEOUT, offer, move |_| command.clone())))
+    Ok(Some(ClientPrograms::new(PROGRAM_TIMEOUT, offer, [(NodeId::numbered(1), command)].into())))
 }
 
 /// A load that is recorded in `dir`.

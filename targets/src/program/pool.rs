@@ -23,7 +23,7 @@ pub struct ClientPrograms(Arc<Shared>);
 struct Shared {
     timeout: Duration,
     offer: Offer,
-    command: Box<dyn Fn(&NodeId) -> ProgramCommand + Send + Sync>,
+    commands: BTreeMap<NodeId, ProgramCommand>,
     /// The programs that a client can take: those without a client, or the one for all clients of a node.
     free: Mutex<BTreeMap<NodeId, Vec<Arc<RunningProgram>>>>,
     problems: Arc<Problems>,
@@ -32,13 +32,8 @@ struct Shared {
 impl ClientPrograms {
     /// No program yet. `timeout` is the time in which a program has to answer; one that takes more than twice as long is killed.
     /// `offer` is what it says in its greeting.
-    pub fn new(
-        timeout: Duration,
-        offer: Offer,
-        command: impl Fn(&NodeId) -> ProgramCommand + Send + Sync + 'static,
-    ) -> Self {
-        let command = Box::new(command);
-        Self(Arc::new(Shared { timeout, offer, command, free: Mutex::default(), problems: Arc::default() }))
+    pub fn new(timeout: Duration, offer: Offer, commands: BTreeMap<NodeId, ProgramCommand>) -> Self {
+        Self(Arc::new(Shared { timeout, offer, commands, free: Mutex::default(), problems: Arc::default() }))
     }
 
     /// Starts the programs for that many clients of a node, and waits for their greetings.
@@ -100,7 +95,8 @@ impl ClientPrograms {
     fn start(&self, home: &NodeId) -> Arc<RunningProgram> {
         let (sender, operations) = mpsc::unbounded_channel();
         let (started, receiver) = watch::channel(None);
-        let (command, timeout, problems) = ((self.0.command)(home), self.0.timeout, self.0.problems.clone());
+        let (command, timeout, problems) =
+            (self.0.commands[home].clone(), self.0.timeout, self.0.problems.clone());
         tokio::spawn(Exchange { command, timeout, operations, started, problems }.run());
         let (numbers, last_id) = Default::default();
         Arc::new(RunningProgram { operations: sender, started: receiver, numbers, last_id })

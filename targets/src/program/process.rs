@@ -2,7 +2,6 @@
 //!
 //! After an error the program is in an unknown state and must be dropped. That closes its standard input, which ends it.
 
-use std::collections::BTreeMap;
 use std::fs::OpenOptions;
 use std::io;
 use std::path::PathBuf;
@@ -34,8 +33,6 @@ pub struct ProgramCommand {
     pub program: PathBuf,
     /// Its arguments.
     pub args: Vec<String>,
-    /// Environment variables in addition to those of this process.
-    pub env: BTreeMap<String, String>,
     /// Its working directory.
     pub directory: PathBuf,
     /// The file to which its standard error is appended.
@@ -63,7 +60,6 @@ impl ProgramCommand {
         }
         command
             .args(&self.args)
-            .envs(&self.env)
             .current_dir(&self.directory)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

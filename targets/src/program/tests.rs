@@ -1,6 +1,5 @@
 //! Client programs in Python that follow the protocol, or break it when the key of an operation asks for it.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::time::Duration;
 
@@ -59,7 +58,6 @@ fn python(dir: &TempDir, text: &str) -> ProgramCommand {
     ProgramCommand {
         program: "python3".into(),
         args: vec![path.to_str().unwrap().to_owned()],
-        env: BTreeMap::new(),
         directory: dir.path().to_owned(),
         log: dir.path().join("client.log"),
         supervisor: None,
@@ -73,7 +71,7 @@ fn home() -> NodeId {
 /// One program for each client, or one for all clients of the node.
 fn new_programs(command: ProgramCommand, is_concurrent: bool) -> ClientPrograms {
     let offer = Offer { is_concurrent, ..Offer::default() };
-    ClientPrograms::new(TIMEOUT, offer, move |_| command.clone())
+    ClientPrograms::new(TIMEOUT, offer, [(home(), command)].into())
 }
 
 /// Programs that have started, and the pid of the first.

@@ -13,7 +13,7 @@ use super::file::{Client, Ready, StopSignal, TextError, Words};
 use super::running::Nodes;
 use super::template::{Values, index};
 use super::{Ports, System};
-use crate::program::{Offer, ProgramCommand, ProgramError, greeting};
+use crate::program::{ClientPrograms, Offer, ProgramCommand, ProgramError, greeting};
 use crate::target::{Membership, Properties, StatusProbe};
 use crate::template::RUN;
 use crate::{ClientOptions, Executable, IsolationLevel, Launch, NodeCommand, Promise, Target};
@@ -48,22 +48,26 @@ impl System {
             .filter(|words| !words.is_empty())
     }
 
-    /// The program that performs the operations of a node's clients, if it has one. It reaches the nodes at `endpoints`; drivers
-    /// that ask a node for the others learn what these advertise. `log` is for the program's messages.
-    pub fn client_program(
+    /// The programs that perform the operations of clients, if it has such. They reach the nodes at `endpoints`; drivers that ask
+    /// a node for the others learn what these advertise. `logs` is the folder for their messages.
+    pub fn client_programs(
         &self,
-        node: &NodeId,
         endpoints: &BTreeMap<NodeId, SocketAddr>,
         advertised: &BTreeMap<NodeId, SocketAddr>,
-        log: PathBuf,
-    ) -> Option<ProgramCommand> {
+        logs: &Path,
+    ) -> Option<ClientPrograms> {
         let Client::Program(words) = &self.description.client else { return None };
         let pair = |(node, reached): (&NodeId, &SocketAddr)| {
             format!("{}={}", advertised.get(node).unwrap_or(reached).ip(), reached.ip())
         };
         let addresses: Vec<String> = endpoints.iter().map(pair).collect();
-        let values = self.common().of(node).at(endpoints[node]).with("addresses", addresses.join(","));
-        Some(self.program(words, values, log))
+        let mut commands = BTreeMap::new();
+        for (node, address) in endpoints {
+            let values = self.common().of(node).at(*address).with("addresses", addresses.join(","));
+            let log = logs.join(format!("clients-{node}.log"));
+            commands.insert(node.clone(), self.program(words, values, log));
+        }
+        Some(ClientPrograms::new(self.request_timeout(), self.offer.clone(), commands))
     }
 
     /// What the client program says in its greeting.
@@ -141,7 +145,6 @@ impl System {
         ProgramCommand {
             program: self.located(&words.next().unwrap_or_default()),
             args: words.collect(),
-            env: BTreeMap::new(),
             directory: self.here.clone(),
             log,
             supervisor: self.supervisor.clone(),

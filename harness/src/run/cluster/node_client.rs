@@ -13,8 +13,8 @@ use targets::{ClientOptions, Target};
 use tokio::net::TcpSocket;
 use workloads::{Client, Completion, Request, Transcript};
 
+use super::RunCluster;
 use super::network::Side;
-use super::{RunCluster, programs};
 
 /// How long a request is repeated: elections take time, and reads may be stale.
 const REPEAT_LIMIT: Duration = Duration::from_secs(5);
@@ -130,7 +130,8 @@ impl RunCluster {
         node: &NodeId,
         endpoints: &BTreeMap<NodeId, SocketAddr>,
     ) -> anyhow::Result<NodeClient> {
-        let programs = programs(target, endpoints, &self.launches[node].peers, &self.paths);
+        let (advertised, logs) = (&self.launches[node].peers, &self.paths.dir);
+        let programs = target.system().and_then(|system| system.client_programs(endpoints, advertised, logs));
         if let Some(programs) = &programs {
             programs.prepare(node, 1).await?;
         }
