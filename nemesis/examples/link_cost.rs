@@ -17,7 +17,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let direct = listener.local_addr()?;
     std::thread::spawn(move || answer_all(&listener));
-    let links = Links::new(Registry::default()).await?;
+    let links = Links::new(Registry::default())?;
     let (from, to) = (NodeId("n1".to_owned()), NodeId("n2".to_owned()));
     let linked = links.listen_pair(&from, &to, direct).await?;
     for _ in 0..ROUNDS {

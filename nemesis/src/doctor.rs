@@ -152,22 +152,19 @@ const USER_NAMESPACES: Mechanism = Mechanism {
 };
 
 /// Tests all mechanisms. The commands of `guardian` must run [`crate::guardian::serve`], as for a run.
-pub fn examine(guardian: impl Fn() -> Command) -> Answer<'static, Vec<Probe>> {
-    examine_with([(); 5].map(|()| guardian()))
-}
-
-fn examine_with([first, second, third, fourth, fifth]: [Command; 5]) -> Answer<'static, Vec<Probe>> {
+pub fn examine(guardian: &(dyn Fn() -> Command + Sync)) -> Answer<'_, Vec<Probe>> {
     Box::pin(async move {
         let not_tried = || Err("not tried, because the guardian does not work".into());
-        let [guardian, pause, parent_death] =
-            examine_processes(first).await.unwrap_or_else(|reason| [Err(reason), not_tried(), not_tried()]);
-        let mut probes = vec![GUARDIAN.found(guardian), PAUSE.found(pause), PARENT_DEATH.found(parent_death)];
+        let examined = examine_processes(guardian()).await;
+        let [started, pause, parent_death] =
+            examined.unwrap_or_else(|reason| [Err(reason), not_tried(), not_tried()]);
+        let mut probes = vec![GUARDIAN.found(started), PAUSE.found(pause), PARENT_DEATH.found(parent_death)];
         probes.push(LOOPBACK.found(loopback()));
         probes.push(SOCK_DIAG.found(sock_diag()));
-        probes.push(CLOCK.found(clock(second).await));
-        probes.push(FUSE.found(try_disk(third).await));
-        probes.push(SWITCH.found(switch(fourth).await.map_err(Failure::from)));
-        probes.push(USER_NAMESPACES.found(user_namespaces(fifth).await));
+        probes.push(CLOCK.found(clock(guardian()).await));
+        probes.push(FUSE.found(try_disk(guardian()).await));
+        probes.push(SWITCH.found(switch(guardian()).await.map_err(Failure::from)));
+        probes.push(USER_NAMESPACES.found(user_namespaces(guardian()).await));
         probes
     })
 }

@@ -57,7 +57,7 @@ impl Scene {
             println!("SKIPPED: no simulated disks here: {reason}");
             return None;
         }
-        let host = TestHost::new().await;
+        let host = TestHost::new();
         let (mount_point, backing) = (host.directory.path().join("data"), host.directory.path().join("disk"));
         fs::create_dir(&mount_point).unwrap();
         fs::create_dir(&backing).unwrap();

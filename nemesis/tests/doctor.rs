@@ -12,7 +12,7 @@ use nemesis::guardian::{Account, Guardian, SpawnCommand};
 
 #[tokio::test]
 async fn all_mechanisms_work_on_this_machine() {
-    let probes = within(examine(guardian_command)).await;
+    let probes = within(examine(&guardian_command)).await;
     for needed in ["guardian", "pause", "parent-death signal", "clock", "loopback", "sock_diag"] {
         let probe = probes.iter().find(|probe| probe.mechanism == needed).unwrap();
         assert!(probe.available, "{probe:?}");
@@ -21,7 +21,7 @@ async fn all_mechanisms_work_on_this_machine() {
 
 #[tokio::test]
 async fn invalid_guardian_is_reported_with_the_reason() {
-    let probes = within(examine(|| std::process::Command::new("/bin/true"))).await;
+    let probes = within(examine(&|| std::process::Command::new("/bin/true"))).await;
     let guardian = probes.iter().find(|probe| probe.mechanism == "guardian").unwrap();
     assert!(!guardian.available && guardian.detail.contains("guardian has exited"), "{guardian:?}");
     assert!(!guardian.remedy.is_empty());
@@ -54,9 +54,9 @@ async fn user_namespaces_are_tested_by_creating_one() {
     }
     let of =
         |probes: Vec<Probe>| probes.into_iter().find(|probe| probe.mechanism == "user namespaces").unwrap();
-    let here = of(within(examine(guardian_command)).await);
+    let here = of(within(examine(&guardian_command)).await);
     assert!(here.available && here.hides_root(), "{here:?}");
-    let confined = of(within(examine(|| confined_guardian().expect("it worked before"))).await);
+    let confined = of(within(examine(&|| confined_guardian().expect("it worked before"))).await);
     assert!(!confined.available && !confined.hides_root(), "{confined:?}");
     assert!(confined.remedy.contains("as an ordinary user"), "{confined:?}");
 }
@@ -75,7 +75,7 @@ async fn root_refusing_server_without_user_namespaces_is_an_error_with_a_remedy(
 
 #[tokio::test]
 async fn doctor_knows_which_mechanisms_a_fault_needs() {
-    let probes = within(examine(|| std::process::Command::new("/bin/true"))).await;
+    let probes = within(examine(&|| std::process::Command::new("/bin/true"))).await;
     let needed = |kind| -> Vec<&str> {
         probes
             .iter()

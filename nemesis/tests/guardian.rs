@@ -42,7 +42,7 @@ async fn grown(host: &TestHost, processes: usize, sleepers: usize) {
 
 #[tokio::test]
 async fn start_and_crash_are_recorded_in_order() {
-    let mut host = TestHost::new().await;
+    let mut host = TestHost::new();
     let identity = host.start_shell(&n(1), "echo out; exit 3").await;
     let started = host.next_event(|_| true).await;
     assert!(matches!(started, RunEvent::Started { generation: 0, pid, .. } if pid == identity.pid));
@@ -52,7 +52,7 @@ async fn start_and_crash_are_recorded_in_order() {
 
 #[tokio::test]
 async fn kill_ends_the_whole_process_tree_and_is_expected() {
-    let mut host = TestHost::new().await;
+    let mut host = TestHost::new();
     let identity = host.start_shell(&n(1), MESSY).await;
     grown(&host, 3, 3).await;
     let tree = host.processes.tree(&n(1));
@@ -69,7 +69,7 @@ async fn kill_ends_the_whole_process_tree_and_is_expected() {
 
 #[tokio::test]
 async fn exit_of_a_node_ends_its_process_tree() {
-    let mut host = TestHost::new().await;
+    let mut host = TestHost::new();
     // Each child keeps only one sign of its node: the session, the limit, or the environment.
     let children = "env -i prlimit --locks=9: sleep 7711 & (env -i setsid sleep 7712 &) ; \
                     (prlimit --locks=9: setsid sleep 7713 &)";
@@ -86,7 +86,7 @@ async fn exit_of_a_node_ends_its_process_tree() {
 
 #[tokio::test]
 async fn pause_stops_all_tasks_of_the_tree_until_resume() {
-    let host = TestHost::new().await;
+    let host = TestHost::new();
     host.start_shell(&n(1), MESSY).await;
     grown(&host, 3, 3).await;
     let count = || TaskCount::of(&host.processes.tree(&n(1)));
@@ -99,7 +99,7 @@ async fn pause_stops_all_tasks_of_the_tree_until_resume() {
 /// Its child may start to run only after it has stopped itself.
 #[tokio::test]
 async fn pause_stops_concurrently_forked_children() {
-    let host = TestHost::new().await;
+    let host = TestHost::new();
     host.start_shell(&n(1), "while :; do (while :; do :; done) & kill -9 $!; wait; done").await;
     for _ in 0..500 {
         host.processes.pause(&n(1)).await.unwrap();
@@ -111,7 +111,7 @@ async fn pause_stops_concurrently_forked_children() {
 
 #[tokio::test]
 async fn failed_start_is_an_error_with_the_reason() {
-    let host = TestHost::new().await;
+    let host = TestHost::new();
     let missing = host.processes.open("/nonexistent/server".as_ref()).await.unwrap_err();
     assert!(missing.to_string().contains("/nonexistent/server: No such file"), "{missing}");
     let unspeakable = host.processes.open(OsStr::from_bytes(b"/caf\xe9/server").as_ref()).await.unwrap_err();
@@ -130,7 +130,7 @@ async fn failed_start_is_an_error_with_the_reason() {
 
 #[tokio::test]
 async fn replaced_script_does_not_change_a_restarted_node() {
-    let mut host = TestHost::new().await;
+    let mut host = TestHost::new();
     let script = host.directory.path().join("server.sh");
     let install = |text: &str| {
         let fresh = script.with_extension("new");
@@ -148,7 +148,7 @@ async fn replaced_script_does_not_change_a_restarted_node() {
 
 #[tokio::test]
 async fn node_inherits_no_environment_or_descriptors() {
-    let mut host = TestHost::new().await;
+    let mut host = TestHost::new();
     let script = "ls /proc/self/fd | wc -l; readlink /proc/self/fd/0; grep -E 'Sig(Blk|Ign)' /proc/self/status; env | grep -v ^_= | sort | sed 's/=.*//' | grep -v PWD";
     host.start_shell(&n(1), script).await;
     host.exit().await;
@@ -162,7 +162,7 @@ async fn node_inherits_no_environment_or_descriptors() {
 
 #[tokio::test]
 async fn shutdown_ends_paused_nodes_as_expected_exits() {
-    let mut host = TestHost::new().await;
+    let mut host = TestHost::new();
     for i in 1..=2 {
         host.start_shell(&n(i), MESSY).await;
     }
@@ -186,7 +186,7 @@ fn orchestrator_process() {
 }
 
 async fn orchestrate() {
-    let mut host = TestHost::new().await;
+    let mut host = TestHost::new();
     let mut events = std::mem::replace(&mut host.events, mpsc::channel(1).1);
     // This fails when the guardian is killed, which may happen in any step.
     let work = tokio::spawn(async move { start_and_stop_for_ever(&host).await });
@@ -274,8 +274,8 @@ async fn killed_guardian_leaves_no_process_and_is_noticed() {
 
 #[tokio::test]
 async fn other_guardians_survive_the_end_of_one() {
-    let mut dying = TestHost::new().await;
-    let other = TestHost::new().await;
+    let mut dying = TestHost::new();
+    let other = TestHost::new();
     let survivor = other.start_shell(&n(1), MESSY).await;
     let guardian = procfs::identity(dying.processes.guardian_pid()).unwrap();
     assert!(guardian.signal(Signal::KILL));

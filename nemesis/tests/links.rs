@@ -28,7 +28,7 @@ struct Pair {
 
 impl Pair {
     async fn new() -> Self {
-        Self::with(Links::new(Registry::default()).await.unwrap()).await
+        Self::with(Links::new(Registry::default()).unwrap()).await
     }
 
     async fn with(links: Links) -> Self {
@@ -193,7 +193,7 @@ async fn close_does_not_cross_a_cut() {
 
 #[tokio::test]
 async fn dead_destination_resets_its_client() {
-    let links = Links::new(Registry::default()).await.unwrap();
+    let links = Links::new(Registry::default()).unwrap();
     let closed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
     let address = links.listen_pair(&n(1), &n(2), closed).await.unwrap();
     let mut client = within(TcpStream::connect(address)).await.unwrap();
@@ -203,7 +203,7 @@ async fn dead_destination_resets_its_client() {
 
 #[tokio::test]
 async fn clients_are_refused_while_the_node_does_not_listen() {
-    let links = Links::new(Registry::default()).await.unwrap();
+    let links = Links::new(Registry::default()).unwrap();
     let server = TcpListener::bind("127.77.1.1:0").await.unwrap();
     let upstream = server.local_addr().unwrap();
     let at = SocketAddr::from(([127, 77, 1, 2], upstream.port()));
@@ -298,7 +298,7 @@ async fn dropped_links_close_listeners_and_connections() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn connection_closed_during_attribution_is_not_reported() {
-    let links = Links::new(Registry::default()).await.unwrap();
+    let links = Links::new(Registry::default()).unwrap();
     let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let upstream = server.local_addr().unwrap();
     let address = links.listen_attributed(ANY_PORT, &n(2), upstream, Unattributed::IsRefused).await.unwrap();
@@ -341,9 +341,9 @@ const FRAMING: Framing = Framing { preamble_bytes: 3, header_bytes: 6 };
 
 #[tokio::test]
 async fn message_faults_affect_message_probes_only() {
-    let links = Links::new(Registry::default()).await.unwrap();
+    let links = Links::new(Registry::default()).unwrap();
     assert_eq!(links.probe_series(&Pair::forth(), 10, LIMIT).await.unwrap(), None);
-    links.set_framing(FRAMING).await.unwrap();
+    links.set_framing(FRAMING);
     let pair = Pair::with(links).await;
     let link = Pair::forth();
     let probe = async || pair.links.probe_series(&link, 200, LIMIT).await.unwrap().unwrap();
@@ -372,7 +372,7 @@ async fn message_faults_affect_message_probes_only() {
 async fn long_series_has_a_result_whether_all_messages_arrive_or_none() {
     const COUNT: usize = 5_000;
     let (links, link) = (Pair::new().await.links, Pair::forth());
-    links.set_framing(FRAMING).await.unwrap();
+    links.set_framing(FRAMING);
     let probe = async || links.probe_series(&link, COUNT, LIMIT).await.unwrap().unwrap();
     assert!(probe().await.is_clean());
     links.impose(FAULT, &link, Rule { messages: Odds { lost: 1, ..Odds::NONE }, ..Rule::OPEN });

@@ -50,7 +50,7 @@ impl Scene {
     }
 
     async fn of(program: &str) -> Self {
-        let host = TestHost::new().await;
+        let host = TestHost::new();
         let nodes = [n(1), n(2)];
         let double: Service = Box::new(|_, body| {
             let number = body.get("number")?.as_i64()?;
@@ -61,10 +61,10 @@ impl Scene {
             seed: 7,
             latency: Latency::default(),
             services,
-            greetings: BTreeMap::new(),
+            greeting: None,
             journal: host.directory.path().join("messages.jsonl"),
         };
-        let links = Links::routed(&host.processes, &nodes, messaging, host.sink.clone()).await.unwrap();
+        let links = Links::routed(&host.processes, &nodes, messaging, host.sink.clone()).unwrap();
         let executable = host.processes.open("/bin/sh".as_ref()).await.unwrap();
         let mut ports = Vec::new();
         for node in &nodes {

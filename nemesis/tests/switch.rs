@@ -90,7 +90,7 @@ impl Scene {
             println!("SKIPPED: no network namespaces here: {reason}");
             return None;
         }
-        let host = TestHost::new().await;
+        let host = TestHost::new();
         let links = Links::switched(&host.processes, &[n(1), n(2)], 7).await.unwrap();
         for i in [1, 2] {
             add_talker(&host, &links, i).await;
@@ -291,7 +291,7 @@ async fn disks_work_with_a_switch() {
 fn orchestrator_process() {
     if has_role("orchestrator") {
         tokio::runtime::Runtime::new().unwrap().block_on(async {
-            let host = TestHost::new().await;
+            let host = TestHost::new();
             let _links = Links::switched(&host.processes, &[n(1)], 0).await.unwrap();
             host.add_shell(&n(1), "sleep 7711 & (setsid sleep 7712 &) ; exec sleep 7713").await.unwrap();
             let identity = host.processes.launch(&n(1)).await.unwrap();

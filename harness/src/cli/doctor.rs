@@ -39,7 +39,7 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
         guardian
     };
     let runtime = tokio::runtime::Runtime::new().context("cannot start the runtime")?;
-    let probes = runtime.block_on(nemesis::doctor::examine(guardian));
+    let probes = runtime.block_on(nemesis::doctor::examine(&guardian));
     let mut is_available = true;
     println!("mechanisms");
     for probe in probes.iter().filter(|probe| !is_named || is_needed(probe)) {

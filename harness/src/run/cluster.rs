@@ -378,9 +378,8 @@ async fn links(
 ) -> anyhow::Result<Links> {
     let links = match plan.net() {
         Net::Router => Links::routed(processes, &plan.node_ids(), messaging(plan, paths), sink.clone())
-            .await
             .context("cannot set up the router")?,
-        Net::Links => Links::new(processes.registry().clone()).await.context("cannot set up links")?,
+        Net::Links => Links::new(processes.registry().clone()).context("cannot set up links")?,
         Net::Switch => Links::switched(processes, &plan.node_ids(), plan.seed)
             .await
             .context("cannot set up the switch (--net switch; see `shakedown doctor`)")?,
@@ -388,7 +387,7 @@ async fn links(
     if plan.has_faults(Kind::needs_framing)
         && let Some(framing) = plan.target.properties().framing
     {
-        links.set_framing(framing).await.context("cannot set up links")?;
+        links.set_framing(framing);
     }
     Ok(links)
 }
@@ -406,7 +405,7 @@ fn messaging(plan: &Plan, paths: &RunPaths) -> Messaging {
         },
         services: services(plan.seed),
         journal: paths.messages(),
-        greetings: maelstrom::greetings(plan.workload.name(), topology, &nodes),
+        greeting: maelstrom::greeting(plan.workload.name(), topology, &nodes),
     }
 }
 

@@ -295,8 +295,8 @@ impl Run<'_> {
         schedule.push(fault);
         let part = runner::Part { schedule, done, elapsed };
         let (_never, stopped) = watch::channel(false);
-        let quorum = self.plan.fault_timing().quorum;
-        runner::run_rest(part, self.cluster.clone(), self.sink.clone(), stopped, quorum).await.unhealed
+        let rules = self.plan.fault_timing().quorum.into();
+        runner::run_rest(part, self.cluster.clone(), self.sink.clone(), stopped, rules).await.unhealed
     }
 
     /// Records the actual load time and faults.

@@ -76,7 +76,7 @@ pub fn run(
     cluster: Arc<dyn Cluster>,
     sink: EventSink,
     stop: watch::Receiver<bool>,
-    rules: impl Into<Rules>,
+    rules: Rules,
 ) -> Answer<'_, Summary> {
     run_rest(Part { schedule, done: 0, elapsed: Duration::ZERO }, cluster, sink, stop, rules)
 }
@@ -95,18 +95,15 @@ pub struct Part<'a> {
 /// Executes the rest of a schedule, like [`run`]. Faults whose time has not come when it is stopped are not recorded:
 /// they were planned in case the load lasts that long.
 pub fn run_rest<'a>(
-    part: Part<'a>,
+    Part { schedule, done, elapsed }: Part<'a>,
     cluster: Arc<dyn Cluster>,
     sink: EventSink,
     stop: watch::Receiver<bool>,
-    rules: impl Into<Rules>,
+    rules: Rules,
 ) -> Answer<'a, Summary> {
-    let (rules, injection, early_heal) = (rules.into(), Mutex::default(), watch::Sender::default());
-    carry_out(part, Arc::new(Runner { cluster, sink, stop, rules, injection, early_heal }))
-}
-
-/// The box compiles all faults in this crate and not in every program that awaits the result.
-fn carry_out(Part { schedule, done, elapsed }: Part<'_>, runner: Arc<Runner>) -> Answer<'_, Summary> {
+    let (injection, early_heal) = (Mutex::default(), watch::Sender::default());
+    let runner = Arc::new(Runner { cluster, sink, stop, rules, injection, early_heal });
+    // The box compiles all faults in this crate and not in every program that awaits the result.
     Box::pin(async move {
         let audit = PeriodicAudit::start(runner.cluster.links().clone(), runner.sink.clone());
         let begin = Instant::now();

@@ -64,12 +64,12 @@ impl Watched {
     }
 
     async fn reader() -> Self {
-        Self::start(TestHost::new().await, &own_program(), &READER, "reader").await
+        Self::start(TestHost::new(), &own_program(), &READER, "reader").await
     }
 
     /// A shell script, which may start a reader.
     async fn shell(script: &str) -> Self {
-        Self::start(TestHost::new().await, "/bin/sh", &["sh", "-c", script], "reader").await
+        Self::start(TestHost::new(), "/bin/sh", &["sh", "-c", script], "reader").await
     }
 
     /// The readings must agree with the wall clock before and after a change.
@@ -179,7 +179,7 @@ async fn strobe_shows_both_times() {
 /// jump. A mixture of the base of one drift and the rate of another would be wrong by half an hour.
 #[tokio::test]
 async fn clock_changes_are_atomic() {
-    let watched = Watched::start(TestHost::new().await, &own_program(), &READER, "watcher").await;
+    let watched = Watched::start(TestHost::new(), &own_program(), &READER, "watcher").await;
     eventually("it reads", || watched.log().contains("batch")).await;
     let clock = watched.clock.clone();
     let flips = tokio::task::spawn_blocking(move || {
@@ -201,7 +201,7 @@ async fn clock_changes_are_atomic() {
 #[tokio::test]
 async fn processes_of_c_have_the_clock_of_their_node() {
     for options in [&["-O1"][..], &["-O1", "-static"]] {
-        let host = TestHost::new().await;
+        let host = TestHost::new();
         let Some(program) = programs::c(host.directory.path(), options) else { return };
         let watched = Watched::start(host, program.to_str().unwrap(), &["clock"], "").await;
         watched.is_moved().await;
@@ -210,14 +210,14 @@ async fn processes_of_c_have_the_clock_of_their_node() {
 
 #[tokio::test]
 async fn static_go_program_has_the_clock_of_its_node() {
-    let host = TestHost::new().await;
+    let host = TestHost::new();
     let Some(program) = programs::go(host.directory.path()) else { return };
     Watched::start(host, program.to_str().unwrap(), &["clock"], "").await.is_moved().await;
 }
 
 #[tokio::test]
 async fn java_behind_a_launch_script_has_the_clock_of_its_node() {
-    let host = TestHost::new().await;
+    let host = TestHost::new();
     let Some(source) = programs::java(host.directory.path()) else { return };
     let script =
         format!("cd $(dirname $0)\nOPTIONS=$(echo -Xint | cat)\nexec java $OPTIONS {}", source.display());
@@ -232,7 +232,7 @@ fn reader_command() -> String {
 
 #[tokio::test]
 async fn launch_scripts_are_followed_to_the_server() {
-    let host = TestHost::new().await;
+    let host = TestHost::new();
     let inner = host.script("inner.sh", &format!("date; exec {}", reader_command()));
     for launch in [
         format!("exec {inner}"),
@@ -304,7 +304,7 @@ async fn restarted_node_must_read_its_clock_again() {
 
 #[tokio::test]
 async fn node_without_a_simulated_clock_keeps_the_vdso() {
-    let host = TestHost::new().await;
+    let host = TestHost::new();
     let identity = host.start_shell(&n(1), "exec sleep 7711").await;
     let maps = || fs::read_to_string(format!("/proc/{}/maps", identity.pid)).unwrap();
     eventually("it runs", || maps().contains("sleep")).await;
@@ -314,7 +314,7 @@ async fn node_without_a_simulated_clock_keeps_the_vdso() {
 
 #[tokio::test]
 async fn unusable_clock_file_is_a_start_error() {
-    let host = TestHost::new().await;
+    let host = TestHost::new();
     host.add(&n(1), &own_program(), &["x"]).await.unwrap();
     let path = host.directory.path().join("clock");
     host.processes.give_clock(&n(1), &path).unwrap();
@@ -341,7 +341,7 @@ async fn clocks_work_without_privileges() {
     command.args(["--reuid=65534", "--regid=65534", "--clear-groups", "--inh-caps=-all"]);
     command.arg(own.get_program()).args(own.get_args());
     command.envs(own.get_envs().filter_map(|(name, value)| Some((name, value?))));
-    let host = TestHost::with(command).await;
+    let host = TestHost::with(command);
     fs::set_permissions(host.directory.path(), fs::Permissions::from_mode(0o777)).unwrap();
     let program = host.directory.path().join("reader");
     fs::copy(std::env::current_exe().unwrap(), &program).unwrap();
@@ -366,7 +366,7 @@ async fn node_of_another_account_can_have_a_wrong_clock() {
         eprintln!("skipped: only root can start nodes of another account");
         return;
     }
-    let host = TestHost::new().await;
+    let host = TestHost::new();
     fs::set_permissions(host.directory.path(), fs::Permissions::from_mode(0o755)).unwrap();
     let program = host.directory.path().join("reader");
     fs::copy(std::env::current_exe().unwrap(), &program).unwrap();

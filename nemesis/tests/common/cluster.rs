@@ -69,12 +69,12 @@ pub(crate) struct TestHost {
 }
 
 impl TestHost {
-    pub(crate) async fn new() -> Self {
-        Self::with(guardian_command()).await
+    pub(crate) fn new() -> Self {
+        Self::with(guardian_command())
     }
 
     /// The same with another guardian.
-    pub(crate) async fn with(guardian: Command) -> Self {
+    pub(crate) fn with(guardian: Command) -> Self {
         let (sender, events) = mpsc::channel(4096);
         let sink = EventSink::new(Clock::start(), sender);
         let processes = Processes::start(guardian, sink.clone()).unwrap();

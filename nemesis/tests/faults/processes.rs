@@ -34,7 +34,7 @@ async fn terminated_node_exits_without_a_kill() {
 
 #[tokio::test]
 async fn error_during_shutdown_is_a_crash() {
-    let mut host = TestHost::new().await;
+    let mut host = TestHost::new();
     host.start_shell(&n(1), "trap 'exit 7' TERM; echo ready; while :; do sleep 0.01; done").await;
     eventually("the node traps the signal", || host.output(&n(1)).contains("ready")).await;
     host.processes.terminate(&n(1)).await.unwrap();

@@ -343,7 +343,7 @@ impl Scene {
             println!("SKIPPED: no network namespaces here: {reason}");
             return None;
         }
-        let host = TestHost::new().await;
+        let host = TestHost::new();
         let nodes: Vec<NodeId> = (1..=NODES).map(n).collect();
         let links = Links::switched(&host.processes, &nodes, 7).await.unwrap();
         let real = |node| SocketAddr::from((links.address(node).unwrap(), SWITCHED_PORT));
@@ -357,10 +357,10 @@ impl Scene {
     }
 
     pub(crate) async fn not_started() -> Self {
-        let host = TestHost::new().await;
-        let links = Links::new(host.processes.registry().clone()).await.unwrap();
+        let host = TestHost::new();
+        let links = Links::new(host.processes.registry().clone()).unwrap();
         let header_bytes = MESSAGE.len() - 1;
-        links.set_framing(Framing { preamble_bytes: PREAMBLE.len(), header_bytes }).await.unwrap();
+        links.set_framing(Framing { preamble_bytes: PREAMBLE.len(), header_bytes });
         let scene = SCENES.fetch_add(1, Ordering::Relaxed);
         let upstreams: BTreeMap<NodeId, SocketAddr> =
             (1..=NODES).map(|i| (n(i), own_address(scene, i))).collect();

@@ -8,7 +8,6 @@ mod client;
 pub mod services;
 pub mod topology;
 
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
 use std::net::SocketAddr;
@@ -18,7 +17,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use checker::Isolation;
 use history::NodeId;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use workloads::{Client, Feature};
 
 use self::client::MaelstromClient;
@@ -124,18 +123,8 @@ impl Target for Maelstrom {
 }
 
 /// The first request of a workload to each node.
-pub fn greetings(
-    workload: &str,
-    topology: Topology,
-    nodes: &[NodeId],
-) -> BTreeMap<NodeId, Map<String, Value>> {
-    if workload != "broadcast" {
-        return BTreeMap::new();
-    }
-    let neighbours = json!(topology.neighbours(nodes));
-    let fields = [("type".to_owned(), json!("topology")), ("topology".to_owned(), neighbours)];
-    let greeting: Map<String, Value> = fields.into_iter().collect();
-    nodes.iter().map(|node| (node.clone(), greeting.clone())).collect()
+pub fn greeting(workload: &str, topology: Topology, nodes: &[NodeId]) -> Option<Value> {
+    (workload == "broadcast").then(|| json!({ "type": "topology", "topology": topology.neighbours(nodes) }))
 }
 
 /// The protocol has no messages about the state of a node.

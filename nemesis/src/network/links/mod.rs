@@ -95,7 +95,7 @@ impl Links {
     ///
     /// # Errors
     /// When `NETLINK_SOCK_DIAG` cannot be used.
-    pub async fn new(registry: Registry) -> io::Result<Self> {
+    pub fn new(registry: Registry) -> io::Result<Self> {
         Self::with(registry, Table::default(), None, None)
     }
 
@@ -128,12 +128,8 @@ impl Links {
     }
 
     /// Sets the framing of messages for listeners that are opened later. Has no effect when it is already set.
-    ///
-    /// # Errors
-    /// Never.
-    pub async fn set_framing(&self, framing: Framing) -> io::Result<()> {
+    pub fn set_framing(&self, framing: Framing) {
         self.0.framing.get_or_init(|| framing);
-        Ok(())
     }
 
     /// Opens the address at which only `source` reaches `destination`.

@@ -279,7 +279,7 @@ mod tests {
 
     #[tokio::test]
     async fn rules_add_up_until_the_last_fault_is_lifted() {
-        let links = Links::new(crate::Registry::default()).await.unwrap();
+        let links = Links::new(crate::Registry::default()).unwrap();
         let link = Link::new(NodeId::numbered(1), NodeId::numbered(2));
         let rule = Rule { held: true, ..Rule::late(Duration::from_millis(20), Duration::from_millis(5)) };
         links.impose(FaultId(1), &link, rule);

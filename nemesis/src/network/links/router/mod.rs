@@ -50,7 +50,7 @@ pub struct Messaging {
     /// The services by name.
     pub services: BTreeMap<String, Service>,
     /// The body of a request that each node gets when it has answered `init`, if there is one.
-    pub greetings: BTreeMap<NodeId, Map<String, Value>>,
+    pub greeting: Option<Value>,
     /// The file in which all messages are recorded.
     pub journal: PathBuf,
 }
@@ -81,7 +81,7 @@ impl Links {
     ///
     /// # Errors
     /// When the journal or `NETLINK_SOCK_DIAG` cannot be used.
-    pub async fn routed(
+    pub fn routed(
         processes: &Processes,
         nodes: &[NodeId],
         messaging: Messaging,

@@ -96,12 +96,12 @@ impl Network {
         delayed: mpsc::UnboundedSender<Delayed>,
         sink: EventSink,
     ) -> io::Result<Self> {
-        let Messaging { seed, latency, services, greetings, journal } = messaging;
+        let Messaging { seed, latency, services, greeting, journal } = messaging;
         let journal = Mutex::new(Some((BufWriter::new(File::create(journal)?), 0)));
         let mut rng = SeededRng::new(seed);
         let names: BTreeSet<NodeId> =
             nodes.iter().cloned().chain(services.keys().cloned().map(NodeId)).collect();
-        let node = |name: &NodeId| (name.clone(), Role::Node(Node::new(name, nodes, greetings.get(name))));
+        let node = |name: &NodeId| (name.clone(), Role::Node(Node::new(name, nodes, greeting.clone())));
         let service = |(name, service)| (NodeId(name), Role::Service(Mutex::new(service)));
         let mut hosts: Vec<Host> = Vec::new();
         for (name, role) in nodes.iter().map(node).chain(services.into_iter().map(service)) {

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use history::NodeId;
 use history::text::quoted;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::unix::pipe;
 use tokio::sync::mpsc::{self, OwnedPermit, Receiver, UnboundedReceiver};
@@ -48,9 +48,9 @@ struct Process {
 
 impl Node {
     /// A node that gets its name and those of all nodes first, and then a greeting, if there is one.
-    pub(super) fn new(name: &NodeId, nodes: &[NodeId], greeting: Option<&Map<String, Value>>) -> Self {
+    pub(super) fn new(name: &NodeId, nodes: &[NodeId], greeting: Option<Value>) -> Self {
         let mut greetings = vec![json!({ "type": "init", "node_id": name, "node_ids": nodes })];
-        greetings.extend(greeting.cloned().map(Value::Object));
+        greetings.extend(greeting);
         greetings.iter_mut().zip(1..).for_each(|(body, number)| body["msg_id"] = number.into());
         Self { greetings, ..Self::default() }
     }
@@ -216,8 +216,7 @@ mod tests {
 
     #[test]
     fn missing_answer_is_named_with_what_came_instead() {
-        let topology = json!({ "type": "topology" }).as_object().cloned();
-        let node = Node::new(&NodeId::numbered(1), &[], topology.as_ref());
+        let node = Node::new(&NodeId::numbered(1), &[], Some(json!({ "type": "topology" })));
         let says = |words: &str| assert!(node.missing_answer().unwrap().contains(words), "{words}");
         says("not answered `init` (it printed nothing");
         node.has_written(b"hello\n");
