@@ -2,12 +2,13 @@
 //! summary.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use history::{FaultPhase, NodeId, RunEvent};
 use indicatif::{ProgressBar, ProgressStyle};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::recorder::{LiveCounts, Recorder};
@@ -70,8 +71,7 @@ impl Progress {
     /// Updates the active faults.
     pub(crate) fn observe(&self, event: &RunEvent) {
         let RunEvent::Fault { fault, kind, phase, nodes, detail, .. } = event else { return };
-        // Every operation on the map is atomic, so a poisoned lock is harmless.
-        let mut faults = self.faults.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut faults = self.faults.lock();
         match phase {
             FaultPhase::Injected => _ = faults.insert(*fault, fault_label(kind, nodes, detail)),
             FaultPhase::Skipped | FaultPhase::Healed | FaultPhase::Failed => _ = faults.remove(fault),
@@ -80,7 +80,7 @@ impl Progress {
     }
 
     fn active_faults(&self) -> String {
-        let faults = self.faults.lock().unwrap_or_else(PoisonError::into_inner);
+        let faults = self.faults.lock();
         let labels: Vec<&str> = faults.values().map(String::as_str).collect();
         if labels.is_empty() { String::new() } else { format!(": {}", labels.join(", ")) }
     }

@@ -13,9 +13,9 @@ use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, WaitOptions, getpid, set_child_subreaper, waitpid};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
@@ -126,11 +126,6 @@ const KILL_LIMIT: Duration = Duration::from_secs(15);
 /// The living guardians of this process.
 static ALIVE: Mutex<Vec<i32>> = Mutex::new(Vec::new());
 
-fn alive() -> MutexGuard<'static, Vec<i32>> {
-    // The list is consistent after every single operation on it.
-    ALIVE.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// A living guardian, until dropped.
 pub(super) struct Registration {
     pub(super) pid: i32,
@@ -138,13 +133,13 @@ pub(super) struct Registration {
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        alive().retain(|pid| *pid != self.pid);
+        ALIVE.lock().retain(|pid| *pid != self.pid);
     }
 }
 
 /// Starts a guardian and registers it in one step, so that no search for orphans finds it unregistered.
 fn start_registered(command: Command) -> io::Result<(Child, Registration)> {
-    let mut alive = alive();
+    let mut alive = ALIVE.lock();
     let child = tokio::process::Command::from(command).spawn()?;
     let pid = child.id().ok_or(io::ErrorKind::NotFound)?.cast_signed();
     alive.push(pid);
@@ -171,7 +166,7 @@ async fn kill_orphans() -> usize {
 /// The orphans and their descendants. Exited ones are reaped on the way: an exited parent passes on its children before
 /// it can be reaped, so none is missed between two searches.
 fn orphans() -> BTreeSet<Identity> {
-    let alive = alive();
+    let alive = ALIVE.lock();
     let own_session = stat(own_pid()).map(|stat| stat.session);
     let mut found = BTreeSet::new();
     for pid in procfs::children(own_pid()) {

@@ -1,12 +1,13 @@
 //! The client programs of a run, and the clients whose operations go through them.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use history::NodeId;
 use history::text::quoted;
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use workloads::client::Pending;
 use workloads::{Client, Completion, Request, Transcript};
@@ -76,7 +77,7 @@ impl ClientPrograms {
 
     /// A program for a client of a node.
     fn take(&self, home: &NodeId) -> Arc<RunningProgram> {
-        let mut free = locked(&self.0.free);
+        let mut free = self.0.free.lock();
         let free = free.entry(home.clone()).or_default();
         let program = free.pop().unwrap_or_else(|| self.start(home));
         if self.are_concurrent() {
@@ -88,7 +89,7 @@ impl ClientPrograms {
     /// Keeps the program of a client for the next one.
     fn put_back(&self, home: &NodeId, program: Arc<RunningProgram>) {
         if !self.are_concurrent() {
-            locked(&self.0.free).entry(home.clone()).or_default().push(program);
+            self.0.free.lock().entry(home.clone()).or_default().push(program);
         }
     }
 
@@ -126,7 +127,7 @@ impl RunningProgram {
 
     /// A number for another client: the smallest free one, so that a program keeps few connections.
     fn number(&self) -> Arc<usize> {
-        let mut numbers = locked(&self.numbers);
+        let mut numbers = self.numbers.lock();
         let free = numbers.iter().position(|number| Arc::strong_count(number) == 1).unwrap_or(numbers.len());
         if free == numbers.len() {
             numbers.push(Arc::new(free + 1));
@@ -145,7 +146,7 @@ pub(super) struct Problems(Mutex<Vec<(ProgramError, u64)>>);
 impl Problems {
     /// Returns the message of the error.
     pub(super) fn remember(&self, error: ProgramError) -> String {
-        let (mut problems, message) = (locked(&self.0), error.to_string());
+        let (mut problems, message) = (self.0.lock(), error.to_string());
         let is_full = problems.len() == LIMIT;
         match problems.iter_mut().find(|(known, _)| known.is_like(&error)) {
             Some((_, times)) => *times += 1,
@@ -161,13 +162,8 @@ impl Problems {
             1 => error.to_string(),
             _ => format!("{error} ({times} times)"),
         };
-        locked(&self.0).iter().filter(|(error, _)| are_wanted(error)).map(message).collect()
+        self.0.lock().iter().filter(|(error, _)| are_wanted(error)).map(message).collect()
     }
-}
-
-/// Every change is a single step, so a panic elsewhere leaves the value consistent.
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 struct ProgramClient {

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use history::NodeId;
 use history::cluster::Reply;
 use history::cluster::RequestError::Unanswered;
+use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use workloads::Completion;
@@ -57,7 +58,7 @@ struct Answers {
 impl Answers {
     /// The last one, if it is not older than that.
     fn within(&self, age: Duration) -> Option<Result<String, String>> {
-        let last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let last = self.last.lock();
         last.clone().filter(|(at, _)| at.elapsed() < age).map(|(_, answer)| answer)
     }
 }
@@ -97,7 +98,7 @@ impl Probe {
     }
 
     fn answers(&self, node: SocketAddr) -> Arc<Answers> {
-        self.answers.lock().unwrap_or_else(PoisonError::into_inner).entry(node).or_default().clone()
+        self.answers.lock().entry(node).or_default().clone()
     }
 
     /// The text that describes the state of a node. If the answer takes long, it is the last one.
@@ -131,7 +132,7 @@ impl Probe {
                 run(&words, &self.here, limit).await.map_err(|error| error.to_string())
             }
         };
-        *answers.last.lock().unwrap_or_else(PoisonError::into_inner) = Some((Instant::now(), answer.clone()));
+        *answers.last.lock() = Some((Instant::now(), answer.clone()));
         answer
     }
 

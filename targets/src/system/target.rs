@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 use std::time::Duration;
 
 use history::NodeId;
+use parking_lot::Mutex;
 use toml::Spanned;
 
 use super::file::{Client, Ready, StopSignal, TextError, Words};
@@ -170,7 +170,7 @@ impl System {
 fn offered(command: &ProgramCommand) -> Result<Offer, ProgramError> {
     static KNOWN: Mutex<Vec<(Vec<String>, Offer)>> = Mutex::new(Vec::new());
     let words = [vec![command.program.display().to_string()], command.args.clone()].concat();
-    let mut known = KNOWN.lock().expect("invariant: no holder panics");
+    let mut known = KNOWN.lock();
     if let Some((_, offer)) = known.iter().find(|(asked, _)| *asked == words) {
         return Ok(offer.clone());
     }

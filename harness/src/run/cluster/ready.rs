@@ -6,13 +6,13 @@ use std::fs;
 use std::hash::{DefaultHasher, Hasher};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Instant, SystemTime};
 
 use anyhow::{Context, bail};
 use history::NodeId;
 use nemesis::guardian::{ExitStatus, SpawnCommand};
 use nemesis::procfs::Identity;
+use parking_lot::Mutex;
 use targets::system::System;
 use targets::{ClientOptions, Target};
 use workloads::outcome::UNREADABLE;
@@ -76,7 +76,7 @@ fn hash(bytes: &[u8]) -> u64 {
 impl ReadyLogs {
     /// Whether a process has written the text, behind the place where that of an earlier process was found.
     fn found(&self, node: &NodeId, process: Identity, files: &[PathBuf], text: &str) -> bool {
-        let mut found = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut found = self.0.lock();
         let (known, earlier) = found.entry(node.clone()).or_default();
         if *known == Some(process) {
             return true;

@@ -15,7 +15,6 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use super::locked;
 use crate::links::netlink::{Connection, SockDiag, unmapped};
 use crate::{EventSink, Links};
 
@@ -44,7 +43,7 @@ impl fmt::Display for Bypass {
 impl Links {
     /// Lets nodes connect to each other directly: there are links between clients and nodes only.
     pub fn exclude_nodes(&self) {
-        *locked(&self.0.upstreams) = None;
+        *self.0.upstreams.lock() = None;
     }
 
     /// Finds connections between nodes that bypass the links.
@@ -52,7 +51,7 @@ impl Links {
     /// # Errors
     /// When the kernel does not list its sockets.
     pub fn audit(&self) -> io::Result<Vec<Bypass>> {
-        let Some(upstreams) = locked(&self.0.upstreams).clone() else { return Ok(Vec::new()) };
+        let Some(upstreams) = self.0.upstreams.lock().clone() else { return Ok(Vec::new()) };
         let ends = SockDiag::open()?.established()?;
         // Owners are read after the sockets: a socket that has closed meanwhile has no owner, and a new one is not listed.
         Ok(find(&ends, &self.0.registry.owners(), &upstreams))

@@ -37,10 +37,11 @@ use std::collections::HashMap;
 use std::fmt;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use futures_util::FutureExt;
 use history::{Framing, NodeId};
+use parking_lot::Mutex;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -232,7 +233,7 @@ impl Links {
         upstream: SocketAddr,
         attribution: Attribution,
     ) -> io::Result<SocketAddr> {
-        if let Some(upstreams) = &mut *locked(&self.0.upstreams) {
+        if let Some(upstreams) = &mut *self.0.upstreams.lock() {
             upstreams.push((upstream, node.clone()));
         }
         let (listener, address) = bind(at).await?;
@@ -274,13 +275,8 @@ impl Links {
 
     /// Runs a task until the links are dropped.
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        locked(&self.0.tasks).spawn(task.boxed());
+        self.0.tasks.lock().spawn(task.boxed());
     }
-}
-
-/// Every change is complete when the lock is released, also by a panic.
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 async fn bind(at: SocketAddr) -> io::Result<(TcpListener, SocketAddr)> {

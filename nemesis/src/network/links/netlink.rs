@@ -11,18 +11,16 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::fd::{AsRawFd, OwnedFd};
-use std::sync::Mutex;
 
 use libc::{
     IFA_ADDRESS, IFA_LOCAL, IFLA_ADDRESS, IFLA_IFNAME, IFLA_INFO_DATA, IFLA_INFO_KIND, IFLA_LINKINFO,
     IFLA_NET_NS_FD, NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_EXCL, NLM_F_REQUEST,
 };
+use parking_lot::Mutex;
 use rustix::net::{
     AddressFamily, Protocol, RecvFlags, SendFlags, SocketFlags, SocketType, netdevice, netlink, recv, send,
     socket_with,
 };
-
-use super::locked;
 
 const NLMSG_ERROR: u16 = libc::NLMSG_ERROR as u16;
 const NLMSG_DONE: u16 = libc::NLMSG_DONE as u16;
@@ -135,7 +133,7 @@ impl SockDiag {
     fn find(&self, local: SocketAddr, remote: SocketAddr) -> io::Result<Option<Connection>> {
         let (local, remote) = (unmapped(local), unmapped(remote));
         let family = if local.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
-        let answer = ask(&locked(&self.0), &question(family, 0, ALL_STATES, [local, remote]))?;
+        let answer = ask(&self.0.lock(), &question(family, 0, ALL_STATES, [local, remote]))?;
         match messages(&answer).next() {
             Some((SOCK_DIAG_BY_FAMILY, body)) => Ok(connection(body)),
             Some((NLMSG_ERROR, body)) => match result(body) {
@@ -148,7 +146,7 @@ impl SockDiag {
 
     /// All established TCP connections of this network namespace, with both ends.
     pub(crate) fn established(&self) -> io::Result<Vec<Connection>> {
-        let (socket, mut found) = (locked(&self.0), Vec::new());
+        let (socket, mut found) = (self.0.lock(), Vec::new());
         'families: for family in [libc::AF_INET, libc::AF_INET6] {
             let mut part = ask(&socket, &question(family, NLM_F_DUMP, 1 << TCP_ESTABLISHED, [NO_PEER; 2]))?;
             while !part.is_empty() {

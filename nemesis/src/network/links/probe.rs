@@ -24,7 +24,7 @@ use super::proxy::{Route, Socket};
 use super::router::Network;
 use super::series::{Arrival, LABEL_BYTES, Receiver, Series, SeriesProbe, read_label};
 use super::switch::Switch;
-use super::{ANY_PORT, Links, bind, locked};
+use super::{ANY_PORT, Links, bind};
 use crate::Link;
 
 /// The number of the arrival by which a receiver reports that a stream has ended in order.
@@ -147,7 +147,7 @@ impl Links {
     }
 
     async fn slot(&self, link: &Link) -> OwnedMutexGuard<Option<ProbeConnection>> {
-        let slot = Arc::clone(locked(&self.0.probes).entry(link.clone()).or_default());
+        let slot = Arc::clone(self.0.probes.lock().entry(link.clone()).or_default());
         slot.lock_owned().await
     }
 }

@@ -8,16 +8,15 @@
 use std::collections::VecDeque;
 use std::io;
 use std::num::NonZeroU32;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use history::Framing;
+use parking_lot::Mutex;
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Instant, sleep_until};
 
-use super::locked;
 use super::messages::Messages;
 use super::rule::Rule;
 use super::table::{LinkView, count, notified};
@@ -328,7 +327,7 @@ impl Meter {
         let most = (rate.get() / QUANTA_PER_SECOND).max(1);
         let bytes = u32::try_from(waiting).unwrap_or(u32::MAX).min(most);
         let busy = Duration::from_secs(1) * bytes / rate.get();
-        let mut free = locked(&self.free);
+        let mut free = self.free.lock();
         let at = free.map_or(now, |free| free.max(now)) + busy;
         *free = Some(at);
         Quantum { bytes: bytes as usize, at }

@@ -1,14 +1,15 @@
 //! The rules and counters of all links of a cluster, and the view of them that a connection has.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
+use super::Links;
 use super::pump::Meter;
 use super::rule::{FaultId, Rule};
-use super::{Links, locked};
 use crate::trigger::tap::{Tap, Tapped};
 use crate::{Link, OpenOperations};
 
@@ -120,14 +121,14 @@ impl Table {
     pub(super) fn views(&self, link: &Link, is_probe: bool) -> (LinkView, LinkView) {
         let connection = self.next_seed();
         let tapped = |link| Tapped { tap: Arc::clone(&self.tap), link, connection, has_received: false };
-        let mut links = locked(&self.links);
+        let mut links = self.links.lock();
         let view =
             |link: Link| links.entry(link.clone()).or_default().view((!is_probe).then(|| tapped(link)));
         [link.clone(), link.reversed()].map(view).into()
     }
 
     pub(super) fn report_unattributed(&self, detail: String) {
-        let mut unattributed = locked(&self.unattributed);
+        let mut unattributed = self.unattributed.lock();
         if unattributed.len() < DESCRIBED_LIMIT {
             unattributed.push(detail);
         }
@@ -181,7 +182,7 @@ impl Links {
 
     /// Descriptions of the first connections that were refused because their source is unknown.
     pub fn unattributed(&self) -> Vec<String> {
-        locked(&self.0.table.unattributed).clone()
+        self.0.table.unattributed.lock().clone()
     }
 
     /// What clients do. Triggers need it to recognize an acknowledgement.
@@ -195,7 +196,7 @@ impl Links {
     }
 
     fn states(&self) -> MutexGuard<'_, BTreeMap<Link, LinkState>> {
-        locked(&self.0.table.links)
+        self.0.table.links.lock()
     }
 }
 

@@ -30,9 +30,9 @@ use serde_json::{Map, Value};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use super::Links;
 use super::series::{Receiver, Series, SeriesProbe};
 use super::table::Table;
-use super::{Links, locked};
 use crate::{EventSink, Link, Processes};
 
 pub(super) use network::Network;
@@ -128,7 +128,7 @@ impl Links {
 
     /// The first line by which a program broke the protocol of the router, in a sentence.
     pub fn first_mistake(&self) -> Option<String> {
-        locked(&self.0.router.as_ref()?.mistakes).first().map(|mistake| mistake.sentence.clone())
+        self.0.router.as_ref()?.mistakes.lock().first().map(|mistake| mistake.sentence.clone())
     }
 }
 

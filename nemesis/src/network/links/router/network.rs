@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::mem::discriminant;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 
 use history::text::quoted;
 use history::{Nanos, NodeId, RunEvent};
+use parking_lot::Mutex;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value};
@@ -19,7 +20,6 @@ use tokio::time::{Instant, sleep_until};
 use super::node::Node;
 use super::path::Path;
 use super::{Messaging, Parcel, Service, line};
-use crate::links::locked;
 use crate::links::table::Table;
 use crate::rng::SeededRng;
 use crate::{EventSink, Link};
@@ -151,7 +151,7 @@ impl Network {
             node.has_answered(message);
             return matched;
         }
-        match locked(&self.clients).get(&to) {
+        match self.clients.lock().get(&to) {
             // A client that reads no answers has closed its connection.
             Some(Some((_, client))) => _ = client.try_send(message),
             Some(None) => {}
@@ -169,7 +169,7 @@ impl Network {
         // A node can send to itself.
         let Some(path) = &self.hosts[from].paths[to] else { return self.arrive(from, to, parcel) };
         let now = Instant::now();
-        let arrivals = locked(path).admit(&parcel, now);
+        let arrivals = path.lock().admit(&parcel, now);
         if arrivals.is_empty() {
             self.record_lost(&parcel);
         }
@@ -186,7 +186,7 @@ impl Network {
 
     /// Delivers a message, unless its link was cut meanwhile.
     fn arrive(&self, from: usize, to: usize, parcel: Parcel) {
-        if self.hosts[from].paths[to].as_ref().is_some_and(|path| !locked(path).delivers(&parcel)) {
+        if self.hosts[from].paths[to].as_ref().is_some_and(|path| !path.lock().delivers(&parcel)) {
             return self.record_lost(&parcel);
         }
         match (parcel, &self.hosts[to].role) {
@@ -199,7 +199,7 @@ impl Network {
                 self.record(sent, true, &message);
                 let (node, name) = (&self.hosts[from].name, &self.hosts[to].name);
                 let Ok(Message::<Map<_, _>> { body }) = serde_json::from_slice(&message) else { return };
-                let Some(mut answer) = (locked(service))(node, &body) else { return };
+                let Some(mut answer) = (service.lock())(node, &body) else { return };
                 answer.extend(body.get("msg_id").map(|number| ("in_reply_to".to_owned(), number.clone())));
                 self.forward(to, from, Parcel::Line(self.now(), line(&name.0, &node.0, &answer.into())));
             }
@@ -222,7 +222,7 @@ impl Network {
 
     /// Writes a [`history::Message`] to the journal. The line of the program is known to be JSON.
     fn record(&self, sent: Nanos, has_arrived: bool, line: &[u8]) {
-        let mut journal = locked(&self.journal);
+        let mut journal = self.journal.lock();
         let Some((file, bytes)) = &mut *journal else { return };
         let arrived = Value::from(has_arrived.then(|| self.now().0));
         let written = write!(file, r#"{{"sent":{},"arrived":{arrived},"message":"#, sent.0)
@@ -241,12 +241,12 @@ impl Network {
 
     /// Gives the answers to a client to its connection.
     pub(super) fn connect(&self, client: String, node: &NodeId, answers: mpsc::Sender<Vec<u8>>) {
-        locked(&self.clients).insert(client, Some((node.clone(), answers)));
+        self.clients.lock().insert(client, Some((node.clone(), answers)));
     }
 
     /// A client has closed its connection. A newer one with the same name stays.
     pub(super) fn disconnect(&self, client: &str, answers: &mpsc::WeakSender<Vec<u8>>) {
-        if let (Some(closed), Some(known)) = (answers.upgrade(), locked(&self.clients).get_mut(client)) {
+        if let (Some(closed), Some(known)) = (answers.upgrade(), self.clients.lock().get_mut(client)) {
             known.take_if(|(_, present)| present.same_channel(&closed));
         }
     }
@@ -255,14 +255,14 @@ impl Network {
     pub(super) fn disconnect_all(&self, node: &NodeId) {
         let is_of_node =
             |client: &&mut Option<(NodeId, _)>| client.as_ref().is_some_and(|(home, _)| home == node);
-        locked(&self.clients).values_mut().filter(is_of_node).for_each(|client| *client = None);
+        self.clients.lock().values_mut().filter(is_of_node).for_each(|client| *client = None);
     }
 
     /// Records a mistake, if it is the first of its kind on this node.
     pub(super) async fn report(&self, mistake: Mistake) {
         let (node, detail) = (mistake.node.clone(), mistake.sentence.clone());
         {
-            let mut mistakes = locked(&self.mistakes);
+            let mut mistakes = self.mistakes.lock();
             let is_like = |known: &Mistake| discriminant(&known.kind) == discriminant(&mistake.kind);
             if mistakes.iter().any(|known| known.node == node && is_like(known)) {
                 return;

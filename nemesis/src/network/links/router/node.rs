@@ -1,11 +1,12 @@
 //! The programs of the nodes: they are greeted when they start, read and written until they end.
 
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 
 use history::NodeId;
 use history::text::quoted;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::unix::pipe;
@@ -15,7 +16,6 @@ use tokio::task::JoinSet;
 use super::line;
 use super::network::{Mistake, MistakeKind, Network, ROUTER};
 use crate::guardian::Pipes;
-use crate::links::locked;
 
 /// The most messages that wait for a program to read them; more are lost.
 const QUEUE_MESSAGES: usize = 1 << 16;
@@ -68,14 +68,14 @@ impl Node {
     /// Remembers a line that may explain why the process does not start.
     pub(super) fn has_written(&self, line: &[u8]) {
         if !self.has_started() {
-            *locked(&self.last_line) = Some(quoted(line));
+            *self.last_line.lock() = Some(quoted(line));
         }
     }
 
     /// Which answer is missing, and what came instead; `None` when the process has started.
     pub(super) fn missing_answer(&self) -> Option<String> {
         let greeting = self.greeting()?["type"].as_str()?;
-        let instead = match &*locked(&self.last_line) {
+        let instead = match &*self.last_line.lock() {
             Some(line) => format!("its last line was {line}"),
             None => "it printed nothing; does it flush its standard output after each line?".to_owned(),
         };
@@ -84,12 +84,12 @@ impl Node {
 
     fn set_answered(&self, greetings: usize) {
         self.answered.store(greetings, Ordering::Relaxed);
-        *locked(&self.last_line) = None;
+        *self.last_line.lock() = None;
     }
 
     /// A place in the queue for messages, or in that for answers of services; `None` when there is no process, or the queue is full.
     pub(super) fn place(&self, is_of_service: bool) -> Option<OwnedPermit<Vec<u8>>> {
-        let process = locked(&self.process);
+        let process = self.process.lock();
         let Process { messages, served, .. } = process.as_ref()?;
         let queue = if is_of_service { served } else { messages };
         queue.clone().try_reserve_owned().ok()
@@ -97,7 +97,7 @@ impl Node {
 
     /// Its process has answered the router.
     pub(super) fn has_answered(&self, message: Vec<u8>) {
-        if let Some(process) = &*locked(&self.process) {
+        if let Some(process) = &*self.process.lock() {
             let _ = process.greeted.try_send(message);
         }
     }
@@ -120,7 +120,7 @@ async fn serve(network: Arc<Network>, name: NodeId, pipes: Pipes) {
     let [(messages, queue), (served, answers), (greeted, greetings)] =
         [(); 3].map(|()| mpsc::channel(QUEUE_MESSAGES));
     let own = messages.clone();
-    *locked(&node.process) = Some(Process { messages, served, greeted });
+    *node.process.lock() = Some(Process { messages, served, greeted });
     // The output of an earlier process may not be read to its end yet.
     node.set_answered(0);
     network.disconnect_all(&name);
@@ -133,7 +133,7 @@ async fn serve(network: Arc<Network>, name: NodeId, pipes: Pipes) {
         () = read(&network, &name, output) => {}
         () = writing => {}
     }
-    let mut process = locked(&node.process);
+    let mut process = node.process.lock();
     if process.as_ref().is_some_and(|process| process.messages.same_channel(&own)) {
         *process = None;
         node.set_answered(0);
@@ -209,7 +209,7 @@ mod tests {
         assert!(node.place(false).is_none() && node.place(true).is_none(), "there is no process");
         let [(messages, _messages), (served, _served), (greeted, _greeted)] =
             [(); 3].map(|()| mpsc::channel(1));
-        *locked(&node.process) = Some(Process { messages, served, greeted });
+        *node.process.lock() = Some(Process { messages, served, greeted });
         node.place(false).unwrap().send(Vec::new());
         assert!(node.place(false).is_none() && node.place(true).is_some());
     }

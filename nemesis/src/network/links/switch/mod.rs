@@ -22,10 +22,11 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream as StdTcpStream, UdpSocket as StdUdpSocket};
 use std::os::fd::{AsRawFd, OwnedFd};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use history::NodeId;
+use parking_lot::Mutex;
 use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::task::JoinSet;
@@ -34,7 +35,6 @@ use tokio::time::{Instant, sleep};
 use self::frame::PROBE_PORT;
 use super::table::Table;
 use crate::guardian::{GuardianError, Transport};
-use crate::links::locked;
 use crate::links::netlink::SockDiag;
 use crate::links::series::{LABEL_BYTES, Receiver, Series, SeriesProbe, read_label};
 use crate::rng::SeededRng;
@@ -193,7 +193,7 @@ impl Switch {
     }
 
     fn begin_series(&self) -> Series {
-        let ((series, receiver), mut open) = (Series::begin(), locked(&self.open_series));
+        let ((series, receiver), mut open) = (Series::begin(), self.open_series.lock());
         open.retain(|(_, receiver)| !receiver.0.is_closed());
         open.push((series.id, receiver));
         series
@@ -245,7 +245,7 @@ async fn receive(socket: Arc<UdpSocket>, open: Arc<OpenSeries>) {
         let Ok(length) = socket.recv(&mut buffer).await else { continue };
         let Some((label, is_intact)) = read(&buffer[..length]) else { continue };
         let (series, number) = read_label(label);
-        if let Some((_, receiver)) = locked(&open).iter().find(|(id, _)| *id == series) {
+        if let Some((_, receiver)) = open.lock().iter().find(|(id, _)| *id == series) {
             receiver.receive(number, is_intact);
         }
     }
