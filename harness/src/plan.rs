@@ -291,7 +291,7 @@ impl Plan {
             if self.nemesis.is_empty() { "none".to_owned() } else { names::joined(&self.nemesis) };
         if let Some(system) = self.target.system() {
             // Another machine has the description at another place.
-            nemesis = nemesis.replace(&format!(":{}/", system.here().display()), &format!(":{HERE}/"));
+            nemesis = nemesis.replace(&format!(":{}/", system.here.display()), &format!(":{HERE}/"));
         }
         // The path of a program takes the place of the target's name.
         let program = self.binary.as_ref().filter(|_| self.net() == Net::Router);
@@ -337,10 +337,10 @@ pub(crate) fn of_the_load(info: &RunInfo) -> Vec<ScheduledFault> {
 
 /// A system as the command line takes it: the name of one that comes with shakedown, else the path of its description.
 pub(crate) fn typed(system: &System) -> String {
-    if let Some(shipped) = Shipped::of_path(system.path()) {
+    if let Some(shipped) = Shipped::of_path(&system.path) {
         return shipped.name.to_owned();
     }
-    let path = system.path().to_string_lossy();
+    let path = system.path.to_string_lossy();
     quoted(&if is_path(&path) { path.into_owned() } else { format!("./{path}") })
 }
 

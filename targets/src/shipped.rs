@@ -14,7 +14,8 @@ use crate::search::xdg_home;
 pub struct Shipped {
     /// Its name, which is that of its folder and of its description.
     pub name: &'static str,
-    files: &'static [(&'static str, &'static [u8])],
+    /// Its files, by name.
+    pub files: &'static [(&'static str, &'static [u8])],
 }
 
 static ALL: &[Shipped] = &include!(concat!(env!("OUT_DIR"), "/systems.rs"));
@@ -34,11 +35,6 @@ impl Shipped {
     pub fn of_path(path: &Path) -> Option<&'static Self> {
         let shipped = Self::find(path.parent()?.file_name()?.to_str()?)?;
         (path == shipped.path()).then_some(shipped)
-    }
-
-    /// Its files, by name.
-    pub fn files(&self) -> &'static [(&'static str, &'static [u8])] {
-        self.files
     }
 
     /// The line for `list targets`.

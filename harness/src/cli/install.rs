@@ -114,7 +114,7 @@ pub(super) fn install(
 /// What a target lacks, and the lines that install it.
 pub(super) fn missing(target: &dyn Target) -> Option<(String, String)> {
     if let Some(missing) = target.system().and_then(System::missing) {
-        return Some((missing.what(), missing.lines()));
+        return Some((missing.what, missing.lines));
     }
     let (name, found, lines) = match target.executable() {
         Executable::This | Executable::Given(_) | Executable::Running => return None,

@@ -78,7 +78,7 @@ fn copied(from: &str, name: &str) -> anyhow::Result<Vec<(String, Vec<u8>)>> {
         });
         (format!("{name}.toml"), renamed.collect::<String>().into_bytes())
     };
-    Ok(shipped.files().iter().map(file).collect())
+    Ok(shipped.files.iter().map(file).collect())
 }
 
 #[cfg(test)]

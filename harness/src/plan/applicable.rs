@@ -74,7 +74,7 @@ pub(super) fn features(target: &dyn Target, workload: &dyn Workload) -> anyhow::
     if missing.is_empty() {
         return Ok(());
     }
-    if missing == [Feature::Set.name()] && target.system().is_some_and(System::shares_set) {
+    if missing == [Feature::Set.name()] && target.system().is_some_and(|system| system.shares_set) {
         return Err(usage(format!("--workload {}: {SHARED_SET}", workload.name())));
     }
     let native = workload.native().map(|native| format!(", nor {native} instead")).unwrap_or_default();
@@ -186,13 +186,13 @@ fn fault_options(plan: &Plan) -> anyhow::Result<()> {
 
 /// Whether nothing is between the nodes, because the file of a system does not provide for proxies.
 pub(super) fn lacks_peer_links(plan: &Plan) -> bool {
-    plan.net() != Net::Switch && plan.target.system().is_some_and(|system| system.ports().peers.is_empty())
+    plan.net() != Net::Switch && plan.target.system().is_some_and(|system| system.ports.peers.is_empty())
 }
 
 /// What the file of a system has to say for some faults and workloads.
 fn described(plan: &Plan) -> anyhow::Result<()> {
     let Some(system) = plan.target.system() else { return Ok(()) };
-    let file = system.path().display();
+    let file = system.path.display();
     let kinds = || plan.nemesis.iter().map(Nemesis::kind);
     let lacks_links = |nemesis: &&Nemesis| nemesis.needs_peer_addresses() && lacks_peer_links(plan);
     if let Some(nemesis) = plan.nemesis.iter().find(lacks_links) {

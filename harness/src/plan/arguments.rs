@@ -109,7 +109,7 @@ pub(crate) fn completed(args: Arguments, typed: &[String]) -> anyhow::Result<Arg
     if words == typed {
         return Ok(Arguments { target, ..args });
     }
-    let all = parsed(&words).with_context(|| format!("the options in {}", system.path().display()))?;
+    let all = parsed(&words).with_context(|| format!("the options in {}", system.path.display()))?;
     let mut all = Arguments { target, ..all };
     if matches!(&separated(&all.nemesis)[..], [none] if none == "none") {
         // Without faults these have no effect. If they were typed, that is an error.
@@ -178,7 +178,7 @@ pub(crate) fn plan(args: Arguments) -> anyhow::Result<Plan> {
     if let Some(system) = plan.target.system().filter(|system| system.own_workload(name).is_some())
         && workloads::find(name).is_some()
     {
-        eprintln!("{:>12} the workload `{name}` is the one of {}", "note:", system.path().display());
+        eprintln!("{:>12} the workload `{name}` is the one of {}", "note:", system.path.display());
     }
     if has_all {
         plan.nemesis = every_fault(&plan)?;

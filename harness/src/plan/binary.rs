@@ -85,7 +85,7 @@ fn resolve(target: &dyn Target, given: Option<&Path>) -> anyhow::Result<PathBuf>
         (Some(path), _) => named(path, "--binary"),
         // The description is what is known of them.
         (None, Executable::Running) => {
-            let description = target.system().map(System::path).unwrap_or(Path::new(""));
+            let description = target.system().map_or(Path::new(""), |system| &system.path);
             Ok(description.canonicalize()?)
         }
         (None, Executable::This) => Ok(std::env::current_exe()?),

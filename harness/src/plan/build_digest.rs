@@ -41,7 +41,7 @@ pub(crate) fn of_target(target: &dyn Target) -> anyhow::Result<Option<String>> {
     if TOOLS.contains(&name) || words.is_empty() {
         return Ok(None);
     }
-    let mut named = NamedFiles { root: system.here().to_owned(), digests: BTreeMap::new() };
+    let mut named = NamedFiles { root: system.here.clone(), digests: BTreeMap::new() };
     let paths: Vec<PathBuf> = words.iter().skip(1).flat_map(|word| named.paths(word)).collect();
     paths.into_iter().chain(system.server_path()).try_for_each(|path| named.add(&path))?;
     if INTERPRETERS.contains(&name) && named.digests.is_empty() || named.digests.len() > FILE_LIMIT {

@@ -24,7 +24,7 @@ const USUAL_LOAD_UNITS: u32 = 50;
 /// The faults that were named one by one.
 pub(super) fn named(typed: &[String], target: &dyn Target) -> anyhow::Result<Vec<Nemesis>> {
     let in_full = |name: &str| match target.system() {
-        Some(system) => system.full_fault_name(&name.replace(HERE, &system.here().to_string_lossy())),
+        Some(system) => system.full_fault_name(&name.replace(HERE, &system.here.to_string_lossy())),
         None => name.to_owned(),
     };
     let names = match &separated(typed)[..] {

@@ -28,7 +28,7 @@ pub(crate) fn in_folder(definition: &Definition, folder: PathBuf) -> OwnWorkload
 pub(crate) fn all_of(target: &dyn Target) -> Vec<Box<dyn Workload>> {
     let Some(system) = target.system() else { return workloads::all() };
     let own = system.own_workloads();
-    let with_program = |definition| Box::new(in_folder(definition, system.here().to_owned())) as _;
+    let with_program = |definition| Box::new(in_folder(definition, system.here.clone())) as _;
     let others = workloads::all().into_iter().filter(|other| own.iter().all(|own| own.name != other.name()));
     own.iter().map(with_program).chain(others).collect()
 }

@@ -48,7 +48,7 @@ pub(crate) fn run(plan: Plan) -> anyhow::Result<u8> {
     let binaries = Binaries::find(plan)?;
     let directory = tempfile::Builder::new().prefix("shakedown-try-").tempdir();
     let directory = directory.context("cannot create a directory for the nodes")?;
-    let runtime = super::runtime(system.offer().is_concurrent)?;
+    let runtime = super::runtime(system.offer.is_concurrent)?;
     let result = runtime.block_on(with_cluster(plan, system, &binaries, directory.path(), interrupted));
     drop(runtime);
     if !matches!(result, Ok(exit::VALID | exit::INTERRUPTED)) {
@@ -151,7 +151,7 @@ async fn further(system: &System, cluster: &RunCluster, output: &Output<'_>) {
         let leader = cluster.find_leader().await.map(|node| node.0);
         output.line("leader", &leader.unwrap_or_else(|why| format!("no node says that it leads\n{why}")));
     }
-    if system.shares_set() {
+    if system.shares_set {
         output.line("Not offered", SHARED_SET);
     }
 }

@@ -56,7 +56,7 @@ pub(crate) fn perform(plan: Plan, store: &Path, progress: Progress) -> anyhow::R
     let rest = "healing, then checking and reporting what was recorded; interrupt again to stop at once";
     let interrupted = interrupts::listen(move || shown.line("Interrupted", rest))?;
     let binaries = Binaries::find(&plan)?;
-    let runtime = runtime(plan.target.system().is_some_and(|system| system.offer().is_concurrent))?;
+    let runtime = runtime(plan.target.system().is_some_and(|system| system.offer.is_concurrent))?;
     let (open, record) = runtime.block_on(record::begin(&plan, &binaries, store))?;
     progress
         .line("Starting", &format!("{} ({}, seed {})", open.run_id, count(plan.nodes, "node"), plan.seed));

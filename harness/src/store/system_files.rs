@@ -32,8 +32,8 @@ impl SystemFiles {
     /// Those of a system at present.
     pub(crate) fn of(system: &System) -> anyhow::Result<Self> {
         let names = system.kept_files();
-        let target_file = system.here().join(&names[0]);
-        let target_files = digests(system.here(), names.into_iter())?;
+        let target_file = system.here.join(&names[0]);
+        let target_files = digests(&system.here, names.into_iter())?;
         Ok(Self { target_file, target_files })
     }
 

@@ -1,6 +1,5 @@
 //! What has to be installed for a system: its server, and the Python packages of its client.
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -15,30 +14,13 @@ use crate::template::variable;
 const INSTALLERS: [(&str, &str); 4] = [("mvn", "maven"), ("npm", "npm"), ("make", "make"), ("go", "golang")];
 
 /// What a system needs and this machine does not have.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{what}\nTo install:\n{lines}")]
 pub struct Missing {
-    what: Vec<String>,
-    /// The lines to type.
-    lines: Vec<String>,
-}
-
-impl Missing {
     /// What is missing.
-    pub fn what(&self) -> String {
-        format!("not found: {}", self.what.join(", "))
-    }
-
+    pub what: String,
     /// What to type to install it, one command a line.
-    pub fn lines(&self) -> String {
-        self.lines.join("\n")
-    }
-}
-
-impl fmt::Display for Missing {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.what())?;
-        if self.lines.is_empty() { Ok(()) } else { write!(f, "\nTo install:\n{}", self.lines()) }
-    }
+    pub lines: String,
 }
 
 /// The folder for what is installed for shakedown alone.
@@ -105,7 +87,8 @@ impl System {
             }
             lines.push(format!("python3 -m venv {shown} && {shown}/bin/pip install {}", python.join(" ")));
         }
-        (!what.is_empty()).then_some(Missing { what, lines })
+        let missing = Missing { what: format!("not found: {}", what.join(", ")), lines: lines.join("\n") };
+        (!what.is_empty()).then_some(missing)
     }
 
     /// What has to be installed before the client program can be asked what it offers.

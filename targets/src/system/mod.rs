@@ -52,18 +52,20 @@ pub struct Ports {
 #[derive(Debug, Clone)]
 pub struct System {
     /// The file, as it was named.
-    path: PathBuf,
+    pub path: PathBuf,
     /// Its folder.
-    here: PathBuf,
+    pub here: PathBuf,
     description: Description,
     /// The templates of the files of a node.
     files: Vec<(PathBuf, Template)>,
     secrets: Secrets,
-    ports: Ports,
+    /// The ports of its nodes.
+    pub ports: Ports,
     features: Vec<Feature>,
-    shares_set: bool,
+    /// Whether the client has a set, but that of all runs.
+    pub shares_set: bool,
     /// What the client program offers, if there is one.
-    offer: Offer,
+    pub offer: Offer,
     /// Whether it could not be asked, because it is not installed. That is reported before the offer is needed.
     is_client_missing: bool,
     isolation: Option<IsolationLevel>,
@@ -235,11 +237,6 @@ impl System {
             }
         }
         kept
-    }
-
-    /// The folder of the file.
-    pub fn here(&self) -> &Path {
-        &self.here
     }
 }
 

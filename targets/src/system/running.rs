@@ -219,11 +219,6 @@ impl System {
         shared.into_iter().map(feature).collect()
     }
 
-    /// Whether the client has a set, but that of all runs.
-    pub fn shares_set(&self) -> bool {
-        self.shares_set
-    }
-
     /// The names of the faults that the description defines.
     pub fn custom_faults(&self) -> impl Iterator<Item = &str> {
         self.description.fault.keys().map(String::as_str)

@@ -9,10 +9,10 @@ use history::NodeId;
 use parking_lot::Mutex;
 use toml::Spanned;
 
+use super::System;
 use super::file::{Client, Ready, StopSignal, TextError, Words};
 use super::running::Nodes;
 use super::template::{Values, index};
-use super::{Ports, System};
 use crate::program::{ClientPrograms, Offer, ProgramCommand, ProgramError, greeting};
 use crate::target::{Membership, Properties, StatusProbe};
 use crate::template::RUN;
@@ -22,16 +22,6 @@ use crate::{ClientOptions, Executable, IsolationLevel, Launch, NodeCommand, Prom
 const GREETING_LIMIT: Duration = Duration::from_secs(30);
 
 impl System {
-    /// The file, as it was named.
-    pub fn path(&self) -> &Path {
-        &self.path
-    }
-
-    /// The ports of its nodes.
-    pub fn ports(&self) -> &Ports {
-        &self.ports
-    }
-
     /// The signal that stops a node in order.
     pub fn stop_signal(&self) -> StopSignal {
         self.description.stop_signal
@@ -68,11 +58,6 @@ impl System {
             commands.insert(node.clone(), self.program(words, values, log));
         }
         Some(ClientPrograms::new(self.request_timeout(), self.offer.clone(), commands))
-    }
-
-    /// What the client program says in its greeting.
-    pub fn offer(&self) -> &Offer {
-        &self.offer
     }
 
     /// The log files that a node writes beside its output, as far as they exist.

@@ -135,7 +135,7 @@ fn missing_server_is_named_with_the_line_that_installs_it() {
 fn secret_is_no_part_of_the_line_that_installs_a_server() {
     let install = r#"install = "make -C {here}"#;
     let (_dir, system) = read(&with_settings().replace(install, r#"install = "make CODE={env.PATH}"#));
-    assert!(system.unwrap().missing().unwrap().lines().ends_with("make CODE=$PATH"));
+    assert!(system.unwrap().missing().unwrap().lines.ends_with("make CODE=$PATH"));
 }
 
 #[test]

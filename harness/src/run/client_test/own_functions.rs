@@ -28,7 +28,7 @@ pub(super) async fn call_all(system: &System, tested: &mut NodeClient, output: &
     for (number, definition) in system.own_workloads().into_iter().enumerate() {
         // On one key, operations soon find what earlier ones left.
         let one_key = Definition { keys: definition.keys.map(|_| 1), ..definition };
-        let workload = own_workload::in_folder(&one_key, system.here().to_owned());
+        let workload = own_workload::in_folder(&one_key, system.here.clone());
         if !system.lacks(&workload).is_empty() {
             continue;
         }

@@ -17,7 +17,7 @@ use anyhow::{Context, bail};
 use history::NodeId;
 use nemesis::Links;
 use nemesis::links::{ANY_PORT, Unattributed};
-use targets::system::{Ports, System};
+use targets::system::Ports;
 use targets::{Peering, Target};
 
 /// The port of the socket that reserves a block, on its last address.
@@ -53,7 +53,7 @@ impl Network {
         links: &Links,
         block: &AddressBlock,
     ) -> anyhow::Result<Self> {
-        let ports = target.system().map(System::ports);
+        let ports = target.system().map(|system| &system.ports);
         let fixed = ports.map(|ports| (ports.clients[0], *ports.peers.first().unwrap_or(&ports.clients[0])));
         let (clients, peers) = fixed.unwrap_or((CLIENT_PORT, PEER_PORT));
         let mut network = Self::default();
