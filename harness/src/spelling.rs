@@ -2,27 +2,10 @@
 
 use checker::Claim;
 use history::Format;
-use targets::spelling::closest;
+pub(crate) use targets::spelling::{instead, unknown};
 use workloads::Workload;
 
 use crate::judge::models::Model;
-
-/// The maximum number of names that a message lists.
-const LISTED_NAMES: usize = 6;
-
-/// A suggestion for an unknown name. `list` is the argument of `shakedown list` for such names.
-pub(crate) fn instead(name: &str, known: &[&str], list: Option<&str>) -> String {
-    match (closest(name, known), list) {
-        (Some(closest), _) => format!("did you mean `{closest}`?"),
-        (None, Some(list)) if known.len() > LISTED_NAMES => format!("see `shakedown list {list}`"),
-        (None, _) => format!("there are {}", known.join(", ")),
-    }
-}
-
-/// The message about an unknown name.
-pub(crate) fn unknown(what: &str, name: &str, known: &[&str], list: Option<&str>) -> String {
-    format!("unknown {what} `{name}`; {}", instead(name, known, list))
-}
 
 /// Parses the name of a model.
 pub(crate) fn model(name: &str) -> Result<Model, String> {

@@ -36,10 +36,10 @@ pub fn client(timeout: Duration) -> Client {
 /// # Errors
 /// The exchange, when there was no whole answer.
 pub async fn exchange(request: RequestBuilder) -> Result<Answer, Exchange> {
-    let response = request.send().await.map_err(|e| broken(&e))?;
+    let response = request.send().await.map_err(broken)?;
     let status = response.status().as_u16();
     let headers = response.headers().clone();
-    let body = response.bytes().await.map_err(|e| broken(&e))?.to_vec();
+    let body = response.bytes().await.map_err(broken)?.to_vec();
     Ok(Answer { status, headers, body })
 }
 
@@ -56,17 +56,17 @@ pub async fn lines(
     request: RequestBuilder,
     wants_more: &mut (dyn FnMut(&str) -> Result<bool, Exchange> + Send),
 ) -> Result<(), Exchange> {
-    let mut response = request.send().await.map_err(|e| broken(&e))?;
+    let mut response = request.send().await.map_err(broken)?;
     let status = response.status().as_u16();
     if status != 200 {
-        let body = response.bytes().await.map_err(|e| broken(&e))?.to_vec();
+        let body = response.bytes().await.map_err(broken)?.to_vec();
         return Err(match wants_more(&String::from_utf8_lossy(&body)) {
             Err(compacted @ Exchange::Compacted(_)) => compacted,
             _ => Answer { status, body, ..Answer::default() }.rejected(),
         });
     }
     let mut unread = Vec::new();
-    while let Some(bytes) = response.chunk().await.map_err(|e| broken(&e))? {
+    while let Some(bytes) = response.chunk().await.map_err(broken)? {
         unread.extend_from_slice(&bytes);
         while let Some(end) = unread.iter().position(|byte| *byte == b'\n') {
             let line: Vec<u8> = unread.drain(..=end).collect();
@@ -127,19 +127,16 @@ pub(crate) fn unreadable(text: &[u8]) -> Exchange {
     Exchange::Unreadable(shortened(&String::from_utf8_lossy(text), SHOWN_CHARS))
 }
 
-fn broken(error: &reqwest::Error) -> Exchange {
-    if error.is_connect() {
-        Exchange::NotConnected(innermost(error))
-    } else if error.is_timeout() {
-        Exchange::NoAnswer("timeout".to_owned())
-    } else {
-        Exchange::NoAnswer(innermost(error))
-    }
+fn broken(error: reqwest::Error) -> Exchange {
+    if error.is_connect() { Exchange::NotConnected(cause(error)) } else { Exchange::NoAnswer(cause(error)) }
 }
 
 /// The last cause: the operating system's words instead of a chain of wrappers.
-fn innermost(error: &dyn std::error::Error) -> String {
-    let mut cause = error;
+pub fn cause(error: reqwest::Error) -> String {
+    if error.is_timeout() && !error.is_connect() {
+        return "timeout".to_owned();
+    }
+    let mut cause: &dyn std::error::Error = &error;
     while let Some(next) = cause.source() {
         cause = next;
     }

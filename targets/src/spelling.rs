@@ -2,6 +2,8 @@
 
 /// The minimum similarity of a suggestion, between 0 and 1: the threshold of clap.
 const ALIKE: f64 = 0.7;
+/// The maximum number of names that a message lists.
+const LISTED_NAMES: usize = 6;
 
 /// The most similar known name, if there is a similar one.
 pub fn closest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
@@ -13,10 +15,16 @@ pub fn closest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
         .map(|best| best.1)
 }
 
-/// The message about an unknown name of some kind, with the closest known one, or else all of them.
-pub(crate) fn unknown(kind: &str, name: &str, known: &[&str]) -> String {
-    match closest(name, known) {
-        Some(closest) => format!("unknown {kind} `{name}`; did you mean `{closest}`?"),
-        None => format!("unknown {kind} `{name}`; there are {}", known.join(", ")),
+/// A suggestion for an unknown name. `list` is the argument of `shakedown list` for such names.
+pub fn instead(name: &str, known: &[&str], list: Option<&str>) -> String {
+    match (closest(name, known), list) {
+        (Some(closest), _) => format!("did you mean `{closest}`?"),
+        (None, Some(list)) if known.len() > LISTED_NAMES => format!("see `shakedown list {list}`"),
+        (None, _) => format!("there are {}", known.join(", ")),
     }
+}
+
+/// The message about an unknown name.
+pub fn unknown(what: &str, name: &str, known: &[&str], list: Option<&str>) -> String {
+    format!("unknown {what} `{name}`; {}", instead(name, known, list))
 }

@@ -380,7 +380,7 @@ pub(super) fn parse(text: &str) -> Result<Description, TextError> {
 fn suggested(message: &str) -> String {
     let mut quoted = message.split('`').skip(1).step_by(2);
     match (message.strip_prefix("unknown field "), quoted.next()) {
-        (Some(_), Some(key)) => spelling::unknown("key", key, &quoted.collect::<Vec<_>>()),
+        (Some(_), Some(key)) => spelling::unknown("key", key, &quoted.collect::<Vec<_>>(), None),
         _ => match message.strip_prefix("missing field ") {
             Some(key) => format!("the key {key} is missing"),
             None => message.lines().next().unwrap_or_default().to_owned(),

@@ -38,7 +38,7 @@ impl System {
         if known.is_empty() {
             return Err(format!("it has no settings, and so no `{name}`"));
         }
-        Err(spelling::unknown("setting", name, &known))
+        Err(spelling::unknown("setting", name, &known, None))
     }
 
     /// The name of the chosen setting.

@@ -74,7 +74,7 @@ impl System {
 fn check_table(table: &Table, workloads: &[Definition], own: &[&'static str]) -> Result<(), TextError> {
     let known: Vec<&str> = Function::names().chain(own.iter().copied()).collect();
     if let Some(entry) = table.entries.iter().find(|entry| !known.contains(&entry.function.name())) {
-        return Err(TextError::at(entry.place.clone(), unknown("key", entry.function.name(), &known)));
+        return Err(TextError::at(entry.place.clone(), unknown("key", entry.function.name(), &known, None)));
     }
     for Definition { name, keys, operations, .. } in workloads {
         for operation in operations {

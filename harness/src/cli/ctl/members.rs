@@ -4,8 +4,9 @@ use std::net::SocketAddr;
 
 use anyhow::{anyhow, ensure};
 use serde_json::{Value, json};
+use targets::http::cause;
 
-use super::nodes::{Nodes, cause};
+use super::nodes::Nodes;
 use crate::exit::{self, usage};
 
 /// The lists of members in the answer of the server, and what one of each is called.

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::{Context, anyhow, ensure};
+use anyhow::{Context, ensure};
 use reqwest::{Client, Method, Response};
 use serde_json::Value;
-use targets::http;
+use targets::http::{self, cause};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{Instant, sleep};
 
@@ -198,12 +198,6 @@ impl Nodes {
 
 fn unknown(address: &str, why: &str) -> anyhow::Error {
     exit::with(exit::UNKNOWN, format!("{address}: {why}; the outcome is unknown: check it before you retry"))
-}
-
-/// The operating system's words instead of a chain of wrappers.
-pub(super) fn cause(error: reqwest::Error) -> String {
-    let is_late = error.is_timeout() && !error.is_connect();
-    if is_late { "timeout".to_owned() } else { anyhow!(error).root_cause().to_string() }
 }
 
 #[cfg(test)]
