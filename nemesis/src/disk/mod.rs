@@ -72,17 +72,12 @@ impl Promises {
     }
 }
 
-/// An unknown name.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?}: a disk is `ordered` or `strict`")]
-pub struct UnknownPromises(String);
-
 impl FromStr for Promises {
-    type Err = UnknownPromises;
+    type Err = String;
 
-    fn from_str(text: &str) -> Result<Self, UnknownPromises> {
+    fn from_str(text: &str) -> Result<Self, String> {
         let found = Self::ALL.into_iter().find(|promises| promises.name() == text);
-        found.ok_or_else(|| UnknownPromises(text.to_owned()))
+        found.ok_or_else(|| format!("{text:?}: a disk is `ordered` or `strict`"))
     }
 }
 

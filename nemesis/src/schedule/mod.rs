@@ -40,7 +40,7 @@ use crate::{Event, Kind, Nemesis};
 
 pub(crate) use resolved::chosen;
 pub use resolved::resolved;
-pub use timing::{Interval, InvalidTiming, Quiet, Quorum, Timing};
+pub use timing::{Interval, Quiet, Quorum, Timing};
 pub(crate) use timing::{length, waits_for_a_line, waits_long};
 
 /// The fault-free time at the beginning, or a tenth of a short run.

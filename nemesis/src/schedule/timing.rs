@@ -55,14 +55,6 @@ pub enum Quorum {
     Break,
 }
 
-/// An invalid option.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{text:?} is not {expected}")]
-pub struct InvalidTiming {
-    text: String,
-    expected: &'static str,
-}
-
 /// A duration with its unit: `300ms`, `1.5s`, `2m`.
 pub(crate) fn length(text: &str) -> Option<Duration> {
     let with_unit = |(unit, seconds)| Some((text.strip_suffix(unit)?, seconds));
@@ -87,9 +79,9 @@ impl Interval {
 }
 
 impl FromStr for Interval {
-    type Err = InvalidTiming;
+    type Err = String;
 
-    fn from_str(text: &str) -> Result<Self, InvalidTiming> {
+    fn from_str(text: &str) -> Result<Self, String> {
         let time = |text: &str| length(text).filter(|time| *time >= SHORTEST);
         let interval = text.split_once(':').and_then(|(name, times)| match name {
             "fixed" => time(times).map(Self::Fixed),
@@ -101,18 +93,18 @@ impl FromStr for Interval {
             _ => None,
         });
         let expected = "`fixed:5s`, `uniform:1s..4s` or `exp:3s`, with times of at least 10 ms";
-        interval.ok_or_else(|| InvalidTiming { text: text.to_owned(), expected })
+        interval.ok_or_else(|| format!("{text:?} is not {expected}"))
     }
 }
 
 impl FromStr for Quiet {
-    type Err = InvalidTiming;
+    type Err = String;
 
-    fn from_str(text: &str) -> Result<Self, InvalidTiming> {
+    fn from_str(text: &str) -> Result<Self, String> {
         let parts = text.split_once('/').and_then(|(quiet, period)| Some((length(quiet)?, length(period)?)));
         let parts = parts.filter(|(quiet, period)| !quiet.is_zero() && quiet < period);
         let expected = "two times such as `2s/10s`: nothing for the last 2 s of every 10 s";
-        let (quiet, period) = parts.ok_or_else(|| InvalidTiming { text: text.to_owned(), expected })?;
+        let (quiet, period) = parts.ok_or_else(|| format!("{text:?} is not {expected}"))?;
         Ok(Self { quiet, period })
     }
 }
@@ -133,12 +125,12 @@ impl fmt::Display for Quorum {
 }
 
 impl FromStr for Quorum {
-    type Err = InvalidTiming;
+    type Err = String;
 
-    fn from_str(text: &str) -> Result<Self, InvalidTiming> {
+    fn from_str(text: &str) -> Result<Self, String> {
         let expected = "`never`, `at-most` or `break`";
         let known = Self::ALL.into_iter().find(|quorum| quorum.to_string() == text);
-        known.ok_or_else(|| InvalidTiming { text: text.to_owned(), expected })
+        known.ok_or_else(|| format!("{text:?} is not {expected}"))
     }
 }
 

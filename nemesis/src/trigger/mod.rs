@@ -120,20 +120,17 @@ impl fmt::Display for Trigger {
     }
 }
 
-/// A text that names no event.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is no event; possible are {names}, each with a number such as `{first}:3` for the third",
-    names = Event::ALL.map(Event::name).join(", "), first = Event::ALL[0])]
-pub struct UnknownEvent(String);
-
 impl FromStr for Trigger {
-    type Err = UnknownEvent;
+    type Err = String;
 
-    fn from_str(text: &str) -> Result<Self, UnknownEvent> {
+    fn from_str(text: &str) -> Result<Self, String> {
         let (name, number) = text.split_once(':').unwrap_or((text, "1"));
         let event = Event::ALL.into_iter().find(|event| event.name() == name);
         let number = number.parse().ok().filter(|number| *number > 0);
-        let (event, number) = event.zip(number).ok_or_else(|| UnknownEvent(text.to_owned()))?;
+        let (event, number) = event.zip(number).ok_or_else(|| {
+let (names, first) = (Event::ALL.map(Event::name).join(", "), Event::ALL[0]);
+format!("{text:?} is no event; possible are {names}, each with a number such as `{first}:3` for the third")
+})?;
         Ok(Self { event, number })
     }
 }
