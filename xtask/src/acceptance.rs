@@ -25,20 +25,15 @@ const MEMORY: &str = "/dev/shm";
 const STORES_BYTES: u64 = 2 << 30;
 /// A browser without a window sometimes hangs before it shows a page, or after it: <https://github.com/cypress-io/cypress/issues/27264>.
 const BROWSER_STARTS: u32 = 3;
+/// The arguments of every campaign.
+const SERIAL: [&str; 4] = ["--seed", "1", "--jobs", "1"];
 
 /// Runs everything.
 pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
     Acceptance::build(root)?.carry_out(Acceptance::everything)?;
-    kills(root)
-}
-
-/// Builds the binary with its features, and copies it where another build does not overwrite it.
-pub(crate) fn build(root: &Path, work: &Path, name: &str, features: &[&str]) -> anyhow::Result<PathBuf> {
-    let arguments = [&["build", "--package", "shakedown", "--bin", "shakedown"], features].concat();
-    let programs = crate::programs(root, "", &arguments)?;
-    let copy = work.join(name);
-    fs::copy(programs.first().context("cargo names no program")?, &copy)?;
-    Ok(copy)
+    // `kill -9` of orchestrator and guardian at 50 moments each.
+    let test = ["test", "--release", "--package", "shakedown", "--test", "orphans"];
+    crate::execute(crate::cargo_command().args(test).env("SHAKEDOWN_KILLS", "50"))
 }
 
 /// A run, or some that follow each other.
@@ -46,7 +41,6 @@ pub(crate) type Job<'a> = Box<dyn FnOnce() -> anyhow::Result<()> + Send + 'a>;
 
 /// The programs and the folder of the runs.
 pub(crate) struct Acceptance {
-    root: PathBuf,
     shakedown: PathBuf,
     mutants: PathBuf,
     work: PathBuf,
@@ -60,16 +54,13 @@ impl Acceptance {
     /// Builds the binaries, and empties the folder of the runs.
     pub(crate) fn build(root: &Path) -> anyhow::Result<Self> {
         let work = root.join("target/acceptance");
-        if work.exists() {
-            fs::remove_dir_all(&work).with_context(|| work.display().to_string())?;
-        }
-        fs::create_dir_all(&work)?;
-        let mutants = build(root, &work, "shakedown-mutants", &["--features", "mutants"])?;
-        let shakedown = build(root, &work, "shakedown", &[])?;
+        crate::empty_folder(&work)?;
+        let mutants = crate::build_with_mutants(&work)?;
+        let shakedown = crate::build(&work)?;
         let has_room = |memory: rustix::fs::StatVfs| memory.f_bavail * memory.f_frsize > STORES_BYTES;
         let in_memory = rustix::fs::statvfs(MEMORY).is_ok_and(has_room);
         let stores = tempfile::tempdir_in(if in_memory { Path::new(MEMORY) } else { &work })?;
-        Ok(Self { root: root.to_owned(), shakedown, mutants, work, stores, count: AtomicU32::new(0) })
+        Ok(Self { shakedown, mutants, work, stores, count: AtomicU32::new(0) })
     }
 
     /// Does the jobs. Their stores remain if one fails.
@@ -107,9 +98,9 @@ impl Acceptance {
     /// The jobs that continuous integration has time for: what changes often break.
     pub(crate) fn sample(&self) -> anyhow::Result<Vec<Job<'_>>> {
         Ok(vec![
-            Box::new(|| detection::sample(&self.root, &self.mutants, &self.store())),
+            Box::new(|| detection::sample(crate::root(), &self.mutants, &self.store())),
             Box::new(|| self.main_runs()),
-            Box::new(|| systems::sample(&self.root, &self.shakedown, &self.store())),
+            Box::new(|| systems::sample(crate::root(), &self.shakedown, &self.store())),
             self.campaign("workloads"),
             Box::new(|| self.selftest("--only B6 --seconds 20")),
         ])
@@ -122,17 +113,13 @@ impl Acceptance {
 
     /// A campaign all of whose runs must pass, one at a time.
     fn campaign(&self, name: &'static str) -> Job<'_> {
-        Box::new(move || self.campaign_in(name, &self.store()).map(drop))
-    }
-
-    fn campaign_in(&self, name: &str, store: &Path) -> anyhow::Result<Vec<campaigns::Row>> {
-        campaigns::run(&self.shakedown, (name, true), &["--seed", "1", "--jobs", "1"], store)
+        Box::new(move || campaigns::run(&self.shakedown, (name, true), &SERIAL, &self.store()).map(drop))
     }
 
     /// The main job, and one of its reports in a browser.
     fn main_runs(&self) -> anyhow::Result<()> {
         let store = self.store();
-        let rows = self.campaign_in("main", &store)?;
+        let rows = campaigns::run(&self.shakedown, ("main", true), &SERIAL, &store)?;
         let run = rows.into_iter().find_map(|row| row.result?.directory).context("no run has a directory")?;
         self.browser(&store.join(run).join("report.html"))
     }
@@ -145,12 +132,10 @@ impl Acceptance {
             ("run etcd --nodes 3 --seed 7 --time-limit 25s --nemesis bit-flip:wal$", self.store());
         let mut command = Command::new(&self.shakedown);
         let output = bounded::output(command.args(line.split(' ')).arg("--out").arg(&store), LIMIT)?;
-        let dir = store.join("latest");
-        let printed = [output.stdout, output.stderr].concat();
-        let verdict = json(&dir.join("verdict.json"))
-            .with_context(|| String::from_utf8_lossy(&printed).into_owned())?;
+        let (dir, printed) = (store.join("latest"), output.stdout + &output.stderr);
+        let verdict: Value = crate::read_json(&dir.join("verdict.json")).context(printed.clone())?;
         let is_tolerated = verdict["outcome"] == "violation" && cut_its_log(&dir)?;
-        ensure!(output.status.success() || is_tolerated, "{line}: {}", String::from_utf8_lossy(&printed));
+        ensure!(output.status.success() || is_tolerated, "{line}: {printed}");
         let faults = &verdict["faults"];
         ensure!(faults[0]["effective"].as_u64() > Some(0), "no bit was flipped: {faults}");
         Ok(())
@@ -170,8 +155,7 @@ impl Acceptance {
         let mut command = Command::new(&self.mutants);
         command.arg("selftest").args(arguments.split(' ')).arg("--out").arg(self.store());
         let output = bounded::output(&mut command, LIMIT)?;
-        let text = [output.stdout, output.stderr].concat();
-        println!("   selftest {arguments}\n{}", String::from_utf8_lossy(&text));
+        println!("   selftest {arguments}\n{}{}", output.stdout, output.stderr);
         ensure!(output.status.success(), "the selftest failed");
         Ok(())
     }
@@ -210,24 +194,9 @@ impl Acceptance {
     }
 }
 
-/// `kill -9` of orchestrator and guardian at 50 moments each.
-fn kills(root: &Path) -> anyhow::Result<()> {
-    let test = ["test", "--release", "--package", "shakedown", "--test", "orphans"];
-    crate::execute(crate::cargo_command().args(test).current_dir(root).env("SHAKEDOWN_KILLS", "50"))
-}
-
-fn json(path: &Path) -> anyhow::Result<Value> {
-    let text = fs::read(path).with_context(|| path.display().to_string())?;
-    serde_json::from_slice(&text).with_context(|| path.display().to_string())
-}
-
 /// Whether a node of etcd said that it repaired its log.
 fn cut_its_log(dir: &Path) -> anyhow::Result<bool> {
-    for node in fs::read_dir(dir.join("nodes"))? {
-        let log = node?.path().join("stderr.log");
-        if fs::read_to_string(&log).with_context(|| log.display().to_string())?.contains("repaired WAL") {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+    let log = |node: &PathBuf| crate::read(&node.join("stderr.log"));
+    let logs: String = crate::entries(&dir.join("nodes"))?.iter().map(log).collect::<Result<_, _>>()?;
+    Ok(logs.contains("repaired WAL"))
 }

@@ -2,67 +2,67 @@
 
 use std::fs::File;
 use std::io::{Read, Seek};
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, ensure};
 
 /// How often is looked whether it ended.
 const PERIOD: Duration = Duration::from_millis(20);
 /// More than any tool needs: Cargo, a package manager, Slurm.
 const TOOL_LIMIT: Duration = Duration::from_secs(300);
 
+/// How a command ended, and what it printed.
+#[derive(Debug)]
+pub(crate) struct Output {
+    pub(crate) status: ExitStatus,
+    pub(crate) stdout: String,
+    pub(crate) stderr: String,
+    /// Whether [`watched`] killed it.
+    pub(crate) is_stopped: bool,
+}
+
 /// Runs a tool, and returns what it prints. Its failure is an error.
 pub(crate) fn printed(command: &mut Command) -> anyhow::Result<String> {
-    let output = output(command, TOOL_LIMIT)?;
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    let errors = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{command:?} failed:\n{text}{errors}");
-    Ok(text)
+    let Output { status, stdout, stderr, .. } = output(command, TOOL_LIMIT)?;
+    ensure!(status.success(), "{command:?} failed:\n{stdout}{stderr}");
+    Ok(stdout)
 }
 
 /// Runs a command to its end. One that still runs after the limit is killed, and is an error with what it had printed.
 pub(crate) fn output(command: &mut Command, limit: Duration) -> anyhow::Result<Output> {
-    let end = Instant::now() + limit;
-    let (output, is_late) = watched(command, PERIOD, |_| (Instant::now() >= end).then_some(()))?;
-    if is_late.is_some() {
-        let printed = [output.stdout, output.stderr].concat();
-        let printed = String::from_utf8_lossy(&printed);
-        bail!("still running after {} s, and killed: {command:?}\n{printed}", limit.as_secs());
-    }
+    let (end, seconds) = (Instant::now() + limit, limit.as_secs());
+    let output = watched(command, PERIOD, &mut |_| Instant::now() >= end)?;
+    let Output { stdout, stderr, is_stopped, .. } = &output;
+    ensure!(!is_stopped, "still running after {seconds} s, and killed: {command:?}\n{stdout}{stderr}");
     Ok(output)
 }
 
-/// Runs a command to its end, or until `observe` returns a reason to kill it. `observe` gets the process id in every period.
-pub(crate) fn watched<R>(
+/// Runs a command to its end, or kills it when it `must_stop`, which gets the process id in every period.
+pub(crate) fn watched(
     command: &mut Command,
     period: Duration,
-    mut observe: impl FnMut(u32) -> Option<R>,
-) -> anyhow::Result<(Output, Option<R>)> {
+    must_stop: &mut dyn FnMut(u32) -> bool,
+) -> anyhow::Result<Output> {
     // Not pipes: a relative that outlives the command would keep them open.
-    let (mut stdout, mut stderr) = (tempfile::tempfile()?, tempfile::tempfile()?);
+    let (stdout, stderr) = (tempfile::tempfile()?, tempfile::tempfile()?);
     command.stdin(Stdio::null()).stdout(stdout.try_clone()?).stderr(stderr.try_clone()?);
     let mut child =
         command.spawn().with_context(|| format!("cannot start {}", command.get_program().display()))?;
-    let (status, reason) = loop {
-        if let Some(status) = child.try_wait()? {
-            break (status, None);
-        }
-        if let Some(reason) = observe(child.id()) {
-            child.kill()?;
-            break (child.wait()?, Some(reason));
-        }
-        thread::sleep(period);
-    };
-    Ok((Output { status, stdout: written(&mut stdout)?, stderr: written(&mut stderr)? }, reason))
+    let mut is_stopped = false;
+    while !is_stopped && child.try_wait()?.is_none() {
+        is_stopped = must_stop(child.id());
+        if is_stopped { child.kill()? } else { thread::sleep(period) }
+    }
+    Ok(Output { status: child.wait()?, stdout: written(stdout)?, stderr: written(stderr)?, is_stopped })
 }
 
-fn written(file: &mut File) -> anyhow::Result<Vec<u8>> {
+fn written(mut file: File) -> anyhow::Result<String> {
     let mut bytes = Vec::new();
     file.rewind()?;
     file.read_to_end(&mut bytes)?;
-    Ok(bytes)
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 #[cfg(test)]
@@ -76,8 +76,8 @@ mod tests {
     #[test]
     fn ends_with_the_command_and_not_with_its_relatives() {
         let output = shell("sleep 30 & echo out; echo $! >&2; exit 3", Duration::from_secs(20)).unwrap();
-        assert_eq!((output.status.code(), output.stdout.as_slice()), (Some(3), &b"out\n"[..]));
-        let sleeper = String::from_utf8(output.stderr).unwrap().trim().parse().unwrap();
+        assert_eq!((output.status.code(), output.stdout.as_str()), (Some(3), "out\n"));
+        let sleeper = output.stderr.trim().parse().unwrap();
         let sleeper = rustix::process::Pid::from_raw(sleeper).unwrap();
         rustix::process::kill_process(sleeper, rustix::process::Signal::KILL).expect("it still sleeps");
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{bail, ensure};
 use serde::Deserialize;
 
-use crate::{acceptance, bounded};
+use crate::bounded;
 
 const BUGS: &str = "harness/src/cli/reproduce/bugs.toml";
 /// Most runs show the bug, so several in a row do not miss it by chance.
@@ -56,22 +56,18 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     bugs.retain(|name, _| names.is_empty() || names.contains(name));
     let (seed, store) = (*seed, root.join(format!("target/bugs/{seed}")));
     fs::create_dir_all(&store)?;
-    let shakedown = binary.clone().map_or_else(|| acceptance::build(root, &store, "shakedown", &[]), Ok)?;
+    let shakedown = binary.clone().map_or_else(|| crate::build(&store), Ok)?;
     let (all, are_right) = (bugs.len(), Mutex::new(BTreeMap::new()));
     crate::in_parallel(bugs.into_iter(), |(name, bug)| {
-        let reproduce = |options: &[&str], seed: Option<u64>| {
+        let reproduce = |options: &[&str], last: &str| {
             let mut command = Command::new(&shakedown);
             command.args(["reproduce", "--yes"]).args(options).arg(&name).arg("--out").arg(store.join(&name));
-            match seed {
-                Some(seed) => command.arg(format!("--seed={seed}")),
-                None => command.arg("--dry-run"),
-            };
-            bounded::output(&mut command, RUN_LIMIT)
+            bounded::output(command.arg(last), RUN_LIMIT)
         };
         // A server that cannot be had is left out. Any other failure is a mistake in the command.
         let is_installed = |options: &[&str]| {
-            let output = reproduce(options, None)?;
-            let said = String::from_utf8_lossy(&output.stderr);
+            let output = reproduce(options, "--dry-run")?;
+            let said = output.stderr;
             match output.status.code() {
                 Some(0) => return Ok(true),
                 Some(INFRASTRUCTURE) => println!("   not run: {name} {}: {}", options.concat(), said.trim()),
@@ -84,7 +80,7 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
         }
         let mut is_seen = false;
         for seed in seed..seed + ATTEMPTS {
-            is_seen = reproduce(&[], Some(seed))?.status.success();
+            is_seen = reproduce(&[], &format!("--seed={seed}"))?.status.success();
             println!("   {name} seed {seed}: {}", if is_seen { "seen" } else { "missed" });
             if is_seen {
                 break;
@@ -92,7 +88,7 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
         }
         let mut is_clean = true;
         if bug.fixed.is_some() && is_installed(&["--fixed"])? {
-            let fixed = reproduce(&["--fixed"], Some(seed))?.status;
+            let fixed = reproduce(&["--fixed"], &format!("--seed={seed}"))?.status;
             println!("   {name} with the fix: {fixed}");
             is_clean = matches!(fixed.code(), Some(0 | UNKNOWN));
         }

@@ -15,9 +15,10 @@ struct Summary {
 /// A planned run.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Row {
+    pub(crate) run: u64,
     pub(crate) cell: String,
     pub(crate) seed: u64,
-    status: String,
+    pub(crate) status: String,
     pub(crate) result: Option<Ended>,
 }
 
@@ -65,10 +66,7 @@ pub(crate) fn rows_of_text(
     work: &Path,
 ) -> anyhow::Result<Vec<Row>> {
     let (file, folder) = (work.join("campaign.toml"), work.join("campaign"));
-    if folder.exists() {
-        fs::remove_dir_all(&folder)?;
-    }
-    fs::create_dir_all(work)?;
+    crate::empty_folder(&folder)?;
     fs::write(&file, text)?;
     rows(shakedown, &file, more, &folder)
 }
@@ -78,7 +76,10 @@ fn rows(shakedown: &Path, file: &Path, more: &[&str], folder: &Path) -> anyhow::
     let mut command = Command::new(shakedown);
     command.args(["campaign", "--config"]).arg(file).args(more).arg("--out").arg(folder);
     let status = command.current_dir(crate::root()).status().context("cannot start shakedown")?;
-    let summary = folder.join("summary.json");
-    let text = fs::read(&summary).with_context(|| format!("{status}: no {}", summary.display()))?;
-    Ok(serde_json::from_slice::<Summary>(&text)?.runs)
+    summary(folder).with_context(|| format!("the campaign ended with {status}"))
+}
+
+/// The planned runs of the campaign in a folder.
+pub(crate) fn summary(folder: &Path) -> anyhow::Result<Vec<Row>> {
+    Ok(crate::read_json::<Summary>(&folder.join("summary.json"))?.runs)
 }

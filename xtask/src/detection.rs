@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{bail, ensure};
 use serde::Deserialize;
 
 use crate::campaigns;
@@ -31,12 +30,9 @@ struct Scored {
 
 /// A campaign of default runs detects the mutants of the day. A run may miss one by chance, but not several in a row.
 pub(crate) fn sample(root: &Path, with_mutants: &Path, work: &Path) -> anyhow::Result<()> {
-    const DAY_SECONDS: u64 = 24 * 3600;
     let file = root.join("bench/detection.json");
-    let text = std::fs::read(&file).with_context(|| file.display().to_string())?;
-    let score: Score = serde_json::from_slice(&text).with_context(|| file.display().to_string())?;
-    let day = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs() / DAY_SECONDS;
-    let mut missed = of_day(score, day);
+    let day = crate::day();
+    let mut missed = of_day(crate::read_json(&file)?, day);
     ensure!(!missed.is_empty(), "{}: no mutant was detected with {SEEDS} seeds", file.display());
     let block =
         |id: &String| format!("[[cells]]\nlabel = '{id}'\nexpect = 'violation'\noptions.mutant = '{id}'\n");

@@ -1,12 +1,11 @@
 //! Linters and type checkers for what is written in Python and Go: the examples, and the client programs of tests.
 
-use std::fs;
 use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, ensure};
 
-use crate::execute;
+use crate::{bounded, entries, execute};
 
 /// The folders with programs in Python.
 const PYTHON: [&str; 2] = ["examples", "tests/clients"];
@@ -31,25 +30,19 @@ pub(crate) fn check_python(root: &Path) -> anyhow::Result<()> {
     tool("ruff", &["format", "--no-cache", "--diff"], &all)?;
     let strict = ["--strict", "--cache-dir=target/mypy"];
     tool("mypy", &strict, &PYTHON)?;
-    for folder in fs::read_dir(root.join(SYSTEMS))? {
-        let folder = folder?.path();
-        let has_programs = fs::read_dir(&folder)?
-            .flatten()
-            .any(|file| file.path().extension().is_some_and(|name| name == "py"));
-        if !has_programs {
-            continue;
+    for folder in entries(&root.join(SYSTEMS))? {
+        if entries(&folder)?.iter().any(|file| file.extension().is_some_and(|name| name == "py")) {
+            // The drivers of the systems are not installed here.
+            tool("mypy", &strict, &["--ignore-missing-imports", &folder.display().to_string()])?;
         }
-        // The drivers of the systems are not installed here.
-        let options = [&strict[..], &["--ignore-missing-imports"]].concat();
-        tool("mypy", &options, &[&folder.display().to_string()])?;
     }
     Ok(())
 }
 
 /// Checks the format of the programs in Go, and lints the example. The program of dqlite needs a library for that.
 pub(crate) fn check_go(root: &Path) -> anyhow::Result<()> {
-    let output = Command::new("gofmt").args(["-d", "examples", SYSTEMS]).current_dir(root).output()?;
-    let difference = String::from_utf8_lossy(&output.stdout);
-    ensure!(output.status.success() && difference.is_empty(), "gofmt -d:\n{difference}");
+    let difference =
+        bounded::printed(Command::new("gofmt").args(["-d", "examples", SYSTEMS]).current_dir(root))?;
+    ensure!(difference.is_empty(), "gofmt -d:\n{difference}");
     execute(Command::new("go").args(["vet", "./..."]).current_dir(root.join("examples/go-kv")))
 }

@@ -18,34 +18,25 @@ mod unprivileged;
 
 use std::io::{stdin, stdout};
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode, Stdio};
+use std::process::{Child, Command, ExitCode, Stdio};
 use std::sync::Mutex;
-use std::thread;
-use std::time::Instant;
+use std::time::{Instant, UNIX_EPOCH};
+use std::{fs, thread};
 
 use anyhow::{Context, ensure};
 use clap::Parser;
+use serde::de::DeserializeOwned;
 
 use bench::{checker, node, recorder, transactions};
 use command_line::{Task, Words};
 
 fn main() -> ExitCode {
-    match run(Task::parse()) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("xtask: {error:#}");
-            ExitCode::FAILURE
-        }
-    }
-}
-
-fn run(task: Task) -> anyhow::Result<()> {
-    match task {
+    let result = match Task::parse() {
         Task::Ci { only } => ci::run(root(), only),
         Task::Nightly(options) => nightly::run(root(), &options),
         Task::Tidy => tidy::check(root()),
         Task::Examples => examples::check_python(root()).and_then(|()| examples::check_go(root())),
-        Task::Unprivileged => unprivileged::run(root()),
+        Task::Unprivileged => unprivileged::run(),
         Task::Acceptance => acceptance::run(root()),
         Task::Systems(options) => systems::run(root(), &options),
         Task::Bugs(options) => bugs::run(root(), &options),
@@ -57,7 +48,10 @@ fn run(task: Task) -> anyhow::Result<()> {
         Task::NodeServer(Words { words }) => node::server(&words),
         Task::CheckerChild(Words { words }) => checker::child(&words),
         Task::TransactionsChild(Words { words }) => transactions::child(&words),
-    }
+    };
+    let Err(error) = result else { return ExitCode::SUCCESS };
+    eprintln!("xtask: {error:#}");
+    ExitCode::FAILURE
 }
 
 /// Does all jobs, two at a time: real runs wait more than they compute. Ends with the first error.
@@ -90,9 +84,10 @@ fn step<T>(name: &str, work: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Resu
     Ok(result)
 }
 
-/// Cargo, with the configuration that `.ci/run` names for all its builds.
+/// Cargo in the root of the workspace, with the configuration that `.ci/run` names for all its builds.
 fn cargo_command() -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    command.current_dir(root());
     if let Some(configuration) = std::env::var_os("SHAKEDOWN_CARGO_CONFIG") {
         command.arg("--config").arg(configuration);
     }
@@ -101,7 +96,7 @@ fn cargo_command() -> Command {
 
 /// Runs Cargo with arguments that have no blanks in them.
 fn cargo(arguments: &str) -> anyhow::Result<()> {
-    execute(cargo_command().args(arguments.split(' ')).current_dir(root()).env("RUSTDOCFLAGS", "-D warnings"))
+    execute(cargo_command().args(arguments.split(' ')).env("RUSTDOCFLAGS", "-D warnings"))
 }
 
 /// Runs a command whose output is shown. Its failure is an error.
@@ -111,14 +106,21 @@ fn execute(command: &mut Command) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Starts a command whose output is appended to a file.
+fn spawn(command: &mut Command, log: &Path) -> anyhow::Result<Child> {
+    let log = fs::File::options().create(true).append(true).open(log)?;
+    command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+    command.spawn().with_context(|| format!("cannot start {}", command.get_program().display()))
+}
+
 /// Builds with cargo and returns the programs of the package in a folder, which are anywhere: with `test` those of tests.
-fn programs(root: &Path, folder: &str, arguments: &[&str]) -> anyhow::Result<Vec<PathBuf>> {
-    let manifest = root.join(folder).join("Cargo.toml");
+fn programs(folder: &str, arguments: &str) -> anyhow::Result<Vec<PathBuf>> {
+    let manifest = root().join(folder).join("Cargo.toml");
     let mut command = cargo_command();
-    command.args(arguments).args(["--release", "--message-format=json-render-diagnostics"]);
-    let output = command.current_dir(root).stderr(Stdio::inherit()).output()?;
-    ensure!(output.status.success(), "cargo {} failed", arguments.join(" "));
-    let are_tests = arguments.first() == Some(&"test");
+    command.args(arguments.split(' ')).args(["--release", "--message-format=json-render-diagnostics"]);
+    let output = command.stderr(Stdio::inherit()).output()?;
+    ensure!(output.status.success(), "cargo {arguments} failed");
+    let are_tests = arguments.starts_with("test");
     let mut programs = Vec::new();
     for line in String::from_utf8(output.stdout)?.lines() {
         let message: serde_json::Value = serde_json::from_str(line)?;
@@ -126,8 +128,51 @@ fn programs(root: &Path, folder: &str, arguments: &[&str]) -> anyhow::Result<Vec
             && message["manifest_path"].as_str().map(Path::new) == Some(manifest.as_path());
         programs.extend(message["executable"].as_str().filter(|_| is_meant).map(PathBuf::from));
     }
-    ensure!(!programs.is_empty(), "cargo {} names no programs", arguments.join(" "));
+    ensure!(!programs.is_empty(), "cargo {arguments} names no programs");
     Ok(programs)
+}
+
+/// Builds shakedown, and copies it to a folder where another build does not overwrite it.
+fn build(work: &Path) -> anyhow::Result<PathBuf> {
+    build_as(work, "shakedown", "")
+}
+
+fn build_with_mutants(work: &Path) -> anyhow::Result<PathBuf> {
+    build_as(work, "shakedown-mutants", " --features mutants")
+}
+
+fn build_as(work: &Path, name: &str, features: &str) -> anyhow::Result<PathBuf> {
+    let programs = programs("", &format!("build --package shakedown --bin shakedown{features}"))?;
+    fs::create_dir_all(work)?;
+    fs::copy(&programs[0], work.join(name))?;
+    Ok(work.join(name))
+}
+
+fn read(path: &Path) -> anyhow::Result<String> {
+    fs::read_to_string(path).with_context(|| path.display().to_string())
+}
+
+fn read_json<T: DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
+    serde_json::from_str(&read(path)?).with_context(|| path.display().to_string())
+}
+
+/// What a folder contains, in the order of names.
+fn entries(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    let entries = fs::read_dir(folder).with_context(|| folder.display().to_string())?;
+    let mut paths = entries.map(|entry| Ok(entry?.path())).collect::<anyhow::Result<Vec<_>>>()?;
+    paths.sort();
+    Ok(paths)
+}
+
+/// Creates a folder, or removes everything from it.
+fn empty_folder(folder: &Path) -> anyhow::Result<()> {
+    let removed = if folder.exists() { fs::remove_dir_all(folder) } else { Ok(()) };
+    removed.and_then(|()| fs::create_dir_all(folder)).with_context(|| folder.display().to_string())
+}
+
+/// The number of this day since 1970.
+fn day() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() / (24 * 60 * 60)
 }
 
 /// The root of the workspace.

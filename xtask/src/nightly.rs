@@ -6,14 +6,13 @@
 
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use anyhow::ensure;
 
 use crate::command_line::minutes;
 use crate::{acceptance, bugs, campaigns, cargo, slurm, step, systems, unprivileged};
 
-const DAY_SECONDS: u64 = 24 * 60 * 60;
 /// How many random histories each comparison has.
 const HISTORIES: &str = "1000000";
 /// What the names of tests contain that compare a checker with an oracle.
@@ -34,11 +33,10 @@ pub(crate) struct Options {
 
 /// Runs everything, and fails at the first step that fails.
 pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
-    let today = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)?.as_secs() / DAY_SECONDS;
-    let (budget, seed) = (options.budget, options.seed.unwrap_or(today));
+    let (budget, seed) = (options.budget, options.seed.unwrap_or_else(crate::day));
     println!("== budget {} min, --seed {seed}", budget.as_secs() / 60);
     step("tests of a build without mutants", || cargo("test --workspace --release"))?;
-    step("tests without privileges", || unprivileged::run(root))?;
+    step("tests without privileges", unprivileged::run)?;
     step("checkers and oracles", || compare_checkers(root, seed))?;
     step("larger scopes of the model checker", || {
         cargo("test --workspace --release --test model -- --ignored")
@@ -48,8 +46,7 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
         systems::run(root, &systems::Options { names: Vec::new(), seeds: 1, jobs: 1, binary: None })
     })?;
     let work = root.join("target/nightly");
-    std::fs::create_dir_all(&work)?;
-    let shakedown = acceptance::build(root, &work, "shakedown", &[])?;
+    let shakedown = crate::build(&work)?;
     step("default runs of safe servers", || test_safe_servers(root, &work))?;
     step("known bugs", || {
         bugs::run(root, &bugs::Options { names: Vec::new(), seed, binary: Some(shakedown.clone()) })
@@ -69,7 +66,7 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
 /// Adds default runs of servers without a bug to the detection rate, until there are three for each seed. None may
 /// end with a violation.
 fn test_safe_servers(root: &Path, work: &Path) -> anyhow::Result<()> {
-    let mutants = acceptance::build(root, work, "shakedown-mutants", &["--features", "mutants"])?;
+    let mutants = crate::build_with_mutants(work)?;
     let mut command = Command::new(mutants);
     command.args(["selftest", "--effort", "default", "--only", "A8,B21", "--seeds", SAFE_SEEDS]);
     command.arg("--score").arg(root.join("bench/detection.json"));
@@ -80,8 +77,7 @@ fn test_safe_servers(root: &Path, work: &Path) -> anyhow::Result<()> {
 
 /// Compares the checkers with their oracles.
 fn compare_checkers(root: &Path, seed: u64) -> anyhow::Result<()> {
-    let tests = crate::programs(root, "checker", &["test", "--package", "checker", "--lib", "--no-run"])?;
-    for test in tests {
+    for test in crate::programs("checker", "test --package checker --lib --no-run")? {
         let mut command = Command::new(test);
         command.args(COMPARISONS).current_dir(root.join("checker"));
         command.env("SHAKEDOWN_CASES", HISTORIES).env("PROPTEST_RNG_SEED", seed.to_string());

@@ -9,7 +9,6 @@ use std::process::Command;
 use anyhow::{Context, ensure};
 use serde_json::Value;
 
-use crate::acceptance;
 use crate::bounded::printed;
 
 /// The symbol versions of the C library begin with this.
@@ -22,11 +21,9 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
     let work = root.join("target/package");
     let name = format!("shakedown-{}-x86_64-linux", env!("CARGO_PKG_VERSION"));
     let folder = work.join(&name);
-    if folder.exists() {
-        fs::remove_dir_all(&folder)?;
-    }
+    crate::empty_folder(&folder)?;
     fs::create_dir_all(folder.join("completions"))?;
-    let program = acceptance::build(root, &folder, "shakedown", &[])?;
+    let program = crate::build(&folder)?;
     for shell in ["bash", "zsh", "fish"] {
         // The script calls the program by the name by which this one was called.
         let script = printed(Command::new(&program).arg0("shakedown").args(["completions", shell]))?;
@@ -38,7 +35,7 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
     for licence in ["LICENSE-APACHE", "LICENSE-MIT"] {
         fs::copy(root.join(licence), folder.join(licence))?;
     }
-    fs::write(folder.join("LICENSES-OF-DEPENDENCIES"), licences(root)?)?;
+    fs::write(folder.join("LICENSES-OF-DEPENDENCIES"), licences()?)?;
     let archive = work.join(format!("{name}.tar.gz"));
     let options = ["--sort=name", "--owner=0", "--group=0", "--numeric-owner", "-czf"];
     printed(Command::new("tar").args(options).arg(&archive).arg("-C").arg(&work).arg(&name))?;
@@ -59,18 +56,14 @@ fn readme(minor: u32) -> String {
 
 /// The minor version of the oldest C library that a program runs with: the newest that its symbols need.
 fn oldest_glibc(program: &[u8]) -> Option<u32> {
-    let versions = program.windows(GLIBC.len()).enumerate().filter(|(_, text)| *text == GLIBC.as_bytes());
-    let minor = |(at, _): (usize, &[u8])| {
-        let digits = program[at + GLIBC.len()..].iter().take_while(|byte| byte.is_ascii_digit());
-        String::from_utf8(digits.copied().collect()).ok()?.parse().ok()
-    };
-    versions.filter_map(minor).max()
+    let minor = |rest: &str| rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok();
+    String::from_utf8_lossy(program).split(GLIBC).skip(1).filter_map(minor).max()
 }
 
 /// The licences of all crates that are part of the program, with their texts. Equal texts are printed once.
-fn licences(root: &Path) -> anyhow::Result<String> {
+fn licences() -> anyhow::Result<String> {
     let tree = ["tree", "--package", "shakedown", "--edges", "normal", "--prefix", "none", "--format", "{p}"];
-    let tree = printed(crate::cargo_command().args(tree).current_dir(root))?;
+    let tree = printed(crate::cargo_command().args(tree))?;
     // `serde v1.0.0`, and the path of crates that are no dependencies of others but parts of this workspace.
     let linked: BTreeSet<String> = tree
         .lines()
@@ -78,9 +71,7 @@ fn licences(root: &Path) -> anyhow::Result<String> {
         .filter_map(|line| line.split_once(" v"))
         .map(|(name, version)| format!("{name} {}", version.split(' ').next().unwrap_or(version)))
         .collect();
-    let metadata = printed(
-        crate::cargo_command().args(["metadata", "--format-version", "1", "--locked"]).current_dir(root),
-    )?;
+    let metadata = printed(crate::cargo_command().args(["metadata", "--format-version", "1", "--locked"]))?;
     let metadata: Value = serde_json::from_str(&metadata)?;
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let (mut list, mut texts) = (String::new(), BTreeSet::new());
@@ -98,13 +89,12 @@ fn licences(root: &Path) -> anyhow::Result<String> {
 
 /// The files that state the licence of the crate with this manifest.
 fn licence_texts(manifest: &Path) -> anyhow::Result<Vec<String>> {
-    let files = fs::read_dir(manifest.parent().context("a manifest without a folder")?)?;
-    let files: Vec<PathBuf> = files.map(|file| file.map(|file| file.path())).collect::<Result<_, _>>()?;
+    let files = crate::entries(manifest.parent().context("a manifest without a folder")?)?;
     let is_licence = |path: &PathBuf| {
         let name = path.file_name().unwrap_or_default().to_string_lossy().to_uppercase();
         path.is_file() && LICENCES.iter().any(|licence| name.starts_with(licence))
     };
-    files.iter().filter(|path| is_licence(path)).map(|path| Ok(fs::read_to_string(path)?)).collect()
+    files.iter().filter(|path| is_licence(path)).map(|path| crate::read(path)).collect()
 }
 
 #[cfg(test)]
@@ -120,7 +110,7 @@ mod tests {
 
     #[test]
     fn every_dependency_has_its_licence() {
-        let licences = licences(crate::root()).unwrap();
+        let licences = licences().unwrap();
         assert!(
             licences
                 .lines()

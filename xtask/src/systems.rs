@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::campaigns::Row;
-use crate::{acceptance, bounded, campaigns};
+use crate::{bounded, campaigns};
 
 const FOLDER: &str = "targets/systems";
 const RESULTS: &str = "bench/systems.json";
@@ -44,9 +44,14 @@ pub(crate) struct Options {
     pub(crate) binary: Option<PathBuf>,
 }
 
-/// What is read of a description.
+/// A description of a folder, and what is read of it.
 #[derive(Debug, Deserialize)]
-struct Description {
+struct System {
+    /// That of the folder; with ` (twin)` for a stand-in.
+    #[serde(skip)]
+    name: String,
+    #[serde(skip)]
+    file: PathBuf,
     #[serde(default)]
     description: String,
     install: Option<String>,
@@ -58,15 +63,6 @@ struct Description {
 struct Setting {
     about: String,
     expect: Option<String>,
-}
-
-/// A description of a folder.
-#[derive(Debug)]
-struct System {
-    /// That of the folder; with ` (twin)` for a stand-in.
-    name: String,
-    file: PathBuf,
-    description: Description,
 }
 
 /// The results of one setting.
@@ -90,9 +86,7 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let (work, all) = (root.join("target/systems"), systems(root)?);
     let mut rows = Vec::new();
     if *seeds > 0 {
-        fs::create_dir_all(&work)?;
-        let shakedown =
-            binary.clone().map_or_else(|| acceptance::build(root, &work, "shakedown", &[]), Ok)?;
+        let shakedown = binary.clone().map_or_else(|| crate::build(&work), Ok)?;
         let cells = installed(&shakedown, &all, names)?;
         rows = carry_out(&shakedown, &cells, *seeds, &["--jobs", &jobs.to_string()], &work)?;
         record(root, &cells, &rows)?;
@@ -118,8 +112,7 @@ pub(crate) fn check_page(root: &Path) -> anyhow::Result<()> {
 /// All descriptions, in the order of names.
 fn systems(root: &Path) -> anyhow::Result<Vec<System>> {
     let mut systems = Vec::new();
-    for folder in fs::read_dir(root.join(FOLDER))? {
-        let folder = folder?.path();
+    for folder in crate::entries(&root.join(FOLDER))? {
         let name = folder.file_name().unwrap_or_default().to_string_lossy().into_owned();
         for (file, name) in
             [(format!("{name}.toml"), name.clone()), (TWIN.to_owned(), format!("{name} (twin)"))]
@@ -128,7 +121,7 @@ fn systems(root: &Path) -> anyhow::Result<Vec<System>> {
             if file.is_file() {
                 let text = fs::read_to_string(&file)?;
                 let description = toml::from_str(&text).with_context(|| file.display().to_string())?;
-                systems.push(System { name, file, description });
+                systems.push(System { name, file, ..description });
             }
         }
     }
@@ -138,20 +131,13 @@ fn systems(root: &Path) -> anyhow::Result<Vec<System>> {
 
 impl System {
     fn settings(&self) -> impl Iterator<Item = &str> {
-        [DEFAULT].into_iter().chain(self.description.settings.keys().map(String::as_str))
+        [DEFAULT].into_iter().chain(self.settings.keys().map(String::as_str))
     }
 
-    /// What a setting must show.
+    /// The outcome that a setting must have.
     fn expected(&self, setting: &str) -> &str {
-        self.description
-            .settings
-            .get(setting)
-            .and_then(|setting| setting.expect.as_deref())
-            .unwrap_or("valid")
-    }
-
-    fn is_right(&self, setting: &str, outcome: &str) -> bool {
-        self.expected(setting).split(':').next() == Some(outcome)
+        let expect = self.settings.get(setting).and_then(|setting| setting.expect.as_deref());
+        expect.and_then(|expect| expect.split(':').next()).unwrap_or("valid")
     }
 }
 
@@ -181,7 +167,7 @@ fn installed<'a>(shakedown: &Path, all: &'a [System], names: &[String]) -> anyho
             cells.extend(chosen);
             continue;
         }
-        let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        let printed = output.stdout + &output.stderr;
         let missing = format!("{}: {}", system.name, printed.lines().last().unwrap_or_default().trim());
         ensure!(names.is_empty(), missing);
         println!("   not run: {missing}");
@@ -203,11 +189,8 @@ fn carry_out(
     let mut plan = format!("name = 'systems'\nseeds = {seeds}\n");
     for &(system, setting) in cells {
         // A text in JSON is one in TOML, too.
-        plan += &format!(
-            "[[cells]]\ntarget = {}\nlabel = {}\n",
-            json!(system.file),
-            json!(label((system, setting)))
-        );
+        let (target, label) = (json!(system.file), json!(label((system, setting))));
+        plan += &format!("[[cells]]\ntarget = {target}\nlabel = {label}\n");
         if setting != DEFAULT {
             plan += &format!("options.setting = {}\n", json!(setting));
         }
@@ -221,15 +204,9 @@ fn passed(rows: &[Row]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The day, in UTC.
-fn today() -> anyhow::Result<String> {
-    let output = Command::new("date").args(["-u", "+%F"]).output()?;
-    Ok(String::from_utf8(output.stdout)?.trim().to_owned())
-}
-
 /// Adds runs to the results. Those of another version are replaced.
 fn record(root: &Path, cells: &[Cell<'_>], rows: &[Row]) -> anyhow::Result<()> {
-    let (mut all, date) = (results(root)?, today()?);
+    let (mut all, date) = (results(root)?, bounded::printed(Command::new("date").args(["-u", "+%F"]))?);
     for &(system, setting) in cells {
         for row in rows.iter().filter(|row| row.label() == label((system, setting))) {
             // A run that failed by itself says nothing about the system.
@@ -245,16 +222,13 @@ fn record(root: &Path, cells: &[Cell<'_>], rows: &[Row]) -> anyhow::Result<()> {
             known
                 .outcomes
                 .insert(row.seed, if is_other { "other violation" } else { &run.outcome }.to_owned());
-            (known.date, known.reason) = (date.clone(), run.reason.clone());
+            (known.date, known.reason) = (date.trim().to_owned(), run.reason.clone());
         }
     }
     Ok(fs::write(root.join(RESULTS), serde_json::to_string_pretty(&all)? + "\n")?)
 }
 
 fn results(root: &Path) -> anyhow::Result<All> {
-    match fs::read_to_string(root.join(RESULTS)) {
-        Ok(text) => Ok(serde_json::from_str(&text)?),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(All::new()),
-        Err(error) => Err(error.into()),
-    }
+    let file = root.join(RESULTS);
+    if file.exists() { crate::read_json(&file) } else { Ok(All::new()) }
 }

@@ -1,10 +1,8 @@
 //! House rules that a compiler does not check: layers, module documentation, long files, unfinished marks.
 
-use std::collections::BTreeSet;
-use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, bail};
+use anyhow::ensure;
 
 /// Files longer than this state the reason in their module documentation ("Long because …").
 const LONG_FILE_LINES: usize = 600;
@@ -42,30 +40,25 @@ pub(crate) fn check(root: &Path) -> anyhow::Result<()> {
         collect(&root.join(name), &mut files)?;
     }
     for file in &files {
-        let text = fs::read_to_string(file).with_context(|| file.display().to_string())?;
+        let text = crate::read(file)?;
         let shown = file.strip_prefix(root).unwrap_or(file);
         complaints.extend(source(shown, &text));
     }
     for complaint in &complaints {
         println!("tidy: {complaint}");
     }
-    if !complaints.is_empty() {
-        bail!("{} house rules are broken", complaints.len());
-    }
+    ensure!(complaints.is_empty(), "{} house rules are broken", complaints.len());
     println!("tidy: {} files are in order", files.len());
     Ok(())
 }
 
 /// The workspace crates and the forbidden crates in a manifest's `[dependencies]`.
 fn layer(root: &Path, name: &str, allowed: &[&str]) -> anyhow::Result<Vec<String>> {
-    let path = root.join(name).join("Cargo.toml");
-    let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
-    let used = dependencies(&text);
-    let known: BTreeSet<&str> = LAYERS.iter().map(|(name, _)| *name).collect();
+    let used = dependencies(&crate::read(&root.join(name).join("Cargo.toml"))?)?;
     let pure = PURE.iter().find(|(crate_name, _)| *crate_name == name).map_or(&[][..], |(_, banned)| banned);
     let mut complaints = Vec::new();
     for used in &used {
-        if known.contains(used.as_str()) && !allowed.contains(&used.as_str()) {
+        if LAYERS.iter().any(|(known, _)| known == used) && !allowed.contains(&used.as_str()) {
             complaints.push(format!("{name} may not depend on {used} (see the layers in ARCHITECTURE.md)"));
         }
         if pure.contains(&used.as_str()) {
@@ -75,25 +68,14 @@ fn layer(root: &Path, name: &str, allowed: &[&str]) -> anyhow::Result<Vec<String
     Ok(complaints)
 }
 
-fn dependencies(manifest: &str) -> Vec<String> {
-    manifest
-        .lines()
-        .skip_while(|line| line.trim() != "[dependencies]")
-        .skip(1)
-        .take_while(|line| !line.starts_with('['))
-        .filter_map(|line| line.split(['.', '=', ' ']).next())
-        .filter(|name| !name.is_empty())
-        .map(str::to_owned)
-        .collect()
+fn dependencies(manifest: &str) -> anyhow::Result<Vec<String>> {
+    let manifest: toml::Table = toml::from_str(manifest)?;
+    let table = manifest.get("dependencies").and_then(toml::Value::as_table);
+    Ok(table.into_iter().flat_map(toml::Table::keys).cloned().collect())
 }
 
 fn collect(dir: &Path, files: &mut Vec<PathBuf>) -> anyhow::Result<()> {
-    let mut entries: Vec<PathBuf> = match fs::read_dir(dir) {
-        Ok(entries) => entries.map(|entry| entry.map(|e| e.path())).collect::<Result<_, _>>()?,
-        Err(_) => return Ok(()),
-    };
-    entries.sort();
-    for path in entries {
+    for path in crate::entries(dir)? {
         if path.is_dir() {
             collect(&path, files)?;
         } else if path.extension().is_some_and(|extension| extension == "rs") {
@@ -153,7 +135,7 @@ mod tests {
         assert_eq!(source(Path::new("x.rs"), &format!("//! Doc.\n{}", "\n".repeat(700))).len(), 1);
         assert!(source(Path::new("x.rs"), "//! Doc.\n").is_empty());
         let manifest =
-            "[package]\nname = 1\n[dependencies]\ntokio.workspace = true\nserde = \"1\"\n\n[lints]\nx = 1\n";
-        assert_eq!(dependencies(manifest), ["tokio", "serde"]);
+            "[package]\nname = 1\n[dependencies]\nserde = \"1\"\ntokio.workspace = true\n\n[lints]\nx = 1\n";
+        assert_eq!(dependencies(manifest).unwrap(), ["serde", "tokio"]);
     }
 }

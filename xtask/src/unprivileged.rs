@@ -12,26 +12,17 @@ use anyhow::{Context, ensure};
 const ACCOUNT: u32 = 65_534;
 
 /// Runs the tests of the nemesis without privileges; as an ordinary user there is nothing to do.
-pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
-    if !is_root()? {
+pub(crate) fn run() -> anyhow::Result<()> {
+    if !rustix::process::geteuid().is_root() {
         println!("this account has no privileges: the tests have run without already");
         return Ok(());
     }
-    let directory = std::env::temp_dir().join(format!("shakedown-unprivileged-{}", std::process::id()));
-    fs::create_dir(&directory).with_context(|| format!("cannot make {}", directory.display()))?;
+    let directory = tempfile::TempDir::with_prefix("shakedown-unprivileged-")?;
     std::os::unix::fs::chown(&directory, Some(ACCOUNT), Some(ACCOUNT))?;
     // Alone the nemesis has dependencies with fewer features, which would be built for it.
-    let built_already = ["test", "--package", "nemesis", "--package", "shakedown", "--no-run"];
-    let result = crate::programs(root, "nemesis", &built_already)
-        .and_then(|tests| tests.iter().try_for_each(|test| run_test(test, &directory)));
-    // What failed may be the reason why its remains cannot be removed, so it comes first.
-    result
-        .and(fs::remove_dir_all(&directory).with_context(|| format!("cannot remove {}", directory.display())))
-}
-
-fn is_root() -> anyhow::Result<bool> {
-    use std::os::unix::fs::MetadataExt;
-    Ok(fs::metadata("/proc/self").context("cannot look at /proc/self")?.uid() == 0)
+    let tests = crate::programs("nemesis", "test --package nemesis --package shakedown --no-run")?;
+    tests.iter().try_for_each(|test| run_test(test, directory.path()))?;
+    directory.close().context("cannot remove what the tests left")
 }
 
 /// Runs a copy where the account can reach it: the folders above a checkout are often closed to others.

@@ -55,13 +55,12 @@ fn work_folder(root: &Path) -> anyhow::Result<PathBuf> {
 
 /// Runs a program, and returns what it prints. `observe` gets its process id at intervals.
 fn output(program: &mut Command, mut observe: impl FnMut(u32)) -> anyhow::Result<String> {
-    let (output, _) = watched(program, OBSERVATION_PAUSE, |process| {
+    let output = watched(program, OBSERVATION_PAUSE, &mut |process| {
         observe(process);
-        None::<()>
+        false
     })?;
-    let errors = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{program:?}: {}: {errors}", output.status);
-    Ok(String::from_utf8(output.stdout)?)
+    ensure!(output.status.success(), "{program:?}: {}: {}", output.status, output.stderr);
+    Ok(output.stdout)
 }
 
 #[cfg(test)]

@@ -3,17 +3,16 @@
 //! The examples of the crate `nemesis` measure one mechanism each, and print figures. How much later a cluster starts is measured
 //! here: the same five nodes of the Raft server, started by hand and by runs, in turns.
 
-use std::fs;
 use std::path::Path;
 use std::process::Command;
 
 use anyhow::Context;
-use serde_json::Value;
+use checker::run_health::first_acknowledged;
+use history::read_run_events;
 
 use super::node::{Cluster, Generator, Program, SHAKEDOWN};
 use super::report::Report;
 use super::{output, work_folder};
-use crate::acceptance;
 
 /// The examples, and the titles of their tables.
 const EXAMPLES: [(&str, &str); 4] = [
@@ -37,15 +36,14 @@ const ROUNDS: usize = 15;
 /// Measures everything.
 pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
     let work = work_folder(root)?;
-    let path = acceptance::build(root, &work, "shakedown", &[])?;
+    let path = crate::build(&work)?;
     let method = format!(
         "The start is the time from the first process to the first acknowledged write of {NODES} nodes of the Raft server. An election \
          takes 150 to 300 ms of it, at random."
     );
-    let mut report = Report::new(root, "nemesis", "What the nemesis costs", method);
+    let mut report = Report::new("nemesis", "What the nemesis costs", &method);
     for (example, table) in EXAMPLES {
-        let programs =
-            crate::programs(root, "nemesis", &["build", "--package", "nemesis", "--example", example])?;
+        let programs = crate::programs("nemesis", &format!("build --package nemesis --example {example}"))?;
         report.add_lines(table, &output(&mut Command::new(&programs[0]), |_| {})?)?;
     }
     let (program, generator) = (Program { system: &SHAKEDOWN, path }, Generator::build(root)?);
@@ -65,10 +63,7 @@ fn run_start(shakedown: &Path, work: &Path, seed: usize, arguments: &str) -> any
     let store = work.join("store");
     let run = format!("run raft --time-limit 1s --nodes {NODES} --seed {seed} {arguments} --out");
     let output = Command::new(shakedown).args(run.split(' ')).arg(&store).output()?;
-    let events = fs::read_to_string(store.join("latest/nemesis.jsonl"))
+    let (events, _) = read_run_events(&store.join("latest/nemesis.jsonl"))
         .with_context(|| format!("no run: {}", String::from_utf8_lossy(&output.stderr)))?;
-    let events: Vec<Value> = events.lines().map(serde_json::from_str).collect::<Result<_, _>>()?;
-    let acknowledged = events.iter().find(|event| event["event"] == "first-acknowledged");
-    let nanos = acknowledged.and_then(|event| event["time"].as_f64()).context("nothing was acknowledged")?;
-    Ok(nanos / 1e9)
+    Ok(first_acknowledged(&events).context("nothing was acknowledged")?.as_secs_f64())
 }

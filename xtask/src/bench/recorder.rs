@@ -18,7 +18,6 @@ use serde_json::{Value, json};
 use super::report::{Bound::AtLeast, Bound::AtMost, Report};
 use super::system::{growth, memory, processor_time_of_children};
 use super::{output, work_folder};
-use crate::acceptance;
 
 /// The arguments of `cargo xtask bench recorder`.
 #[derive(Debug, clap::Args)]
@@ -42,9 +41,9 @@ const BARE: &str = "a bare loop";
 /// Runs the benchmark `recorder`.
 pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let work = work_folder(root)?;
-    let shakedown = acceptance::build(root, &work, "shakedown", &[])?;
-    let method = "Generator, clients and recorder of a run, on a system that answers at once.".to_owned();
-    let mut report = Report::new(root, "recorder", "What a run can record", method);
+    let shakedown = crate::build(&work)?;
+    let method = "Generator, clients and recorder of a run, on a system that answers at once.";
+    let mut report = Report::new("recorder", "What a run can record", method);
     for _ in 0..arguments.rounds.get() {
         for (name, options) in LOADS {
             measure(&mut report, &shakedown, &work, name, options).context(name)?;
@@ -132,7 +131,7 @@ const CLIENTS: [(&str, &str); 2] = [("10", "compiled_share"), ("50", "compiled_s
 /// Runs the benchmark `clients`.
 pub(crate) fn run_clients(root: &Path) -> anyhow::Result<()> {
     let work = work_folder(root)?;
-    let shakedown = acceptance::build(root, &work, "shakedown", &[])?;
+    let shakedown = crate::build(&work)?;
     let own = env::current_exe()?.display().to_string();
     let python = root.join("tests/clients/ready.py").display().to_string();
     let programs: [(&str, &[&str]); 4] = [
@@ -141,8 +140,8 @@ pub(crate) fn run_clients(root: &Path) -> anyhow::Result<()> {
         ("compiled (Rust), one for each client", &["--", &own, READY]),
         ("Python, one for each client", &["--", "python3", &python]),
     ];
-    let method = "Clients without a pause, and a system that answers at once.".to_owned();
-    let mut report = Report::new(root, "clients", "Client programs", method);
+    let method = "Clients without a pause, and a system that answers at once.";
+    let mut report = Report::new("clients", "Client programs", method);
     for _ in 0..CLIENT_ROUNDS {
         for (name, program) in programs {
             for (clients, _) in CLIENTS {

@@ -8,6 +8,7 @@ use std::path::Path;
 use std::{env, fs};
 
 use anyhow::Context;
+use history::text::grouped;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -74,19 +75,13 @@ pub(crate) enum Bound {
 
 impl Report {
     /// A report of the command that this process was called with.
-    pub(crate) fn new(root: &Path, name: &str, title: &str, method: String) -> Self {
+    pub(crate) fn new(name: &str, title: &str, method: &str) -> Self {
         let words: Vec<String> = env::args().skip(1).collect();
-        let machine = system::machine(root);
+        let machine = system::machine(crate::root());
         println!("{machine}\n{method}");
-        Self {
-            name: name.to_owned(),
-            title: title.to_owned(),
-            command: format!("cargo xtask {}", words.join(" ").replace(node::SESSION, "bench node")),
-            machine,
-            method,
-            goals: Vec::new(),
-            figures: Vec::new(),
-        }
+        let command = format!("cargo xtask {}", words.join(" ").replace(node::SESSION, "bench node"));
+        let [name, title, method] = [name, title, method].map(str::to_owned);
+        Self { name, title, command, machine, method, goals: Vec::new(), figures: Vec::new() }
     }
 
     /// Adds figures to a row, and prints them: column, value, unit. What is not a number was not measured.
@@ -97,11 +92,8 @@ impl Report {
         figures: &[(impl AsRef<str>, f64, impl AsRef<str>)],
     ) {
         let mut printed = Vec::new();
-        for (column, value, unit) in figures {
+        for (column, value, unit) in figures.iter().filter(|(_, value, _)| value.is_finite()) {
             let (column, unit) = (column.as_ref(), unit.as_ref());
-            if !value.is_finite() {
-                continue;
-            }
             printed.push(format!("{column} {}", shown(*value, unit)));
             match self.figures.iter_mut().find(|figure| figure.name() == [table, row, column]) {
                 Some(figure) => figure.values.push(*value),
@@ -230,21 +222,13 @@ fn shown(value: f64, unit: &str) -> String {
         PREFIXES.iter().find(fits).map_or((value, unit), |(_, least, prefixed)| (value / least, *prefixed));
     let (sign, size) = (if value < 0.0 { "-" } else { "" }, value.abs());
     let number = match size {
-        _ if size.fract() == 0.0 => grouped(&format!("{size:.0}")),
+        _ if size.fract() == 0.0 => grouped(size.round_ties_even() as u64),
         _ if size < 1.0 => format!("{size:.3}"),
         _ if size < 10.0 => format!("{size:.2}"),
         _ if size < 100.0 => format!("{size:.1}"),
-        _ => grouped(&format!("{size:.0}")),
+        _ => grouped(size.round_ties_even() as u64),
     };
     format!("{sign}{number} {unit}").trim_end().to_owned()
-}
-
-/// `1000000` as `1,000,000`.
-fn grouped(digits: &str) -> String {
-    match digits.len() {
-        length if length > 3 => format!("{},{}", grouped(&digits[..length - 3]), &digits[length - 3..]),
-        _ => digits.to_owned(),
-    }
 }
 
 /// The different names, in the order of the figures.
@@ -284,7 +268,7 @@ mod tests {
 
     #[test]
     fn figures_of_several_rounds_come_to_their_median() {
-        let mut report = Report::new(crate::root(), "x", "X", String::new());
+        let mut report = Report::new("x", "X", "");
         report
             .add_lines("T", "a\trate\t3000\t\na\trate\t1000\t\na\trate\t2000000\t\nb|\ttime\t0.0125\ts")
             .unwrap();
@@ -299,7 +283,7 @@ mod tests {
 
     #[test]
     fn goal_that_was_not_measured_is_missed() {
-        let mut report = Report::new(crate::root(), "x", "X", String::new());
+        let mut report = Report::new("x", "X", "");
         report.goal("rate", "operations per second", 1_200_000.0, "", Bound::AtLeast(1e6));
         report.goal("latency", "median", f64::NAN, "s", Bound::AtMost(0.25));
         assert!(report.page().ends_with(
@@ -314,7 +298,7 @@ mod tests {
     fn published_report_can_be_read_again() {
         let root = tempfile::tempdir().unwrap();
         fs::create_dir(root.path().join("bench")).unwrap();
-        let mut report = Report::new(crate::root(), "x", "X", "\"Quoted\".".to_owned());
+        let mut report = Report::new("x", "X", "\"Quoted\".");
         report.add("T", "a", &[("rate", 0.1, "")]);
         report.publish(root.path()).unwrap();
         let json = fs::read_to_string(root.path().join("bench/x.json")).unwrap();

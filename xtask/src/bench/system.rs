@@ -27,8 +27,7 @@ pub(crate) fn machine(root: &Path) -> String {
 
 /// The first line that a command prints, if it exists and succeeds.
 pub(crate) fn version(command: &mut Command) -> Option<String> {
-    let output = command.output().ok().filter(|output| output.status.success())?;
-    Some(String::from_utf8_lossy(&output.stdout).lines().next()?.trim().to_owned())
+    Some(crate::bounded::printed(command).ok()?.lines().next()?.trim().to_owned())
 }
 
 /// Memory of a process in bytes: `RssAnon` without pages of files, `VmRSS` with them, `VmHWM` the peak of that.

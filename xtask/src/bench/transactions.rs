@@ -59,7 +59,7 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
         "Strict serializability of simulated databases that keep it, under {CLIENTS} clients that always have a transaction open; \
          {UNKNOWN_PERCENT} % get no answer. Memory is for each transaction. The goals are those of the longest history."
     );
-    let mut report = Report::new(root, "transactions", "Judging transactions", method);
+    let mut report = Report::new("transactions", "Judging transactions", &method);
     for (spec, ..) in SPECS {
         for size in &arguments.sizes {
             let words = [CHILD, spec.name(), &size.to_string(), &arguments.rounds.to_string()];
@@ -181,7 +181,7 @@ mod tests {
 
     #[test]
     fn figures_of_a_process_are_those_of_the_goals() {
-        let mut report = Report::new(crate::root(), "t", "T", String::new());
+        let mut report = Report::new("t", "T", "");
         let sizes = [500, 1000].map(|size| NonZeroU64::new(size).unwrap());
         for (spec, ..) in SPECS {
             for size in sizes {

@@ -3,19 +3,21 @@
 //! All its processes end with [`Slurm`], also those of its jobs. They are recognized by the path of the configuration in their
 //! environment.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Read};
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command};
 
 use anyhow::{Context, bail};
 use rustix::process::{Pid, Signal, getuid, kill_process};
 
-use super::{packages, wait};
+use super::wait;
 use crate::bounded::printed;
 
+const PACKAGES: [&str; 4] = ["munge", "slurm-client", "slurmctld", "slurmd"];
 const NODES: [&str; 2] = ["n1", "n2"];
 const LIBRARIES: &str = "usr/lib/x86_64-linux-gnu";
 const PLUGINS: &str = "usr/lib/x86_64-linux-gnu/slurm-wlm";
@@ -26,7 +28,7 @@ pub(super) struct Slurm {
     /// The unpacked packages.
     root: PathBuf,
     /// Configuration, state and logs.
-    folder: PathBuf,
+    pub(super) folder: PathBuf,
     daemons: Vec<(&'static str, Child)>,
 }
 
@@ -44,21 +46,14 @@ impl Slurm {
     /// Starts it, and waits until both nodes are ready.
     pub(super) fn start(work: &Path) -> anyhow::Result<Self> {
         let work = work.canonicalize()?;
-        let mut slurm =
-            Self { root: packages::unpack(&work)?, folder: work.join("cluster"), daemons: Vec::new() };
+        let mut slurm = Self { root: unpack(&work)?, folder: work.join("cluster"), daemons: Vec::new() };
         // An interrupt may have left tasks behind.
         slurm.end()?;
-        if slurm.folder.exists() {
-            fs::remove_dir_all(&slurm.folder)?;
-        }
+        crate::empty_folder(&slurm.folder)?;
         fs::create_dir_all(slurm.folder.join("state"))?;
         slurm.configure()?;
         slurm.start_daemons()?;
         Ok(slurm)
-    }
-
-    pub(super) fn folder(&self) -> &Path {
-        &self.folder
     }
 
     /// A command that finds the programs, libraries and configuration of this cluster.
@@ -106,11 +101,7 @@ impl Slurm {
         let path = self.folder.join("key");
         fs::write(&path, key)?;
         fs::set_permissions(&path, Permissions::from_mode(0o600))?;
-        fs::write(self.configuration_path(), self.configuration()?)?;
-        Ok(())
-    }
 
-    fn configuration(&self) -> anyhow::Result<String> {
         let host = fs::read_to_string("/proc/sys/kernel/hostname")?;
         let host = host.trim().split('.').next().unwrap_or_default();
         // All are open at the same time, so their ports differ.
@@ -127,7 +118,7 @@ impl Slurm {
         let nodes = NODES.iter().zip(&ports[1..]).map(|(node, port)| {
             format!("NodeName={node} NodeHostname={host} NodeAddr=127.0.0.1 Port={port} CPUs=2\n")
         });
-        Ok(text + &nodes.collect::<String>())
+        Ok(fs::write(self.configuration_path(), text + &nodes.collect::<String>())?)
     }
 
     fn start_daemons(&mut self) -> anyhow::Result<()> {
@@ -137,12 +128,12 @@ impl Slurm {
         let files = files.map(|(option, name)| format!("--{option}={}", self.folder.join(name).display()));
         let arguments = ["--foreground", "--force"].into_iter().chain(files.iter().map(String::as_str));
         // Its warnings are about folders that others can write to, as those of a checkout may be.
-        self.start_daemon("munged", "munged", arguments)?;
+        self.start_daemon("munged", "munged", &Vec::from_iter(arguments))?;
         wait("the socket of munged", || Ok(socket.exists().then_some(())))?;
-        self.start_daemon("slurmctld", "slurmctld-wlm", ["-D"])?;
+        self.start_daemon("slurmctld", "slurmctld-wlm", &["-D"])?;
         let step_daemon = self.root.join("usr/sbin/slurmstepd-wlm").display().to_string();
         for node in NODES {
-            self.start_daemon(node, "slurmd-wlm", ["-D", "-N", node, "-d", &step_daemon])?;
+            self.start_daemon(node, "slurmd-wlm", &["-D", "-N", node, "-d", &step_daemon])?;
         }
         let idle = NODES.map(|_| "idle").join("\n");
         wait("idle nodes", || {
@@ -153,16 +144,9 @@ impl Slurm {
         .with_context(|| format!("the logs are in {}", self.folder.display()))
     }
 
-    fn start_daemon<'a>(
-        &mut self,
-        name: &'static str,
-        program: &str,
-        arguments: impl IntoIterator<Item = &'a str>,
-    ) -> anyhow::Result<()> {
-        let output = File::create(self.folder.join(format!("{name}.out")))?;
+    fn start_daemon(&mut self, name: &'static str, program: &str, arguments: &[&str]) -> anyhow::Result<()> {
         let mut command = self.command(&self.root.join("usr/sbin").join(program));
-        command.args(arguments).stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
-        let child = command.spawn().with_context(|| format!("cannot start {program}"))?;
+        let child = crate::spawn(command.args(arguments), &self.folder.join(format!("{name}.out")))?;
         self.daemons.push((name, child));
         Ok(())
     }
@@ -232,4 +216,30 @@ impl Drop for Slurm {
             let _status = daemon.wait();
         }
     }
+}
+
+/// Unpacks the Debian packages, with those of their dependencies that this machine does not have. Returns the folder with `usr`.
+/// They are not installed: no service starts, and the configuration of the machine stays as it is.
+fn unpack(work: &Path) -> anyhow::Result<PathBuf> {
+    let (root, new, archives) = (work.join("root"), work.join("root.new"), work.join("packages"));
+    if root.exists() {
+        return Ok(root);
+    }
+    crate::empty_folder(&new)?;
+    crate::empty_folder(&archives)?;
+    download(&archives).context("cannot get the packages of Slurm; `apt-get update` may help")?;
+    for archive in crate::entries(&archives)? {
+        printed(Command::new("dpkg").arg("--extract").arg(archive).arg(&new))?;
+    }
+    fs::rename(&new, &root)?;
+    Ok(root)
+}
+
+fn download(folder: &Path) -> anyhow::Result<()> {
+    let simulate = ["install", "--simulate", "--no-install-recommends"];
+    let planned = printed(Command::new("apt-get").args(simulate).args(PACKAGES))?;
+    // `Inst slurmd (22.05.8-4 Debian:12/stable [amd64])`
+    let installed = planned.lines().filter_map(|line| line.strip_prefix("Inst ")?.split_whitespace().next());
+    let names: BTreeSet<&str> = installed.chain(PACKAGES).collect();
+    printed(Command::new("apt-get").arg("download").args(names).current_dir(folder)).map(drop)
 }

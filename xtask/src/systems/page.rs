@@ -42,23 +42,23 @@ fn section(system: &System, all: &All) -> String {
     let last = versions.max_by_key(|results| &results.date);
     let verified = match last {
         Some(results) => format!("Run{} on {}.", with_version(&results.version), results.date),
-        None if system.description.install.is_none() => {
+        None if system.install.is_none() => {
             "Not run yet: its server is in no package registry that this project uses.".to_owned()
         }
         None => "Not run yet.".to_owned(),
     };
     let row = |setting: &str| {
-        let about = system.description.settings.get(setting).map_or("", |setting| setting.about.as_str());
+        let about = system.settings.get(setting).map_or("", |setting| setting.about.as_str());
+        let expected = system.expected(setting);
         let found = results.and_then(|results| results.get(setting));
-        let seen = found.map_or("-".to_owned(), |results| seen(system, setting, results));
+        let seen = found.map_or("-".to_owned(), |results| seen(expected, results));
         let name = if setting == DEFAULT { "default".to_owned() } else { format!("`{setting}`: {about}") };
-        let expected = system.expected(setting).split(':').next().unwrap_or_default();
         format!("| {name} | {expected} | {seen} |\n")
     };
     let rows: String = system.settings().map(row).collect();
     format!(
         "\n## {}\n\n{}. {verified}\n\n| setting | must be | seen |\n|---|---|---|\n{rows}",
-        system.name, system.description.description
+        system.name, system.description
     )
 }
 
@@ -70,10 +70,10 @@ fn with_version(version: &str) -> String {
 }
 
 /// `3 of 3 runs`, and for a violation what was reported.
-fn seen(system: &System, setting: &str, results: &Results) -> String {
-    let right = results.outcomes.values().filter(|outcome| system.is_right(setting, outcome)).count();
+fn seen(expected: &str, results: &Results) -> String {
+    let right = results.outcomes.values().filter(|outcome| *outcome == expected).count();
     let counted = format!("in {right} of {} runs", results.outcomes.len());
-    if system.expected(setting) == "valid" {
+    if expected == "valid" {
         return counted;
     }
     format!("{counted}: {}", results.reason.replace('|', "\\|"))

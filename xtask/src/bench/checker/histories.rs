@@ -10,7 +10,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, bail};
 use history::HistoryReader;
 
 use super::{Arguments, Verdict};
@@ -151,11 +151,8 @@ impl Subject {
         let (program, first) = generator.split_first().context("--generator needs a command")?;
         let mut command = Command::new(program);
         command.args(first).args(["--model", &self.model, "--seed", SEED]).args(options(&self.name));
-        let output = command.arg("--out").arg(&self.path).output();
-        let output = output.with_context(|| format!("cannot start {program}"))?;
-        let errors = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "cannot generate {}: {command:?}: {errors}", self.name);
-        Ok(())
+        let output = crate::bench::output(command.arg("--out").arg(&self.path), |_| {});
+        output.map(drop).with_context(|| format!("cannot generate {}", self.name))
     }
 
     /// Deletes the history, unless it is the user's own.
@@ -250,7 +247,7 @@ mod tests {
         );
         subject.discard().unwrap();
         assert!(!subject.path.exists());
-        let error = subject.prepare(&command("echo no such model >&2; exit 2")).unwrap_err().to_string();
+        let error = format!("{:#}", subject.prepare(&command("echo no such model >&2; exit 2")).unwrap_err());
         assert!(error.contains(&subject.name) && error.contains("no such model"), "{error}");
     }
 }

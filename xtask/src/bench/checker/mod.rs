@@ -22,7 +22,6 @@ use serde::{Deserialize, Serialize};
 use super::report::{Bound, Report};
 use super::system::{memory, version};
 use super::work_folder;
-use crate::acceptance;
 use crate::bounded::watched;
 use histories::Subject;
 
@@ -77,10 +76,7 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let subjects = histories::selected(arguments, &work)?;
     let generator: Vec<String> = match &arguments.generator {
         Some(command) => command.split_whitespace().map(str::to_owned).collect(),
-        None => {
-            let shakedown = acceptance::build(root, &work, "shakedown", &[])?;
-            vec![shakedown.display().to_string(), "generate".to_owned()]
-        }
+        None => vec![crate::build(&work)?.display().to_string(), "generate".to_owned()],
     };
     let mut programs = vec![(env::current_exe()?, vec![CHILD])];
     let peer = match go_version() {
@@ -97,7 +93,7 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
         LIMITS.time.as_secs(),
         LIMITS.memory_bytes >> 30
     );
-    let mut report = Report::new(root, "checker", "The checker, measured", method);
+    let mut report = Report::new("checker", "The checker, measured", &method);
     let mut complaints = Vec::new();
     for subject in &subjects {
         subject.prepare(&generator)?;
@@ -239,57 +235,51 @@ pub(crate) enum Verdict {
 
 /// The answer of one checker, with what it cost. What is 0 was not measured.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Answer {
-    pub(crate) verdict: Verdict,
+struct Answer {
+    verdict: Verdict,
     /// The operations of the file, also those that need no checking.
-    pub(crate) operations: u64,
-    pub(crate) parse_seconds: f64,
-    pub(crate) check_seconds: f64,
+    operations: u64,
+    parse_seconds: f64,
+    check_seconds: f64,
     /// The peak of resident memory, reading included.
-    pub(crate) peak_bytes: u64,
+    peak_bytes: u64,
     #[serde(default)]
-    pub(crate) note: String,
+    note: String,
 }
 
 impl Answer {
     /// Whether it says something of the history.
-    pub(crate) fn is_definite(&self) -> bool {
+    fn is_definite(&self) -> bool {
         matches!(self.verdict, Verdict::Ok | Verdict::Illegal)
     }
 }
 
 /// Runs `program` with `FILE MODEL SECONDS BYTES` after its own arguments.
-pub(crate) fn ask(
-    program: &mut Command,
-    file: &Path,
-    model: &str,
-    limits: &Budget,
-) -> anyhow::Result<Answer> {
+fn ask(program: &mut Command, file: &Path, model: &str, limits: &Budget) -> anyhow::Result<Answer> {
     let (seconds, bytes) = (limits.time.as_secs(), limits.memory_bytes);
     program.arg(file).arg(model).arg(seconds.to_string()).arg(bytes.to_string());
     let deadline = Instant::now() + READING_LIMIT + limits.time;
     let mut peak_bytes = 0;
-    let (output, stopped) = watched(program, WATCH_INTERVAL, |process| {
+    let output = watched(program, WATCH_INTERVAL, &mut |process| {
         // A process that has just ended has no memory; its answer contains the peak.
         peak_bytes = memory(process, "VmHWM").unwrap_or(peak_bytes);
-        (peak_bytes > bytes || Instant::now() > deadline).then_some(())
+        peak_bytes > bytes || Instant::now() > deadline
     })?;
-    if stopped.is_some() {
+    if output.is_stopped {
         let note = format!("stopped after {seconds} s or at {} GiB", bytes >> 30);
         return Ok(Answer { peak_bytes, note, ..Answer::default() });
     }
-    match serde_json::from_slice(&output.stdout) {
+    match serde_json::from_str(&output.stdout) {
         Ok(answer) if output.status.success() => Ok(answer),
         _ => {
-            let errors = String::from_utf8_lossy(&output.stderr);
-            let note = format!("{}: {}", output.status, errors.lines().next().unwrap_or_default());
+            let note = format!("{}: {}", output.status, output.stderr.lines().next().unwrap_or_default());
             Ok(Answer { verdict: Verdict::Failed, note, ..Answer::default() })
         }
     }
 }
 
 /// Reads a history and judges it with our checker, repeatedly when that is fast; the least time counts.
-pub(crate) fn check(path: &Path, model: &str, budget: &Budget) -> anyhow::Result<Answer> {
+fn check(path: &Path, model: &str, budget: &Budget) -> anyhow::Result<Answer> {
     let Ok(spec) = model.parse::<Spec>() else {
         return Ok(Answer { note: format!("no model {model}"), ..Answer::default() });
     };
@@ -324,7 +314,7 @@ pub(crate) fn go_version() -> Option<String> {
 
 /// Builds the Go program into `work`, an absolute path, and says which version of Porcupine it pins. Go fetches that when it is
 /// not there yet.
-pub(crate) fn build_porcupine(root: &Path, work: &Path) -> anyhow::Result<(PathBuf, String)> {
+fn build_porcupine(root: &Path, work: &Path) -> anyhow::Result<(PathBuf, String)> {
     let program = work.join("porcupine");
     crate::execute(go(root, "build").arg("-o").arg(&program).arg("."))?;
     let version = version(go(root, "list").args(["-m", "github.com/anishathalye/porcupine"]));
@@ -354,7 +344,7 @@ mod tests {
     fn ratios_are_of_medians_and_of_histories_that_both_decided() {
         let arguments = Arguments { only: Some("n1M".to_owned()), ..Arguments::default() };
         let subjects = histories::selected(&arguments, Path::new("w")).unwrap();
-        let mut report = Report::new(crate::root(), "c", "C", String::new());
+        let mut report = Report::new("c", "C", "");
         let answers = [
             [answer(Verdict::Ok, 0.01), answer(Verdict::Ok, 2.0)],
             [answer(Verdict::Ok, 0.03), answer(Verdict::Ok, 0.06)],

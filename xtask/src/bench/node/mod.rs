@@ -21,7 +21,6 @@ use rustix::process::{Signal, set_parent_process_death_signal, setsid};
 
 use super::report::Report;
 use super::work_folder;
-use crate::acceptance;
 use crate::command_line::minutes;
 pub(crate) use cluster::test_generator;
 pub(super) use cluster::{Cluster, Generator, Program, SHAKEDOWN};
@@ -78,15 +77,14 @@ pub(crate) fn session(root: &Path, arguments: &Arguments) -> anyhow::Result<()> 
     // Durability costs nothing in memory, so figures from there would be about nothing.
     let is_in_memory = rustix::fs::statfs(&work)?.f_type == TMPFS_MAGIC;
     ensure!(!is_in_memory, "{} is in memory: the nodes have to be on a disk", work.display());
-    let ours = Program { system: &SHAKEDOWN, path: acceptance::build(root, &bench, "shakedown", &[])? };
+    let ours = Program { system: &SHAKEDOWN, path: crate::build(&bench)? };
     let generator = Generator::build(root)?;
     let (rounds, measure_ms) = if arguments.quick { (1, 500) } else { (3, 3000) };
     let rounds = arguments.rounds.map_or(rounds, NonZeroUsize::get);
     if let Some(duration) = arguments.memory {
         let method = "Three nodes write the same keys again and again. Memory is `RssAnon`, read every few seconds; growth is that of its \
                       median from the second fifth of the time to the last.";
-        let report =
-            Report::new(root, "node-memory", "Memory of our Raft server under writes", method.to_owned());
+        let report = Report::new("node-memory", "Memory of our Raft server under writes", method);
         let bench = Bench { generator, programs: vec![ours], work, rounds, measure_ms, report, repeated: 0 };
         return bench.watch_memory(root, duration);
     }
@@ -99,7 +97,7 @@ pub(crate) fn session(root: &Path, arguments: &Arguments) -> anyhow::Result<()> 
          [What etcd does in addition](../docs/raft-server.md#compared-with-etcd).",
         ours.version()?
     );
-    let report = Report::new(root, "node", "Our Raft server beside etcd", method);
+    let report = Report::new("node", "Our Raft server beside etcd", &method);
     let programs = vec![ours, etcd];
     Bench { generator, programs, work, rounds, measure_ms, report, repeated: 0 }.measure(root)
 }

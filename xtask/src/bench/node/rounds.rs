@@ -224,7 +224,7 @@ mod tests {
 
     #[test]
     fn medians_of_both_are_compared_with_the_goals() {
-        let mut report = Report::new(crate::root(), "node", "N", String::new());
+        let mut report = Report::new("node", "N", "");
         // Something else disturbed us in the second round.
         for rate in [40_000.0, 1_000.0, 41_000.0] {
             for (operation, clients) in loads() {
