@@ -7,7 +7,7 @@ use bytes::Bytes;
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 
-use crate::job::Protocol;
+use crate::job::{Job, Protocol};
 use crate::{grpc, http};
 
 /// What clients that speak gRPC share at most; as many clients of one process would.
@@ -31,34 +31,16 @@ impl Connection {
         })
     }
 
-    /// One for each client.
-    pub(crate) async fn open_all(
-        protocol: Protocol,
-        address: SocketAddr,
-        clients: usize,
-    ) -> anyhow::Result<Vec<Self>> {
+    /// One to the leader for each client.
+    pub(crate) async fn open_all(job: &Job, clients: usize) -> anyhow::Result<Vec<Self>> {
         let mut connections: Vec<Self> = Vec::with_capacity(clients);
         for client in 0..clients {
-            let shared = match protocol {
-                Protocol::Grpc if client >= MAX_GRPC_CONNECTIONS => {
-                    connections[client % MAX_GRPC_CONNECTIONS].share()
-                }
-                Protocol::Grpc | Protocol::Http => None,
-            };
-            connections.push(match shared {
-                Some(connection) => connection,
-                None => Self::open(protocol, address).await?,
+            connections.push(match connections.get(client % MAX_GRPC_CONNECTIONS) {
+                Some(Self::Grpc(shared)) => Self::Grpc(shared.clone()),
+                _ => Self::open(job.protocol, job.addresses[job.leader]).await?,
             });
         }
         Ok(connections)
-    }
-
-    /// The same connection for another client, where the protocol can do that.
-    fn share(&self) -> Option<Self> {
-        match self {
-            Self::Http(_) => None,
-            Self::Grpc(connection) => Some(Self::Grpc(connection.clone())),
-        }
     }
 
     /// Writes, and returns the position of the write in the order of all writes.

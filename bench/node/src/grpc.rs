@@ -10,7 +10,7 @@ use anyhow::{Context, ensure};
 use bytes::{BufMut, Bytes, BytesMut};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http2::{self, SendRequest};
-use hyper::{HeaderMap, Request, StatusCode};
+use hyper::{Request, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use prost::Message;
 use tokio::net::TcpStream;
@@ -104,13 +104,9 @@ impl Connection {
         let headers = answer.headers().clone();
         let body = answer.into_body().collect().await?;
         let status = body.trailers().unwrap_or(&headers);
-        ensure!(field(status, "grpc-status") == Some("0"), "{method}: {status:?}");
+        ensure!(status.get("grpc-status").is_some_and(|code| code == "0"), "{method}: {status:?}");
         unframed(body.to_bytes())
     }
-}
-
-fn field<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
-    headers.get(name)?.to_str().ok()
 }
 
 fn framed(message: &impl Message) -> Bytes {

@@ -4,18 +4,32 @@ use std::net::SocketAddr;
 
 use serde::Deserialize;
 
-/// One job.
+/// A task, and the cluster that it is done on.
 #[derive(Debug, Deserialize)]
-#[serde(tag = "job", rename_all = "kebab-case")]
-pub(crate) enum Job {
+pub(crate) struct Job {
+    pub(crate) task: Task,
+    pub(crate) protocol: Protocol,
+    /// Where the servers serve clients.
+    pub(crate) addresses: Vec<SocketAddr>,
+    /// The processes of the servers, if they are started.
+    pub(crate) processes: Vec<u32>,
+    /// The position of the leader in both lists.
+    pub(crate) leader: usize,
+    pub(crate) space: Space,
+}
+
+/// The answer to each task is a list with name, value and unit of what it measured.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Task {
     /// Write every key once.
-    Fill(Fill),
+    Fill,
     /// Operate for a while, and measure.
     Load(Load),
     /// Write until a write is acknowledged. Prints `ready` when it begins, and its answer at the first acknowledgement.
-    FirstWrite(FirstWrite),
+    FirstWrite,
     /// Kill the leader, and measure for how long nothing is acknowledged.
-    Outage(Outage),
+    Outage,
 }
 
 /// How to talk to the servers.
@@ -45,37 +59,9 @@ pub(crate) struct Space {
 }
 
 #[derive(Debug, Deserialize)]
-pub(crate) struct Fill {
-    pub(crate) protocol: Protocol,
-    pub(crate) address: SocketAddr,
-    pub(crate) clients: usize,
-    pub(crate) space: Space,
-}
-
-#[derive(Debug, Deserialize)]
 pub(crate) struct Load {
-    pub(crate) protocol: Protocol,
-    pub(crate) address: SocketAddr,
     pub(crate) operation: Operation,
     pub(crate) clients: usize,
-    pub(crate) space: Space,
     pub(crate) warm_up_ms: u64,
     pub(crate) measure_ms: u64,
-    /// The processes of the servers.
-    pub(crate) processes: Vec<u32>,
-}
-
-#[derive(Debug, Deserialize)]
-pub(crate) struct FirstWrite {
-    pub(crate) protocol: Protocol,
-    pub(crate) addresses: Vec<SocketAddr>,
-}
-
-#[derive(Debug, Deserialize)]
-pub(crate) struct Outage {
-    pub(crate) protocol: Protocol,
-    /// The process that is killed, and where it serves clients.
-    pub(crate) leader: u32,
-    pub(crate) leader_address: SocketAddr,
-    pub(crate) survivors: Vec<SocketAddr>,
 }

@@ -13,12 +13,16 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::connection::Connection;
-use crate::job::{Fill, Load, Operation, Space};
+use crate::job::{Job, Load, Operation, Space};
 use crate::keys::Numbers;
 use crate::processor::Spent;
 
 /// How long the last answers may take after the window.
 const LAST_ANSWERS: Duration = Duration::from_secs(10);
+/// Clients that write every key once.
+const FILLING_CLIENTS: usize = 64;
+/// The significant digits of the nanoseconds in a histogram.
+const DIGITS: u8 = 3;
 
 const WARM_UP: u8 = 0;
 const MEASURE: u8 = 1;
@@ -27,13 +31,11 @@ const DONE: u8 = 2;
 type Recorded = Histogram<u64>;
 
 /// Writes every key once.
-pub(crate) async fn fill(job: &Fill) -> anyhow::Result<Value> {
-    let mut clients = JoinSet::new();
-    let connections = Connection::open_all(job.protocol, job.address, job.clients).await?;
-    for (client, mut connection) in connections.into_iter().enumerate() {
-        let (space, step) = (job.space, job.clients);
+pub(crate) async fn fill(job: &Job) -> anyhow::Result<Value> {
+    let (mut clients, space) = (JoinSet::new(), job.space);
+    for (client, mut connection) in (0..).zip(Connection::open_all(job, FILLING_CLIENTS).await?) {
         clients.spawn(async move {
-            for number in (client as u64..space.keys).step_by(step) {
+            for number in (client as u64..space.keys).step_by(FILLING_CLIENTS) {
                 let key = space.key(number);
                 connection.put(&key, space.value(&key, client, 0)).await?;
             }
@@ -43,20 +45,18 @@ pub(crate) async fn fill(job: &Fill) -> anyhow::Result<Value> {
     while let Some(ended) = clients.join_next().await {
         ended??;
     }
-    Ok(json!({ "keys": job.space.keys }))
+    Ok(json!([]))
 }
 
-/// Operates, and measures. The answer has name, value and unit of each figure.
-pub(crate) async fn run(job: &Load) -> anyhow::Result<Value> {
+/// Operates, and measures.
+pub(crate) async fn run(job: &Job, load: &Load) -> anyhow::Result<Value> {
     let phase = Arc::new(AtomicU8::new(WARM_UP));
     let mut clients = JoinSet::new();
-    let connections = Connection::open_all(job.protocol, job.address, job.clients).await?;
-    for (number, connection) in connections.into_iter().enumerate() {
-        let client = Client { number, connection, operation: job.operation, space: job.space, last_write: 0 };
-        clients.spawn(client.run(phase.clone()));
+    for (number, connection) in (0..).zip(Connection::open_all(job, load.clients).await?) {
+        clients.spawn(client(number, connection, load.operation, job.space, phase.clone()));
     }
     tokio::select! {
-        measured = measure(job, &phase) => {
+        measured = measure(job, load, &phase) => {
             let (seconds, before, after) = measured?;
             let recorded = timeout(LAST_ANSWERS, merge(clients)).await.context("an operation is never answered")??;
             figures(&recorded, seconds, before, after)
@@ -68,19 +68,19 @@ pub(crate) async fn run(job: &Load) -> anyhow::Result<Value> {
     }
 }
 
-async fn measure(job: &Load, phase: &AtomicU8) -> anyhow::Result<(f64, Spent, Spent)> {
-    sleep(Duration::from_millis(job.warm_up_ms)).await;
+async fn measure(job: &Job, load: &Load, phase: &AtomicU8) -> anyhow::Result<(f64, Spent, Spent)> {
+    sleep(Duration::from_millis(load.warm_up_ms)).await;
     let before = Spent::now(&job.processes)?;
     let begin = Instant::now();
     phase.store(MEASURE, Ordering::Relaxed);
-    sleep(Duration::from_millis(job.measure_ms)).await;
+    sleep(Duration::from_millis(load.measure_ms)).await;
     phase.store(DONE, Ordering::Relaxed);
     let seconds = begin.elapsed().as_secs_f64();
     Ok((seconds, before, Spent::now(&job.processes)?))
 }
 
 async fn merge(mut clients: JoinSet<anyhow::Result<Recorded>>) -> anyhow::Result<Recorded> {
-    let mut all = recorder()?;
+    let mut all = Recorded::new(DIGITS)?;
     while let Some(ended) = clients.join_next().await {
         all.add(ended??)?;
     }
@@ -104,50 +104,35 @@ fn figures(recorded: &Recorded, seconds: f64, before: Spent, after: Spent) -> an
     ]))
 }
 
-/// Nanoseconds to three digits.
-fn recorder() -> anyhow::Result<Recorded> {
-    Ok(Histogram::new(3)?)
-}
-
-struct Client {
+async fn client(
     number: usize,
-    connection: Connection,
+    mut connection: Connection,
     operation: Operation,
     space: Space,
-    /// The position of the last write in the order of all writes.
-    last_write: u64,
-}
-
-impl Client {
-    async fn run(mut self, phase: Arc<AtomicU8>) -> anyhow::Result<Recorded> {
-        let mut recorded = recorder()?;
-        let mut numbers = Numbers::of_client(self.number);
-        for sequence in 1.. {
-            let key = self.space.key(numbers.next());
-            let begin = Instant::now();
-            self.operate(&key, sequence).await?;
-            match phase.load(Ordering::Relaxed) {
-                MEASURE => recorded.record(begin.elapsed().as_nanos() as u64)?,
-                DONE => break,
-                _ => {}
-            }
-        }
-        Ok(recorded)
-    }
-
-    async fn operate(&mut self, key: &str, sequence: u64) -> anyhow::Result<()> {
-        match self.operation {
+    phase: Arc<AtomicU8>,
+) -> anyhow::Result<Recorded> {
+    let (mut recorded, mut numbers) = (Recorded::new(DIGITS)?, Numbers::of_client(number));
+    // The position of the last write in the order of all writes.
+    let mut last_write = 0;
+    for sequence in 1.. {
+        let key = space.key(numbers.next());
+        let begin = Instant::now();
+        match operation {
             Operation::Put => {
-                let value = self.space.value(key, self.number, sequence);
-                let position = self.connection.put(key, value).await?;
-                ensure!(position > self.last_write, "a later write was put before an earlier one");
-                self.last_write = position;
+                let position = connection.put(&key, space.value(&key, number, sequence)).await?;
+                ensure!(position > last_write, "a later write was put before an earlier one");
+                last_write = position;
             }
             Operation::Get => {
-                let value = self.connection.get(key).await?;
-                ensure!(self.space.is_value_of(key, &value), "{key} has a value that was never written");
+                let value = connection.get(&key).await?;
+                ensure!(space.is_value_of(&key, &value), "{key} has a value that was never written");
             }
         }
-        Ok(())
+        match phase.load(Ordering::Relaxed) {
+            MEASURE => recorded.record(begin.elapsed().as_nanos() as u64)?,
+            DONE => break,
+            _ => {}
+        }
     }
+    Ok(recorded)
 }

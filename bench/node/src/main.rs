@@ -15,36 +15,22 @@ mod load;
 mod probe;
 mod processor;
 
-use std::process::ExitCode;
-
 use anyhow::{Context, ensure};
 
-use job::Job;
+use job::{Job, Task};
 
-fn main() -> ExitCode {
-    match run() {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("load-generator: {error:#}");
-            ExitCode::FAILURE
-        }
-    }
-}
-
-fn run() -> anyhow::Result<()> {
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> anyhow::Result<()> {
     let mut arguments = std::env::args().skip(1);
     let job = arguments.next().context("usage: load-generator JOB, see job.rs")?;
     ensure!(arguments.next().is_none(), "one job at a time");
     let job: Job = serde_json::from_str(&job).context("the job is not understood")?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let answer = runtime.block_on(async {
-        match job {
-            Job::Fill(fill) => load::fill(&fill).await,
-            Job::Load(load) => load::run(&load).await,
-            Job::FirstWrite(first) => probe::first_write(&first).await,
-            Job::Outage(outage) => probe::outage(&outage).await,
-        }
-    })?;
+    let answer = match &job.task {
+        Task::Fill => load::fill(&job).await?,
+        Task::Load(load) => load::run(&job, load).await?,
+        Task::FirstWrite => probe::first_write(&job).await?,
+        Task::Outage => probe::outage(&job).await?,
+    };
     println!("{answer}");
     Ok(())
 }

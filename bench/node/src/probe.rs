@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::connection::Connection;
-use crate::job::{FirstWrite, Outage, Protocol};
+use crate::job::{Job, Protocol};
 
 /// How long one attempt may take.
 const ATTEMPT_LIMIT: Duration = Duration::from_millis(30);
@@ -26,20 +26,19 @@ const LIMIT: Duration = Duration::from_secs(30);
 const AFTERWARDS: Duration = Duration::from_millis(500);
 
 /// Writes until a write is acknowledged.
-pub(crate) async fn first_write(job: &FirstWrite) -> anyhow::Result<Value> {
+pub(crate) async fn first_write(job: &Job) -> anyhow::Result<Value> {
     let mut probes = Probes::start(job.protocol, &job.addresses);
     println!("ready");
     probes.acknowledged().await?;
-    Ok(json!({ "acknowledged": true }))
+    Ok(json!([]))
 }
 
 /// Kills the leader; the answer is the longest time without an acknowledgement from then on.
-pub(crate) async fn outage(job: &Outage) -> anyhow::Result<Value> {
-    let mut before = Probes::start(job.protocol, &[job.leader_address]);
-    before.acknowledged().await?;
-    drop(before);
-    let leader = i32::try_from(job.leader).ok().and_then(Pid::from_raw).context("no process id")?;
-    let mut probes = Probes::start(job.protocol, &job.survivors);
+pub(crate) async fn outage(job: &Job) -> anyhow::Result<Value> {
+    let (mut survivors, leader) = (job.addresses.clone(), job.processes[job.leader]);
+    Probes::start(job.protocol, &[survivors.remove(job.leader)]).acknowledged().await?;
+    let leader = i32::try_from(leader).ok().and_then(Pid::from_raw).context("no process id")?;
+    let mut probes = Probes::start(job.protocol, &survivors);
     kill_process(leader, Signal::KILL).context("cannot kill the leader")?;
     let killed = Instant::now();
     // What was acknowledged before the kill says nothing about the time after it.
@@ -55,7 +54,7 @@ pub(crate) async fn outage(job: &Outage) -> anyhow::Result<Value> {
         longest = longest.max(at.answered.saturating_duration_since(last));
         last = last.max(at.answered);
     }
-    Ok(json!({ "outage_ms": longest.as_secs_f64() * 1e3 }))
+    Ok(json!([["outage", longest.as_secs_f64(), "s"]]))
 }
 
 /// An acknowledged write.

@@ -10,7 +10,7 @@ use anyhow::Context;
 use checker::run_health::first_acknowledged;
 use history::read_run_events;
 
-use super::node::{Cluster, Generator, Program, SHAKEDOWN};
+use super::node::{Cluster, Program, SHAKEDOWN, build_generator};
 use super::report::Report;
 use super::{output, work_folder};
 
@@ -46,10 +46,11 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
         let programs = crate::programs("nemesis", &format!("build --package nemesis --example {example}"))?;
         report.add_lines(table, &output(&mut Command::new(&programs[0]), |_| {})?)?;
     }
-    let (program, generator) = (Program { system: &SHAKEDOWN, path }, Generator::build(root)?);
+    build_generator()?;
+    let program = Program { system: &SHAKEDOWN, path };
     for round in 1..=ROUNDS {
-        let took = generator.first_write(&mut Cluster::prepare(&program, &work, NODES)?)?;
-        report.add(STARTS_TABLE, BY_HAND, &[("first write", took.as_secs_f64(), "s")]);
+        let seconds = Cluster::start(&program, &work, NODES)?.1;
+        report.add(STARTS_TABLE, BY_HAND, &[("first write", seconds, "s")]);
         for (name, arguments) in STARTS {
             let seconds = run_start(&program.path, &work, round, arguments)?;
             report.add(STARTS_TABLE, name, &[("first write", seconds, "s")]);

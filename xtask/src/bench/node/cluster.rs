@@ -2,7 +2,7 @@
 //! program of its own that knows both protocols.
 
 use std::env;
-use std::fs::{self, File};
+use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
@@ -31,12 +31,11 @@ const SETTLE_PAUSE: Duration = Duration::from_millis(20);
 /// Keys of the load, and the size of their values.
 pub(crate) const KEYS: u64 = 10_000;
 pub(crate) const VALUE_BYTES: u64 = 256;
-/// Clients that write every key once.
-const FILLING_CLIENTS: usize = 64;
 
 /// It is apart from the workspace, whose crates it shares nothing with, and so is what it is built into.
 const MANIFEST: &str = "--manifest-path=bench/node/Cargo.toml";
 const TARGET: &str = "--target-dir=target/bench/load-generator";
+const GENERATOR: &str = "target/bench/load-generator/release/load-generator";
 
 /// What differs between the servers.
 #[derive(Debug)]
@@ -88,7 +87,7 @@ pub(crate) struct Program {
 pub(crate) struct Cluster {
     pub(crate) program: Program,
     nodes: u8,
-    processes: Vec<Child>,
+    processes: Vec<Process>,
     directory: TempDir,
 }
 
@@ -103,30 +102,54 @@ impl Program {
 
 impl Cluster {
     /// A cluster that is not started, without data.
-    pub(crate) fn prepare(program: &Program, work: &Path, nodes: u8) -> anyhow::Result<Self> {
+    fn prepare(program: &Program, work: &Path, nodes: u8) -> anyhow::Result<Self> {
         let directory = tempfile::tempdir_in(work).with_context(|| work.display().to_string())?;
         Ok(Self { program: program.clone(), nodes, processes: Vec::new(), directory })
     }
 
-    /// Starts all nodes.
-    pub(crate) fn start(&mut self) -> anyhow::Result<()> {
-        for node in 1..=self.nodes {
-            self.processes.push(self.spawn(node)?);
-        }
-        Ok(())
+    /// Starts a cluster without data, and says how many seconds it took until a write was acknowledged.
+    pub(crate) fn start(program: &Program, work: &Path, nodes: u8) -> anyhow::Result<(Self, f64)> {
+        let mut cluster = Self::prepare(program, work, nodes)?;
+        let probe = cluster.generator(0, &json!("first-write")).stdout(Stdio::piped()).spawn();
+        let mut probe = Process(probe.context("cannot start the load generator")?);
+        let output = probe.0.stdout.as_mut().context("invariant: the output was asked for")?;
+        let mut lines = BufReader::new(output).lines();
+        let _ready = lines.next().context("the load generator has ended")??;
+        let begin = Instant::now();
+        cluster.processes = (1..=nodes).map(|node| cluster.spawn(node)).collect::<Result<_, _>>()?;
+        let _acknowledged = lines.next().context("the load generator has ended")??;
+        Ok((cluster, begin.elapsed().as_secs_f64()))
     }
 
-    fn spawn(&self, node: u8) -> anyhow::Result<Child> {
-        let log = File::options().create(true).append(true).open(self.log_of(node))?;
-        Command::new(env::current_exe()?)
-            .arg(SERVER)
-            .arg(&self.program.path)
-            .args(self.arguments(node))
-            .stdin(Stdio::null())
-            .stdout(log.try_clone()?)
-            .stderr(log)
-            .spawn()
-            .with_context(|| format!("cannot start node {node}"))
+    /// Lets the load generator do a task, and returns column, value and unit of each figure. `observe` is called at intervals.
+    pub(crate) fn run(
+        &self,
+        leader: usize,
+        task: &Value,
+        observe: impl FnMut(u32),
+    ) -> anyhow::Result<Vec<(String, f64, String)>> {
+        Ok(serde_json::from_str(&output(&mut self.generator(leader, task), observe)?)?)
+    }
+
+    /// The command of the load generator. `bench/node/src/job.rs` describes its argument.
+    fn generator(&self, leader: usize, task: &Value) -> Command {
+        let job = json!({
+            "task": task,
+            "protocol": self.program.system.protocol,
+            "addresses": self.clients(),
+            "processes": self.processes(),
+            "leader": leader,
+            "space": { "keys": KEYS, "value_bytes": VALUE_BYTES },
+        });
+        let mut command = Command::new(crate::root().join(GENERATOR));
+        command.arg(job.to_string());
+        command
+    }
+
+    fn spawn(&self, node: u8) -> anyhow::Result<Process> {
+        let mut command = Command::new(env::current_exe()?);
+        command.arg(SERVER).arg(&self.program.path).args(self.arguments(node));
+        crate::spawn(&mut command, &self.log_of(node)).map(Process)
     }
 
     fn arguments(&self, node: u8) -> Vec<String> {
@@ -156,12 +179,12 @@ impl Cluster {
     }
 
     /// Where clients find the nodes.
-    pub(crate) fn clients(&self) -> Vec<SocketAddr> {
+    fn clients(&self) -> Vec<SocketAddr> {
         (1..=self.nodes).map(|node| self.address(node, CLIENT_PORT)).collect()
     }
 
     pub(crate) fn processes(&self) -> Vec<u32> {
-        self.processes.iter().map(Child::id).collect()
+        self.processes.iter().map(|process| process.0.id()).collect()
     }
 
     /// Waits until all nodes are up, agree on one leader, and have applied the same; says which one leads.
@@ -174,16 +197,14 @@ impl Cluster {
             if let Some(leader) = statuses.as_deref().and_then(settled) {
                 return Ok(leader);
             }
-            if Instant::now() > deadline {
-                bail!("{} does not settle", self.program.system.name);
-            }
+            ensure!(Instant::now() <= deadline, "{} does not settle", self.program.system.name);
             sleep(SETTLE_PAUSE);
         }
     }
 
     /// A node that has ended by itself is an error, with the end of what it said.
     fn ensure_running(&mut self) -> anyhow::Result<()> {
-        let ended = |process: &mut Child| !matches!(process.try_wait(), Ok(None));
+        let ended = |process: &mut Process| !matches!(process.0.try_wait(), Ok(None));
         if let Some(node) = self.processes.iter_mut().position(ended) {
             let log = fs::read_to_string(self.log_of(node as u8 + 1))?;
             bail!("node {} has ended: {}", node + 1, log.lines().last().unwrap_or_default());
@@ -193,20 +214,22 @@ impl Cluster {
 
     /// Starts a node again that was killed.
     pub(crate) fn restart(&mut self, node: usize) -> anyhow::Result<()> {
-        let status = self.processes[node].wait()?;
+        let status = self.processes[node].0.wait()?;
         ensure!(!status.success(), "the node was killed, but ended with success");
         self.processes[node] = self.spawn(node as u8 + 1)?;
         Ok(())
     }
 }
 
-impl Drop for Cluster {
+/// A process that ends with this value.
+#[derive(Debug)]
+struct Process(Child);
+
+impl Drop for Process {
     fn drop(&mut self) {
-        for process in &mut self.processes {
-            // It may have ended already.
-            let _ = process.kill();
-            let _ = process.wait();
-        }
+        // It may have ended already.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
     }
 }
 
@@ -217,84 +240,9 @@ pub(crate) fn test_generator() -> anyhow::Result<()> {
     cargo(&format!("test {MANIFEST} {TARGET} --quiet"))
 }
 
-/// The load generator.
-#[derive(Debug)]
-pub(crate) struct Generator(PathBuf);
-
-impl Generator {
-    /// Builds it.
-    pub(crate) fn build(root: &Path) -> anyhow::Result<Self> {
-        cargo(&format!("build {MANIFEST} {TARGET} --release --quiet --locked"))?;
-        Ok(Self(root.join("target/bench/load-generator/release/load-generator")))
-    }
-
-    /// Writes every key once.
-    pub(crate) fn fill(&self, cluster: &Cluster, leader: usize) -> anyhow::Result<()> {
-        self.run("fill", cluster, leader, json!({ "clients": FILLING_CLIENTS }), |_| {}).map(drop)
-    }
-
-    /// Loads the leader, and returns column, value and unit of each figure. `load` has the operation, `put` or `get`, the number of
-    /// clients, and times. `observe` is called at intervals.
-    pub(crate) fn load(
-        &self,
-        cluster: &Cluster,
-        leader: usize,
-        mut load: Value,
-        observe: impl FnMut(u32),
-    ) -> anyhow::Result<Vec<(String, f64, String)>> {
-        load["processes"] = json!(cluster.processes());
-        Ok(serde_json::from_value(self.run("load", cluster, leader, load, observe)?)?)
-    }
-
-    /// Kills the leader, and says for how many milliseconds nothing was acknowledged.
-    pub(crate) fn outage(&self, cluster: &Cluster, leader: usize) -> anyhow::Result<f64> {
-        let mut survivors = cluster.clients();
-        let address = survivors.remove(leader);
-        let process = cluster.processes()[leader];
-        let job = json!({ "leader": process, "leader_address": address, "survivors": survivors });
-        let answer = self.run("outage", cluster, leader, job, |_| {})?;
-        answer["outage_ms"].as_f64().context("no outage was measured")
-    }
-
-    /// Starts a cluster that is prepared, and says how long it took until a write was acknowledged.
-    pub(crate) fn first_write(&self, cluster: &mut Cluster) -> anyhow::Result<Duration> {
-        let protocol = cluster.program.system.protocol;
-        let job = json!({ "job": "first-write", "protocol": protocol, "addresses": cluster.clients() });
-        let mut command = Command::new(&self.0);
-        command.arg(job.to_string()).stdin(Stdio::null()).stdout(Stdio::piped());
-        let mut probe = command.spawn().context("cannot start the load generator")?;
-        let output = probe.stdout.take().context("invariant: the output was asked for")?;
-        let mut lines = BufReader::new(output).lines();
-        let mut line = || anyhow::Ok(lines.next().context("the load generator has ended")??);
-        let took = line().and_then(|_ready| {
-            let begin = Instant::now();
-            cluster.start()?;
-            line()?;
-            Ok(begin.elapsed())
-        });
-        if took.is_err() {
-            // It would go on for long.
-            probe.kill()?;
-        }
-        probe.wait()?;
-        took
-    }
-
-    /// Does a job on the leader, and returns the answer.
-    fn run(
-        &self,
-        name: &str,
-        cluster: &Cluster,
-        leader: usize,
-        mut job: Value,
-        observe: impl FnMut(u32),
-    ) -> anyhow::Result<Value> {
-        job["job"] = json!(name);
-        job["protocol"] = json!(cluster.program.system.protocol);
-        job["address"] = json!(cluster.clients()[leader]);
-        job["space"] = json!({ "keys": KEYS, "value_bytes": VALUE_BYTES });
-        Ok(serde_json::from_str(&output(Command::new(&self.0).arg(job.to_string()), observe)?)?)
-    }
+/// Builds the load generator, which every [`Cluster`] needs.
+pub(crate) fn build_generator() -> anyhow::Result<()> {
+    cargo(&format!("build {MANIFEST} {TARGET} --release --quiet --locked"))
 }
 
 /// Asks a node who it is, who leads, and what it has applied. It is an error when it leaves out something, as etcd does when there is
@@ -379,8 +327,8 @@ mod tests {
         let program = Program { system: &SHAKEDOWN, path: "/bin/server".into() };
         let mut cluster = Cluster::prepare(&program, work.path(), 1).unwrap();
         fs::write(cluster.log_of(1), "begin\nno such disk\n").unwrap();
-        cluster.processes.push(Command::new("true").spawn().unwrap());
-        cluster.processes[0].wait().unwrap();
+        cluster.processes.push(Process(Command::new("true").spawn().unwrap()));
+        cluster.processes[0].0.wait().unwrap();
         assert_eq!(cluster.settle().unwrap_err().to_string(), "node 1 has ended: no such disk");
     }
 }

@@ -23,7 +23,7 @@ use super::report::Report;
 use super::work_folder;
 use crate::command_line::minutes;
 pub(crate) use cluster::test_generator;
-pub(super) use cluster::{Cluster, Generator, Program, SHAKEDOWN};
+pub(super) use cluster::{Cluster, Program, SHAKEDOWN, build_generator};
 use cluster::{ETCD, KEYS, VALUE_BYTES};
 use rounds::Bench;
 
@@ -78,14 +78,14 @@ pub(crate) fn session(root: &Path, arguments: &Arguments) -> anyhow::Result<()> 
     let is_in_memory = rustix::fs::statfs(&work)?.f_type == TMPFS_MAGIC;
     ensure!(!is_in_memory, "{} is in memory: the nodes have to be on a disk", work.display());
     let ours = Program { system: &SHAKEDOWN, path: crate::build(&bench)? };
-    let generator = Generator::build(root)?;
+    build_generator()?;
     let (rounds, measure_ms) = if arguments.quick { (1, 500) } else { (3, 3000) };
     let rounds = arguments.rounds.map_or(rounds, NonZeroUsize::get);
     if let Some(duration) = arguments.memory {
         let method = "Three nodes write the same keys again and again. Memory is `RssAnon`, read every few seconds; growth is that of its \
                       median from the second fifth of the time to the last.";
         let report = Report::new("node-memory", "Memory of our Raft server under writes", method);
-        let bench = Bench { generator, programs: vec![ours], work, rounds, measure_ms, report, repeated: 0 };
+        let bench = Bench { programs: vec![ours], work, rounds, measure_ms, report, repeated: 0 };
         return bench.watch_memory(root, duration);
     }
     let etcd = Program { system: &ETCD, path: arguments.etcd.clone() };
@@ -99,7 +99,7 @@ pub(crate) fn session(root: &Path, arguments: &Arguments) -> anyhow::Result<()> 
     );
     let report = Report::new("node", "Our Raft server beside etcd", &method);
     let programs = vec![ours, etcd];
-    Bench { generator, programs, work, rounds, measure_ms, report, repeated: 0 }.measure(root)
+    Bench { programs, work, rounds, measure_ms, report, repeated: 0 }.measure(root)
 }
 
 /// Becomes the server that is named by the words, and ends with the benchmark.

@@ -12,7 +12,7 @@ use anyhow::ensure;
 use serde_json::{Value, json};
 
 use super::NODES;
-use super::cluster::{Cluster, Generator, Program};
+use super::cluster::{Cluster, Program};
 use crate::bench::report::{Bound::AtLeast, Bound::AtMost, Report};
 use crate::bench::system::{growth, memory};
 
@@ -46,7 +46,6 @@ const GROWTH_LIMIT: f64 = 0.2;
 /// The programs, and what is done with them.
 #[derive(Debug)]
 pub(crate) struct Bench {
-    pub(crate) generator: Generator,
     /// Ours comes first.
     pub(crate) programs: Vec<Program>,
     /// Where the nodes keep their data.
@@ -96,7 +95,7 @@ impl Bench {
                     }
                 }
             };
-            match self.generator.load(&cluster, leader, load, observe) {
+            match cluster.run(leader, &load, observe) {
                 Ok(figures) => self.report.add(LOADS, "put, without a pause", &figures),
                 Err(error) if cluster.settle()? == leader => return Err(error),
                 Err(_) => changes += 1.0,
@@ -136,8 +135,8 @@ impl Bench {
         for _ in 0..OUTAGES {
             for cluster in &mut clusters {
                 let leader = cluster.settle()?;
-                let seconds = self.generator.outage(cluster, leader)? / 1e3;
-                self.report.add(TIMES, cluster.program.system.name, &[("outage", seconds, "s")]);
+                let figures = cluster.run(leader, &json!("outage"), |_| {})?;
+                self.report.add(TIMES, cluster.program.system.name, &figures);
                 cluster.restart(leader)?;
                 cluster.settle()?;
             }
@@ -146,16 +145,15 @@ impl Bench {
     }
 
     fn start(&mut self, program: &Program) -> anyhow::Result<Cluster> {
-        let mut cluster = Cluster::prepare(program, &self.work, NODES)?;
-        let took = self.generator.first_write(&mut cluster)?;
-        self.report.add(TIMES, program.system.name, &[("first write", took.as_secs_f64(), "s")]);
+        let (cluster, seconds) = Cluster::start(program, &self.work, NODES)?;
+        self.report.add(TIMES, program.system.name, &[("first write", seconds, "s")]);
         Ok(cluster)
     }
 
     fn start_filled(&mut self, program: &Program) -> anyhow::Result<Cluster> {
         let mut cluster = self.start(program)?;
         let leader = cluster.settle()?;
-        self.generator.fill(&cluster, leader)?;
+        cluster.run(leader, &json!("fill"), |_| {})?;
         Ok(cluster)
     }
 
@@ -164,7 +162,7 @@ impl Bench {
         let load = load(operation, clients, WARM_UP_MS, self.measure_ms);
         let figures = loop {
             let leader = cluster.settle()?;
-            match self.generator.load(cluster, leader, load.clone(), |_| {}) {
+            match cluster.run(leader, &load, |_| {}) {
                 Ok(figures) => break figures,
                 Err(_) if self.repeated < MAX_REPEATED && cluster.settle()? != leader => {
                     self.repeated += 1;
@@ -181,7 +179,8 @@ impl Bench {
 
 /// What the generator is asked for.
 fn load(operation: &str, clients: usize, warm_up_ms: u64, measure_ms: u64) -> Value {
-    json!({ "operation": operation, "clients": clients, "warm_up_ms": warm_up_ms, "measure_ms": measure_ms })
+    let load = json!({ "operation": operation, "clients": clients, "warm_up_ms": warm_up_ms, "measure_ms": measure_ms });
+    json!({ "load": load })
 }
 
 fn loads() -> impl Iterator<Item = (&'static str, usize)> {
