@@ -1,10 +1,12 @@
-//! The events of a run by their kinds.
+//! The events of a run by their kinds. For the crates of shakedown; not part of the public API.
 
 use history::{FaultPhase, Nanos, NodeId, RunEvent};
 use rustc_hash::FxHashSet;
 
+pub use crate::sorting::merge_ranges;
+
 /// When a phase of the run began.
-pub(crate) fn phase(events: &[RunEvent], wanted: &str) -> Option<Nanos> {
+pub fn phase(events: &[RunEvent], wanted: &str) -> Option<Nanos> {
     events.iter().find_map(|event| match event {
         RunEvent::Phase { time, name } if name == wanted => Some(*time),
         _ => None,
@@ -53,7 +55,7 @@ pub(crate) fn replicas(events: &[RunEvent]) -> Vec<Replica<'_>> {
 }
 
 /// The times in which the harness was stalled.
-pub(crate) fn stalls(events: &[RunEvent]) -> Vec<(Nanos, Nanos)> {
+pub fn stalls(events: &[RunEvent]) -> Vec<(Nanos, Nanos)> {
     Vec::from_iter(events.iter().filter_map(|event| match *event {
         RunEvent::Stall { time, length } => Some((time, time + length)),
         _ => None,
@@ -61,6 +63,6 @@ pub(crate) fn stalls(events: &[RunEvent]) -> Vec<(Nanos, Nanos)> {
 }
 
 /// How much of a time lies in stalls.
-pub(crate) fn stalled(stalls: &[(Nanos, Nanos)], from: Nanos, to: Nanos) -> Nanos {
+pub fn stalled(stalls: &[(Nanos, Nanos)], from: Nanos, to: Nanos) -> Nanos {
     Nanos(stalls.iter().map(|(begin, end)| (to.min(*end) - from.max(*begin)).0).sum())
 }

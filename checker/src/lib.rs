@@ -70,7 +70,8 @@ mod cycles;
 // For `rerun --shrink`; not part of the public API.
 #[doc(hidden)]
 pub mod delta_debugging;
-mod events;
+#[doc(hidden)]
+pub mod events;
 mod grouping;
 mod meter;
 mod monotonicity;

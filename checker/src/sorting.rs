@@ -45,7 +45,7 @@ fn order(length: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize
 }
 
 /// Sorts ranges, and joins those of which the end of one `touches` the start of the next.
-pub(crate) fn merge_ranges<T: Ord + Copy>(ranges: &mut Vec<(T, T)>, touches: impl Fn(T, T) -> bool) {
+pub fn merge_ranges<T: Ord + Copy>(ranges: &mut Vec<(T, T)>, touches: impl Fn(T, T) -> bool) {
     ranges.sort_unstable();
     ranges.dedup_by(|next, last| {
         let is_joined = touches(last.1, next.0);

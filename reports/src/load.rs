@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
+use checker::events::{merge_ranges, phase};
 use checker::{Anomaly, Verdict};
 use history::{
     History, Message, Nanos, Operation, Outcome, ReadError, RunEvent, RunInfo, RunPaths, Truncation,
@@ -132,24 +133,8 @@ impl Run {
     /// The times at which at least one fault was active, as disjoint half-open intervals in ascending order.
     pub(crate) fn fault_windows(&self) -> Vec<(Nanos, Nanos)> {
         let mut windows: Vec<_> = self.faults.iter().filter_map(|fault| fault.window).collect();
-        windows.sort_unstable();
-        let mut merged: Vec<(Nanos, Nanos)> = Vec::new();
-        for (from, to) in windows {
-            match merged.last_mut() {
-                Some(last) if from <= last.1 => last.1 = last.1.max(to),
-                _ => merged.push((from, to)),
-            }
-        }
-        merged
-    }
-
-    /// The times at which the test harness was stalled.
-    pub(crate) fn stalls(&self) -> Vec<(Nanos, Nanos)> {
-        let window = |event: &RunEvent| match event {
-            RunEvent::Stall { time, length } => Some((*time, *time + *length)),
-            _ => None,
-        };
-        self.events.iter().filter_map(window).collect()
+        merge_ranges(&mut windows, |end, next| next <= end);
+        windows
     }
 }
 
@@ -221,16 +206,11 @@ fn axis_end(history: &History, events: &[RunEvent]) -> Nanos {
 }
 
 fn load_window(history: &History, events: &[RunEvent], end: Nanos) -> (Nanos, Nanos) {
-    let phase = |names: &[&str]| {
-        events.iter().find_map(|event| match event {
-            RunEvent::Phase { time, name } if names.contains(&name.as_str()) => Some(*time),
-            _ => None,
-        })
-    };
     let load = || history.operations.iter().filter(|operation| !operation.is_final);
-    let from = phase(&["load"]).or_else(|| load().map(|operation| operation.call).min()).unwrap_or_default();
-    let to = phase(&["heal", "final-reads", "end"])
-        .or_else(|| load().map(|operation| operation.ret.unwrap_or(operation.call)).max())
-        .unwrap_or(end);
+    let from =
+        phase(events, "load").or_else(|| load().map(|operation| operation.call).min()).unwrap_or_default();
+    let next = ["heal", "final-reads", "end"].into_iter().find_map(|name| phase(events, name));
+    let to =
+        next.or_else(|| load().map(|operation| operation.ret.unwrap_or(operation.call)).max()).unwrap_or(end);
     (from, to.max(from))
 }

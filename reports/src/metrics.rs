@@ -163,7 +163,7 @@ impl Metrics {
         let intervals = samples.writes.as_ref().map(|times| intervals(times, tried(run))).unwrap_or_default();
         let load_s = run.load.1.saturating_sub(run.load.0).as_secs_f64();
         let per_s = |n: u64| if load_s > 0.0 { thousandths(n as f64 / load_s) } else { 0.0 };
-        let stalls = run.stalls();
+        let stalls = checker::events::stalls(&run.events);
         Self {
             schema: 1,
             run_id: run.info.run_id.clone(),
@@ -183,7 +183,7 @@ impl Metrics {
             leader_changes: leader_changes(run),
             traffic: Traffic::measure(run),
             stalls: stalls.len() as u64,
-            stalled_ms: ms(stalls.iter().fold(Nanos(0), |sum, (from, to)| sum + (*to - *from))),
+            stalled_ms: ms(checker::events::stalled(&stalls, Nanos(0), run.end)),
         }
     }
 }

@@ -102,7 +102,7 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
 fn resolved(paths: &RunPaths, info: &RunInfo) -> anyhow::Result<Vec<ScheduledFault>> {
     let (events, _) = read_run_events(&paths.nemesis()).map_err(usage)?;
     let planned = of_the_load(info);
-    let load = run::load_began(&events);
+    let load = checker::events::phase(&events, "load");
     let faults = load.map_or_else(Vec::new, |load| nemesis::schedule::resolved(&planned, &events, load));
     if faults.is_empty() && !planned.is_empty() {
         let file = paths.nemesis();

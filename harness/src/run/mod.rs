@@ -26,7 +26,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::Context;
 use checker::{Budget, RunOutcome, Verdict};
 use history::text::count;
-use history::{History, Nanos, RunEvent, RunInfo, RunPaths};
+use history::{History, RunEvent, RunInfo, RunPaths};
 use targets::system::System;
 use tokio::sync::watch;
 
@@ -189,7 +189,7 @@ fn print_if_flaky(store: &Path, verdict: &Verdict) {
 /// The end of the operations that prove the first anomaly, in seconds since the start of the load.
 pub(crate) fn first_anomaly(history: &History, paths: &RunPaths, verdict: &Verdict) -> Option<f64> {
     let (events, _) = history::read_run_events(&paths.nemesis()).ok()?;
-    let (load, operations) = (load_began(&events)?, &history.operations);
+    let (load, operations) = (checker::events::phase(&events, "load")?, &history.operations);
     let end = |index: &u64| {
         let at = operations.position_of(*index)?;
         Some(operations.ret(at).unwrap_or(operations.call(at)))
@@ -204,12 +204,4 @@ fn last_operation(history: &History) -> Option<SystemTime> {
     let ends = (0..operations.len()).map(|at| operations.ret(at).unwrap_or(operations.call(at)));
     let origin = Duration::from_millis(history.header.as_ref()?.wall_origin_ms);
     UNIX_EPOCH.checked_add(origin + ends.max()?.into())
-}
-
-/// The start of the load, from which the times of a schedule count.
-pub(crate) fn load_began(events: &[RunEvent]) -> Option<Nanos> {
-    events.iter().find_map(|event| match event {
-        RunEvent::Phase { time, name } if name == "load" => Some(*time),
-        _ => None,
-    })
 }

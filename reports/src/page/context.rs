@@ -141,8 +141,8 @@ pub(super) fn availability(metrics: &Metrics, run: &Run) -> Vec<Fact> {
     facts.extend(metrics.load_rate.warning().map(|warning| Fact::new("Load", warning)));
     facts.extend(metrics.traffic.as_ref().map(|traffic| Fact::new("Messages", traffic.words())));
     facts.extend(metrics.leader_changes.map(|changes| Fact::new("Leader changes", grouped(changes))));
-    let stalls = run.stalls();
-    let total = span(stalls.iter().fold(Nanos(0), |sum, (from, to)| sum + (*to - *from)));
+    let stalls = checker::events::stalls(&run.events);
+    let total = span(checker::events::stalled(&stalls, Nanos(0), run.end));
     let stalled =
         if stalls.is_empty() { "none" } else { &format!("{total} in {}", plural(stalls.len(), "stall")) };
     facts.push(Fact::new("Stalls of the test harness", stalled));

@@ -244,7 +244,8 @@ fn shade<Y: Ranged<ValueType = f64>>(area: &Area<'_, Y>, frame: &Frame, run: &Ru
         area.draw(&Rectangle::new([(frame.inside(from), high), (to_s, low)], colour.filled()))
     };
     let mut bars = Bars::default();
-    let mut stalls = run.stalls().into_iter().filter(|stall| bars.shows(frame.extent(*stall)));
+    let mut stalls =
+        checker::events::stalls(&run.events).into_iter().filter(|stall| bars.shows(frame.extent(*stall)));
     stalls.try_for_each(|stall| band(stall, STALL.mix(0.3)))?;
     if !is_shaded(run) {
         return Ok(());

@@ -214,7 +214,7 @@ impl Rows<'_> {
     }
 
     fn stalls(&mut self) {
-        let stalls = self.run.stalls();
+        let stalls = checker::events::stalls(&self.run.events);
         self.begin("harness stall", !stalls.is_empty());
         for (from, to) in stalls {
             let when = format!("from {:.3} s to {:.3} s", self.frame.inside(from), self.frame.inside(to));
