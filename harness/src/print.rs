@@ -92,25 +92,21 @@ macro_rules! eprintln {
 
 #[cfg(test)]
 mod tests {
-    use std::path::PathBuf;
 
     use anyhow::Error;
     use history::NodeId;
     use nemesis::{ProcessError, guardian::GuardianError};
-    use reports::ReportError;
 
     use super::*;
 
     #[test]
     fn causes_are_not_repeated() {
         let full = || io::Error::other("no space left");
-        let (node, path) = (NodeId::numbered(1), PathBuf::from("/a"));
+        let node = NodeId::numbered(1);
         for error in [
             Error::from(GuardianError::Start(full())),
             ProcessError::Guardian { node: node.clone(), source: GuardianError::Start(full()) }.into(),
             ProcessError::Data { node, source: full() }.into(),
-            ReportError::Write { path: path.clone(), source: full() }.into(),
-            ReportError::Read { path, source: full() }.into(),
             Error::from(full()).context("cannot write the verdict"),
         ] {
             let text = with_causes(&error.context("the run ended"));

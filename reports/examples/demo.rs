@@ -23,11 +23,11 @@ fn main() {
             &directory.join(name),
             &fixture::Scenario { outcome, seconds: 58, per_worker: 52 },
         );
-        let rendered = reports::render(&dir).expect("the demo renders");
+        let problems = reports::render(&dir, None).expect("the demo renders");
         let verdict: Verdict =
             serde_json::from_slice(&std::fs::read(dir.verdict()).expect("it was just written"))
                 .expect("it was just written");
-        println!("{}{:?}\n", reports::summary_within(&verdict, Some(&dir), None), rendered.problems);
+        println!("{}{:?}\n", reports::summary_within(&verdict, Some(&dir), None), problems);
     }
     for runs in [1, 50, 1000] {
         let (header, planned, results) = campaigns::campaign(runs);

@@ -12,7 +12,6 @@
 pub mod campaign;
 mod cycle;
 mod diagram;
-mod error;
 mod errors;
 mod events;
 mod evidence;
@@ -47,49 +46,39 @@ use crate::load::Run;
 use crate::metrics::Metrics;
 use crate::plots::Drawing;
 
-pub use error::ReportError;
 pub use page::HistoryInfo;
 pub use partition::{fault_words, partition_shape};
 pub use proof::Proof;
 pub use summary::{headline, summary_with, summary_within};
 pub use text::{printable, wrapped};
 
-/// The result of [`render`].
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Rendered {
-    /// Descriptions of what could not be read, drawn or written. The report contains them too.
-    pub problems: Vec<String>,
-}
+/// Why a report could not be written.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct ReportError(String);
 
-/// Renders a run directory. Only `run.json` and `verdict.json` are required.
+/// Renders a run directory. Only `run.json` and `verdict.json` are required. `history` is what [`history::read_history`] returned, if it
+/// was read before. Returns descriptions of what could not be read, drawn or written; the report contains them too.
 ///
 /// # Errors
 /// When `run.json` or `verdict.json` cannot be read, or a file other than a plot cannot be written.
-pub fn render(dir: &RunPaths) -> Result<Rendered, ReportError> {
-    render_with(dir, None)
-}
-
-/// Renders a run directory whose history was read before, as [`history::read_history`] returns it.
-///
-/// # Errors
-/// Those of [`render`].
-pub fn render_with(
+pub fn render(
     dir: &RunPaths,
     history: Option<(History, Option<Truncation>)>,
-) -> Result<Rendered, ReportError> {
+) -> Result<Vec<String>, ReportError> {
     let mut run = Run::load(dir, history)?;
     let metrics = Metrics::of(&run);
     let drawings = plots::draw_all(&run, &metrics);
-    write(dir.metrics(), &(serde_json::to_string_pretty(&metrics).map_err(ReportError::Metrics)? + "\n"))?;
+    write(dir.metrics(), &(generated("metrics.json", serde_json::to_string_pretty(&metrics))? + "\n"))?;
     run.problems.extend(drawings.iter().filter_map(|Drawing { name, svg, .. }| match svg {
         Ok(svg) => write_plot(dir, &format!("{name}.svg"), &plots::as_file(svg)).err(),
         Err(reason) => Some(format!("the plot {name} could not be drawn: {reason}")),
     }));
     let cycles = cycles(&run.verdict);
     run.problems.extend(cycles.iter().filter_map(|(name, text)| write_plot(dir, name, text).err()));
-    write(dir.junit(), &junit::render(&run).map_err(ReportError::Junit)?)?;
-    write(dir.report(), &page::of_run(dir, &run, &metrics, &drawings).map_err(ReportError::Html)?)?;
-    Ok(Rendered { problems: run.problems })
+    write(dir.junit(), &generated("junit.xml", junit::render(&run))?)?;
+    write(dir.report(), &generated("report.html", page::of_run(dir, &run, &metrics, &drawings))?)?;
+    Ok(run.problems)
 }
 
 /// Renders the page of a single history. Like `report.html` it needs no other files.
@@ -97,7 +86,7 @@ pub fn render_with(
 /// # Errors
 /// When the template cannot be rendered.
 pub fn history_page(verdict: &Verdict, info: &HistoryInfo, proof: &Proof) -> Result<String, ReportError> {
-    page::of_history(verdict, info, proof).map_err(ReportError::Html)
+    generated("report.html", page::of_history(verdict, info, proof))
 }
 
 /// Draws the cycles of a verdict's anomalies, as file names and SVG documents.
@@ -106,8 +95,12 @@ pub fn cycles(verdict: &Verdict) -> Vec<(String, String)> {
     drawn.map(|(name, diagram)| (name + ".svg", plots::as_file(&diagram.wide))).collect()
 }
 
+fn generated(name: &str, text: Result<String, impl std::error::Error>) -> Result<String, ReportError> {
+    text.map_err(|error| ReportError(format!("cannot generate {name}: {error}")))
+}
+
 fn write(path: PathBuf, text: &str) -> Result<(), ReportError> {
-    fs::write(&path, text).map_err(|source| ReportError::Write { path, source })
+    fs::write(&path, text).map_err(|error| ReportError(format!("cannot write {}: {error}", path.display())))
 }
 
 /// Plots are part of `report.html` too, so a file that cannot be written is only a problem that the report names.

@@ -174,8 +174,10 @@ pub(crate) fn outcome_word(outcome: Outcome) -> &'static str {
 }
 
 fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, ReportError> {
-    let text = fs::read(path).map_err(|source| ReportError::Read { path: path.to_owned(), source })?;
-    serde_json::from_slice(&text).map_err(|source| ReportError::Json { path: path.to_owned(), source })
+    let name = path.display();
+    let unreadable = |error| ReportError(format!("cannot read {name}: {error}; is this a run directory?"));
+    let text = fs::read(path).map_err(unreadable)?;
+    serde_json::from_slice(&text).map_err(|error| ReportError(format!("{name}: {error}")))
 }
 
 /// What was read of a file. Its error is a problem, without the path of the run directory, because a report must not depend on it.

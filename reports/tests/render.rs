@@ -30,7 +30,7 @@ fn history_that_was_read_is_not_read_again() {
     let recorded = history::read_history(&run.dir.history()).unwrap();
     let bytes = fs::metadata(run.dir.history()).unwrap().len();
     fs::write(run.dir.history(), vec![b'?'; bytes as usize]).unwrap();
-    reports::render_with(&run.dir, Some(recorded)).unwrap();
+    reports::render(&run.dir, Some(recorded)).unwrap();
     assert!(first == run.outputs());
 }
 
@@ -305,7 +305,7 @@ fn damaged_history_is_reported_and_rendered_up_to_the_damage() {
     let path = run.dir.history_plain();
     let bytes = fs::read(&path).unwrap();
     fs::write(&path, &bytes[..bytes.len() / 2]).unwrap();
-    let problems = run.render().problems;
+    let problems = run.render();
     assert!(problems[0].starts_with("history.jsonl is damaged at line "), "{problems:?}");
     assert!(run.html().contains("This report is incomplete"));
 }
@@ -324,7 +324,7 @@ fn report_is_written_despite_invalid_or_missing_files() {
         The run events could not be read: cannot read nemesis.jsonl: No such file or directory (os error 2)
         nodes/n1/stderr.log cannot be read: Is a directory (os error 21)
         plots/timeline.svg could not be written: File exists (os error 17)"#]]
-    .assert_eq(&run.render().problems.join("\n"));
+    .assert_eq(&run.render().join("\n"));
     let html = run.html();
     assert!(html.contains("plots/timeline.svg could not be written"));
     assert!(html.contains("Missing from the readable part of the history"));
@@ -336,7 +336,7 @@ fn empty_history_is_rendered() {
     let run = TestRun::new(RunOutcome::Valid);
     fs::write(run.dir.history_plain(), "").unwrap();
     fs::write(run.dir.nemesis(), "").unwrap();
-    assert_eq!(run.render().problems, Vec::<String>::new());
+    assert_eq!(run.render(), Vec::<String>::new());
     assert!(run.html().contains("No operations were recorded"));
 }
 
@@ -349,14 +349,14 @@ fn report_is_written_despite_invalid_times() {
     fs::write(run.dir.nemesis(), format!("{stall}\n{healed}\n{injected}\n")).unwrap();
     let log = "{\"ts_ms\":1e300}\n{\"ts_ms\":-1e300}\n{\"ts_ms\":null}\n[\n{\n";
     fs::write(run.dir.nodes().join("n1/stderr.log"), log).unwrap();
-    assert_eq!(run.render().problems, Vec::<String>::new());
+    assert_eq!(run.render(), Vec::<String>::new());
     assert!(!run.html().contains("could not be drawn"));
 }
 
 #[test]
 fn error_names_the_missing_run_json() {
     let directory = tempfile::tempdir().unwrap();
-    let error = reports::render(&RunPaths::new(directory.path())).unwrap_err().to_string();
+    let error = reports::render(&RunPaths::new(directory.path()), None).unwrap_err().to_string();
     assert!(error.contains("run.json") && error.contains("is this a run directory?"), "{error}");
 }
 
@@ -385,7 +385,7 @@ fn malicious_strings_are_escaped_in_all_outputs() {
     let node = run.dir.nodes().join("<img src=x onerror=alert(1)>\u{1b}");
     fs::create_dir(&node).unwrap();
     fs::write(node.join("stderr.log"), MALICIOUS).unwrap();
-    assert_eq!(run.render().problems, Vec::<String>::new());
+    assert_eq!(run.render(), Vec::<String>::new());
     for (name, text) in run.outputs().into_iter().filter(|(name, _)| name != "metrics.json") {
         assert_escaped(&text, &name);
     }
@@ -400,7 +400,7 @@ fn report_of_thirty_thousand_operations_stays_small() {
     let directory = tempfile::tempdir().unwrap();
     let scenario = Scenario { outcome: RunOutcome::Violation, seconds: 60, per_worker: 50 };
     let dir = write(directory.path(), &scenario);
-    reports::render(&dir).unwrap();
+    reports::render(&dir, None).unwrap();
     let size = fs::metadata(dir.report()).unwrap().len();
     assert!(size < 2 << 20, "{size} bytes");
 }

@@ -162,8 +162,8 @@ fn finish(
         remarks.push(format!("the data directories are kept: {error}"));
     }
     store::write_json(&open.paths.verdict(), verdict)?;
-    match reports::render_with(&open.paths, recorded) {
-        Ok(rendered) => remarks.extend(rendered.problems),
+    match reports::render(&open.paths, recorded) {
+        Ok(problems) => remarks.extend(problems),
         Err(error) => remarks.push(format!("cannot write the report: {error}")),
     }
     if let Err(error) = redacted {

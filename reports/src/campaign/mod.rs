@@ -23,8 +23,8 @@ pub use result::{Figures, RunResult};
 pub use summary::{Row, Status, Summary};
 
 use self::finding::{Topic, findings};
-use crate::ReportError;
 use crate::text::{joined, plural, prefixed};
+use crate::{ReportError, generated};
 
 /// The files about a campaign.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,8 +43,8 @@ pub struct Files {
 /// When the template or the XML cannot be rendered.
 pub fn render(summary: &Summary, place: &str) -> Result<Files, ReportError> {
     Ok(Files {
-        html: crate::page::campaign(summary).map_err(ReportError::Html)?,
-        junit: junit::render(summary, place).map_err(ReportError::Junit)?,
+        html: generated("index.html", crate::page::campaign(summary))?,
+        junit: generated("junit.xml", junit::render(summary, place))?,
         markdown: markdown::render(summary),
     })
 }

@@ -25,8 +25,8 @@ impl TestRun {
         Self { _directory: directory, dir }
     }
 
-    pub(crate) fn render(&self) -> reports::Rendered {
-        reports::render(&self.dir).unwrap()
+    pub(crate) fn render(&self) -> Vec<String> {
+        reports::render(&self.dir, None).unwrap()
     }
 
     pub(crate) fn read(&self, name: &str) -> String {
