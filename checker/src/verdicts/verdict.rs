@@ -185,7 +185,8 @@ pub struct Finding {
 
 impl Finding {
     /// A violation if there are anomalies. Otherwise a doubt makes the outcome `unknown`.
-    pub(crate) fn new(name: &str, examined: u64, anomalies: Vec<Anomaly>, doubt: Option<String>) -> Self {
+    #[doc(hidden)]
+    pub fn new(name: &str, examined: u64, anomalies: Vec<Anomaly>, doubt: Option<String>) -> Self {
         let outcome = match (anomalies.is_empty(), &doubt) {
             (false, _) => CheckOutcome::Violation,
             (true, Some(_)) => CheckOutcome::Unknown,

@@ -5,7 +5,7 @@
 
 use std::time::Instant;
 
-use checker::{Anomaly, Budget, CheckError, CheckOutcome, CheckResult, Finding};
+use checker::{Anomaly, Budget, CheckError, Finding};
 use history::text::quoted;
 use history::{Event, EventKind, History, Nanos, Operations, Outcome};
 use serde::Deserialize;
@@ -55,16 +55,9 @@ pub(crate) fn judge(
     let start = Instant::now();
     let anomalies = violations(program, &history.operations, budget)
         .map_err(|reason| CheckError::Program(format!("the check `{program}` {reason}")))?;
-    let outcome = if anomalies.is_empty() { CheckOutcome::Valid } else { CheckOutcome::Violation };
-    let result = CheckResult {
-        name: name.to_owned(),
-        outcome,
-        examined: history.operations.len() as u64,
-        duration_ms: u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX),
-        peak_memory_bytes: 0,
-        note: None,
-    };
-    Ok(Finding { result, anomalies })
+    let mut finding = Finding::new(name, history.operations.len() as u64, anomalies, None);
+    finding.result.duration_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
+    Ok(finding)
 }
 
 fn violations(program: &Program, operations: &Operations, budget: &Budget) -> Result<Vec<Anomaly>, String> {

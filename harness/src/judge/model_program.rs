@@ -9,7 +9,7 @@ use std::mem;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use checker::{Budget, CheckError, CheckOutcome, CustomModel, Finding, Invocation, linearizable_as};
+use checker::{Budget, CheckError, CheckOutcome, Claim, CustomModel, Finding, Invocation, linearizable_as};
 use history::History;
 use history::text::quoted;
 use serde::Deserialize;
@@ -28,40 +28,21 @@ const SAMPLED: usize = 100;
 /// # Errors
 /// Those of [`linearizable_as`].
 pub(crate) fn judge(program: &Program, history: &History, budget: &Budget) -> Result<Finding, CheckError> {
-    let undecided = |finding: Finding, reason: String| {
-        let mut result = finding.result;
-        (result.outcome, result.note) = (CheckOutcome::Unknown, Some(format!("the model {reason}")));
-        Finding { result, anomalies: Vec::new() }
-    };
+    let note = |reason: String| Some(format!("the model {reason}"));
     let model = match ModelProgram::start(program) {
         Ok(model) => model,
-        // Nothing is checked without operations, and the finding has the name of the check.
-        Err(reason) => {
-            return Ok(undecided(linearizable_as(&EmptyModel, &History::default(), budget)?, reason));
-        }
+        Err(reason) => return Ok(Finding::new(Claim::Linearizable.name(), 0, Vec::new(), note(reason))),
     };
-    let finding = linearizable_as(&model, history, budget)?;
+    let mut finding = linearizable_as(&model, history, budget)?;
     let doubt = match model.failure.get() {
         Some(reason) => Some(reason.clone()),
         None => model.repeat(program, history, budget, &finding)?,
     };
-    Ok(match doubt {
-        Some(reason) => undecided(finding, reason),
-        None => finding,
-    })
-}
-
-/// A model that is asked nothing.
-struct EmptyModel;
-
-impl CustomModel for EmptyModel {
-    type State = ();
-
-    fn initial(&self) {}
-
-    fn step(&self, (): &(), _call: &Invocation<'_>) -> Vec<(Value, ())> {
-        Vec::new()
+    if let Some(reason) = doubt {
+        (finding.result.outcome, finding.result.note) = (CheckOutcome::Unknown, note(reason));
+        finding.anomalies.clear();
     }
+    Ok(finding)
 }
 
 /// A state as JSON with sorted names.

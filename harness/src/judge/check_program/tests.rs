@@ -3,6 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
+use checker::CheckOutcome;
 use expect_test::expect;
 use history::NodeId;
 
