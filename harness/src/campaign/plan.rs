@@ -2,18 +2,17 @@
 //!
 //! Seeds are the outer loop, so that a time limit leaves all cells with about the same number of runs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
 use jiff::Timestamp;
 use jiff::civil::Date;
 use jiff::tz::Offset;
-use reports::campaign::{Earlier, Known, Night, Past, PlanHeader, PlannedRun, SCHEMA};
+use reports::campaign::{Earlier, PlanHeader, PlannedRun, SCHEMA};
 
 use super::cells::PlannedCell;
 use crate::exit::usage;
-use crate::plan::about::About;
 use crate::{digest, files};
 
 /// The most runs that repeat an earlier failure.
@@ -26,19 +25,11 @@ const ID_DIGITS: usize = 8;
 /// Everything that a plan depends on.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Inputs {
-    pub(crate) campaign: String,
-    pub(crate) date: Date,
-    pub(crate) seed: u64,
+    /// The header, without what [`CampaignPlan::new`] computes: versions, digests and sizes.
+    pub(crate) header: PlanHeader,
     pub(crate) cells: Vec<PlannedCell>,
-    pub(crate) builds: BTreeMap<String, String>,
-    pub(crate) left_out: Vec<String>,
-    pub(crate) known: Vec<Known>,
     /// Failures of earlier campaigns, by the name of the cell and the seed. They come first, in this order.
     pub(crate) earlier: Vec<(String, u64, Earlier)>,
-    pub(crate) nights: Vec<Night>,
-    pub(crate) past: Past,
-    /// What is said about the build and the CI job.
-    pub(crate) about: About,
 }
 
 /// The content of `plan.jsonl`.
@@ -59,7 +50,8 @@ impl CampaignPlan {
 
     /// A plan of exactly these runs, each a cell and a seed, in this order.
     pub(crate) fn of_runs(campaign: &str, runs: &[(PlannedCell, u64)]) -> Self {
-        let inputs = Inputs { campaign: campaign.to_owned(), date: today(), ..Inputs::default() };
+        let header = PlanHeader { campaign: campaign.to_owned(), date: today(), ..PlanHeader::default() };
+        let inputs = Inputs { header, ..Inputs::default() };
         Self::of_drafts(&inputs, runs.iter().map(|(cell, seed)| (cell, *seed, None)).collect())
     }
 
@@ -70,19 +62,10 @@ impl CampaignPlan {
         let header = PlanHeader {
             schema: SCHEMA,
             id: digest::hex(&id)[..ID_DIGITS].to_owned(),
-            campaign: inputs.campaign.clone(),
-            date: inputs.date,
-            seed: inputs.seed,
-            digest: String::new(),
             suite_version: env!("CARGO_PKG_VERSION").to_owned(),
             runs: u32::try_from(runs.len()).unwrap_or(u32::MAX),
             estimated_s: estimated_ms / 1000,
-            builds: inputs.builds.clone(),
-            left_out: inputs.left_out.clone(),
-            known: inputs.known.clone(),
-            nights: inputs.nights.clone(),
-            past: inputs.past.clone(),
-            about: inputs.about.clone(),
+            ..inputs.header.clone()
         };
         let mut plan = Self { header, runs };
         plan.header.digest = plan.digest();
@@ -148,7 +131,8 @@ fn drafts(inputs: &Inputs) -> Vec<Draft<'_>> {
         for n in 0..u64::from(cell.seeds) * weight {
             // A cell with weight 2 has two runs in every round.
             let round = n / weight;
-            let part = |what: &str, n: u64| number(&[&inputs.seed.to_string(), name, what, &n.to_string()]);
+            let part =
+                |what: &str, n: u64| number(&[&inputs.header.seed.to_string(), name, what, &n.to_string()]);
             // Each round has another order, so that every shard gets runs of all cells.
             fresh.push((round, part("place", round), (cell, part("seed", n), None)));
         }
@@ -174,7 +158,7 @@ fn planned(run: u32, (cell, seed, earlier): Draft<'_>) -> PlannedRun {
 
 /// What was asked for. Earlier campaigns are not part of it, because the next one would be another campaign then.
 fn described(inputs: &Inputs) -> String {
-    let Inputs { campaign, date, seed, cells, builds, known, .. } = inputs;
+    let Inputs { header: PlanHeader { campaign, date, seed, builds, known, .. }, cells, .. } = inputs;
     format!("{campaign:?} {date} {seed} {cells:?} {builds:?} {known:?}")
 }
 
@@ -210,12 +194,9 @@ pub(crate) mod tests {
             (format!("raft/w{cell}/kill/3"), seed, earlier)
         };
         Inputs {
-            campaign: "nightly".into(),
-            date,
-            seed,
+            header: PlanHeader { campaign: "nightly".into(), date, seed, ..PlanHeader::default() },
             cells: cells.iter().enumerate().map(cell).collect(),
             earlier: earlier.iter().map(failure).collect(),
-            ..Inputs::default()
         }
     }
 

@@ -32,22 +32,21 @@ pub(crate) fn newest(own: &Path) -> Option<PathBuf> {
 }
 
 /// Adds what a campaign has found to the inputs of the next one.
-pub(crate) fn add(inputs: &mut Inputs, previous: &Summary) {
-    inputs.nights.clone_from(&previous.plan.nights);
-    inputs.past.clone_from(&previous.plan.past);
-    if inputs.past.is_empty() {
+pub(crate) fn add(Inputs { header, earlier, .. }: &mut Inputs, previous: &Summary) {
+    header.nights.clone_from(&previous.plan.nights);
+    header.past.clone_from(&previous.plan.past);
+    if header.past.is_empty() {
         // Older versions have not recorded it.
-        inputs.past.add(previous.plan.date, previous.plan.commit(), &previous.runs);
+        header.past.add(previous.plan.date, previous.plan.commit(), &previous.runs);
     }
-    for known in &mut inputs.known {
+    for known in &mut header.known {
         let is_same = |other: &&Known| other.cell == known.cell && other.kind == known.kind;
         known.absent = previous.plan.known.iter().find(is_same).map_or(0, |same| same.absent);
     }
-    let date = inputs.date;
-    let again = previous.runs.iter().filter_map(|row| {
-        Some((row.planned.cell.name.clone(), row.planned.seed, failure(row, previous.plan.date, date)?))
-    });
-    inputs.earlier.extend(again);
+    for row in &previous.runs {
+        let failure = failure(row, previous.plan.date, header.date);
+        earlier.extend(failure.map(|failure| (row.planned.cell.name.clone(), row.planned.seed, failure)));
+    }
 }
 
 /// The last failure of a run, if it was a short time ago.

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use jiff::civil::Date;
-use reports::campaign::Summary;
+use reports::campaign::{PlanHeader, Summary};
 
 use crate::campaign::blocks::{Block, Campaign, Names};
 use crate::campaign::cells::Cells;
@@ -265,17 +265,17 @@ fn inputs(what: &PlanOptions) -> anyhow::Result<Inputs> {
     }
     let date = what.date.unwrap_or_else(today);
     let day = date.strftime("%Y%m%d").to_string().parse().expect("invariant: a date has digits");
-    Ok(Inputs {
+    let header = PlanHeader {
         campaign: what.name.clone().or(campaign.name).unwrap_or_else(|| name(&cells)),
         date,
         seed: what.seed.unwrap_or(day),
         builds: cells.builds,
-        cells: cells.all,
         left_out: cells.left_out,
         known: campaign.known,
         about: about::with(&what.about),
-        ..Inputs::default()
-    })
+        ..PlanHeader::default()
+    };
+    Ok(Inputs { header, cells: cells.all, earlier: Vec::new() })
 }
 
 /// The names of the targets.

@@ -13,7 +13,7 @@ use crate::text::{commit, plural, prefixed};
 pub const SCHEMA: u32 = 1;
 
 /// The first line of a plan: everything that its runs have in common.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct PlanHeader {
     /// The version of the format: 1.
     pub schema: u32,
