@@ -59,25 +59,15 @@ pub enum CheckError {
 
 #[cfg(test)]
 mod tests {
-    use history::Outcome;
     use serde_json::{Value, json};
 
-    use crate::rows::Rows;
+    use crate::simulation::sequence;
     use crate::*;
-
-    /// Operations one after another, each with its function, input and output.
-    fn rows(operations: &[(&str, Value, Value)]) -> Rows {
-        let mut rows = Rows::default();
-        for (time, (f, input, output)) in (0..).zip(operations) {
-            rows.push(1, (f, input.clone()), (Outcome::Ok, output.clone()), (2 * time, 2 * time + 1));
-        }
-        rows
-    }
 
     #[test]
     fn malformed_operation_is_an_error_that_names_it() {
-        let error = |f, input: &Value, output| {
-            let history = rows(&[(f, input.clone(), output)]).history();
+        let error = |f: &str, input: &Value, output: Value| {
+            let history = sequence(json!([[f, input, output]])).history();
             linearizable_register(&history, &Budget::default()).unwrap_err().to_string()
         };
         for input in [json!(1), json!([1]), json!([1, 2, 3]), json!([1, null]), Value::Null] {
@@ -93,14 +83,14 @@ mod tests {
 
     #[test]
     fn value_sent_twice_to_a_partition_is_an_error() {
-        let twice = rows(&[("send", json!([0, 5]), json!(1)), ("send", json!([0, 5]), json!(1))]);
+        let twice = sequence(json!([["send", [0, 5], 1], ["send", [0, 5], 1]]));
         let error = log(&twice.history(), &Budget::default()).unwrap_err();
         assert!(matches!(error, CheckError::MalformedInput { index: 1, .. }), "{error}");
     }
 
     #[test]
     fn every_check_names_an_unknown_function_and_those_that_it_knows() {
-        let history = rows(&[("jump", Value::Null, Value::Null)]).history();
+        let history = sequence(json!([["jump"]])).history();
         for check in
             [bank, causal_reverse, lease, lock, log, long_fork, membership, unique_ids, watch, write_skew]
         {
@@ -121,7 +111,7 @@ mod tests {
             (None, CheckError::NoCompletion { index: 0 }),
             (Some(history::Nanos(5)), CheckError::EndsBeforeCall { index: 0 }),
         ] {
-            let mut rows = rows(&[("read", Value::Null, Value::Null)]);
+            let mut rows = sequence(json!([["read"]]));
             (rows.operations[0].call, rows.operations[0].ret) = (history::Nanos(10), ret);
             assert_eq!(linearizable_register(&rows.history(), &Budget::default()), Err(expected));
         }

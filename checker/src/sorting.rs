@@ -54,6 +54,11 @@ pub fn merge_ranges<T: Ord + Copy>(ranges: &mut Vec<(T, T)>, touches: impl Fn(T,
     });
 }
 
+/// The first element of a sorted list that another one lacks.
+pub(crate) fn only_in<T: Ord + Copy>(one: &[T], other: &[T]) -> Option<T> {
+    one.iter().copied().find(|element| other.binary_search(element).is_err())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

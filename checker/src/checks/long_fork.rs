@@ -16,7 +16,7 @@ use rustc_hash::FxHashMap;
 
 use crate::checks::inspection::{Doubt, Inspection, Proof, doubt_if, inspect};
 use crate::checks::visibility::{Read, Visibility};
-use crate::sorting::sort_by_key;
+use crate::sorting::{only_in, sort_by_key};
 use crate::{Budget, CheckError, Finding};
 
 /// Checks that reads agree on an order of inserts.
@@ -71,9 +71,4 @@ fn sorted(elements: &[ValueId]) -> Vec<ValueId> {
     sorted.sort_unstable();
     sorted.dedup();
     sorted
-}
-
-/// An element of a sorted list that another one lacks.
-fn only_in(one: &[ValueId], other: &[ValueId]) -> Option<ValueId> {
-    one.iter().copied().find(|element| other.binary_search(element).is_err())
 }

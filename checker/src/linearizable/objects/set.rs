@@ -15,6 +15,7 @@ use super::{any_of, function, specified_by, unknown_function};
 use crate::CheckError;
 use crate::meter::Poller;
 use crate::model::{Set, SetOp, SetRet};
+use crate::sorting::only_in;
 use crate::text::show_value;
 
 type SetCall = Call<SetOp, SetRet>;
@@ -191,9 +192,4 @@ fn decide_growing(calls: &[SetCall]) -> Option<Shortcut<SetOp, SetRet>> {
     let witness = elements[0].and_then(first_read).map(|(read, _)| read.position);
     let reads = Vec::from_iter(both.into_iter().chain(witness));
     Some(SetObject::about(calls, &Vec::from_iter(elements.into_iter().flatten()), &reads))
-}
-
-/// The first element of a sorted list that another one lacks.
-fn only_in(one: &[ValueId], other: &[ValueId]) -> Option<ValueId> {
-    one.iter().copied().find(|element| other.binary_search(element).is_err())
 }
