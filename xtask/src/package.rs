@@ -111,11 +111,8 @@ mod tests {
     #[test]
     fn every_dependency_has_its_licence() {
         let licences = licences().unwrap();
-        assert!(
-            licences
-                .lines()
-                .any(|line| line.starts_with("serde 1.") && line.ends_with(": MIT OR Apache-2.0"))
-        );
+        let serde = licences.lines().find(|line| line.starts_with("serde 1.")).unwrap();
+        assert!(serde.ends_with(": MIT OR Apache-2.0"));
         assert!(licences.contains("Permission is hereby granted") && !licences.contains("harness"));
     }
 }

@@ -103,17 +103,12 @@ fn source(shown: &Path, text: &str) -> Vec<String> {
             complain(format!("holds the unfinished mark {mark}"));
         }
     }
-    if text.contains(concat!("liar", "::Injection"))
-        && shown.starts_with("harness")
-        && shown != Path::new("harness/src/cli/liar.rs")
-    {
+    let is_outside = |place| shown.starts_with("harness") && !shown.starts_with(place);
+    if is_outside("harness/src/cli/liar.rs") && text.contains("liar::Injection") {
         complain("only harness/src/cli/liar.rs may name the crate liar".into());
     }
     // `lib.rs` starts it.
-    if text.contains(concat!("crate", "::cli"))
-        && shown.starts_with("harness")
-        && !shown.starts_with("harness/src/cli")
-    {
+    if is_outside("harness/src/cli") && text.contains("crate::cli") {
         complain("only the command line may use harness/src/cli".into());
     }
     complaints

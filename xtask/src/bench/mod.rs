@@ -27,7 +27,10 @@ const OBSERVATION_PAUSE: Duration = Duration::from_millis(100);
 /// Runs a benchmark, always in an optimized build.
 pub(crate) fn run(root: &Path, benchmark: &Benchmark) -> anyhow::Result<()> {
     if cfg!(debug_assertions) {
-        return run_optimized(root);
+        let mut command = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+        command.args(["run", "--release", "--quiet", "--package", "xtask", "--manifest-path"]);
+        // Not from the root: paths on the command line are relative to the current directory.
+        return crate::execute(command.arg(root.join("Cargo.toml")).arg("--").args(env::args_os().skip(1)));
     }
     match benchmark {
         Benchmark::Checker(arguments) => checker::run(root, arguments),
@@ -37,13 +40,6 @@ pub(crate) fn run(root: &Path, benchmark: &Benchmark) -> anyhow::Result<()> {
         Benchmark::Clients => recorder::run_clients(root),
         Benchmark::Recorder(arguments) => recorder::run(root, arguments),
     }
-}
-
-fn run_optimized(root: &Path) -> anyhow::Result<()> {
-    let mut command = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    command.args(["run", "--release", "--quiet", "--package", "xtask", "--manifest-path"]);
-    // Not from the root: paths on the command line are relative to the current directory.
-    crate::execute(command.arg(root.join("Cargo.toml")).arg("--").args(env::args_os().skip(1)))
 }
 
 /// The folder for programs and data.

@@ -214,11 +214,7 @@ mod tests {
         ];
         let mut answers = Vec::new();
         ready(calls.map(|call| format!("{call}\n")).concat().as_bytes(), &mut answers, true).unwrap();
-        let answers: Vec<Value> = String::from_utf8(answers)
-            .unwrap()
-            .lines()
-            .map(|line| serde_json::from_str(line).unwrap())
-            .collect();
+        let answers: Vec<Value> = answers.lines().map(|line| line.unwrap().parse().unwrap()).collect();
         assert_eq!(answers[0]["concurrent"], true);
         assert_eq!(answers[1], json!({ "id": 1, "type": "ok", "value": 1 }));
         assert_eq!((&answers[2]["value"], &answers[3]["value"]), (&json!(true), &Value::Null));

@@ -139,6 +139,8 @@ fn history(spec: Spec, operations: u64) -> Result<History, PairError> {
 
 /// How long it takes to judge the history once, and how much processor time, which other programs hardly change.
 fn round(spec: Spec, history: &History) -> anyhow::Result<(f64, f64)> {
+    // What all threads of this process have run for, also those that have ended.
+    let processor_time = || Duration::try_from(clock_gettime(ClockId::ProcessCPUTime));
     let (begin, processor_begin) = (Instant::now(), processor_time()?);
     let mut times = 0.0;
     while times == 0.0 || begin.elapsed() < LEAST_ROUND {
@@ -154,11 +156,6 @@ fn judge(spec: Spec, history: &History) -> anyhow::Result<()> {
     let result = check(Isolation::StrictSerializable, history, &BUDGET)?.result;
     ensure!(result.outcome == CheckOutcome::Valid, "a valid history was judged {result:?}");
     Ok(())
-}
-
-/// What all threads of this process have run for, also those that have ended.
-fn processor_time() -> anyhow::Result<Duration> {
-    Ok(clock_gettime(ClockId::ProcessCPUTime).try_into()?)
 }
 
 #[cfg(test)]

@@ -209,11 +209,8 @@ mod tests {
         let subject = |name| generated(name, Path::new("w"));
         assert_eq!(subject("register-c50-n1M-k1-u2-v1").expected(), Some(Verdict::Illegal));
         let goals = |model: &str| {
-            let subjects = SMALL.iter().chain(&OTHERS).map(|name| subject(name));
-            subjects
-                .filter(|subject| subject.model == model)
-                .map(|subject| subject.goals().len())
-                .sum::<usize>()
+            let names = SMALL.iter().chain(&OTHERS).filter(|name| subject(name).model == model);
+            names.flat_map(|name| subject(name).goals()).count()
         };
         let models = ["register", "kv", "set", "queue", "cas-register", "append-list"];
         assert_eq!(models.map(goals), [8, 4, 4, 4, 4, 0]);

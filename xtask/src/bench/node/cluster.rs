@@ -276,13 +276,10 @@ mod tests {
     #[test]
     fn cluster_is_settled_if_all_agree() {
         let settled = |statuses: Value| settled(&serde_json::from_value::<Vec<_>>(statuses).unwrap());
-        assert_eq!(settled(json!([["n1", "n2", 7], ["n2", "n2", 7], ["n3", "n2", 7]])), Some(1));
-        assert_eq!(settled(json!([["n1", "n2", 7], ["n2", "n2", 7], ["n3", "n2", 6]])), None, "n3 is late");
-        assert_eq!(
-            settled(json!([["n1", "n2", 7], ["n2", "n2", 7], ["n3", "n3", 7]])),
-            None,
-            "there are two"
-        );
+        let with = |third: Value| settled(json!([["n1", "n2", 7], ["n2", "n2", 7], third]));
+        assert_eq!(with(json!(["n3", "n2", 7])), Some(1));
+        assert_eq!(with(json!(["n3", "n2", 6])), None, "n3 is late");
+        assert_eq!(with(json!(["n3", "n3", 7])), None, "there are two");
         assert_eq!(settled(json!([["n1", null, 7], ["n2", null, 7]])), None, "there is none");
     }
 

@@ -228,37 +228,29 @@ mod tests {
         for rate in [40_000.0, 1_000.0, 41_000.0] {
             for (operation, clients) in loads() {
                 for (system, rate, cpu) in [("shakedown", rate, 2e-5), ("etcd", 1e4, 8e-5)] {
-                    let times = [
+                    let figures = [
+                        ("per second", rate, ""),
                         ("latency", 1e-4, "s"),
                         ("latency, p99", 1e3 / rate, "s"),
                         ("CPU of the nodes", cpu, "s"),
                     ];
-                    let row = format!("{}, {system}", name(operation, clients));
-                    report.add(LOADS, &row, &[("per second", rate, "")]);
-                    report.add(LOADS, &row, &times);
+                    report.add(LOADS, &format!("{}, {system}", name(operation, clients)), &figures);
                 }
             }
             report.add(TIMES, "shakedown", &[("outage", rate / 2e5, "s"), ("first write", 0.41, "s")]);
         }
         judge(&mut report);
-        let goals = report.goals();
-        let verdicts: Vec<(&str, bool)> = goals
-            .lines()
-            .skip(3)
-            .filter_map(|row| Some((row.split('`').nth(1)?, !row.contains("missed"))))
-            .collect();
-        assert_eq!(
-            verdicts,
-            [
-                ("puts_256_ratio", true),
-                ("put_256_p99_ratio", true),
-                ("put_1_p50_ratio", false),
-                ("gets_64_ratio", true),
-                ("cpu_per_put_ratio", true),
-                ("outage_ms", true),
-                ("first_write_ms", false)
-            ]
-        );
-        assert_eq!(report.median(RATIOS, "put, 256 at once", "per second"), 4.0);
+        expect_test::expect![[r#"
+            | | | goal | |
+            |---|--:|--:|---|
+            | `puts_256_ratio` put, 256 at once: per second | 4 | at least 3 | met |
+            | `put_256_p99_ratio` put, 256 at once: latency, p99 | 0.250 | at most 0.500 | met |
+            | `put_1_p50_ratio` put, 1 at once: latency | 1 | at most 0.650 | **missed** |
+            | `gets_64_ratio` get, 64 at once: per second | 4 | at least 2.30 | met |
+            | `cpu_per_put_ratio` put, 256 at once: CPU of the nodes | 0.250 | at most 0.333 | met |
+            | `outage_ms` outage | 200 ms | at most 250 ms | met |
+            | `first_write_ms` first write | 410 ms | at most 400 ms | **missed** |
+        "#]]
+        .assert_eq(report.goals().trim_start());
     }
 }
