@@ -230,6 +230,19 @@ fn unknown_version_of_a_node_that_did_not_start_is_not_another_build() {
 }
 
 #[test]
+fn second_crash_is_shown_with_the_events_of_its_own_time() {
+    let (run, at) = (TestRun::new(RunOutcome::Violation), history::Nanos::from_millis);
+    let exit = |ms, node: &str| json!({"event": "exited", "time": at(ms), "node": node, "pid": 7, "status": "1", "licensed": false});
+    let first = json!({"event": "first-acknowledged", "time": 1});
+    let stall = json!({"event": "stall", "time": at(15_000), "length": at(100)});
+    let events = [first, exit(5_234, "n1"), stall, exit(15_234, "n2")];
+    fs::write(run.dir.nemesis(), events.map(|event| format!("{event}\n")).concat()).unwrap();
+    let crashes = checker::run_health::crash(&history::read_run_events(&run.dir.nemesis()).unwrap().0);
+    run.edit("verdict.json", &|verdict| verdict["anomalies"] = json!(crashes.anomalies)).render();
+    assert_eq!([1, 2].map(|number| section(&run.html(), number).contains("234 ms before")), [false, true]);
+}
+
+#[test]
 fn unknown_version_is_not_shown() {
     let html = with_key(RunOutcome::Valid, "target_version", "unknown".into()).html();
     assert!(html.contains("<dt>Target</dt><dd>raft</dd>"));

@@ -195,8 +195,9 @@ fn stuck(replicas: &[Replica], events: &[RunEvent]) -> Vec<Anomaly> {
     long.collect()
 }
 
-/// A time that is not compared with others.
-fn show(time: Nanos) -> String {
+/// The time of an event in an explanation. Reports find the event by this text.
+#[doc(hidden)]
+pub fn show(time: Nanos) -> String {
     Precision::of([]).show(time)
 }
 

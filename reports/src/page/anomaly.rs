@@ -1,6 +1,6 @@
 //! An anomaly: its explanation, the drawings and operations that prove it, and what happened near it.
 
-use checker::{Anomaly, Verdict};
+use checker::{Anomaly, Verdict, run_health};
 use history::{Nanos, Operation, RunEvent};
 
 use super::near::{self, Focus, RADIUS};
@@ -158,7 +158,7 @@ fn focus(run: &Run, anomaly: &Anomaly, operations: &[Operation]) -> Option<Focus
     };
     let times = || run.events.iter().filter(incident).map(RunEvent::time);
     // There may be several. The sentence names the time of this one.
-    let named = times().find(|time| anomaly.explanation.contains(&time.to_string()));
+    let named = times().find(|time| anomaly.explanation.contains(&format!("at {}", run_health::show(*time))));
     named.or_else(|| times().next()).map(Focus::at)
 }
 
