@@ -76,9 +76,9 @@ pub(crate) fn phase(millis: u64, name: &str) -> RunEvent {
 }
 
 /// The exit of a node with `signal 9`.
-pub(crate) fn exited(millis: u64, node: usize, licensed: bool) -> RunEvent {
+pub(crate) fn exited(millis: u64, node: usize, is_expected: bool) -> RunEvent {
     let (time, node) = (Nanos::from_millis(millis), NodeId::numbered(node));
-    RunEvent::Exited { time, node, pid: 7, status: "signal 9".to_owned(), licensed }
+    RunEvent::Exited { time, node, pid: 7, status: "signal 9".to_owned(), licensed: is_expected }
 }
 
 pub(crate) fn replica(node: usize, applied: u64, digest: &str) -> RunEvent {

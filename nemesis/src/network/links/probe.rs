@@ -205,7 +205,7 @@ impl ProbeConnection {
     }
 }
 
-/// Accepts the connection of this client. If the proxy got that of a stranger, probes would reach the receiver past the link.
+/// Accepts the connection of this client. If the proxy got another one, probes would reach the receiver past the link.
 async fn accept_from(listener: &TcpListener, client: &TcpStream) -> io::Result<TcpStream> {
     loop {
         let (accepted, peer) = listener.accept().await?;
