@@ -105,6 +105,14 @@ pub(crate) fn missing(name: &str) -> String {
 #[derive(Clone, Default)]
 pub(crate) struct Secrets(pub(crate) BTreeMap<String, String>);
 
+impl Secrets {
+    /// Adds the environment variables that a text names, as far as they are set.
+    pub(crate) fn add_set_variables(&mut self, text: &Template) {
+        let value = |name: &str| Some((name.to_owned(), std::env::var(variable(name)?).ok()?));
+        self.0.extend(text.names().filter_map(value));
+    }
+}
+
 impl fmt::Debug for Secrets {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_set().entries(self.0.keys()).finish()

@@ -147,11 +147,7 @@ pub(super) fn placeholders(description: &Description) -> Result<Secrets, TextErr
         }
     }
     // In a URL, a placeholder without a value is sent as it stands, which a server may accept.
-    for name in urls(description).into_iter().flat_map(|(url, _)| url.0.names()) {
-        if let Some(Ok(value)) = variable(name).map(std::env::var) {
-            secrets.0.insert(name.to_owned(), value);
-        }
-    }
+    urls(description).iter().for_each(|(url, _)| secrets.add_set_variables(&url.0));
     Ok(secrets)
 }
 

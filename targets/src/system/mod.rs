@@ -124,7 +124,7 @@ impl System {
         if description.command.get_ref().is_empty() && description.command.span() != (0..0) {
             return Err(TextError::at(description.command.span(), "name the program and its arguments"));
         }
-        let secrets = check::placeholders(&description)?;
+        let mut secrets = check::placeholders(&description)?;
         check::logs(&description)?;
         workload::check(&description)?;
         let ports = check::ports(&description)?;
@@ -133,7 +133,9 @@ impl System {
             let wrong = |reason| TextError::at(template.span(), format!("{}: {reason}", template.get_ref()));
             let text = limited(&here.join(template.get_ref())).map_err(wrong)?;
             // Other programs read these files: what is no known placeholder is text.
-            files.push((check::inner_path(name)?, Template(text.into())));
+            let text = Template(text.into());
+            secrets.add_set_variables(&text.0);
+            files.push((check::inner_path(name)?, text));
         }
         let mut system = Self {
             path: path.to_owned(),

@@ -147,6 +147,16 @@ fn variables_in_urls_are_read_and_placeholders_without_a_value_are_accepted() {
     }
 }
 
+#[test]
+fn variable_that_only_a_template_names_is_filled_in_and_secret() {
+    let (dir, _) = read(FILE);
+    fs::write(dir.path().join("node.template"), "{env.PATH} {env.NOT_SET}").unwrap();
+    let system = System::read(&dir.path().join("mykv.toml"), None).unwrap();
+    let (value, files) = (std::env::var("PATH").unwrap(), system.command(&launch()).files);
+    assert_eq!(files[Path::new("conf/node.yaml")], format!("{value} {{env.NOT_SET}}"));
+    assert_eq!(system.secrets(), [value]);
+}
+
 /// The messages about a description after each of some replacements.
 fn mistakes(text: &str, replacements: &[(&str, &str)]) -> String {
     let message = |(right, wrong): &(&str, &str)| {
