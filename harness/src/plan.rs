@@ -42,7 +42,7 @@ pub(crate) use applicable::SHARED_SET;
 pub(crate) use faults::{events, guardian};
 pub(crate) use named::{Named, is_path, target_of_file};
 pub(crate) use names::{parse_nemeses, separated};
-pub(crate) use options::{Options, Verbatim};
+pub(crate) use options::Options;
 pub(crate) use schedule::Missing;
 
 /// The most nodes of a cluster; links grow with the square of it.
@@ -105,7 +105,7 @@ pub(crate) struct Plan {
     #[serde(flatten)]
     pub(crate) options: Options,
     pub(crate) schedule: Vec<ScheduledFault>,
-    pub(crate) expect: Verbatim<Expect>,
+    pub(crate) expect: Named<Expect>,
     /// Another build of the target.
     #[serde(skip)]
     pub(crate) binary: Option<PathBuf>,

@@ -6,7 +6,7 @@ use targets::Target;
 use crate::exit::usage;
 use crate::plan::about::Labels;
 use crate::plan::arguments::{draw_seed, network};
-use crate::plan::{Named, Net, Options, Plan, Verbatim, addresses};
+use crate::plan::{Named, Net, Options, Plan, addresses};
 use crate::run::client_test;
 
 #[derive(Debug, clap::Args)]
@@ -19,7 +19,7 @@ pub(super) struct Args {
     setting: Option<String>,
     /// What connects the nodes: `links` or `switch`, as for `run` [default: switch, where the machine allows it]
     #[arg(long)]
-    net: Option<Verbatim<Net>>,
+    net: Option<Named<Net>>,
     /// Use a cluster that runs already on other machines, as for `run`
     #[arg(long)]
     yes: bool,

@@ -19,8 +19,8 @@ use super::about::Labels;
 use super::availability::Limits;
 use super::faults::{self, every_fault, is_program, wants_all};
 use super::{
-    CONCURRENCY_LIMIT, NODE_LIMIT, Named, Net, Options, Plan, ROUTED_NODE_LIMIT, Verbatim, addresses,
-    applicable, binary, own_workload, separated,
+    CONCURRENCY_LIMIT, NODE_LIMIT, Named, Net, Options, Plan, ROUTED_NODE_LIMIT, addresses, applicable,
+    binary, own_workload, separated,
 };
 use crate::exit::usage;
 
@@ -71,7 +71,7 @@ pub(crate) struct Arguments {
     pub(crate) out: PathBuf,
     /// The expected outcome: `valid`, `violation` or `violation:KIND`. The exit code is 0 if it occurs
     #[arg(long, default_value = "valid", value_name = "OUTCOME")]
-    expect: Verbatim<Expect>,
+    expect: Named<Expect>,
     /// The executable of the target, or the folder of its programs [default: the one in PATH]
     #[arg(long, value_name = "PATH")]
     pub(crate) binary: Option<PathBuf>,
@@ -276,7 +276,7 @@ fn default_workload(target: &dyn Target) -> anyhow::Result<Named<dyn Workload>> 
 
 /// What connects the nodes of a system that cannot be told the addresses of proxies: a switch, where the machine allows it. `None`
 /// for other targets, and for nodes that run already.
-pub(crate) fn network(target: &dyn Target) -> anyhow::Result<Option<Verbatim<Net>>> {
+pub(crate) fn network(target: &dyn Target) -> anyhow::Result<Option<Named<Net>>> {
     if target.system().is_none_or(|system| system.addresses().is_some()) {
         return Ok(None);
     }

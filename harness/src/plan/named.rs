@@ -1,4 +1,4 @@
-//! Targets and workloads that were chosen by name.
+//! Targets, workloads and values of options that keep the names by which they were chosen.
 
 use std::fmt;
 use std::hash::{BuildHasher, RandomState};
@@ -121,7 +121,7 @@ const MAELSTROM: [(&str, &str); 5] = [
     ("unique-ids", "unordered-ids"),
 ];
 
-/// A target or a workload. It is compared and recorded by its name.
+/// A value and the text that it was parsed from, by which it is compared, recorded and repeated in commands.
 #[derive(Serialize)]
 #[serde(transparent)]
 pub(crate) struct Named<T: ?Sized> {
@@ -163,7 +163,30 @@ impl<T: ?Sized> PartialEq for Named<T> {
     }
 }
 
-impl<'de> Deserialize<'de> for Named<dyn Target> {
+impl<T: ?Sized> fmt::Display for Named<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.name)
+    }
+}
+
+impl<T: fmt::Display> From<T> for Named<T> {
+    fn from(value: T) -> Self {
+        Self { name: value.to_string(), value: Arc::new(value) }
+    }
+}
+
+impl<T: FromStr> FromStr for Named<T> {
+    type Err = T::Err;
+
+    fn from_str(name: &str) -> Result<Self, T::Err> {
+        Ok(Self { name: name.to_owned(), value: Arc::new(name.parse()?) })
+    }
+}
+
+impl<'de, T: ?Sized> Deserialize<'de> for Named<T>
+where
+    Self: FromStr<Err: fmt::Display>,
+{
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         String::deserialize(deserializer)?.parse().map_err(D::Error::custom)
     }

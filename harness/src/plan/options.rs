@@ -3,8 +3,6 @@
 //! An option is one field here, and the code that it is for. Its line in `--help`, its entry in `run.json`, what `rerun` reads
 //! there, and its part of the command that repeats a run are derived from the field.
 
-use std::fmt::{self, Display};
-use std::ops::Deref;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -12,15 +10,14 @@ use clap::{Arg, FromArgMatches};
 use nemesis::Promises;
 use nemesis::links::Distribution;
 use nemesis::schedule::{Interval, Quiet, Quorum};
-use serde::de::Error;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use targets::maelstrom::topology::Topology;
 use workloads::Reads;
 
 use super::arguments::duration;
 use super::availability::Limits;
-use super::{Net, quoted};
+use super::{Named, Net, quoted};
 
 /// Options with their values. The name of a field is its key in `run.json`.
 #[derive(Debug, Clone, PartialEq, clap::Args, Serialize, Deserialize)]
@@ -37,13 +34,13 @@ pub(crate) struct Options {
     pub(crate) clients: Vec<String>,
     /// How clients read: `linearizable`, or `local` (from the memory of the node that is asked: a way to see a violation)
     #[arg(long, default_value = "linearizable", value_name = "CONSISTENCY")]
-    pub(crate) read_consistency: Verbatim<Reads>,
+    pub(crate) read_consistency: Named<Reads>,
     /// What connects the nodes: `links` (a proxy for each connection) or `switch` (a virtual network that carries every protocol
     /// and needs no support by the target; see `shakedown doctor`) [default: links; for a system that a file describes `switch`,
     /// where the machine allows it]
     #[arg(long)]
     #[serde(skip_serializing_if = "is_links")]
-    pub(crate) net: Option<Verbatim<Net>>,
+    pub(crate) net: Option<Named<Net>>,
     /// The isolation level of transactions, where the target has several (see `shakedown list targets`). The run is checked for
     /// what that level promises [default: the target's strongest]
     #[arg(long, value_name = "LEVEL")]
@@ -51,39 +48,39 @@ pub(crate) struct Options {
     /// The time from the start of one fault to the start of the next: `fixed:5s`, `uniform:1s..4s` or `exp:3s` [default: a short
     /// pause after each fault]
     #[arg(long, value_name = "DISTRIBUTION")]
-    pub(crate) nemesis_interval: Option<Verbatim<Interval>>,
+    pub(crate) nemesis_interval: Option<Named<Interval>>,
     /// Fault-free time per period, such as `2s/10s`
     #[arg(long, value_name = "TIME/PERIOD")]
-    pub(crate) quiet: Option<Verbatim<Quiet>>,
+    pub(crate) quiet: Option<Named<Quiet>>,
     /// Whether faults may leave less than a majority of the nodes running and connected: `never`, `at-most` (sometimes) or
     /// `break` (whenever possible) [default: at-most]
     #[arg(long, value_name = "WHETHER")]
-    pub(crate) quorum: Option<Verbatim<Quorum>>,
+    pub(crate) quorum: Option<Named<Quorum>>,
     /// What survives a power failure besides fsynced data: `ordered` (file names and replaced files, as with ext4) or `strict`
     /// (nothing) [default: ordered]
     #[arg(long, value_name = "GUARANTEES")]
-    pub(crate) disk: Option<Verbatim<Promises>>,
+    pub(crate) disk: Option<Named<Promises>>,
     /// The longest time without service while a majority is up, and the longest time until service after a fault has healed, such
     /// as `3s/2s`; or the share of operations that must succeed, such as 0.99 or `total` [default: what the target promises, and
     /// only the workload `availability` checks that]
     #[arg(long, value_name = "GAP/RECOVERY|SHARE")]
-    pub(crate) availability: Option<Verbatim<Limits>>,
+    pub(crate) availability: Option<Named<Limits>>,
     /// Use only these keys, separated by commas [default: all]
     #[arg(long, value_delimiter = ',')]
     pub(crate) keys: Vec<String>,
     /// The mean latency of messages between the nodes of a program that speaks Maelstrom's protocol, such as 100ms [default: 0]
     #[arg(long, value_name = "TIME")]
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) latency: Option<Verbatim<Mean>>,
+    pub(crate) latency: Option<Named<Mean>>,
     /// How single latencies differ from the mean: `constant`, `uniform` (up to twice the mean) or `exponential` [default: constant]
     #[arg(long, value_name = "DISTRIBUTION", requires = "latency")]
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) latency_dist: Option<Verbatim<Distribution>>,
+    pub(crate) latency_dist: Option<Named<Distribution>>,
     /// The neighbours that such a program is told in the workload `broadcast`: `line`, `grid`, `tree` (also `tree3`, `tree4`) or
     /// `total` [default: grid]
     #[arg(long, value_name = "NAME")]
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) topology: Option<Verbatim<Topology>>,
+    pub(crate) topology: Option<Named<Topology>>,
     /// An additional argument for every node, such as `--node-arg=--snapshot-entries=100`. Can be repeated
     #[arg(long = "node-arg", value_name = "ARG", allow_hyphen_values = true)]
     pub(crate) node_args: Vec<String>,
@@ -109,7 +106,7 @@ impl FromStr for Mean {
 }
 
 /// Records of earlier versions have no entry for links.
-fn is_links(net: &Option<Verbatim<Net>>) -> bool {
+fn is_links(net: &Option<Named<Net>>) -> bool {
     net.as_deref().is_none_or(|net| *net == Net::Links)
 }
 
@@ -151,52 +148,5 @@ fn typed(option: &Arg, value: &Value) -> String {
             }
         }
         _ => String::new(),
-    }
-}
-
-/// A value and the text that it was parsed from, which files and commands repeat.
-#[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Verbatim<T> {
-    text: String,
-    value: T,
-}
-
-impl<T> Deref for Verbatim<T> {
-    type Target = T;
-
-    fn deref(&self) -> &T {
-        &self.value
-    }
-}
-
-impl<T> Display for Verbatim<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
-    }
-}
-
-impl<T: Display> From<T> for Verbatim<T> {
-    fn from(value: T) -> Self {
-        Self { text: value.to_string(), value }
-    }
-}
-
-impl<T: FromStr> FromStr for Verbatim<T> {
-    type Err = T::Err;
-
-    fn from_str(text: &str) -> Result<Self, T::Err> {
-        Ok(Self { text: text.to_owned(), value: text.parse()? })
-    }
-}
-
-impl<T> Serialize for Verbatim<T> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&self.text)
-    }
-}
-
-impl<'de, T: FromStr<Err: Display>> Deserialize<'de> for Verbatim<T> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer)?.parse().map_err(D::Error::custom)
     }
 }
