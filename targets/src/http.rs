@@ -14,7 +14,7 @@ use workloads::outcome::Exchange;
 pub const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// The longest wait for a connection on loopback.
-pub const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A client that sends each request at most once, and only to the address of the request.
 pub fn client(timeout: Duration) -> Client {
@@ -34,13 +34,16 @@ pub fn client(timeout: Duration) -> Client {
 /// Sends, and reads the whole answer.
 ///
 /// # Errors
-/// The exchange, when there was no whole answer.
-pub async fn exchange(request: RequestBuilder) -> Result<Answer, Exchange> {
-    let response = request.send().await.map_err(broken)?;
-    let status = response.status().as_u16();
-    let headers = response.headers().clone();
-    let body = response.bytes().await.map_err(broken)?.to_vec();
-    Ok(Answer { status, headers, body })
+/// When there was no whole answer.
+pub async fn send(request: RequestBuilder) -> reqwest::Result<Answer> {
+    let response = request.send().await?;
+    let (status, headers) = (response.status().as_u16(), response.headers().clone());
+    Ok(Answer { status, headers, body: response.bytes().await?.to_vec() })
+}
+
+/// The same, with an error that says whether anything may have been sent.
+pub(crate) async fn exchange(request: RequestBuilder) -> Result<Answer, Exchange> {
+    send(request).await.map_err(broken)
 }
 
 /// Sends a request of an operator, and reads the whole answer.
@@ -52,7 +55,7 @@ pub(crate) async fn ask(request: RequestBuilder) -> Reply<Answer> {
 ///
 /// # Errors
 /// The exchange, when there was no success, or it broke off; or what was wrong with a line.
-pub async fn lines(
+pub(crate) async fn lines(
     request: RequestBuilder,
     wants_more: &mut (dyn FnMut(&str) -> Result<bool, Exchange> + Send),
 ) -> Result<(), Exchange> {
@@ -93,6 +96,16 @@ impl Answer {
     /// A header, if it is there and is text.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name)?.to_str().ok()
+    }
+
+    /// A header, if it is a number.
+    pub fn number(&self, name: &str) -> Option<i64> {
+        self.header(name)?.parse().ok()
+    }
+
+    /// The body as JSON, whatever the status is; `null` if it is none.
+    pub fn value(&self) -> serde_json::Value {
+        serde_json::from_slice(&self.body).unwrap_or_default()
     }
 
     /// The JSON of an answer with the status 200.

@@ -110,7 +110,7 @@ impl RaftClient {
     /// read has returned.
     async fn watch(&self, key: &str, after: i64, is_final: bool) -> Result<Value, Exchange> {
         let read = self.send(&Request::Scan { key: key.to_owned() }).await?;
-        match (read.status, revision(&read)) {
+        match (read.status, read.number("x-revision")) {
             (404, _) => changes_of_absent_key(after, store_revision(&read), is_final),
             (200, Some(until)) if until <= after => Ok(json!([])),
             (200, Some(until)) => changes_until(until, self.watch_request(key, after), Self::changes).await,
@@ -153,12 +153,7 @@ impl RaftClient {
     }
 
     async fn fetch<T: DeserializeOwned>(&self, node: &NodeId, path: &str) -> Result<T, Exchange> {
-        let answer = http::exchange(self.get(node, path)?).await?;
-        if answer.status != 200 {
-            return Err(answer.rejected());
-        }
-        serde_json::from_slice(&answer.body)
-            .map_err(|error| Exchange::Unreadable(format!("/{path}: {error}")))
+        http::exchange(self.get(node, path)?).await?.json()
     }
 
     fn get(&self, node: &NodeId, path: &str) -> Result<reqwest::RequestBuilder, Exchange> {
@@ -173,14 +168,9 @@ pub(super) fn leader_hint(answer: &Answer) -> Option<NodeId> {
     answer.header("x-raft-leader").map(|leader| NodeId(leader.to_owned()))
 }
 
-/// The revision of the key that was read.
-fn revision(answer: &Answer) -> Option<i64> {
-    answer.header("x-revision")?.parse().ok()
-}
-
 /// The revision of the whole store.
 fn store_revision(answer: &Answer) -> Option<i64> {
-    answer.header("x-store-revision")?.parse().ok()
+    answer.number("x-store-revision")
 }
 
 /// The body of `POST /txn`.
@@ -233,24 +223,22 @@ pub(super) fn read_answer(request: &Request, answer: &Answer) -> Result<Value, E
             value.zip(store_revision(answer)).map(|(value, revision)| json!([revision, value]))
         }
         (Request::Write { .. } | Request::Delete { .. } | Request::Add { .. }, 200) => Some(Value::Null),
-        (Request::Put { .. }, 200) => parse(answer).map(|written: Written| written.revision.into()),
-        (Request::Remove { .. }, 200) => parse(answer).and_then(|done: Value| {
-            let existed = done["results"][0]["deleted"].as_bool()?;
-            if existed { done["revision"].as_i64().map(Value::from) } else { Some(false.into()) }
-        }),
-        (Request::Cas { .. } | Request::Create { .. }, 200) => {
-            parse(answer).map(|written: Written| written.matched.into())
+        (Request::Put { .. }, 200) => Some(answer.json::<Written>()?.revision.into()),
+        (Request::Remove { .. }, 200) => removed(&answer.value()),
+        (Request::Cas { .. } | Request::Create { .. }, 200) => Some(answer.json::<Written>()?.matched.into()),
+        (Request::ReadAll, 200) => {
+            answer.json::<Entries>()?.entries.iter().map(|(_, value)| integer(value)).collect()
         }
-        (Request::ReadAll, 200) => parse(answer)
-            .and_then(|read: Entries| read.entries.iter().map(|(_, value)| integer(value)).collect()),
-        (Request::Transaction { steps, .. }, 200) => parse(answer).and_then(|done| transacted(steps, &done)),
+        (Request::Transaction { steps, .. }, 200) => transacted(steps, &answer.json()?),
         _ => return Err(answer.rejected()),
     };
     observed.ok_or_else(|| unreadable(&answer.body))
 }
 
-fn parse<'a, T: Deserialize<'a>>(answer: &'a Answer) -> Option<T> {
-    serde_json::from_slice(&answer.body).ok()
+/// The revision of a deletion, or `false` if the key was absent.
+fn removed(done: &Value) -> Option<Value> {
+    let existed = done["results"][0]["deleted"].as_bool()?;
+    if existed { done["revision"].as_i64().map(Value::from) } else { Some(false.into()) }
 }
 
 fn integer(text: impl AsRef<str>) -> Option<Value> {

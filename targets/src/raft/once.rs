@@ -5,7 +5,6 @@
 //! the order of the writes, and some copies are sent after the write was acknowledged.
 
 use history::NodeId;
-use serde::Deserialize;
 use tokio::task::JoinSet;
 use workloads::outcome::{Exchange, completion};
 use workloads::request::Copies;
@@ -32,11 +31,6 @@ pub(super) struct Numbers {
 struct Numbered {
     append: Step,
     query: String,
-}
-
-#[derive(Deserialize)]
-struct Registered {
-    session: u64,
 }
 
 impl Numbers {
@@ -74,9 +68,8 @@ impl RaftClient {
         }
         let register = |address| self.http.post(format!("http://{address}/sessions"));
         let answer = self.follow(self.node(0), &register).await?;
-        let registered: Registered = serde_json::from_slice(&answer.body).map_err(|_| answer.rejected())?;
-        self.numbers.session = Some(registered.session);
-        Ok(registered.session)
+        self.numbers.session = answer.value()["session"].as_u64();
+        self.numbers.session.ok_or_else(|| answer.rejected())
     }
 
     /// Sends a write, and retries with the next node while the outcome is unknown.

@@ -7,10 +7,10 @@ use anyhow::Context;
 use percent_encoding::percent_encode;
 use reqwest::Method;
 use serde_json::{Value, json};
-use targets::http::RESERVED;
+use targets::http::{Answer, RESERVED};
 use tokio::time::timeout;
 
-use super::nodes::{Answer, Nodes};
+use super::nodes::{Nodes, accepted, reason};
 use crate::exit::{self, usage};
 
 /// The time without a line after which a stream is aborted. The server sends a heartbeat every second.
@@ -45,12 +45,14 @@ pub(super) fn get(nodes: &Nodes, key: &str, local: bool, json: bool) -> anyhow::
     let consistency = if local { "local" } else { "linearizable" };
     let path = format!("/kv/{}?consistency={consistency}", encode(key));
     // The first reachable node answers a local read.
-    let answer = nodes.ask_leader(Method::GET, &path, None)?;
+    let (_, answer) = nodes.ask_leader(Method::GET, &path, None)?;
     match answer.status {
         200 if json => println!("{}", described(key, &answer)),
         200 => _ = print_bytes(&[&answer.body[..], b"\n"].concat())?,
-        404 if answer.json()["error"] == "absent" => return Err(not_as_expected(format!("{key} is absent"))),
-        _ => return Err(usage(answer.error())),
+        404 if answer.value()["error"] == "absent" => {
+            return Err(not_as_expected(format!("{key} is absent")));
+        }
+        _ => return Err(usage(reason(&answer))),
     }
     Ok(exit::VALID)
 }
@@ -58,9 +60,7 @@ pub(super) fn get(nodes: &Nodes, key: &str, local: bool, json: bool) -> anyhow::
 /// A value with its revisions. Bytes that are not text are percent-encoded.
 fn described(key: &str, answer: &Answer) -> Value {
     let (name, value) = match std::str::from_utf8(&answer.body) {
-        _ if answer.header("content-type") == Some("application/json") => {
-            ("list", serde_json::from_slice(&answer.body).unwrap_or_default())
-        }
+        _ if answer.header("content-type") == Some("application/json") => ("list", answer.value()),
         Ok(text) => ("value", Value::from(text)),
         Err(_) => ("value_percent_encoded", percent_encode(&answer.body, RESERVED).to_string().into()),
     };
@@ -83,9 +83,9 @@ pub(super) fn write(
     json: bool,
 ) -> anyhow::Result<u8> {
     let method = if value.is_some() { Method::PUT } else { Method::DELETE };
-    let body = nodes
-        .ask_leader(method, &format!("/kv/{}{}", encode(key), expectation.query()), value)?
-        .accepted()?;
+    let path = format!("/kv/{}{}", encode(key), expectation.query());
+    let (_, answer) = nodes.ask_leader(method, &path, value)?;
+    let body = accepted(&answer)?;
     if json {
         println!("{body}");
     } else if body["matched"] == true {
@@ -105,7 +105,7 @@ pub(super) fn transact(nodes: &Nodes, transaction: &str, json: bool) -> anyhow::
     };
     let body: Value = serde_json::from_str(&text)
         .map_err(|error| usage(format!("the transaction is not JSON: {error}")))?;
-    let answer = nodes.post("/txn", &body)?.accepted()?;
+    let answer = accepted(&nodes.post("/txn", &body)?)?;
     let has_else = body["else"].as_array().is_some_and(|steps| !steps.is_empty());
     let is_refused = answer["matched"] == false && !has_else;
     if json {

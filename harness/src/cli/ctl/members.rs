@@ -6,7 +6,7 @@ use anyhow::{anyhow, ensure};
 use serde_json::{Value, json};
 use targets::http::cause;
 
-use super::nodes::Nodes;
+use super::nodes::{Nodes, accepted, reason};
 use crate::exit::{self, usage};
 
 /// The lists of members in the answer of the server, and what one of each is called.
@@ -65,7 +65,7 @@ fn cell(value: &Value) -> String {
 fn members(nodes: &Nodes) -> anyhow::Result<Value> {
     let leader = nodes.leader()?;
     let silent = |error| format!("{leader} was the leader, but does not answer: {}; try again", cause(error));
-    nodes.get(&leader, "/members").map_err(|error| anyhow!(silent(error)))?.accepted()
+    accepted(&nodes.get(leader, "/members").map_err(|error| anyhow!(silent(error)))?)
 }
 
 /// The names of the members of one kind.
@@ -109,22 +109,22 @@ pub(super) fn replace(nodes: &Nodes, old: &str, new: &NewMember) -> anyhow::Resu
 
 pub(super) fn transfer(nodes: &Nodes, id: Option<&str>) -> anyhow::Result<Done> {
     if let Some(id) = id
-        && let Ok(status) = nodes.get(&nodes.leader()?, "/status")
-        && status.accepted()?["id"] == id
+        && let Ok(status) = nodes.get(nodes.leader()?, "/status")
+        && accepted(&status)?["id"] == id
     {
         return Ok((json!({ "transferred": false }), format!("{id} is already the leader")));
     }
-    Ok((nodes.post("/leader", &json!({ "to": id }))?.accepted()?, "leadership was transferred".to_owned()))
+    Ok((accepted(&nodes.post("/leader", &json!({ "to": id }))?)?, "leadership was transferred".to_owned()))
 }
 
 /// Requests a change, and retries while the cluster is not ready for it.
 pub(super) fn change(nodes: &Nodes, change: &Value) -> anyhow::Result<Value> {
     loop {
         let answer = nodes.post("/members", change)?;
-        if !matches!(answer.json()["reason"].as_str(), Some("behind" | "pending" | "too-early")) {
-            return answer.accepted();
+        if !matches!(answer.value()["reason"].as_str(), Some("behind" | "pending" | "too-early")) {
+            return accepted(&answer);
         }
-        ensure!(nodes.may_try_again(), usage(answer.error()).context("gave up after --timeout"));
+        ensure!(nodes.may_try_again(), usage(reason(&answer)).context("gave up after --timeout"));
     }
 }
 

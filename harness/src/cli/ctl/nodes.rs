@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use reqwest::{Client, Method, Response};
 use serde_json::Value;
-use targets::http::{self, cause};
+use targets::http::{self, Answer, cause};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{Instant, sleep};
 
@@ -17,50 +17,26 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// The time limit of one exchange: slightly longer than that of the server.
 const EXCHANGE_LIMIT: Duration = Duration::from_secs(6);
 
-/// A whole answer.
-pub(super) struct Answer {
-    /// The address of the node.
-    pub(super) from: String,
-    pub(super) status: u16,
-    pub(super) body: Vec<u8>,
-    headers: reqwest::header::HeaderMap,
+/// Whether the request had no effect and can be retried.
+fn is_momentary(answer: &Answer, is_read: bool) -> bool {
+    let is_busy = matches!(answer.value()["error"].as_str(), Some("overloaded" | "too-many-connections"));
+    is_busy || is_read && answer.status == 503
 }
 
-impl Answer {
-    pub(super) fn header(&self, name: &str) -> Option<&str> {
-        self.headers.get(name)?.to_str().ok()
+/// The error code and the description of the server.
+pub(super) fn reason(answer: &Answer) -> String {
+    let body = answer.value();
+    match (body["error"].as_str(), body["detail"].as_str()) {
+        (Some(word), Some(detail)) => format!("{word}: {detail}"),
+        (Some(word), None) => word.to_owned(),
+        _ => format!("status {}: {}", answer.status, String::from_utf8_lossy(&answer.body)),
     }
+}
 
-    /// A header that is a number.
-    pub(super) fn number(&self, name: &str) -> Option<u64> {
-        self.header(name)?.parse().ok()
-    }
-
-    pub(super) fn json(&self) -> Value {
-        serde_json::from_slice(&self.body).unwrap_or_default()
-    }
-
-    /// Whether the request had no effect and can be retried.
-    fn is_momentary(&self, is_read: bool) -> bool {
-        let is_busy = matches!(self.json()["error"].as_str(), Some("overloaded" | "too-many-connections"));
-        is_busy || is_read && self.status == 503
-    }
-
-    /// The error code and the description of the server.
-    pub(super) fn error(&self) -> String {
-        let body = self.json();
-        match (body["error"].as_str(), body["detail"].as_str()) {
-            (Some(word), Some(detail)) => format!("{word}: {detail}"),
-            (Some(word), None) => word.to_owned(),
-            _ => format!("status {}: {}", self.status, String::from_utf8_lossy(&self.body)),
-        }
-    }
-
-    /// The body of a success. A refusal, which had no effect, becomes an error.
-    pub(super) fn accepted(&self) -> anyhow::Result<Value> {
-        ensure!(self.status == 200, usage(self.error()));
-        serde_json::from_slice(&self.body).context("the answer is not JSON; is this a node of shakedown?")
-    }
+/// The body of a success. A refusal, which had no effect, becomes an error.
+pub(super) fn accepted(answer: &Answer) -> anyhow::Result<Value> {
+    ensure!(answer.status == 200, usage(reason(answer)));
+    serde_json::from_slice(&answer.body).context("the answer is not JSON; is this a node of shakedown?")
 }
 
 /// The nodes to ask.
@@ -106,11 +82,7 @@ impl Nodes {
         let request = self.http.request(method, format!("{address}{path}"));
         let request = if is_json { request.header("content-type", "application/json") } else { request };
         let request = if let Some(body) = body { request.body(body.to_owned()) } else { request };
-        self.runtime.block_on(async {
-            let response = request.send().await?;
-            let (status, headers) = (response.status().as_u16(), response.headers().clone());
-            Ok(Answer { from: address.to_owned(), status, headers, body: response.bytes().await?.to_vec() })
-        })
+        self.runtime.block_on(http::send(request))
     }
 
     pub(super) fn get(&self, address: &str, path: &str) -> reqwest::Result<Answer> {
@@ -132,13 +104,13 @@ impl Nodes {
         Err(exit::with(exit::INFRASTRUCTURE, failed))
     }
 
-    /// Sends a request to the leader. Only a `GET` is resent when its outcome is unknown.
+    /// Returns the address of the leader and its answer. Only a `GET` is resent when its outcome is unknown.
     pub(super) fn ask_leader(
         &self,
         method: Method,
         path: &str,
         body: Option<&str>,
-    ) -> anyhow::Result<Answer> {
+    ) -> anyhow::Result<(&str, Answer)> {
         let is_read = method == Method::GET;
         let why = loop {
             // The leaders that the nodes name, and the last error.
@@ -148,9 +120,9 @@ impl Nodes {
                     Ok(answer) if answer.status == 421 => {
                         hints.extend(answer.header("x-raft-leader").map(str::to_owned));
                     }
-                    Ok(answer) if answer.is_momentary(is_read) => failed = Some(answer.error()),
-                    Ok(answer) if answer.status == 503 => return Err(unknown(address, &answer.error())),
-                    Ok(answer) => return Ok(answer),
+                    Ok(answer) if is_momentary(&answer, is_read) => failed = Some(reason(&answer)),
+                    Ok(answer) if answer.status == 503 => return Err(unknown(address, &reason(&answer))),
+                    Ok(answer) => return Ok((address, answer)),
                     // Nothing was sent.
                     Err(error) if error.is_connect() => {
                         failed = Some(format!("cannot reach {address}: {}", cause(error)))
@@ -180,18 +152,18 @@ impl Nodes {
 
     /// Sends JSON to the leader.
     pub(super) fn post(&self, path: &str, body: &Value) -> anyhow::Result<Answer> {
-        self.ask_leader(Method::POST, path, Some(&body.to_string()))
+        self.ask_leader(Method::POST, path, Some(&body.to_string())).map(|(_, answer)| answer)
     }
 
     /// The address of the leader: only a leader that a majority has just confirmed answers a linearizable read.
-    pub(super) fn leader(&self) -> anyhow::Result<String> {
-        let answer = self.ask_leader(Method::GET, "/kv/shakedown", None)?;
-        if [200, 404].contains(&answer.status) { Ok(answer.from) } else { Err(usage(answer.error())) }
+    pub(super) fn leader(&self) -> anyhow::Result<&str> {
+        let (leader, answer) = self.ask_leader(Method::GET, "/kv/shakedown", None)?;
+        if [200, 404].contains(&answer.status) { Ok(leader) } else { Err(usage(reason(&answer))) }
     }
 
     /// Whether all nodes answer, and none has this name.
     fn is_elsewhere(&self, name: &str) -> bool {
-        let is_other = |status: Answer| status.json()["id"].as_str().is_some_and(|id| id != name);
+        let is_other = |status: Answer| status.value()["id"].as_str().is_some_and(|id| id != name);
         self.at.iter().all(|address| self.get(address, "/status").is_ok_and(is_other))
     }
 }
