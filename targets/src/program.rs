@@ -28,62 +28,35 @@ use tempfile::NamedTempFile;
 
 use process::{LINE_LIMIT_MIB, Program};
 
-/// What is wrong with a client program, as opposed to the system that it uses.
+/// What is wrong with a client program, as opposed to the system that it uses. Lines are shortened and quoted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ProgramError {
-    /// It could not be started.
+pub(crate) enum ProgramError {
     #[error("the client program cannot be started: {0}")]
     Start(String),
-    /// It answers no greeting.
     #[error(
         "the client program did not answer the greeting within {} s; does it flush its standard output after each line?",
         .0.as_secs_f64()
     )]
     NoGreeting(Duration),
-    /// It speaks another version of the protocol.
     #[error("the client program speaks version {0} of the protocol; this shakedown speaks version 1")]
     Version(u64),
-    /// It offers a function that does not exist.
     #[error(
         "the client program offers the unknown function `{0}`; the functions are {list}, and those of the workloads in this file",
         list = Vec::from_iter(Functions::all()).join(", ")
     )]
     UnknownFunction(String),
-    /// It did not answer an operation in time.
     #[error("the client program did not answer within {} s; set the time limits of its driver", .0.as_secs_f64())]
     NoAnswer(Duration),
-    /// It exited.
     #[error("the client program exited ({status}); its last message is {message}")]
-    Exited {
-        /// Its exit status.
-        status: String,
-        /// The last line of its standard error.
-        message: String,
-    },
-    /// It wrote something else than JSON.
+    Exited { status: String, message: String },
     #[error("the client program wrote {0}, which is no JSON; its own messages belong to standard error")]
     NoJson(String),
-    /// Its line is longer than the limit.
     #[error("the client program wrote a line of more than {LINE_LIMIT_MIB} MiB that begins with {0}")]
     LongLine(String),
-    /// It wrote something else than the answer to an operation.
     #[error("the client program wrote {line}: {reason}")]
-    Unexpected {
-        /// The beginning of the line.
-        line: String,
-        /// What is wrong with it.
-        reason: String,
-    },
-    /// Its answer is not one to the request.
+    Unexpected { line: String, reason: String },
     #[error("the client program answered `{function}` with {line}: {reason}")]
-    Invalid {
-        /// The function that was requested.
-        function: &'static str,
-        /// The beginning of the answer.
-        line: String,
-        /// What is wrong with it.
-        reason: String,
-    },
+    Invalid { function: &'static str, line: String, reason: String },
 }
 
 impl ProgramError {
@@ -112,12 +85,13 @@ impl ProgramError {
 ///
 /// # Panics
 /// When no thread can be started.
-pub fn greeting(command: &ProgramCommand, limit: Duration) -> Result<Offer, ProgramError> {
-    let log = NamedTempFile::new().map_err(|error| ProgramError::Start(error.to_string()))?;
-    let command = ProgramCommand { log: log.path().to_owned(), ..command.clone() };
-    let greet = || {
+pub fn greeting(command: &ProgramCommand, limit: Duration) -> Result<Offer, String> {
+    let cannot = |error: std::io::Error| ProgramError::Start(error.to_string());
+    let greet = || -> Result<Offer, ProgramError> {
+        let log = NamedTempFile::new().map_err(cannot)?;
+        let command = ProgramCommand { log: log.path().to_owned(), ..command.clone() };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        runtime.map_err(|error| ProgramError::Start(error.to_string()))?.block_on(async {
+        runtime.map_err(cannot)?.block_on(async {
             let program = Program::start(&command, limit, limit).await?;
             let offer = program.offer.clone();
             program.end().await;
@@ -125,5 +99,6 @@ pub fn greeting(command: &ProgramCommand, limit: Duration) -> Result<Offer, Prog
         })
     };
     // A runtime cannot block a thread that belongs to another one.
-    std::thread::scope(|scope| scope.spawn(greet).join()).expect("invariant: no step panics")
+    let greeted = std::thread::scope(|scope| scope.spawn(greet).join());
+    greeted.expect("invariant: no step panics").map_err(|error| error.to_string())
 }

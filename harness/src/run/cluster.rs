@@ -258,7 +258,7 @@ impl RunCluster {
         let Some(programs) = &self.programs else { return Ok(()) };
         let each = (workers as usize).div_ceil(self.nodes.len());
         for node in &self.nodes {
-            programs.prepare(node, each).await?;
+            programs.prepare(node, each).await.map_err(anyhow::Error::msg)?;
         }
         Ok(())
     }

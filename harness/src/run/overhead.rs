@@ -75,7 +75,10 @@ fn recorded(args: &Args, time: Duration, dir: &Path) -> anyhow::Result<(u64, Nan
     let programs = programs(&args.program, dir)?;
     super::runtime(programs.as_ref().is_some_and(ClientPrograms::are_concurrent))?.block_on(async {
         if let Some(programs) = &programs {
-            programs.prepare(&NodeId::numbered(1), args.clients as usize).await?;
+            programs
+                .prepare(&NodeId::numbered(1), args.clients as usize)
+                .await
+                .map_err(anyhow::Error::msg)?;
         }
         let (mut load, ending) = load(dir, args.clients, args.rate, time)?;
         if let Some(programs) = programs.clone() {
@@ -102,7 +105,7 @@ fn programs(words: &[String], dir: &Path) -> anyhow::Result<Option<ClientProgram
         log: dir.join("clients.log"),
         supervisor: Some(ProgramCommand::THIS.into()),
     };
-    let offer = greeting(&command, GREETING_LIMIT)?;
+    let offer = greeting(&command, GREETING_LIMIT).map_err(anyhow::Error::msg)?;
     Ok(Some(ClientPrograms::new(PROGRAM_TIMEOUT, offer, [(NodeId::numbered(1), command)].into())))
 }
 

@@ -41,10 +41,10 @@ impl ClientPrograms {
     ///
     /// # Errors
     /// The first error of a program.
-    pub async fn prepare(&self, home: &NodeId, count: usize) -> Result<(), ProgramError> {
+    pub async fn prepare(&self, home: &NodeId, count: usize) -> Result<(), String> {
         let programs: Vec<_> = (0..count).map(|_| self.take(home)).collect();
         for program in programs {
-            program.ready().await?;
+            program.ready().await.map_err(|error| error.to_string())?;
             self.put_back(home, program);
         }
         Ok(())

@@ -166,15 +166,15 @@ fn program_without_a_valid_greeting_is_an_error() {
         (answer(json!({"shakedown": 1})), "missing field `functions`"),
     ];
     for (text, expected) in table {
-        let error = greeting(&python(&dir, &text), START_LIMIT).unwrap_err().to_string();
+        let error = greeting(&python(&dir, &text), START_LIMIT).unwrap_err();
         assert!(error.contains(expected), "{text}: {error}");
     }
     let shortest = answer(json!({"shakedown": 1, "functions": []}));
     assert_eq!(greeting(&python(&dir, &shortest), START_LIMIT), Ok(Offer::default()));
     let silent = greeting(&python(&dir, "input()\ninput()"), Duration::from_millis(200)).unwrap_err();
-    assert_eq!(silent, ProgramError::NoGreeting(Duration::from_millis(200)));
+    assert_eq!(silent, ProgramError::NoGreeting(Duration::from_millis(200)).to_string());
     let missing = ProgramCommand { program: "no-such-program".into(), ..python(&dir, "") };
-    let error = greeting(&missing, START_LIMIT).unwrap_err().to_string();
+    let error = greeting(&missing, START_LIMIT).unwrap_err();
     assert!(error.contains("cannot be started: `no-such-program`: No such file"), "{error}");
 }
 
@@ -270,7 +270,7 @@ async fn value_of_the_wrong_shape_concerns_one_client() {
 async fn program_that_does_not_start_is_an_error() {
     let dir = tempfile::tempdir().unwrap();
     let programs = new_programs(python(&dir, "import no_such_driver"), true);
-    let error = programs.prepare(&home(), 1).await.unwrap_err().to_string();
+    let error = programs.prepare(&home(), 1).await.unwrap_err();
     assert!(error.contains("its last message is `ModuleNotFoundError"), "{error}");
     let Completion::Fail(_) = invoke(&programs, write("pid")).await else { panic!("nothing was sent") };
 }

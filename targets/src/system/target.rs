@@ -13,7 +13,7 @@ use super::System;
 use super::file::{Client, Ready, StopSignal, TextError, Words};
 use super::running::Nodes;
 use super::template::{Values, index};
-use crate::program::{ClientPrograms, Offer, ProgramCommand, ProgramError, greeting};
+use crate::program::{ClientPrograms, Offer, ProgramCommand, greeting};
 use crate::target::{Membership, Properties, StatusProbe};
 use crate::template::RUN;
 use crate::{ClientOptions, Executable, IsolationLevel, Launch, NodeCommand, Promise, Target};
@@ -141,7 +141,7 @@ impl System {
         let first = words.first().ok_or_else(|| "client: name the program and its arguments".to_owned())?;
         let values = self.common().of(&NodeId::numbered(1)).with("ip", "127.0.0.1").with("addresses", "");
         let command = self.program(words, values, "/dev/null".into());
-        offered(&command).map_err(|error| TextError::at(first.span(), error.to_string()))
+        offered(&command).map_err(|error| TextError::at(first.span(), error))
     }
 
     /// The path of a program that may be given relative to the file.
@@ -152,7 +152,7 @@ impl System {
 }
 
 /// What a client program offers. It is asked once, because an interpreter takes up to seconds to start.
-fn offered(command: &ProgramCommand) -> Result<Offer, ProgramError> {
+fn offered(command: &ProgramCommand) -> Result<Offer, String> {
     static KNOWN: Mutex<Vec<(Vec<String>, Offer)>> = Mutex::new(Vec::new());
     let words = [vec![command.program.display().to_string()], command.args.clone()].concat();
     let mut known = KNOWN.lock();

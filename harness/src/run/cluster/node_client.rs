@@ -133,7 +133,7 @@ impl RunCluster {
         let (advertised, logs) = (&self.launches[node].peers, &self.paths.dir);
         let programs = target.system().and_then(|system| system.client_programs(endpoints, advertised, logs));
         if let Some(programs) = &programs {
-            programs.prepare(node, 1).await?;
+            programs.prepare(node, 1).await.map_err(anyhow::Error::msg)?;
         }
         let endpoints = [(node.clone(), endpoints[node])].into();
         let options = ClientOptions { endpoints, follow_hints: false, ..self.own_options(node) };
