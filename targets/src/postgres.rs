@@ -161,21 +161,19 @@ struct PostgresStatus {
 #[async_trait]
 impl StatusProbe for PostgresStatus {
     async fn leadership(&self, client: SocketAddr) -> Option<Leadership> {
-        tokio::time::timeout(STATUS_TIMEOUT, answers(&self.session, client)).await.ok()??;
-        Some(Leadership { leads: true, term: 1 })
+        let answer = async {
+            let mut open = self.session.lock().await;
+            // A session that fails is not put back.
+            let session = match open.take() {
+                Some(session) => session,
+                None => connect(client).await.ok()?,
+            };
+            session.batch_execute("").await.ok()?;
+            *open = Some(session);
+            Some(Leadership { leads: true, term: 1 })
+        };
+        tokio::time::timeout(STATUS_TIMEOUT, answer).await.ok()?
     }
-}
-
-/// Whether the server answers. A session that failed is closed.
-async fn answers(open: &Mutex<Option<tokio_postgres::Client>>, address: SocketAddr) -> Option<()> {
-    let mut open = open.lock().await;
-    let session = match open.take() {
-        Some(session) => session,
-        None => connect(address).await.ok()?,
-    };
-    session.batch_execute("").await.ok()?;
-    *open = Some(session);
-    Some(())
 }
 
 #[async_trait]

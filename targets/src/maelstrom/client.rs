@@ -16,16 +16,13 @@ use workloads::client::Pending;
 use workloads::outcome::{Exchange, completion};
 use workloads::{Call, Client, Completion, Request, Shape, Step, Transcript};
 
+use super::services::{ABSENT, MISMATCH};
 use crate::ClientOptions;
 use crate::program::validated;
 
 /// The codes of errors after which a request certainly had no effect: no such node, not supported, unavailable, malformed, aborted,
 /// key missing, key exists, condition not met, conflict of transactions.
 const WITHOUT_EFFECT: [i64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
-/// Error codes that are results.
-const ABSENT: i64 = 20;
-const MISMATCH: i64 = 22;
-
 /// The number of the next client. Every connection has a name of its own.
 static NEXT_CLIENT: AtomicU64 = AtomicU64::new(1);
 

@@ -114,7 +114,7 @@ impl Target for Maelstrom {
     }
 
     fn status_probe(&self) -> Box<dyn StatusProbe> {
-        Box::new(NoStatus)
+        Box::new(self.clone())
     }
 
     fn forbidden_log(&self) -> Vec<&str> {
@@ -128,10 +128,8 @@ pub fn greeting(workload: &str, topology: Topology, nodes: &[NodeId]) -> Option<
 }
 
 /// The protocol has no messages about the state of a node.
-struct NoStatus;
-
 #[async_trait]
-impl StatusProbe for NoStatus {
+impl StatusProbe for Maelstrom {
     async fn leadership(&self, _client: SocketAddr) -> Option<Leadership> {
         None
     }

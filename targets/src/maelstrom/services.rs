@@ -24,9 +24,9 @@ type Body = Map<String, Value>;
 pub type Service = Box<dyn FnMut(&NodeId, &Body) -> Option<Body> + Send>;
 
 /// Error codes of the protocol.
-const MALFORMED: u32 = 12;
-const ABSENT: u32 = 20;
-const MISMATCH: u32 = 22;
+const MALFORMED: i64 = 12;
+pub(super) const ABSENT: i64 = 20;
+pub(super) const MISMATCH: i64 = 22;
 
 /// How many old states `seq-kv` remembers.
 const OLD_STATES: usize = 31;

@@ -105,19 +105,17 @@ impl System {
             Some(span) => format!("{shown}:{}: {}", file::place(&text, &span), wrong.reason),
             None => format!("{shown}: {}", wrong.reason),
         };
-        let description = file::parse(&text).map_err(wrong)?;
-        let place = format!("{shown}:{}", file::place(&text, &description.command.span()));
-        Self::checked(path, here, description, place, supervisor, choice).map_err(wrong)
+        Self::checked(path, here, &text, supervisor, choice).map_err(wrong)
     }
 
     fn checked(
         path: &Path,
         here: PathBuf,
-        description: Description,
-        place: String,
+        text: &str,
         supervisor: Option<PathBuf>,
         choice: Choice,
     ) -> Result<Self, TextError> {
+        let description = file::parse(text)?;
         check_name(description.name.get_ref())
             .map_err(|reason| TextError::at(description.name.span(), reason))?;
         description.check_nodes()?;
@@ -150,7 +148,7 @@ impl System {
             isolation: description
                 .isolation
                 .map(|promises| IsolationLevel { name: promises.name(), promises }),
-            place,
+            place: format!("{}:{}", path.display(), file::place(text, &description.command.span())),
             supervisor,
             description,
             choice,

@@ -31,12 +31,6 @@ pub(super) enum Nodes {
     Running(Vec<String>),
 }
 
-impl Nodes {
-    fn addresses(&self) -> Option<&[String]> {
-        if let Self::Running(addresses) = self { Some(addresses) } else { None }
-    }
-}
-
 impl<'de> Deserialize<'de> for Nodes {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         struct Listed;
@@ -96,7 +90,8 @@ pub(super) struct FaultTable {
 impl Description {
     /// The port for clients; of nodes that run already, that of the first one.
     pub(super) fn port(&self) -> u16 {
-        self.port.or_else(|| port(&self.nodes.addresses()?[0])).unwrap_or_default()
+        let Nodes::Running(addresses) = &self.nodes else { return self.port.unwrap_or_default() };
+        port(&addresses[0]).unwrap_or_default()
     }
 
     /// Whether it does not say how to start a node.
@@ -167,7 +162,7 @@ impl Description {
 impl System {
     /// The addresses of the nodes as the description has them, `HOST:PORT`, if they run already.
     pub fn addresses(&self) -> Option<&[String]> {
-        self.description.nodes.addresses()
+        if let Nodes::Running(addresses) = &self.description.nodes { Some(addresses) } else { None }
     }
 
     /// The same system for one run. `run` is a name that no other run has.
