@@ -130,9 +130,9 @@ impl Comparison {
             differences: MEASURES.iter().filter_map(|measure| difference(measure, before, after)).collect(),
             exit_code: exit::VALID,
         };
-        let codes: Vec<u8> = limits.iter().map(|limit| comparison.judge(limit)).collect();
-        let worst = [exit::VIOLATION, exit::UNKNOWN].into_iter().find(|code| codes.contains(code));
-        comparison.exit_code = worst.unwrap_or(exit::VALID);
+        for limit in limits {
+            comparison.exit_code = exit::most_severe(&[comparison.judge(limit), comparison.exit_code]);
+        }
         comparison
     }
 

@@ -10,9 +10,9 @@ use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, bail};
+use parking_lot::Mutex;
 use reports::campaign::{PlannedRun, RunResult};
 
 use super::plan::CampaignPlan;
@@ -70,8 +70,8 @@ impl Directory {
     /// Adds a result. It survives a kill from then on.
     pub(crate) fn add(&self, result: &RunResult) -> anyhow::Result<()> {
         let line = serde_json::to_string(result).context("cannot serialize a result")? + "\n";
-        // A file is always valid: each line is written at once.
-        let mut file = self.results.lock().unwrap_or_else(PoisonError::into_inner);
+        // Each line is written at once.
+        let mut file = self.results.lock();
         let written = file.write_all(line.as_bytes()).and_then(|()| file.sync_data());
         written.with_context(|| format!("cannot write {}", self.path.join(RESULTS).display()))
     }

@@ -7,12 +7,13 @@ use std::collections::VecDeque;
 use std::fs::File;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::RwLock;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use checker::RunOutcome;
+use parking_lot::Mutex;
 use reports::campaign::{CampaignLink, PlannedRun, RunResult, Status};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::sync::watch;
@@ -86,7 +87,7 @@ pub(crate) fn run(directory: &Directory, settings: Settings, observer: Observer<
     });
     work.progress.clear();
     let was_interrupted = *work.interrupted.borrow();
-    let state = work.state.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let state = work.state.into_inner();
     if !state.pending.is_empty() && !was_interrupted && state.failed.is_none() {
         let left = state.pending.len();
         work.progress
@@ -120,10 +121,6 @@ struct State<'a> {
 }
 
 impl<'a> Work<'a> {
-    fn state(&self) -> MutexGuard<'_, State<'a>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn until_done(&self) {
         while let Some(run) = self.next() {
             let is_option =
@@ -132,14 +129,14 @@ impl<'a> Work<'a> {
             let _alone = is_timed.then(|| self.gate.write());
             let _beside_others = (!is_timed).then(|| self.gate.read());
             if let Err(error) = self.perform(run) {
-                self.state().failed.get_or_insert(error);
+                self.state.lock().failed.get_or_insert(error);
             }
         }
     }
 
     /// The next run that ends in time.
     fn next(&self) -> Option<&'a PlannedRun> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if *self.interrupted.borrow() || state.failed.is_some() {
             return None;
         }
@@ -160,10 +157,10 @@ impl<'a> Work<'a> {
         if let Some(result) = ended {
             return self.add(run, &result);
         }
-        let overhead = self.state().overhead;
+        let overhead = self.state.lock().overhead;
         let Some(spare) = self.spare(run, overhead) else {
             // The run waited for others.
-            self.state().pending.push_front(run);
+            self.state.lock().pending.push_front(run);
             return Ok(());
         };
         let began = Instant::now();
@@ -173,11 +170,11 @@ impl<'a> Work<'a> {
             Some(result) if was_stopped && is_decided(&result) => return self.add(run, &result),
             _ if was_stopped => {
                 collect::clear(self.directory.store(run));
-                self.state().pending.push_back(run);
+                self.state.lock().pending.push_back(run);
                 return Ok(());
             }
             Some(result) => {
-                self.state().learn(run, elapsed);
+                self.state.lock().learn(run, elapsed);
                 result
             }
             None => collect::broken(&self.directory.path, run, elapsed, &how(status)),
@@ -238,7 +235,7 @@ impl<'a> Work<'a> {
     fn add(&self, run: &PlannedRun, result: &RunResult) -> anyhow::Result<()> {
         self.directory.add(result)?;
         let status = Status::of(&self.directory.plan.header, run, Some(result));
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.done += 1;
         state.counts[status as usize] += 1;
         let counted = state.counted();

@@ -7,7 +7,7 @@ use std::process::Command;
 
 use anyhow::{Context, bail};
 use targets::search::find_in_path;
-use targets::system::System;
+use targets::system::{Missing, System};
 use targets::{Executable, Target};
 
 use crate::exit::{self, usage};
@@ -80,16 +80,16 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
         println!("{:>12} {} has everything that it needs", "installed:", target.name());
         return Ok(exit::VALID);
     }
-    Ok(if install(target.name(), missing, args.yes)? { exit::VALID } else { exit::INFRASTRUCTURE })
+    Ok(if install(target.name(), &missing, args.yes)? { exit::VALID } else { exit::INFRASTRUCTURE })
 }
 
 /// Shows the lines that install what is missing, and runs them if that is wanted. Returns whether nothing is missing then.
 pub(super) fn install(
     name: &str,
-    missing: impl Fn() -> Option<(String, String)>,
+    missing: &dyn Fn() -> Option<Missing>,
     is_wanted: bool,
 ) -> anyhow::Result<bool> {
-    let Some((what, lines)) = missing() else { return Ok(true) };
+    let Some(Missing { what, lines }) = missing() else { return Ok(true) };
     print::line("install:", &what);
     let is_root = rustix::process::geteuid().is_root();
     let ways = ways(&lines, is_root, |program| find_in_path(program).is_some());
@@ -102,7 +102,7 @@ pub(super) fn install(
     }
     let mut shell = Command::new("sh");
     let status = shell.arg("-ec").arg(commands.join("\n")).status().context("cannot start sh")?;
-    if let Some((what, _)) = missing() {
+    if let Some(Missing { what, .. }) = missing() {
         let why =
             if status.success() { String::new() } else { format!(", because a line failed ({status})") };
         bail!("{name}: still {what}{why}");
@@ -112,9 +112,9 @@ pub(super) fn install(
 }
 
 /// What a target lacks, and the lines that install it.
-pub(super) fn missing(target: &dyn Target) -> Option<(String, String)> {
+pub(super) fn missing(target: &dyn Target) -> Option<Missing> {
     if let Some(missing) = target.system().and_then(System::missing) {
-        return Some((missing.what, missing.lines));
+        return Some(missing);
     }
     let (name, found, lines) = match target.executable() {
         Executable::This | Executable::Given(_) | Executable::Running => return None,
@@ -127,7 +127,7 @@ pub(super) fn missing(target: &dyn Target) -> Option<(String, String)> {
             (name.to_owned(), found, format!("apt-get install -y {package}"))
         }
     };
-    found.is_none().then(|| (format!("not found: {name}"), lines))
+    found.is_none().then(|| Missing { what: format!("not found: {name}"), lines })
 }
 
 /// Asks whether to run the lines.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 use targets::search::find_in_path;
-use targets::system::{installer, over, packages};
+use targets::system::{Missing, installer, over, packages};
 
 use super::install::{install, missing};
 use super::run;
@@ -104,7 +104,7 @@ fn install_the_rest(arguments: &[String], is_wanted: bool) -> anyhow::Result<boo
     let run = parsed(arguments)?;
     let target = run.chosen_target()?;
     let has_all = target.system().is_none() && run.binary.is_some();
-    Ok(has_all || install(target.name(), || missing(&*target), is_wanted)?)
+    Ok(has_all || install(target.name(), &|| missing(&*target), is_wanted)?)
 }
 
 impl Server {
@@ -116,10 +116,10 @@ impl Server {
         let line = self.line(release, &folder);
         let missing = || {
             let first = installer(&line, |program| find_in_path(program).is_some());
-            let lines: Vec<&str> = first.as_deref().into_iter().chain([line.as_str()]).collect();
-            (!path.exists()).then(|| (format!("not found: {}", path.display()), lines.join("\n")))
+            let lines = first.map_or(line.clone(), |first| format!("{first}\n{line}"));
+            (!path.exists()).then(|| Missing { what: format!("not found: {}", path.display()), lines })
         };
-        Ok(install(&name, missing, is_wanted)?.then_some(path))
+        Ok(install(&name, &missing, is_wanted)?.then_some(path))
     }
 
     fn line(&self, release: &str, folder: &Path) -> String {

@@ -27,7 +27,7 @@ use serde::Serialize;
 use serde_json::Value;
 use workloads::Run;
 
-use super::criterion::{Criterion, detect, has_final_reads, workload};
+use super::criterion::{Criterion, detect, has_final_reads, named_workload, workload};
 use super::how_checked::{HowChecked, claimed_by, quoted};
 use super::input::{Input, header_claim, initial_remark, refuse_claim_about_time};
 use super::models::{Model, Own};
@@ -80,7 +80,7 @@ fn judge_as(
     let claim =
         reading.consistency.map_or_else(|| header_claim(&input.history, path), |claim| Ok(Some(claim)))?;
     input.readers.iter().try_for_each(|reader| refuse_claim_about_time(reader, claim))?;
-    let is_named = input.history.header.as_ref().is_some_and(|header| !header.workload.is_empty());
+    let is_named = named_workload(input.history.header.as_ref()).is_some();
     let is_of_inserts =
         matches!(reading.model, None | Some(Model::Own(Own::CausalReverse | Own::InsertOrder)));
     if is_of_inserts && !is_named && reading.workload.is_none() {
@@ -126,7 +126,7 @@ impl Alternatives<'_> {
 
     /// Whether the history is one of a counter, and only its functions say so.
     fn is_counter_without_claim(&self, history: &History) -> bool {
-        let is_named = history.header.as_ref().is_some_and(|header| !header.workload.is_empty());
+        let is_named = named_workload(history.header.as_ref()).is_some();
         let Reading { model, workload, consistency, .. } = self.reading;
         let is_chosen = model.is_some() || workload.is_some() || consistency.is_some();
         self.model() == Some(Spec::Counter) && !is_named && !is_chosen && has_final_reads(history)

@@ -114,9 +114,7 @@ pub(super) fn workload(name: &str) -> anyhow::Result<Box<dyn Workload>> {
 
 /// The workload or model of the header, or the model that fits the functions of the operations.
 pub(super) fn detect(path: &Path, history: &History, claim: Option<Claim>) -> anyhow::Result<Criterion> {
-    let named =
-        history.header.as_ref().map(|header| header.workload.as_str()).filter(|name| !name.is_empty());
-    if let Some(name) = named {
+    if let Some(name) = named_workload(history.header.as_ref()) {
         let is_workload = workloads::find(name).is_some();
         return match Model::find(name) {
             Some(Model::Object(spec)) if !is_workload || !has_final_reads(history) => {
@@ -167,8 +165,7 @@ pub(crate) fn model_to_follow(
         Some(Model::Own(_)) => return Ok(None),
         None => {}
     }
-    let named = header.map(|header| header.workload.as_str()).filter(|name| !name.is_empty());
-    let name = reading.workload.as_deref().or(named).with_context(|| {
+    let name = reading.workload.as_deref().or(named_workload(header)).with_context(|| {
         format!("{} does not name its workload; specify --model or --workload", path.display())
     })?;
     let model = workloads::find(name).map_or_else(|| name.parse().ok(), |workload| workload.model());
@@ -188,4 +185,8 @@ fn names(models: &[&'static str]) -> Vec<&'static str> {
 /// Whether a run recorded the history: simulated and foreign ones have no final phase.
 pub(super) fn has_final_reads(history: &History) -> bool {
     (0..history.operations.len()).any(|at| history.operations.is_final(at))
+}
+
+pub(super) fn named_workload(header: Option<&Header>) -> Option<&str> {
+    Some(header?.workload.as_str()).filter(|name| !name.is_empty())
 }

@@ -6,12 +6,13 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::mem;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use checker::{Budget, CheckError, CheckOutcome, Claim, CustomModel, Finding, Invocation, linearizable_as};
 use history::History;
 use history::text::quoted;
+use parking_lot::{Condvar, Mutex};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use workloads::own::interned;
@@ -89,20 +90,20 @@ impl ModelProgram {
     /// Asks questions. After a failure there are no results.
     fn ask(&self, questions: Vec<String>) -> Vec<Answer> {
         let places: Vec<Place> = questions.iter().map(|_| Place::default()).collect();
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         queue.waiting.extend(questions.into_iter().zip(places.iter().cloned()));
         loop {
             if let Some(answers) = places.iter().map(|place| place.get().cloned()).collect() {
                 return answers;
             }
             let Some(mut process) = queue.process.take() else {
-                queue = self.answered.wait(queue).unwrap_or_else(PoisonError::into_inner);
+                self.answered.wait(&mut queue);
                 continue;
             };
             let (asked, open): (Vec<String>, Vec<Place>) = mem::take(&mut queue.waiting).into_iter().unzip();
             drop(queue);
             let answers = self.ask_process(&mut process, &asked);
-            queue = self.queue();
+            queue = self.queue.lock();
             queue.process = Some(process);
             for (place, answer) in open.iter().zip(answers) {
                 place.get_or_init(|| answer);
@@ -120,13 +121,8 @@ impl ModelProgram {
             return vec![Answer::new(); questions.len()];
         };
         let chosen = (0..questions.len()).filter(|at| (asked + at).is_multiple_of(SAMPLED));
-        self.queue().sample.extend(chosen.map(|at| (questions[at].clone(), answers[at].clone())));
+        self.queue.lock().sample.extend(chosen.map(|at| (questions[at].clone(), answers[at].clone())));
         answers
-    }
-
-    /// Its operations are whole.
-    fn queue(&self) -> MutexGuard<'_, QuestionQueue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Asks a fresh process the sample again, and about every key that is violated. Returns what it does differently.
@@ -141,7 +137,7 @@ impl ModelProgram {
             Ok(other) => other,
             Err(reason) => return Ok(Some(reason)),
         };
-        let (questions, answers): (Vec<String>, Vec<Answer>) = self.queue().sample.drain(..).unzip();
+        let (questions, answers): (Vec<String>, Vec<Answer>) = self.queue.lock().sample.drain(..).unzip();
         let repeated = other.ask(questions.clone());
         let differs = questions.iter().zip(answers.iter().zip(&repeated)).find(|(_, (one, two))| one != two);
         if let Some((question, _)) = differs.filter(|_| other.failure.get().is_none()) {

@@ -10,13 +10,13 @@ use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::ops::Range;
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use anyhow::{Context, bail};
 use checker::raft_trace::{self, situations};
 use checker::{CheckOutcome, RunOutcome, Verdict};
 use history::RunPaths;
+use parking_lot::Mutex;
 use reports::campaign::RunResult;
 use serde::{Deserialize, Serialize};
 
@@ -141,7 +141,7 @@ impl Score {
                 runs[run.run as usize - 1].scored(&RunPaths::new(folder.path().join(dir)), result)?;
             // A thousand run directories would fill the disk.
             collect::clear(directory.store(run));
-            let mut score = score.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut score = score.lock();
             score.runs.push(scored);
             write_json(file, &**score)
         })
