@@ -15,13 +15,12 @@ use anyhow::bail;
 use checker::{Budget, CheckOutcome};
 use history::{History, NodeId, Operation, Outcome, Process, read_history};
 use serde_json::Value;
-use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 use workloads::template::Observed;
 use workloads::{Completion, Template, Workload};
 
-use super::load::{Load, Session, join};
+use super::load::{Halted, Load, Session, join};
 
 /// The most time in which no node receives anything. Some systems exchange their state only every 5 s, and then need a second exchange.
 const PATIENCE: Duration = Duration::from_secs(12);
@@ -47,7 +46,7 @@ pub(super) async fn wait(
     nodes: &[NodeId],
     history: &Path,
     uses_services: bool,
-    mut stop: watch::Receiver<bool>,
+    mut stop: Halted,
 ) -> anyhow::Result<()> {
     tokio::select! {
         () = sleep(WITHOUT_READS), if uses_services => Ok(()),
@@ -128,21 +127,19 @@ fn is_valid(workload: &dyn Workload, mut history: History, reads: Vec<Operation>
     checked.map_or(true, |findings| findings.iter().all(|found| found.result.outcome == CheckOutcome::Valid))
 }
 
-/// Empties the queues through these nodes, given with their numbers, until nothing is missing, the limit is over, or the run is stopped.
+/// Empties the queues until nothing is missing, the limit is over, or the run is stopped.
 ///
 /// A message that a client held when it failed returns to its queue only after some time, and a queue may need time to elect a leader.
 /// So a round that finds something missing is followed by another one. All operations are recorded, because each takes a message.
 pub(super) async fn empty_queues(
     load: &Arc<Load>,
-    nodes: impl Iterator<Item = (u32, NodeId)>,
+    mut sessions: Vec<Session>,
     history: &Path,
     limit: Duration,
-    stop: watch::Receiver<bool>,
+    stop: Halted,
     templates: Arc<Vec<Template>>,
 ) -> anyhow::Result<()> {
     let deadline = Instant::now() + limit;
-    let sessions = nodes.map(|(number, node)| Session::open(load.clone(), load.workers + number, node, true));
-    let mut sessions: Vec<Session> = sessions.collect();
     loop {
         let mut running = JoinSet::new();
         for mut session in sessions {

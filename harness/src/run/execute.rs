@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::cluster::RunCluster;
 use super::convergence::{self, empty_queues};
-use super::load::{Load, join};
+use super::load::{Halted, Load, Session, join};
 use super::load_extension::Extension;
 use super::progress::{Progress, Stop};
 use super::recorder::Recorder;
@@ -336,12 +336,16 @@ impl Run<'_> {
         let templates = Arc::new(load.workload.final_templates(used));
         // A process that has ended would let every attempt fail.
         let nodes = (0..).zip(self.plan.node_ids()).filter(|(_, node)| cluster.processes.is_running(node));
+        let sessions = nodes.map(|(i, node)| Session::open(load.clone(), load.workers + i, node, true));
         if load.workload.properties().is_emptied {
-            return empty_queues(load, nodes, &history, limit, halted, templates).await;
+            return empty_queues(load, sessions.collect(), &history, limit, halted, templates).await;
         }
-        let read = |(number, node)| load.clone().final_reads(templates.clone(), number, node, halted.clone());
+        let read = |mut session: Session| {
+            let (templates, halted) = (templates.clone(), halted.clone());
+            async move { Ok(session.one_by_one(&templates, &halted, true).await) }
+        };
         // The coverage reports a node without final reads.
-        join(nodes.map(read).collect(), "a final reader panicked").await.map(drop)
+        join(sessions.map(read).collect(), "a final reader panicked").await.map(drop)
     }
 
     /// Records what the nodes have applied. A voting member that is behind gets time to catch up.
@@ -394,9 +398,9 @@ pub(super) async fn workers(
 /// A flag that becomes true when `over` completes, or when the run is stopped for a reason that `matters`.
 fn halt(
     stop: &watch::Sender<Stop>,
-    matters: impl Fn(Stop) -> bool + Send + Sync + 'static,
+    matters: fn(Stop) -> bool,
     over: impl Future<Output = ()> + Send + 'static,
-) -> watch::Receiver<bool> {
+) -> Halted {
     let (halt, halted) = watch::channel(false);
     let mut stopped = stop.subscribe();
     tokio::spawn(async move {

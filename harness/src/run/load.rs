@@ -36,6 +36,9 @@ const SKIPPED_PAUSE: Duration = Duration::from_millis(1);
 /// Creates the client of a process, from its node and whether it follows hints about the leader.
 pub(crate) type Connect = Box<dyn Fn(&NodeId, bool) -> Box<dyn Client> + Send + Sync>;
 
+/// Becomes true when clients have to stop.
+pub(super) type Halted = watch::Receiver<bool>;
+
 /// What all workers share.
 pub(crate) struct Load {
     pub(crate) connect: Connect,
@@ -64,11 +67,7 @@ pub(crate) struct Load {
 
 impl Load {
     /// Runs one worker until the end of the load, or until `stop`; returns how many templates it used or skipped.
-    pub(crate) async fn work(
-        self: Arc<Self>,
-        worker: u32,
-        mut stop: watch::Receiver<bool>,
-    ) -> anyhow::Result<u64> {
+    pub(crate) async fn work(self: Arc<Self>, worker: u32, mut stop: Halted) -> anyhow::Result<u64> {
         let follow_hints = self.workload.follows_hints(worker, self.workers);
         let mut home =
             Home::new(&self.client_nodes, self.seed, worker, follow_hints, self.election_timeout, self.start);
@@ -114,12 +113,7 @@ impl Load {
     }
 
     /// Waits until a point in time; returns whether the load continues.
-    async fn wait_until(
-        &self,
-        moment: Nanos,
-        alarm: &mut Alarm,
-        stop: &mut watch::Receiver<bool>,
-    ) -> anyhow::Result<bool> {
+    async fn wait_until(&self, moment: Nanos, alarm: &mut Alarm, stop: &mut Halted) -> anyhow::Result<bool> {
         let clock = self.recorder.clock;
         if moment <= clock.now() {
             return Ok(!*stop.borrow());
@@ -133,54 +127,10 @@ impl Load {
     /// Performs the operations before the load through one node. It is an error if one is not acknowledged.
     pub(crate) async fn open(self: Arc<Self>, home: NodeId) -> anyhow::Result<()> {
         let (templates, process) = (self.workload.opening_templates(), self.process_stride - 1);
-        let is_answered = self.one_by_one(&templates, process, home, &watch::channel(false).1, false).await;
+        let mut session = Session::open(self, process, home, true);
+        let is_answered = session.one_by_one(&templates, &watch::channel(false).1, false).await;
         ensure!(is_answered, "the workload could not start: its first operations were not answered");
         Ok(())
-    }
-
-    /// Performs the final reads through one node; returns whether all were answered.
-    pub(crate) async fn final_reads(
-        self: Arc<Self>,
-        templates: Arc<Vec<Template>>,
-        node: u32,
-        home: NodeId,
-        stop: watch::Receiver<bool>,
-    ) -> anyhow::Result<bool> {
-        Ok(self.clone().one_by_one(&templates, self.workers + node, home, &stop, true).await)
-    }
-
-    /// Performs operations in order, each until it is answered or the attempts are used up; returns whether all were answered.
-    async fn one_by_one(
-        self: Arc<Self>,
-        templates: &[Template],
-        process: u32,
-        home: NodeId,
-        stop: &watch::Receiver<bool>,
-        is_final: bool,
-    ) -> bool {
-        let mut session = Session::open(self.clone(), process, home, true);
-        let pause = PATIENT_PAUSE.max(self.election_timeout * PATIENT_TIMEOUTS / PATIENT_ATTEMPTS);
-        for template in templates.iter().filter(|template| self.is_wanted(template)) {
-            let (mut answered, mut attempts, mut parts) = (false, 0, 0);
-            while attempts < PATIENT_ATTEMPTS && parts < MOST_PARTS {
-                let intended = self.recorder.clock.now();
-                let Some(invocation) = session.observed.resolve(template) else { break };
-                answered = *stop.borrow() || session.perform(invocation, intended, is_final).await;
-                if answered && (*stop.borrow() || !session.observed.may_have_more()) {
-                    break;
-                } else if answered {
-                    parts += 1;
-                } else {
-                    attempts += 1;
-                    tokio::time::sleep(pause).await;
-                }
-            }
-            // The rest is skipped for a node that does not answer.
-            if !answered {
-                return false;
-            }
-        }
-        true
     }
 
     /// Whether a template uses one of the requested keys, or no key.
@@ -251,14 +201,36 @@ impl Session {
         false
     }
 
+    /// Performs operations in order, each until it is answered or the attempts are used up; returns whether all were answered.
+    pub(super) async fn one_by_one(&mut self, templates: &[Template], stop: &Halted, is_final: bool) -> bool {
+        let load = self.load.clone();
+        let pause = PATIENT_PAUSE.max(load.election_timeout * PATIENT_TIMEOUTS / PATIENT_ATTEMPTS);
+        for template in templates.iter().filter(|template| load.is_wanted(template)) {
+            let (mut answered, mut attempts, mut parts) = (false, 0, 0);
+            while attempts < PATIENT_ATTEMPTS && parts < MOST_PARTS {
+                let intended = load.recorder.clock.now();
+                let Some(invocation) = self.observed.resolve(template) else { break };
+                answered = *stop.borrow() || self.perform(invocation, intended, is_final).await;
+                if answered && (*stop.borrow() || !self.observed.may_have_more()) {
+                    break;
+                } else if answered {
+                    parts += 1;
+                } else {
+                    attempts += 1;
+                    tokio::time::sleep(pause).await;
+                }
+            }
+            // The rest is skipped for a node that does not answer.
+            if !answered {
+                return false;
+            }
+        }
+        true
+    }
+
     /// Performs each of these final operations until it has returned everything, or is not answered. After the deadline the first one
     /// without an answer is the last.
-    pub(super) async fn complete_each(
-        &mut self,
-        templates: &[Template],
-        deadline: Instant,
-        stop: &watch::Receiver<bool>,
-    ) {
+    pub(super) async fn complete_each(&mut self, templates: &[Template], deadline: Instant, stop: &Halted) {
         let load = self.load.clone();
         for template in templates.iter().filter(|template| load.is_wanted(template)) {
             for _ in 0..MOST_PARTS {

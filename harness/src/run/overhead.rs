@@ -173,6 +173,7 @@ impl Client for Ready {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::run::load::Session;
 
     /// With --keys a worker skips most templates, because each key is used only for a while.
     #[tokio::test]
@@ -201,13 +202,10 @@ mod tests {
         load.election_timeout = Duration::from_secs(1);
         let is_back = move || clock.now() > Nanos::from_millis(5000);
         load.connect = Box::new(move |_, _| if is_back() { Box::new(Ready) } else { Box::new(Refusing) });
-        let (load, templates) = (Arc::new(load), Arc::new(Register.final_templates(1)));
-        load.clone()
-            .final_reads(templates.clone(), 0, NodeId::numbered(1), watch::channel(false).1)
-            .await
-            .unwrap();
-        let counts = load.recorder.counts.clone();
-        drop(load);
+        let (counts, templates) = (load.recorder.counts.clone(), Register.final_templates(1));
+        let mut session = Session::open(Arc::new(load), 1, NodeId::numbered(1), true);
+        assert!(session.one_by_one(&templates, &watch::channel(false).1, true).await);
+        drop(session);
         ending.wait().await.unwrap();
         assert_eq!(counts.ok.load(Ordering::Relaxed), templates.len() as u64);
     }
