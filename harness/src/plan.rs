@@ -27,7 +27,6 @@ use nemesis::schedule::{Quorum, Timing};
 use nemesis::{Kind, Nemesis};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use sha2::{Digest, Sha256};
 use targets::shipped::Shipped;
 use targets::system::System;
 use targets::{Executable, IsolationLevel, Target};
@@ -36,8 +35,8 @@ use workloads::own::Definition;
 
 use self::about::Labels;
 use crate::exit::usage;
-use crate::spelling;
 use crate::store::{Record, read_json};
+use crate::{digest, spelling};
 pub(crate) use applicable::SHARED_SET;
 pub(crate) use faults::{events, guardian};
 pub(crate) use named::{Named, is_path, target_of_file};
@@ -88,9 +87,9 @@ pub(crate) struct Plan {
     /// In a record only its name: [`Self::of_run`] finds it among those of the target.
     #[serde(skip_deserializing, default = "Named::register")]
     pub(crate) workload: Named<dyn Workload>,
-    #[serde(with = "names::nemeses")]
+    #[serde(skip_deserializing, serialize_with = "names::serialize")]
     pub(crate) nemesis: Vec<Nemesis>,
-    #[serde(with = "names::nodes")]
+    #[serde(skip_deserializing)]
     pub(crate) nodes: usize,
     pub(crate) concurrency: u32,
     pub(crate) rate: f64,
@@ -259,6 +258,8 @@ impl Plan {
         Ok(Self {
             workload: Named::of_target(&*target, &info.workload).map_err(usage)?,
             target,
+            nemesis: parse_nemeses(&info.nemesis).with_context(|| path.display().to_string())?,
+            nodes: info.nodes.len(),
             schedule: of_the_load(&info),
             extended_ms: info.load_ms.map_or(0, |load| load.saturating_sub(info.time_limit_ms)),
             binary,
@@ -275,13 +276,11 @@ impl Plan {
     /// The identity of the plan: same plan, same binaries (by their digests), same id.
     pub(crate) fn id(&self, digests: &[&str]) -> anyhow::Result<String> {
         const ID_DIGITS: usize = 12;
-        let mut hash = Sha256::new();
         // How a run is checked and extended makes no other plan of it, and neither do the faults of an extension.
         let mut planned = Self { extend_ms: 0, expect: Expect::Valid.into(), ..self.clone() };
         planned.schedule.retain(|fault| fault.at < Nanos::from(self.time_limit()));
-        hash.update(serde_json::to_vec(&planned).context("cannot serialize the plan")?);
-        digests.iter().for_each(|digest| hash.update(digest));
-        let digest = crate::digest::hex(&hash.finalize());
+        let planned = serde_json::to_value(&planned).context("cannot serialize the plan")?.to_string();
+        let digest = digest::hex(&digest::of_texts([&[&*planned], digests].concat()));
         Ok(format!("{}-{}-{}", self.target.name(), self.workload.name(), &digest[..ID_DIGITS]))
     }
 

@@ -1,8 +1,9 @@
-//! Names of faults and nodes, as they are typed and as `run.json` has them.
+//! Names of faults, as they are typed and as `run.json` has them.
 
 use anyhow::anyhow;
 use nemesis::scenario::{SHIPPED, UnknownScenario};
 use nemesis::{Kind, Nemesis, UnknownNemesis};
+use serde::Serializer;
 
 use crate::exit::usage;
 use crate::spelling;
@@ -48,31 +49,6 @@ pub(super) fn no_scenario(error: UnknownScenario) -> anyhow::Error {
 }
 
 /// Faults as a list of names.
-pub(super) mod nemeses {
-    use nemesis::Nemesis;
-    use serde::de::Error;
-    use serde::{Deserialize, Deserializer, Serializer};
-
-    pub(in crate::plan) fn serialize<S: Serializer>(nemeses: &[Nemesis], to: S) -> Result<S::Ok, S::Error> {
-        to.collect_seq(nemeses.iter().map(Nemesis::to_string))
-    }
-
-    pub(in crate::plan) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Nemesis>, D::Error> {
-        super::parse_nemeses(&Vec::deserialize(from)?).map_err(D::Error::custom)
-    }
-}
-
-/// A number of nodes as the list of their names.
-pub(super) mod nodes {
-    use history::NodeId;
-    use serde::{Deserialize, Deserializer, Serializer};
-
-    #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde asks for a reference")]
-    pub(in crate::plan) fn serialize<S: Serializer>(count: &usize, to: S) -> Result<S::Ok, S::Error> {
-        to.collect_seq((1..=*count).map(NodeId::numbered))
-    }
-
-    pub(in crate::plan) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<usize, D::Error> {
-        Vec::<NodeId>::deserialize(from).map(|nodes| nodes.len())
-    }
+pub(super) fn serialize<S: Serializer>(nemeses: &[Nemesis], to: S) -> Result<S::Ok, S::Error> {
+    to.collect_seq(nemeses.iter().map(Nemesis::to_string))
 }

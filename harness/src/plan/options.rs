@@ -26,11 +26,9 @@ pub(crate) struct Options {
     /// A setting of a system that a file describes: its values and options, such as one that loses writes (see `shakedown list
     /// settings SYSTEM`)
     #[arg(long, value_name = "NAME")]
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) setting: Option<String>,
     /// Connect clients to these nodes only, separated by commas, such as `n1` [default: all]
     #[arg(long, value_delimiter = ',', value_name = "NODES")]
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) clients: Vec<String>,
     /// How clients read: `linearizable`, or `local` (from the memory of the node that is asked: a way to see a violation)
     #[arg(long, default_value = "linearizable", value_name = "CONSISTENCY")]
@@ -70,16 +68,13 @@ pub(crate) struct Options {
     pub(crate) keys: Vec<String>,
     /// The mean latency of messages between the nodes of a program that speaks Maelstrom's protocol, such as 100ms [default: 0]
     #[arg(long, value_name = "TIME")]
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) latency: Option<Named<Mean>>,
     /// How single latencies differ from the mean: `constant`, `uniform` (up to twice the mean) or `exponential` [default: constant]
     #[arg(long, value_name = "DISTRIBUTION", requires = "latency")]
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) latency_dist: Option<Named<Distribution>>,
     /// The neighbours that such a program is told in the workload `broadcast`: `line`, `grid`, `tree` (also `tree3`, `tree4`) or
     /// `total` [default: grid]
     #[arg(long, value_name = "NAME")]
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) topology: Option<Named<Topology>>,
     /// An additional argument for every node, such as `--node-arg=--snapshot-entries=100`. Can be repeated
     #[arg(long = "node-arg", value_name = "ARG", allow_hyphen_values = true)]
