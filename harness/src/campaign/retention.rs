@@ -24,6 +24,16 @@ const PATIENCE: u32 = 4;
 /// The end of the name of a directory that is being deleted.
 const REMOVED: &str = ".removed";
 
+/// All states with their names. The first ones are kept longest.
+pub(crate) const STATES: [(State, &str); 6] = [
+    (State::Ended(RunOutcome::Violation), "violation"),
+    (State::Ended(RunOutcome::Infrastructure), "infrastructure"),
+    (State::Ended(RunOutcome::Unknown), "unknown"),
+    (State::Ended(RunOutcome::Valid), "valid"),
+    (State::Killed, "killed"),
+    (State::Removed, "partly removed"),
+];
+
 /// What may stay.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Limits {
@@ -113,7 +123,7 @@ pub(crate) fn surplus(runs: Vec<Stored>, limits: Limits, now: SystemTime) -> Vec
     surplus.retain(|run| run.state == State::Removed || is_too_old(run));
     let Some(newest) = ended.iter().max_by_key(|run| run.ended).cloned() else { return surplus };
     ended.retain(|run| run.path != newest.path);
-    ended.sort_by_key(|run| (worth(run.state), Reverse(run.ended)));
+    ended.sort_by_key(|run| (STATES.iter().position(|(state, _)| *state == run.state), Reverse(run.ended)));
     let (mut count, mut bytes) = (1, newest.bytes);
     ended.retain(|run| {
         let stays = !is_too_old(run)
@@ -126,16 +136,6 @@ pub(crate) fn surplus(runs: Vec<Stored>, limits: Limits, now: SystemTime) -> Vec
     });
     surplus.extend(ended);
     surplus
-}
-
-/// Lower values are kept longer.
-fn worth(state: State) -> u8 {
-    match state {
-        State::Ended(RunOutcome::Violation) => 0,
-        State::Ended(RunOutcome::Infrastructure) => 1,
-        State::Ended(RunOutcome::Unknown) => 2,
-        State::Ended(RunOutcome::Valid) | State::Killed | State::Removed => 3,
-    }
 }
 
 /// Deletes a run directory.

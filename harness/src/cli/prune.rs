@@ -3,23 +3,12 @@
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
-use checker::RunOutcome;
 use history::text;
 
 use super::usage;
-use crate::campaign::retention::{self, Limits, State, Stored};
+use crate::campaign::retention::{self, Limits, STATES, State, Stored};
 use crate::exit;
 use crate::plan::arguments::duration;
-
-/// What is counted, the worst first.
-const STATES: [(State, &str); 6] = [
-    (State::Ended(RunOutcome::Violation), "violation"),
-    (State::Ended(RunOutcome::Infrastructure), "infrastructure"),
-    (State::Ended(RunOutcome::Unknown), "unknown"),
-    (State::Ended(RunOutcome::Valid), "valid"),
-    (State::Killed, "killed"),
-    (State::Removed, "partly removed"),
-];
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {

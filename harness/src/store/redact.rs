@@ -26,25 +26,17 @@ const ENTITIES: [(&str, char); 5] = [("amp", '&'), ("lt", '<'), ("gt", '>'), ("q
 /// The length of the longest of them, and of a number in its place.
 const ENTITY_BYTES: usize = 10;
 
-/// A file that cannot be changed, or a folder that cannot be read. It may contain secrets.
-struct Unredacted {
-    path: PathBuf,
-    error: io::Error,
-}
-
-impl Unredacted {
-    /// Deletes the file, or at least its content. Returns what happened to it, or why it still has its secrets.
-    fn discard(&self, directory: &Path) -> Result<String, String> {
-        let is_folder = self.path.is_dir();
-        let deleted = if is_folder { fs::remove_dir_all(&self.path) } else { fs::remove_file(&self.path) };
-        let (name, error) = (self.path.strip_prefix(directory).unwrap_or(&self.path).display(), &self.error);
-        let Err(kept) = deleted else {
-            return Ok(format!("{name} was deleted, because secrets could not be removed from it: {error}"));
-        };
-        match File::create(&self.path) {
-            Ok(_) => Ok(format!("{name} was emptied, because secrets could not be removed from it: {error}")),
-            Err(_) => Err(format!("{name} may contain secrets ({error}) and cannot be deleted ({kept})")),
-        }
+/// Deletes a file that cannot be changed or a folder that cannot be read, or at least its content. Returns what happened to it, or
+/// why it still has its secrets.
+fn discard(path: &Path, error: &io::Error, directory: &Path) -> Result<String, String> {
+    let deleted = if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
+    let name = path.strip_prefix(directory).unwrap_or(path).display();
+    let Err(kept) = deleted else {
+        return Ok(format!("{name} was deleted, because secrets could not be removed from it: {error}"));
+    };
+    match File::create(path) {
+        Ok(_) => Ok(format!("{name} was emptied, because secrets could not be removed from it: {error}")),
+        Err(_) => Err(format!("{name} may contain secrets ({error}) and cannot be deleted ({kept})")),
     }
 }
 
@@ -58,8 +50,8 @@ pub(crate) fn directory(directory: &Path, secrets: &[&str]) -> io::Result<()> {
         visit(directory, &patterns, &mut unredacted);
     }
     let mut kept = Vec::new();
-    for file in unredacted {
-        match file.discard(directory) {
+    for (path, error) in unredacted {
+        match discard(&path, &error, directory) {
             Ok(note) => print::notice("note:", &note),
             Err(reason) => kept.push(reason),
         }
@@ -82,10 +74,10 @@ pub(crate) fn value<T: Serialize + DeserializeOwned>(value: T, secrets: &[&str])
     })
 }
 
-fn visit(directory: &Path, patterns: &Patterns, unredacted: &mut Vec<Unredacted>) {
+fn visit(directory: &Path, patterns: &Patterns, unredacted: &mut Vec<(PathBuf, io::Error)>) {
     let entries = fs::read_dir(directory).and_then(Iterator::collect::<io::Result<Vec<_>>>);
     let entries = entries.unwrap_or_else(|error| {
-        unredacted.push(Unredacted { path: directory.to_owned(), error });
+        unredacted.push((directory.to_owned(), error));
         Vec::new()
     });
     for entry in entries {
@@ -98,7 +90,7 @@ fn visit(directory: &Path, patterns: &Patterns, unredacted: &mut Vec<Unredacted>
             && let Err(error) = clean_file(&path, patterns)
             && path.exists()
         {
-            unredacted.push(Unredacted { path, error });
+            unredacted.push((path, error));
         }
     }
 }

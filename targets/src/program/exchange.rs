@@ -70,7 +70,7 @@ pub(super) struct Exchange {
     pub(super) command: ProgramCommand,
     pub(super) timeout: Duration,
     pub(super) operations: mpsc::UnboundedReceiver<Operation>,
-    pub(super) started: watch::Sender<Option<Result<(), ProgramError>>>,
+    pub(super) started: watch::Sender<Option<Result<(), String>>>,
     pub(super) problems: Arc<Problems>,
 }
 
@@ -80,7 +80,7 @@ impl Exchange {
         loop {
             self.started.send_replace(None);
             let started = self.start().await;
-            self.started.send_replace(Some(started.as_ref().map(|_| ()).map_err(Clone::clone)));
+            self.started.send_replace(Some(started.as_ref().map(drop).map_err(ToString::to_string)));
             match started {
                 Ok(mut program) => {
                     let mut in_flight = InFlight::new(2 * self.timeout);

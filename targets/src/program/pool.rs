@@ -44,7 +44,12 @@ impl ClientPrograms {
     pub async fn prepare(&self, home: &NodeId, count: usize) -> Result<(), String> {
         let programs: Vec<_> = (0..count).map(|_| self.take(home)).collect();
         for program in programs {
-            program.ready().await.map_err(|error| error.to_string())?;
+            let started =
+                program.started.clone().wait_for(Option::is_some).await.map(|started| started.clone());
+            started
+                .ok()
+                .flatten()
+                .expect("invariant: the task runs while there is a sender of operations")?;
             self.put_back(home, program);
         }
         Ok(())
@@ -108,23 +113,13 @@ impl ClientPrograms {
 struct RunningProgram {
     operations: mpsc::UnboundedSender<Operation>,
     /// The result of the present start; `None` while the program is starting.
-    started: watch::Receiver<Option<Result<(), ProgramError>>>,
+    started: watch::Receiver<Option<Result<(), String>>>,
     /// The numbers by which it tells its clients apart. One is taken while a client or an operation refers to it.
     numbers: Mutex<Vec<Arc<usize>>>,
     last_id: AtomicU64,
 }
 
 impl RunningProgram {
-    /// Waits until the program has started.
-    ///
-    /// # Errors
-    /// Why it could not.
-    async fn ready(&self) -> Result<(), ProgramError> {
-        let mut started = self.started.clone();
-        let result = started.wait_for(Option::is_some).await.map(|result| result.clone());
-        result.ok().flatten().expect("invariant: the task runs while there is a sender of operations")
-    }
-
     /// A number for another client: the smallest free one, so that a program keeps few connections.
     fn number(&self) -> Arc<usize> {
         let mut numbers = self.numbers.lock();

@@ -115,15 +115,13 @@ impl Probe {
     async fn ask(self: Arc<Self>, node: SocketAddr) -> Result<String, String> {
         let Some(status) = &self.status else { return Err("there is no [status]".to_owned()) };
         let answers = self.answers(node);
-        let _one_at_a_time = match &status.ask {
-            Question::Url(_) => None,
-            Question::Command(_) => Some(answers.asking.lock().await),
-        };
+        let _one_at_a_time;
         let answer = match &status.ask {
             Question::Url(url) => {
                 self.get(&self.values(node).fill(url), status.timeout.unwrap_or(LIMIT)).await
             }
             Question::Command(words) => {
+                _one_at_a_time = answers.asking.lock().await;
                 if let Some(answer) = answers.within(COMMAND_PERIOD) {
                     return answer;
                 }

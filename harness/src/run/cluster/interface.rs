@@ -14,14 +14,10 @@ use workloads::Request;
 use super::{RunCluster, WRITE_PAUSE};
 
 impl RunCluster {
-    /// The address of a node past the links.
-    fn direct(&self, node: &NodeId) -> Result<SocketAddr, String> {
-        self.direct.get(node).copied().ok_or_else(|| format!("{node} is not a node of this cluster"))
-    }
-
     /// The addresses of a node for membership changes.
     fn peer(&self, node: &NodeId) -> Result<Peer, String> {
-        Ok(Peer { client: self.direct(node)?, address: self.launches[node].peers[node], node: node.clone() })
+        let client = self.address(node).ok_or_else(|| format!("{node} is not a node of this cluster"))?;
+        Ok(Peer { client, address: self.launches[node].peers[node], node: node.clone() })
     }
 
     fn membership(&self) -> Result<&dyn Membership, &'static str> {
@@ -154,7 +150,7 @@ impl Cluster for RunCluster {
     }
 
     async fn wait_ready(&self, node: &NodeId, limit: Duration) -> Result<(), String> {
-        let address = self.direct(node)?;
+        let address = self.peer(node)?.client;
         let deadline = Instant::now() + limit.max(self.target.start_timeout());
         while !self.is_ready(node).await {
             if !self.processes.is_running(node) {
