@@ -15,8 +15,7 @@ use workloads::{Run, Workload};
 
 use self::criterion::{Criterion, workload};
 use self::how_checked::HowChecked;
-use crate::plan::availability::Limits;
-use crate::plan::own_workload;
+use crate::plan::{Limits, own_workload};
 use crate::run::logs;
 use crate::store::{Record, read_json};
 
@@ -29,7 +28,6 @@ pub(crate) mod how_checked;
 mod input;
 pub(crate) mod model_program;
 pub(crate) mod models;
-mod nil;
 mod questions;
 mod reading;
 pub(crate) mod user_program;

@@ -6,7 +6,6 @@ pub(crate) mod about;
 pub(crate) mod addresses;
 mod applicable;
 pub(crate) mod arguments;
-pub(crate) mod availability;
 pub(crate) mod binary;
 pub(crate) mod build_digest;
 mod faults;
@@ -41,7 +40,7 @@ pub(crate) use applicable::SHARED_SET;
 pub(crate) use faults::{events, guardian};
 pub(crate) use named::{Named, is_path, target_of_file};
 pub(crate) use names::{parse_nemeses, separated};
-pub(crate) use options::Options;
+pub(crate) use options::{Limits, Options};
 pub(crate) use schedule::Missing;
 
 /// The most nodes of a cluster; links grow with the square of it.

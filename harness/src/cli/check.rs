@@ -5,16 +5,19 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::Context;
-use checker::{Budget, Claim, Verdict};
-use history::RunPaths;
+use anyhow::{Context, bail};
+use checker::{Budget, Claim, RunOutcome, Standing, Verdict};
 use history::import::Format;
+use history::{Header, RunPaths};
 use serde_json::json;
+use tokio::sync::watch;
 
-use crate::exit::{self, usage};
-use crate::judge::{self, CheckReport, Reading, check_progress};
+use crate::exit::usage;
+use crate::judge::follow::{Follow, Followed};
+use crate::judge::{CheckReport, Reading, check_progress};
 use crate::plan::arguments::duration;
 use crate::run::progress::Progress;
+use crate::{exit, interrupts, judge, store};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -22,7 +25,7 @@ pub(super) struct Args {
     #[arg(required = true)]
     files: Vec<PathBuf>,
     #[command(flatten)]
-    pub(super) reading: Reading,
+    reading: Reading,
     /// The time limit per file, such as 90s or 10m
     #[arg(long, default_value = "60s", value_parser = positive_duration)]
     check_time_limit: Duration,
@@ -37,14 +40,14 @@ pub(super) struct Args {
     draw: Option<PathBuf>,
     /// Print JSON: one object for a single file, otherwise one line per file
     #[arg(long)]
-    pub(super) json: bool,
+    json: bool,
     /// Check a history (or a run directory `….partial`) while it is being written, until there is a violation, the run ends, or
     /// you press Ctrl-C
     #[arg(long, conflicts_with_all = ["format", "independent"])]
     follow: bool,
     /// With --follow: stop when the file has not grown for this time, such as 10s or 2m
     #[arg(long, value_name = "TIME", value_parser = duration, requires = "follow")]
-    pub(super) until_idle: Option<Duration>,
+    until_idle: Option<Duration>,
 }
 
 fn positive_duration(text: &str) -> Result<Duration, String> {
@@ -76,7 +79,7 @@ impl Args {
         check(&[file.to_owned()], &reading, &budget).map_err(usage)
     }
 
-    pub(super) fn budget(&self) -> Budget {
+    fn budget(&self) -> Budget {
         Budget {
             time: self.check_time_limit,
             memory_bytes: self.check_memory_limit << 20,
@@ -95,7 +98,7 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let file = |file: &PathBuf| if file == Path::new("-") { standard_input() } else { Ok(file.clone()) };
     let files: Vec<PathBuf> = args.files.iter().map(file).collect::<Result<_, _>>()?;
     match &files[..] {
-        [file] if args.follow => super::follow::main(file, args),
+        [file] if args.follow => follow(file, args),
         _ if args.follow => Err(usage("--follow takes a single file".to_owned())),
         files if files.len() == 1 || args.reading.merge => {
             let checked = check(files, &args.reading, &args.budget()).map_err(usage)?;
@@ -133,7 +136,7 @@ fn draw(verdict: &Verdict, folder: &Path) -> anyhow::Result<()> {
 }
 
 /// Prints a single verdict; returns its exit code.
-pub(super) fn show(checked: &CheckReport, as_json: bool) -> anyhow::Result<u8> {
+fn show(checked: &CheckReport, as_json: bool) -> anyhow::Result<u8> {
     tell_remarks(checked);
     if as_json {
         println!("{}", checked.to_json()?);
@@ -200,4 +203,92 @@ pub(super) fn tell_remarks(checked: &CheckReport) {
     for remark in &checked.remarks {
         eprintln!("{:>12} {remark}", "note:");
     }
+}
+
+/// Checks a history while it is being written.
+fn follow(file: &Path, args: &Args) -> anyhow::Result<u8> {
+    let (reading, budget) = (&args.reading, &args.budget());
+    let path = growing_history(file).map_err(usage)?;
+    let full_check = || judge::file(&store::history_by_now(&path), reading, budget);
+    let model = |header: Option<&Header>| judge::model_to_follow(&path, reading, header);
+    let follow = Follow { path: &path, model: &model, budget, full_check: &full_check };
+    // Kept until the end, because the final check of the file can take long, too.
+    let interrupted = interrupts::listen(|| ())?;
+    let display = Progress::new();
+    let mut update = |operations, standing| display.now("Following", &words(operations, standing));
+    let followed = follow.run(is_over(path.clone(), interrupted.clone(), args.until_idle), &mut update);
+    display.clear();
+    let checked = followed.and_then(|followed| conclude(followed, &path, &full_check));
+    let checked = checked.map_err(|error| match Format::detect(&path) {
+        Ok(format) if format != Format::Jsonl => usage(format!(
+            "{error:#}\nthis looks like {format}, and such a history is checked without --follow"
+        )),
+        _ => usage(error),
+    });
+    show(&checked?, args.json)
+}
+
+fn growing_history(file: &Path) -> anyhow::Result<PathBuf> {
+    let path = if file.is_dir() { RunPaths::new(file).history_plain() } else { file.to_owned() };
+    if !path.exists() {
+        bail!(
+            "{} is not there; a run that is going on has it as STORE/RUN.partial/history.jsonl, and one that is over is \
+             checked without --follow",
+            path.display()
+        );
+    }
+    Ok(path)
+}
+
+/// Whether the history is complete: the run has ended, the user interrupted, or the file has not grown for the given time.
+fn is_over(
+    path: PathBuf,
+    interrupted: watch::Receiver<bool>,
+    until_idle: Option<Duration>,
+) -> impl FnMut() -> bool {
+    let mut length = 0;
+    let mut since = Instant::now();
+    move || {
+        let Ok(metadata) = path.metadata() else { return true };
+        if metadata.len() != length {
+            (length, since) = (metadata.len(), Instant::now());
+        }
+        *interrupted.borrow() || until_idle.is_some_and(|limit| since.elapsed() >= limit)
+    }
+}
+
+fn words(operations: u64, standing: Option<Standing>) -> String {
+    let Some(Standing { until, held_bytes, lost, .. }) = standing else {
+        return format!("{operations} operations");
+    };
+    let lost = lost.map_or_else(String::new, |(keys, _)| format!("  {keys} keys left out"));
+    format!("{operations} operations  checked up to {until}  {} KiB held{lost}", held_bytes >> 10)
+}
+
+/// The verdict of the incremental check, or of a final check of the whole file if the former left something out or the latter has
+/// a better explanation.
+fn conclude(
+    mut followed: Followed,
+    path: &Path,
+    full_check: &dyn Fn() -> anyhow::Result<CheckReport>,
+) -> anyhow::Result<CheckReport> {
+    if let Some(checked) = followed.violation.take() {
+        return Ok(checked);
+    }
+    let Some(verdict) = followed.verdict() else {
+        let mut checked = full_check()?;
+        checked.remarks.extend(
+            followed.left_out().map(|why| format!("{why}, so the whole file was checked at the end")),
+        );
+        return Ok(checked);
+    };
+    // The check of the whole file has better explanations, and detects lines that are out of order.
+    let check_again = verdict.outcome == RunOutcome::Violation;
+    if let Some(checked) = check_again.then(full_check).and_then(Result::ok)
+        && (checked.verdict.outcome == RunOutcome::Violation || !followed.is_run())
+    {
+        return Ok(checked);
+    }
+    let remarks = judge::truncation_remark(path, followed.truncation.as_ref());
+    Ok(CheckReport { run: None, verdict, depends: None, remarks, how_checked: None })
 }

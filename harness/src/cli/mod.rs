@@ -7,7 +7,6 @@ mod completions;
 mod ctl;
 mod doctor;
 mod export;
-mod follow;
 mod generate;
 mod install;
 mod liar;

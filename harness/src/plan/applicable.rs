@@ -8,7 +8,7 @@ use targets::system::System;
 use targets::{Executable, Target};
 use workloads::{Feature, Reads, Workload};
 
-use super::availability::TOTAL;
+use super::options::TOTAL;
 use super::{Net, Plan, own_workload};
 use crate::exit::usage;
 use crate::{server, spelling};

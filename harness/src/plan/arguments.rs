@@ -16,8 +16,8 @@ use workloads::availability::Availability;
 use workloads::{Promised, Workload};
 
 use super::about::Labels;
-use super::availability::Limits;
 use super::faults::{self, every_fault, is_program, wants_all};
+use super::options::Limits;
 use super::{
     CONCURRENCY_LIMIT, NODE_LIMIT, Named, Net, Options, Plan, ROUTED_NODE_LIMIT, addresses, applicable,
     binary, own_workload, separated,
