@@ -39,7 +39,6 @@ pub(crate) fn of_texts<'a>(texts: impl IntoIterator<Item = &'a str>) -> Vec<u8> 
     hash.finalize().to_vec()
 }
 
-/// Bytes as hexadecimal digits.
 pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -141,7 +141,6 @@ impl Plan {
         }
     }
 
-    /// What connects the nodes.
     pub(crate) fn net(&self) -> Net {
         if faults::is_program(&*self.target) {
             return Net::Router;
@@ -168,7 +167,6 @@ impl Plan {
         self.nemesis.iter().any(|nemesis| such(nemesis.kind()))
     }
 
-    /// Whether the nodes need simulated disks.
     pub(crate) fn needs_disks(&self) -> bool {
         self.nemesis.iter().any(Nemesis::needs_disks)
             || self.schedule.iter().any(nemesis::scenario::needs_disks)
@@ -211,7 +209,6 @@ impl Plan {
         })
     }
 
-    /// When faults come.
     pub(crate) fn fault_timing(&self) -> Timing {
         let Options { nemesis_interval, quiet, quorum, .. } = &self.options;
         Timing {

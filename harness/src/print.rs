@@ -16,7 +16,6 @@ const LEAST_WIDTH: usize = 40;
 /// The first error of standard output.
 static REFUSED: OnceLock<io::Error> = OnceLock::new();
 
-/// Writes to standard output.
 pub(crate) fn out(text: Arguments<'_>) {
     // A closed pipe is not an error.
     if let Err(error) = io::stdout().write_fmt(text)

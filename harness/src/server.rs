@@ -72,7 +72,6 @@ fn member(text: &str) -> Result<(String, SocketAddr), String> {
     Ok((id.to_owned(), address))
 }
 
-/// Runs a node until it is stopped.
 pub(crate) fn run(node: Node) -> anyhow::Result<()> {
     let server = SERVER.get().context("this program contains no server")?;
     (server.run)(node)

@@ -7,24 +7,20 @@ use workloads::Workload;
 
 use crate::judge::models::Model;
 
-/// Parses the name of a model.
 pub(crate) fn model(name: &str) -> Result<Model, String> {
     let known: Vec<&str> = Model::all().map(|(name, _)| name).collect();
     Model::find(name).ok_or_else(|| unknown("model", name, &known, Some("models")))
 }
 
-/// Parses the name of a built-in workload.
 pub(crate) fn workload(name: &str) -> Result<Box<dyn Workload>, String> {
     let known: Vec<&str> = workloads::all().iter().map(|workload| workload.name()).collect();
     workloads::find(name).ok_or_else(|| unknown("workload", name, &known, Some("workloads")))
 }
 
-/// Parses the name of a claim.
 pub(crate) fn claim(name: &str) -> Result<Claim, String> {
     name.parse().map_err(|_| unknown("claim", name, &Claim::ALL.map(Claim::name), Some("claims")))
 }
 
-/// Parses the name of a history format.
 pub(crate) fn format(name: &str) -> Result<Format, String> {
     name.parse().map_err(|_| unknown("format", name, &Format::ALL.map(Format::name), None))
 }

@@ -226,7 +226,6 @@ pub(crate) fn write_json(path: &Path, value: &impl Serialize) -> anyhow::Result<
     files::write(path, &(serde_json::to_string_pretty(value).context("cannot serialize")? + "\n"))
 }
 
-/// Reads a JSON file.
 pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
     let text = fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
     serde_json::from_slice(&text).with_context(|| format!("{} is invalid", path.display()))

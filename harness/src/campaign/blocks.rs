@@ -73,7 +73,6 @@ impl<T: Clone> Names<T> {
 }
 
 impl Campaign {
-    /// Reads a file.
     pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
         let wrong = |why: &dyn Display| usage(format!("{}: {why}", path.display()));
         let campaign: Self = toml::from_str(&files::read_input(path)?).map_err(|error| wrong(&error))?;

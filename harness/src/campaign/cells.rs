@@ -44,7 +44,6 @@ impl PlannedCell {
     }
 }
 
-/// The cells of a campaign.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Cells {
     pub(crate) all: Vec<PlannedCell>,

@@ -65,7 +65,6 @@ impl FromStr for Limit {
     }
 }
 
-/// The difference of a measurement.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(crate) struct Difference {
     pub(crate) measurement: &'static str,
@@ -76,14 +75,12 @@ pub(crate) struct Difference {
     pub(crate) change: f64,
     /// The noise as a share; `None` without repeated runs of a cell.
     pub(crate) noise: Option<f64>,
-    /// The number of cells.
     pub(crate) cells: usize,
     pub(crate) remark: String,
     #[serde(skip)]
     worse: f64,
 }
 
-/// One of the two sides.
 #[derive(Debug, Clone)]
 pub(crate) struct Side {
     /// The tested commit; empty if it is not known.
@@ -100,7 +97,6 @@ pub(crate) struct GoneFailure {
     pub(crate) reason: String,
 }
 
-/// Two campaigns compared.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(crate) struct Comparison {
     pub(crate) schema: u32,
@@ -114,7 +110,6 @@ pub(crate) struct Comparison {
 }
 
 impl Comparison {
-    /// Compares two sets of runs.
     pub(crate) fn of(before: &Side, after: &Side, limits: &[Limit]) -> Self {
         let gone = gone(before, after);
         let (before, after) = (&before.runs[..], &after.runs[..]);

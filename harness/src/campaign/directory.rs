@@ -76,7 +76,6 @@ impl Directory {
         written.with_context(|| format!("cannot write {}", self.path.join(RESULTS).display()))
     }
 
-    /// The store of a run.
     pub(crate) fn store(&self, run: &PlannedRun) -> PathBuf {
         self.path.join(store(run))
     }

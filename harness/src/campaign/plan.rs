@@ -43,7 +43,6 @@ pub(crate) struct CampaignPlan {
 type Draft<'a> = (&'a PlannedCell, u64, Option<Earlier>);
 
 impl CampaignPlan {
-    /// Plans a campaign.
     pub(crate) fn new(inputs: &Inputs) -> Self {
         Self::of_drafts(inputs, drafts(inputs))
     }
@@ -98,7 +97,6 @@ impl CampaignPlan {
         }
     }
 
-    /// Reads the file.
     pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
         let (shown, text) = (path.display(), files::read_input(path)?);
         let mut lines = text.lines().map(str::as_bytes);

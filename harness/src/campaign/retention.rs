@@ -138,7 +138,6 @@ pub(crate) fn surplus(runs: Vec<Stored>, limits: Limits, now: SystemTime) -> Vec
     surplus
 }
 
-/// Deletes a run directory.
 pub(crate) fn remove(run: &Stored) -> anyhow::Result<()> {
     let mut name = run.path.clone().into_os_string();
     if run.state != State::Removed {

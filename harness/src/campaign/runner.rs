@@ -40,7 +40,6 @@ const TIMED: &str = "availability";
 pub(crate) struct Settings {
     /// How many runs at once.
     pub(crate) jobs: usize,
-    /// How long.
     pub(crate) budget: Option<Duration>,
     pub(crate) shard: Option<Shard>,
 }

@@ -12,7 +12,6 @@ use crate::exit::{self, usage};
 use crate::plan::{binary, quoted, target_of_file};
 use crate::{files, spelling};
 
-/// The arguments of `doctor`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     /// Targets and faults, as in `doctor etcd clock`: tests only what they need. The exit code is 5 if one of them does not work

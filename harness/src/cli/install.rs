@@ -29,7 +29,6 @@ pub(super) struct Args {
     yes: bool,
 }
 
-/// What happens to a line.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum LineAction {
     /// It is a command that can run.
@@ -53,7 +52,6 @@ impl LineAction {
     }
 }
 
-/// What happens to each line.
 fn ways(lines: &str, is_root: bool, has: impl Fn(&str) -> bool) -> Vec<(LineAction, &str)> {
     let mut ways: Vec<(LineAction, &str)> = Vec::new();
     for line in lines.lines() {

@@ -11,7 +11,6 @@ use crate::{files, print, spelling};
 
 /// The description; `NAME` stands for the name of the system.
 const DESCRIPTION: &str = include_str!("new/system.toml");
-/// The client program.
 const CLIENT: &str = include_str!("../../../examples/client.py");
 
 #[derive(Debug, clap::Args)]

@@ -48,7 +48,6 @@ pub(crate) enum NilReadMeaning {
 pub(crate) struct AlternativeVerdict {
     /// The option that selects it.
     pub(crate) option: &'static str,
-    /// Its outcome.
     pub(crate) outcome: RunOutcome,
     /// A sentence about its result.
     pub(crate) reason: String,

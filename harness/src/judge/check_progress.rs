@@ -10,7 +10,6 @@ use crate::run::progress::Progress as Display;
 
 /// A shorter check shows nothing.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// The interval of updates.
 const PERIOD: Duration = Duration::from_millis(200);
 
 /// Runs a check with `budget`, and shows its progress on `display`.

@@ -31,7 +31,6 @@ const FULL_CHECK_SHARE: u32 = 3;
 
 /// What to follow, and how.
 pub(crate) struct Follow<'a> {
-    /// The history.
     pub(crate) path: &'a Path,
     /// The model for the incremental check of a history with this header, if there is one.
     pub(crate) model: &'a dyn Fn(Option<&Header>) -> anyhow::Result<Option<Spec>>,
@@ -57,7 +56,6 @@ impl Followed {
         self.header.as_ref().is_some_and(|header| !header.run_id.is_empty())
     }
 
-    /// Whether there is a violation.
     pub(crate) fn is_violation(&self) -> bool {
         self.violation.is_some()
             || self.stream.as_ref().is_some_and(|stream| stream.standing().broken.is_some())
@@ -142,7 +140,6 @@ impl Follow<'_> {
     }
 }
 
-/// An item from the reader.
 enum ReaderEvent {
     Header(Option<Header>),
     /// An event, and its line.

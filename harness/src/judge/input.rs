@@ -114,7 +114,6 @@ impl Input {
             || self.readers.len() > 1
     }
 
-    /// The remarks of the readers.
     pub(super) fn remarks(&self) -> Vec<String> {
         let mut remarks = Vec::new();
         for (reader, shift) in self.readers.iter().zip(&self.shifts) {
@@ -199,7 +198,6 @@ pub(super) fn refuse_claim_about_time(reader: &EventReader, claim: Option<Claim>
     )
 }
 
-/// The remark about assumed initial values.
 pub(super) fn initial_remark(values: &[(Value, Value)]) -> Option<String> {
     let (key, value) = values.first()?;
     let key = match key {

@@ -223,7 +223,6 @@ struct Reply {
     error: Option<String>,
 }
 
-/// A running model.
 struct Process {
     name: String,
     running: Running,

@@ -31,7 +31,6 @@ pub(crate) enum Own {
 }
 
 impl Own {
-    /// All of them.
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         let listed = Check::ALL.into_iter().map(Self::Listed);
         let others = [Self::CausalReverse, Self::InsertOrder].into_iter();

@@ -70,11 +70,8 @@ pub(crate) struct Reading {
     pub(super) is_cut: bool,
 }
 
-/// The values of `check --order`.
 const ORDERS: [(&str, Order); 2] = [("lines", Order::Lines), ("times", Order::Times)];
-/// The values of `check --unsuccessful`.
 const UNSUCCESSFUL: [(&str, Unsuccessful); 2] = [("info", Unsuccessful::Info), ("fail", Unsuccessful::Fail)];
-/// The values of `check --cas-result`.
 const CAS_RESULTS: [(&str, CasResult); 3] =
     [("matched", CasResult::Matched), ("old", CasResult::Old), ("new", CasResult::New)];
 

@@ -30,14 +30,12 @@ pub(crate) fn located(program: &str) -> Option<PathBuf> {
     }
 }
 
-/// The executables of a run.
 #[derive(Debug, Clone)]
 pub(crate) struct Binaries {
     /// The program of a node.
     pub(crate) target: PathBuf,
     /// The file or folder that is tested, if it is not that program: a script or an interpreter starts it.
     server: Option<PathBuf>,
-    /// What nodes are upgraded to.
     pub(crate) upgrade: Option<PathBuf>,
 }
 
@@ -67,7 +65,6 @@ pub(crate) fn installed(system: &System) -> anyhow::Result<()> {
     system.missing().map_or(Ok(()), |missing| Err(not_installed(system, &missing)))
 }
 
-/// The error about what is missing.
 pub(crate) fn not_installed(target: &dyn Target, missing: &Missing) -> anyhow::Error {
     exit::with(exit::INFRASTRUCTURE, format!("{}: {missing}", target.name()))
 }

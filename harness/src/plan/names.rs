@@ -13,7 +13,6 @@ pub(crate) fn separated(list: &[String]) -> Vec<String> {
     list.iter().map(|name| name.trim().to_owned()).filter(|name| !name.is_empty()).collect()
 }
 
-/// Parses names of faults.
 pub(crate) fn parse_nemeses(names: &[String]) -> anyhow::Result<Vec<Nemesis>> {
     let parse = |name: &String| {
         name.parse().map_err(|error| match error {

@@ -13,7 +13,6 @@ use rustix::time::{
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
-/// A timer of one task.
 pub(super) struct Alarm(AsyncFd<OwnedFd>);
 
 impl Alarm {

@@ -57,7 +57,6 @@ const SHELL: &str = "/bin/sh";
 /// The longest first line of a script; the kernel reads 256 bytes.
 const LINE_LIMIT_BYTES: u64 = 256;
 
-/// A running cluster.
 pub(crate) struct RunCluster {
     pub(crate) target: Arc<dyn Target>,
     pub(crate) processes: Arc<Processes>,
@@ -78,11 +77,9 @@ pub(crate) struct RunCluster {
     upgrade: Option<Upgrade>,
     operator: Option<Box<dyn Operator>>,
     membership: Option<Box<dyn Membership>>,
-    /// The initial start parameters of each node.
     launches: BTreeMap<NodeId, Launch>,
     /// The name of the program and the arguments that all nodes have.
     program: Vec<String>,
-    /// The additional arguments of every node.
     extra_args: Vec<String>,
     /// The requests of the harness: one that reads, and then one that writes if there is one.
     own_requests: Vec<Request>,
@@ -248,7 +245,6 @@ impl RunCluster {
         Ok(())
     }
 
-    /// A client of a process.
     pub(crate) fn client(&self, options: &ClientOptions) -> Box<dyn Client> {
         client(&*self.target, self.programs.as_ref(), options)
     }
@@ -409,7 +405,6 @@ fn messaging(plan: &Plan, paths: &RunPaths) -> Messaging {
     }
 }
 
-/// The start parameters of each node.
 fn launches(plan: &Plan, network: &Network, paths: &RunPaths) -> BTreeMap<NodeId, Launch> {
     let loses_power = plan.needs_disks();
     let launch = |(node, listens): (&NodeId, &ListenAddresses)| {

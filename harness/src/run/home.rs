@@ -14,7 +14,6 @@ use workloads::Rng;
 
 /// The pause after the first refusal. It doubles with each further one.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
-/// The longest pause.
 const LONGEST_PAUSE: Duration = Duration::from_millis(200);
 /// The refusals in a row after which a client leaves its node.
 const REFUSALS: u32 = 2;
@@ -74,7 +73,6 @@ impl Home {
         }
     }
 
-    /// The present node.
     pub(super) fn node(&self) -> &NodeId {
         &self.nodes[self.at]
     }

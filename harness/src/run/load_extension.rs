@@ -55,7 +55,6 @@ impl Extension {
         }
     }
 
-    /// Waits for the end of the load.
     pub(super) async fn over(self) {
         let (mut meter, latest) = (self.meter, self.end + self.limit);
         if self.limit < PERIOD {
@@ -101,7 +100,6 @@ fn missing_faults(measured: &[Measured]) -> Missing {
     Missing { kinds, operations: missing.iter().any(|one| one.need == Need::OperationsUnderFaults) }
 }
 
-/// Measures the coverage of a running load.
 struct CoverageMeter {
     info: RunInfo,
     paths: RunPaths,

@@ -37,11 +37,9 @@ use crate::plan::{self, Net, Plan, addresses};
 use crate::store::{self, OpenRun, redact};
 use crate::{exit, interrupts, print};
 
-/// The result of a run.
 pub(crate) struct Outcome {
     pub(crate) verdict: Verdict,
     pub(crate) code: u8,
-    /// Its files.
     pub(crate) paths: RunPaths,
     /// The time of the first anomaly, in seconds since the start of the load.
     pub(crate) first_anomaly_seconds: Option<f64>,

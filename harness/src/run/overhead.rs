@@ -30,7 +30,6 @@ use super::recorder::{Ending, Recorder};
 use crate::exit;
 use crate::store::Record;
 
-/// The seed of all templates.
 const SEED: u64 = 1;
 
 /// The time limit for the greeting of a client program.

@@ -14,16 +14,13 @@ use tokio::sync::watch;
 use super::recorder::{LiveCounts, Recorder};
 use crate::print;
 
-/// The update interval of the live line.
 const LIVE_PERIOD: Duration = Duration::from_millis(200);
-/// The interval of plain lines.
 const PLAIN_PERIOD: Duration = Duration::from_secs(5);
 
 /// The display of a run.
 #[derive(Clone)]
 pub(crate) struct Progress {
     live: Option<ProgressBar>,
-    /// Whether nothing is shown.
     pub(crate) is_silent: bool,
     /// The faults that are active, by their positions in the schedule.
     faults: Arc<Mutex<BTreeMap<u32, String>>>,
@@ -39,12 +36,10 @@ impl Progress {
         Self { live, is_silent: false, faults: Arc::default() }
     }
 
-    /// Shows nothing.
     pub(crate) fn silent() -> Self {
         Self { live: None, is_silent: true, faults: Arc::default() }
     }
 
-    /// Whether there is a live line.
     pub(crate) fn is_live(&self) -> bool {
         self.live.is_some()
     }

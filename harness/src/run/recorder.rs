@@ -79,7 +79,6 @@ impl Recorder {
         let _ended = self.queue.send(Record::Client(event)).await;
     }
 
-    /// Records a run event.
     pub(crate) async fn run_event(&self, event: RunEvent) {
         let _ended = self.queue.send(Record::Run(event)).await;
     }

@@ -10,12 +10,10 @@ use history::{Nanos, RunEvent};
 
 use super::recorder::Recorder;
 
-/// The interval of the detector.
 const PERIOD: Duration = Duration::from_millis(20);
 /// The minimum delay that counts as a stall.
 const STALL: Duration = Duration::from_millis(250);
 
-/// A running detector.
 pub(crate) struct StallDetector {
     stop: Arc<AtomicBool>,
     /// The length of all stalls, in nanoseconds.
@@ -33,12 +31,10 @@ impl StallDetector {
         Ok(Self { stop, length, thread })
     }
 
-    /// The length of all stalls so far.
     pub(crate) fn length(&self) -> Duration {
         Duration::from_nanos(self.length.load(Ordering::Relaxed))
     }
 
-    /// Ends it.
     pub(crate) fn stop(self) {
         self.stop.store(true, Ordering::Relaxed);
         let _panicked = self.thread.join();

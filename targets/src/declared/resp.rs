@@ -12,10 +12,8 @@ use crate::sized;
 
 /// The longest reply, with all its parts.
 const MAX_REPLY_BYTES: u64 = 64 << 20;
-/// The deepest nesting of arrays.
 const MAX_DEPTH: u8 = 8;
 
-/// A reply of the server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Reply {
     Simple(String),

@@ -161,7 +161,6 @@ enum Stage {
     Committing,
 }
 
-/// Why a request failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum RequestError {
     /// The server answered with an error.

@@ -78,7 +78,6 @@ impl Functions {
     }
 }
 
-/// The version of the protocol.
 pub(super) const VERSION: u64 = 1;
 
 /// An operation.
@@ -140,7 +139,6 @@ pub(super) fn line(message: &impl Serialize) -> Vec<u8> {
     line
 }
 
-/// The greeting of a client program.
 #[derive(Debug, Deserialize)]
 pub(super) struct Greeted {
     pub(super) shakedown: u64,

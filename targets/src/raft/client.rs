@@ -168,7 +168,6 @@ pub(super) fn leader_hint(answer: &Answer) -> Option<NodeId> {
     answer.header("x-raft-leader").map(|leader| NodeId(leader.to_owned()))
 }
 
-/// The revision of the whole store.
 fn store_revision(answer: &Answer) -> Option<i64> {
     answer.number("x-store-revision")
 }

@@ -12,7 +12,6 @@ use super::template::{Template, Values};
 use super::{Ports, status};
 use crate::template::{RUN, Secrets, missing, own_value, variable};
 
-/// The longest name.
 const NAME_LIMIT: usize = 40;
 /// The placeholders of every place.
 const EVERYWHERE: &[&str] = &["port", "here", "server", "packages", "python"];

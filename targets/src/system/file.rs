@@ -205,7 +205,6 @@ pub(super) struct Status {
     pub(super) term: Option<String>,
     /// The text before the number of the last applied entry.
     pub(super) applied: Option<String>,
-    /// The time limit of an answer.
     #[serde(default, deserialize_with = "optional_time")]
     pub(super) timeout: Option<Duration>,
 }
@@ -228,7 +227,6 @@ pub(super) struct Members {
     /// Further arguments of a node that joins.
     #[serde(default)]
     pub(super) join: Words,
-    /// The time limit of a command.
     #[serde(default = "seconds::<10>", deserialize_with = "time")]
     pub(super) timeout: Duration,
 }
@@ -366,7 +364,6 @@ impl From<String> for TextError {
     }
 }
 
-/// Reads the text of a file.
 pub(super) fn parse(text: &str) -> Result<Description, TextError> {
     toml::from_str(text).map_err(|error: toml::de::Error| {
         // What is missing at the top has no place.

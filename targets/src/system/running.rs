@@ -82,7 +82,6 @@ pub(super) struct FaultTable {
     pub(super) heal: Words,
     #[serde(default)]
     pub(super) check: Words,
-    /// The time limit of a command.
     #[serde(default = "seconds::<60>", deserialize_with = "time")]
     timeout: Duration,
 }

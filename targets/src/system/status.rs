@@ -46,7 +46,6 @@ struct Probe {
     answers: Mutex<BTreeMap<SocketAddr, Arc<Answers>>>,
 }
 
-/// The answers of a node.
 #[derive(Default)]
 struct Answers {
     /// Held while a command runs, which can take longer than the time until the next question.

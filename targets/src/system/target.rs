@@ -97,7 +97,6 @@ impl System {
         self.description.status.as_ref().is_some_and(|status| status.applied.is_some())
     }
 
-    /// The values for a node.
     fn of_node(&self, launch: &Launch) -> Values {
         let directory = launch.data.parent().unwrap_or(&launch.data);
         let mut values = self

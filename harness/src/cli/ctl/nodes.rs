@@ -39,7 +39,6 @@ pub(super) fn accepted(answer: &Answer) -> anyhow::Result<Value> {
     serde_json::from_slice(&answer.body).context("the answer is not JSON; is this a node of shakedown?")
 }
 
-/// The nodes to ask.
 pub(super) struct Nodes {
     pub(super) runtime: Runtime,
     http: Client,
@@ -76,7 +75,6 @@ impl Nodes {
         may
     }
 
-    /// Asks one node.
     fn ask(&self, address: &str, method: Method, path: &str, body: Option<&str>) -> reqwest::Result<Answer> {
         let is_json = method == Method::POST;
         let request = self.http.request(method, format!("{address}{path}"));

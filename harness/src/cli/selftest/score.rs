@@ -71,7 +71,6 @@ pub(super) struct Score {
     runs: Vec<Scored>,
 }
 
-/// The result of one run.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Scored {
     effort: Effort,

@@ -28,7 +28,6 @@ struct Line<'a> {
     left_out: usize,
 }
 
-/// All runs of all variants.
 pub(super) struct Table<'a>(Vec<Line<'a>>);
 
 /// The result for a variant.

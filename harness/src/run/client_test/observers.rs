@@ -83,7 +83,6 @@ impl Observers {
         }
     }
 
-    /// Whether there is a client that reads.
     pub(super) fn can_read(&self) -> bool {
         !self.clients.is_empty()
     }

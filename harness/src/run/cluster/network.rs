@@ -22,9 +22,7 @@ use targets::{Peering, Target};
 
 /// The port of the socket that reserves a block, on its last address.
 const CLAIM_PORT: u16 = 20_001;
-/// The port for clients.
 const CLIENT_PORT: u16 = 20_010;
-/// The port for peers.
 const PEER_PORT: u16 = 20_011;
 /// The maximum number of blocks that are tried.
 const ATTEMPTS: u32 = 1000;
@@ -32,7 +30,6 @@ const ATTEMPTS: u32 = 1000;
 /// The addresses of one node for each of its peers.
 type PeerAddresses = BTreeMap<NodeId, SocketAddr>;
 
-/// The addresses of a cluster.
 #[derive(Default)]
 pub(super) struct Network {
     pub(super) listens: BTreeMap<NodeId, ListenAddresses>,
@@ -195,7 +192,6 @@ pub(crate) struct AddressBlock {
 }
 
 impl AddressBlock {
-    /// Reserves a free block.
     pub(crate) fn claim() -> anyhow::Result<Self> {
         let mut last = None;
         for attempt in 0..ATTEMPTS {
@@ -236,7 +232,6 @@ pub(crate) enum Side {
     Refusing = 201,
 }
 
-/// The addresses on which a node listens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ListenAddresses {
     pub(crate) clients: SocketAddr,
