@@ -118,7 +118,7 @@ impl Target for Etcd {
         ];
         let args = settings.into_iter().map(|(name, value)| format!("--{name}={value}")).collect();
         let kept = CATCH_UP_ENTRIES.map(|name| (name.to_owned(), KEPT_ENTRIES.to_string()));
-        NodeCommand { args, env: kept.into(), ..NodeCommand::default() }
+        NodeCommand { args, env: crate::map_of(kept), ..NodeCommand::default() }
     }
 
     fn client(&self, options: &ClientOptions) -> Box<dyn Client> {

@@ -26,3 +26,10 @@ pub use target::{
     ClientOptions, Executable, IsolationLevel, Launch, Leadership, Membership, NodeCommand, Operator, Peer,
     Peering, Promise, Replica, StatusProbe, Target, all, find,
 };
+
+/// A small map. `collect` would compile a sorting algorithm for each caller.
+pub fn map_of<K: Ord, V>(entries: impl IntoIterator<Item = (K, V)>) -> std::collections::BTreeMap<K, V> {
+    let mut map = std::collections::BTreeMap::new();
+    map.extend(entries);
+    map
+}

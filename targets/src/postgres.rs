@@ -106,7 +106,7 @@ impl Target for Postgres {
         let settings =
             settings.into_iter().flat_map(|(name, value)| ["-c".into(), format!("{name}={value}")]);
         let args = [launch.data.display().to_string()].into_iter().chain(settings).collect();
-        let env = [("LOSES_POWER".to_owned(), launch.loses_power.to_string())].into();
+        let env = crate::map_of([("LOSES_POWER".to_owned(), launch.loses_power.to_string())]);
         NodeCommand { args, env, ..NodeCommand::default() }
     }
 

@@ -281,7 +281,7 @@ fn inputs(what: &PlanOptions) -> anyhow::Result<Inputs> {
 /// The names of the targets.
 fn name(cells: &Cells) -> String {
     let mut names: Vec<&str> = cells.all.iter().map(|cell| cell.cell.target.as_str()).collect();
-    names.sort_unstable();
+    names.sort();
     names.dedup();
     names.join("+")
 }

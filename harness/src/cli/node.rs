@@ -31,7 +31,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
 
 fn serve(node: Node) -> anyhow::Result<u8> {
     let mut names: Vec<&str> = node.cluster.iter().map(|(id, _)| id.as_str()).collect();
-    names.sort_unstable();
+    names.sort();
     if let Some(twice) = names.windows(2).find(|pair| pair[0] == pair[1]) {
         return Err(usage(format!("--cluster names {} twice", twice[0])));
     }

@@ -63,7 +63,7 @@ struct Bug {
 }
 
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
-    let known: Known = toml::from_str(BUGS).expect("invariant: tested");
+    let known: Known = toml::from_str(BUGS).and_then(toml::Value::try_into).expect("invariant: tested");
     let Some(name) = &args.bug else {
         for (name, Bug { issue, what, affected, run, .. }) in known.bugs {
             println!("{name}\n    {what}\n    {issue}\n    {affected}\n    shakedown run {run}");

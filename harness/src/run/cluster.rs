@@ -127,7 +127,7 @@ impl RunCluster {
         let probe = match target.system() {
             Some(system) => {
                 let pair = |(node, asked): (&NodeId, &SocketAddr)| (*asked, advertised[node].ip());
-                system.probe(network.direct.iter().map(pair).collect())
+                system.probe(targets::map_of(network.direct.iter().map(pair)))
             }
             None => target.status_probe(),
         };
@@ -212,7 +212,7 @@ impl RunCluster {
         let dir = self.paths.dir.display().to_string();
         let usual = [("PATH", &*path), ("HOME", &dir), ("LANG", "C.UTF-8"), ("TZ", "UTC")];
         // Programs use the first of two variables with the same name, or the last.
-        let mut all = BTreeMap::from(usual.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        let mut all = targets::map_of(usual.map(|(name, value)| (name.to_owned(), value.to_owned())));
         all.extend(more.into_iter().chain([(RUN_VARIABLE.to_owned(), dir)]));
         all.into_iter().collect()
     }
@@ -421,7 +421,7 @@ fn launches(plan: &Plan, network: &Network, paths: &RunPaths) -> BTreeMap<NodeId
         };
         (node.clone(), launch)
     };
-    network.listens.iter().map(launch).collect()
+    targets::map_of(network.listens.iter().map(launch))
 }
 
 fn stop(target: &dyn Target) -> NodeSignal {

@@ -105,7 +105,7 @@ fn programs(words: &[String], dir: &Path) -> anyhow::Result<Option<ClientProgram
         supervisor: Some(ProgramCommand::THIS.into()),
     };
     let offer = greeting(&command, GREETING_LIMIT).map_err(anyhow::Error::msg)?;
-    Ok(Some(ClientPrograms::new(PROGRAM_TIMEOUT, offer, [(NodeId::numbered(1), command)].into())))
+    Ok(Some(ClientPrograms::new(PROGRAM_TIMEOUT, offer, targets::map_of([(NodeId::numbered(1), command)]))))
 }
 
 /// A load that is recorded in `dir`.

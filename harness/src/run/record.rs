@@ -138,7 +138,7 @@ pub(crate) fn environment() -> BTreeMap<String, String> {
         ("load_average", field("/proc/loadavg", "")),
         ("uid", Some(rustix::process::getuid().as_raw().to_string())),
     ];
-    all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+    targets::map_of(all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))))
 }
 
 #[cfg(test)]

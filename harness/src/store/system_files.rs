@@ -82,7 +82,7 @@ fn digests(here: &Path, names: impl Iterator<Item = PathBuf>) -> anyhow::Result<
         let digest = if path.is_dir() { String::new() } else { digest::of_file(&path)? };
         Ok((name, digest))
     };
-    names.map(digest).collect()
+    names.map(digest).collect::<anyhow::Result<Vec<_>>>().map(targets::map_of)
 }
 
 #[cfg(test)]

@@ -106,7 +106,7 @@ impl Target for Maelstrom {
         let text = |(name, value): (std::ffi::OsString, std::ffi::OsString)| {
             Some((name.into_string().ok()?, value.into_string().ok()?))
         };
-        NodeCommand { env: std::env::vars_os().filter_map(text).collect(), ..NodeCommand::default() }
+        NodeCommand { env: crate::map_of(std::env::vars_os().filter_map(text)), ..NodeCommand::default() }
     }
 
     fn client(&self, options: &ClientOptions) -> Box<dyn Client> {

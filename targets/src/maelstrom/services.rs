@@ -51,7 +51,7 @@ pub fn services(seed: u64) -> BTreeMap<String, Service> {
         ("lww-kv", Box::new(move |_, request| eventual.answer(request))),
         ("lin-tso", Box::new(timestamps)),
     ];
-    all.into_iter().map(|(name, service)| (name.to_owned(), service)).collect()
+    crate::map_of(all.into_iter().map(|(name, service)| (name.to_owned(), service)))
 }
 
 fn body(value: Value) -> Body {

@@ -44,7 +44,9 @@ impl Topology {
             let others = nodes.iter().enumerate();
             others.filter(move |(other, _)| follows(at, *other) || follows(*other, at)).map(|(_, node)| node)
         };
-        nodes.iter().enumerate().map(|(at, node)| (node.clone(), beside(at).cloned().collect())).collect()
+        crate::map_of(
+            nodes.iter().enumerate().map(|(at, node)| (node.clone(), beside(at).cloned().collect())),
+        )
     }
 }
 

@@ -8,10 +8,11 @@ use std::time::Duration;
 use checker::{Claim, Isolation};
 use jiff::SignedDuration;
 use reqwest::Url;
-use serde::de::value::SeqAccessDeserializer;
+use serde::de::value::{MapDeserializer, SeqAccessDeserializer};
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use toml::Spanned;
+use toml::de::DeTable;
 use workloads::own::Operation;
 
 use super::running::{FaultTable, Nodes};
@@ -365,12 +366,20 @@ impl From<String> for TextError {
 }
 
 pub(super) fn parse(text: &str) -> Result<Description, TextError> {
-    toml::from_str(text).map_err(|error: toml::de::Error| {
-        // What is missing at the top has no place.
-        let is_whole = |span: &Range<usize>| span.start == 0 && error.message().starts_with("missing field");
-        let at = error.span().filter(|span| !is_whole(span));
-        TextError { at, reason: suggested(error.message()) }
-    })
+    let wrong = |error: toml::de::Error, key| TextError {
+        at: error.span().or(key),
+        reason: suggested(error.message()),
+    };
+    let mut table = DeTable::parse(text).map_err(|error| wrong(error, None))?.into_inner().into_iter();
+    // With `toml::from_str`, the code for all keys would also be compiled for dates and for spans.
+    let mut place = None;
+    let entries = std::iter::from_fn(|| {
+        let entry = table.next();
+        // What is missing after the last key has no place.
+        place = entry.as_ref().map(|(key, _)| key.span());
+        entry.map(|(key, value)| (key.into_inner(), value))
+    });
+    Description::deserialize(MapDeserializer::new(entries)).map_err(|error| wrong(error, place))
 }
 
 /// An error of serde about an unknown key, with the closest known one instead of all of them.

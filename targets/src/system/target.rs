@@ -214,7 +214,7 @@ impl Target for System {
         let env =
             self.description.env.iter().map(|(name, value)| (name.clone(), values.fill(value.get_ref())));
         let files = self.files.iter().map(|(path, template)| (path.clone(), values.fill(template)));
-        NodeCommand { args: args.collect(), env: env.collect(), files: files.collect() }
+        NodeCommand { args: args.collect(), env: crate::map_of(env), files: crate::map_of(files) }
     }
 
     fn client(&self, options: &ClientOptions) -> Box<dyn workloads::Client> {

@@ -207,7 +207,7 @@ impl Planned {
             reason: verdict.reason,
             checks,
             seconds: result.detected_s,
-            situations: counted.into_iter().map(|(name, count)| (name.to_owned(), count)).collect(),
+            situations: targets::map_of(counted.into_iter().map(|(name, count)| (name.to_owned(), count))),
         })
     }
 }

@@ -1,7 +1,5 @@
 //! The object whose state shows what an operation of the client did.
 
-use std::collections::BTreeMap;
-
 use serde_json::Value;
 use workloads::message_queue::Delivery;
 use workloads::{Completion, Feature, Request, Step};
@@ -73,7 +71,7 @@ impl Object {
         match self {
             Self::Register => Request::Read { key },
             Self::Transactions => Request::transaction(vec![Step::Read { key }]),
-            Self::Log => Request::Poll { positions: [(key, 0)].into() },
+            Self::Log => Request::Poll { positions: targets::map_of([(key, 0)]) },
             Self::Queue => Request::Dequeue { key },
             Self::MessageQueue => Request::Deliver(Delivery { key, acknowledges: true }),
             Self::Set => Request::ReadAll,
@@ -91,7 +89,7 @@ impl Object {
             Self::Log => {
                 let messages =
                     elements().filter_map(|message| Some((message[1].as_u64()?, message[2].as_i64()?)));
-                messages.collect::<BTreeMap<_, _>>().into_values().collect()
+                targets::map_of(messages).into_values().collect()
             }
         }
     }

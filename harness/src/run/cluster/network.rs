@@ -163,7 +163,7 @@ impl Network {
 
     /// Gives all nodes the same addresses.
     fn share(&mut self, addresses: PeerAddresses) {
-        self.peers = self.listens.keys().map(|node| (node.clone(), addresses.clone())).collect();
+        self.peers = targets::map_of(self.listens.keys().map(|node| (node.clone(), addresses.clone())));
     }
 }
 

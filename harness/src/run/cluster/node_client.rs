@@ -135,7 +135,7 @@ impl RunCluster {
         if let Some(programs) = &programs {
             programs.prepare(node, 1).await.map_err(anyhow::Error::msg)?;
         }
-        let endpoints = [(node.clone(), endpoints[node])].into();
+        let endpoints = targets::map_of([(node.clone(), endpoints[node])]);
         let options = ClientOptions { endpoints, follow_hints: false, ..self.own_options(node) };
         Ok(NodeClient { target: target.clone(), options, programs, client: None })
     }
