@@ -29,6 +29,7 @@ for line in sys.stdin:
     match call.get("key"):
         case None: print(json.dumps({"shakedown": 1, "functions": ["read", "write"], "concurrent": True}), flush=True)
         case "pid": answer(call, os.getpid())
+        case "client": answer(call, call["client"])
         case "fail": answer(call, type="fail", error="refused")
         case "info": answer(call, type="info", error="connection reset")
         case "held": held.append(call)
@@ -229,6 +230,9 @@ async fn one_late_operation_does_not_end_the_program() {
         }
     };
     assert!(is_unknown(&completion, "did not answer within 4 s"), "{completion:?}");
+    let (mut one, mut other) = (programs.client(&home()), programs.client(&home()));
+    let numbers = [one.invoke(&read("client")).await, other.invoke(&read("client")).await];
+    assert!(numbers.contains(&Completion::Ok(3.into())), "the late one keeps its number: {numbers:?}");
     // The late answer is no error.
     let released = invoke(&programs, write("release")).await;
     assert_eq!(released, Completion::Ok(Value::Null));
@@ -273,4 +277,14 @@ async fn program_that_does_not_start_is_an_error() {
     let error = programs.prepare(&home(), 1).await.unwrap_err();
     assert!(error.contains("its last message is `ModuleNotFoundError"), "{error}");
     let Completion::Fail(_) = invoke(&programs, write("pid")).await else { panic!("nothing was sent") };
+}
+
+#[tokio::test]
+async fn client_keeps_its_number_until_it_is_dropped() {
+    let (_dir, programs, _) = started(true).await;
+    let mut idle = programs.client(&home());
+    assert_eq!(idle.invoke(&read("client")).await, Completion::Ok(1.into()));
+    assert_eq!(invoke(&programs, read("client")).await, Completion::Ok(2.into()));
+    drop(idle);
+    assert_eq!(invoke(&programs, read("client")).await, Completion::Ok(1.into()));
 }

@@ -377,4 +377,18 @@ mod tests {
             assert!(matches!(changes(other), Err(Exchange::Unreadable(_))), "{other}");
         }
     }
+
+    #[test]
+    fn changes_are_recorded_with_their_revision() {
+        let done = |existed| {
+            answer(
+                200,
+                &json!({"matched": true, "revision": 4, "results": [{"deleted": existed}]}).to_string(),
+            )
+        };
+        let (put, remove) = (Request::Put { key: "k".into(), value: 1 }, Request::Remove { key: "k".into() });
+        assert_eq!(read_answer(&put, &done(false)), Ok(json!(4)));
+        assert_eq!(read_answer(&remove, &done(true)), Ok(json!(4)));
+        assert_eq!(read_answer(&remove, &done(false)), Ok(json!(false)));
+    }
 }

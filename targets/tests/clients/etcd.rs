@@ -146,3 +146,13 @@ async fn member_reports_its_status_and_is_administered() {
     let twice = membership.add(member, member).await.unwrap_err();
     assert!(twice.to_string().contains("Peer URLs already exists"), "{twice}");
 }
+
+#[tokio::test]
+async fn lease_whose_key_is_refused_has_an_unknown_outcome() {
+    for (refused, expected) in [("lease/grant", "fail"), ("kv/put", "info"), ("nothing", "ok")] {
+        let status = move |request: &str| if request.contains(refused) { 400 } else { 200 };
+        let (address, _) = serve(move |request| answer(status(request), json!({"header": {}})));
+        let grant = Request::Grant { key: "k".into(), seconds: 5 };
+        assert_eq!(crate::outcome(&client_of(&Etcd, address).invoke(&grant).await), expected, "{refused}");
+    }
+}

@@ -44,10 +44,22 @@ fn documented(text: &str) -> Vec<Table> {
 
 /// A client of a target with one node.
 fn client_of(target: &dyn Target, address: SocketAddr) -> Box<dyn Client> {
+    target.client(&options(&[address], false))
+}
+
+/// Those of a client of the first of these nodes.
+fn options(nodes: &[SocketAddr], follow_hints: bool) -> ClientOptions {
     let (home, reads) = (NodeId::numbered(1), Reads::Linearizable);
-    let endpoints = [(home.clone(), address)].into();
-    let options = ClientOptions { home, endpoints, reads, isolation: None, follow_hints: false };
-    target.client(&options)
+    let endpoints = (1..).map(NodeId::numbered).zip(nodes.iter().copied()).collect();
+    ClientOptions { home, endpoints, reads, isolation: None, follow_hints }
+}
+
+fn outcome(completion: &Completion) -> &'static str {
+    match completion {
+        Completion::Ok(_) => "ok",
+        Completion::Fail(_) => "fail",
+        Completion::Info(_) => "info",
+    }
 }
 
 /// Repeats an attempt until it succeeds; `None` if that takes too long.

@@ -1,4 +1,4 @@
-//! The administration of the Raft server, with a mock leader and a mock follower.
+//! The client and the administration of the Raft server, with a mock leader and a mock follower.
 
 use std::sync::mpsc::Receiver;
 
@@ -6,9 +6,11 @@ use history::NodeId;
 use serde_json::json;
 use targets::raft::Raft;
 use targets::{Leadership, Peer, Target};
+use workloads::Request;
+use workloads::request::Copies;
 
-use crate::eventually;
 use crate::servers::{answer, serve};
+use crate::{eventually, options, outcome, read, write};
 
 /// A node that has applied so many entries, and its requests. `n1` leads, and has committed 7 of 9.
 fn node(number: usize, applied: u64) -> (Peer, Receiver<String>) {
@@ -58,4 +60,36 @@ async fn changes_reach_the_leader() {
         /members {"promote":["n2"]}
         /members {"remove":["n1"]}"#]]
     .assert_eq(&requests.try_iter().filter_map(posted).collect::<Vec<_>>().join("\n"));
+}
+
+#[tokio::test]
+async fn request_is_sent_again_only_after_a_rejection_or_with_its_number() {
+    let once = |copies| Request::AppendOnce { key: "k".into(), element: 1, copies };
+    // Whether hints are followed, the statuses of two nodes that name each other, and how often each is asked.
+    let table = [
+        (write("k", 1), true, [421, 200], "ok", [1, 1]),
+        (write("k", 1), false, [421, 200], "fail", [1, 0]),
+        (write("k", 1), true, [503, 200], "info", [1, 0]),
+        (write("k", 1), true, [200, 200], "ok", [1, 0]),
+        (write("k", 1), true, [421, 503], "info", [1, 1]),
+        (write("k", 1), true, [421, 421], "fail", [2, 1]),
+        (read("k"), true, [503, 200], "fail", [1, 0]),
+        (once(Copies::One), false, [503, 200], "ok", [1, 1]),
+        (once(Copies::One), false, [503, 421], "info", [2, 1]),
+        (once(Copies::One), false, [421, 200], "fail", [1, 0]),
+        (once(Copies::Hedged), false, [421, 503], "info", [3, 3]),
+    ];
+    for (request, follows, statuses, expected, times) in table {
+        let [first, second] = [(statuses[0], "n2"), (statuses[1], "n1")].map(|(status, leader)| {
+            let hint = format!("\r\nx-raft-leader: {leader}\r\n");
+            serve(move |request| match request.contains("/sessions") {
+                true => answer(200, json!({"session": 1})),
+                false => answer(status, json!({"matched": true, "results": [{}]})).replacen("\r\n", &hint, 1),
+            })
+        });
+        let completion = Raft.client(&options(&[first.0, second.0], follows)).invoke(&request).await;
+        let asked =
+            [first.1, second.1].map(|all| all.try_iter().filter(|one| !one.contains("/sessions")).count());
+        assert_eq!((outcome(&completion), asked), (expected, times), "{request:?} {statuses:?}");
+    }
 }
