@@ -352,3 +352,24 @@ pub(crate) fn quoted(word: &str) -> String {
 pub(crate) fn quoted_path(path: &Path) -> String {
     quoted(&path.to_string_lossy())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn claim_and_last_restart_follow_from_the_options() {
+        let table = [
+            ("--workload=register --nemesis=kill,power", "linearizable", Some("power")),
+            ("--workload=register --nemesis=kill --quorum=never", "linearizable", None),
+            ("--workload=list-append --nemesis=pause", "strict-serializable", None),
+            ("postgres --workload=list-append --nemesis=kill", "serializable", Some("kill")),
+            ("postgres --workload=list-append --isolation=read-committed", "read-committed", Some("power")),
+        ];
+        for (line, claim, kind) in table {
+            let plan = arguments::planned(&Vec::from_iter(line.split(' ').map(str::to_owned))).unwrap();
+            let restart = plan.last_restart(Duration::ZERO).map(|fault| fault.kind);
+            assert_eq!((plan.claim(), restart.as_deref()), (claim, kind), "{line}");
+        }
+    }
+}

@@ -1,7 +1,7 @@
 //! `shakedown node ctl` with real nodes: it finds the leader, or reports what to do.
 
-use std::io::{BufRead, BufReader};
-use std::net::{Ipv4Addr, TcpListener};
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{Ipv4Addr, Shutdown, TcpListener};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU8, Ordering};
 
@@ -203,4 +203,35 @@ fn errors_say_what_to_do_next() {
         assert_has(&ctl(at, code, &[&["--timeout", "1s"], arguments].concat()), &[hint]);
     }
     assert_has(&ctl(&[&followers[..1], &unused].concat(), 0, &["status"]), &["follower", "does not answer"]);
+}
+
+/// The address of a server that gives one request this answer.
+fn answering(answer: &'static str) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    std::thread::spawn(move || {
+        let (mut stream, _) = listener.accept()?;
+        stream.read_exact(&mut [0])?;
+        stream.write_all(answer.as_bytes())?;
+        stream.shutdown(Shutdown::Write)?;
+        stream.read_to_end(&mut Vec::new())
+    });
+    address
+}
+
+#[test]
+fn write_goes_to_the_next_node_only_if_it_had_no_effect() {
+    let table = [
+        ("", 3),
+        ("HTTP/1.1 503 \r\n\r\n", 3),
+        ("HTTP/1.1 503 \r\n\r\n{\"error\":\"overloaded\"}", 0),
+        ("HTTP/1.1 421 \r\n\r\n", 0),
+    ];
+    for (first, code) in table {
+        let nodes = || [first, "HTTP/1.1 200 \r\n\r\n{\"matched\":true}"].map(answering);
+        ctl(&nodes(), 0, &["get", "k"]);
+        for write in [&["put", "k", "1"][..], &["delete", "k"], &["txn", "{}"]] {
+            ctl(&nodes(), code, write);
+        }
+    }
 }

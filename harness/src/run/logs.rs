@@ -417,4 +417,15 @@ mod tests {
         assert_eq!(write(10), "1 2 3 4 5 6 7 8 9 10");
         assert_eq!(write(14), "1 2 3 4 5 … (4 more lines) 10 11 12 13 14");
     }
+
+    #[test]
+    fn only_lines_that_begin_in_a_tolerated_part_are_ignored() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&log, "bad\n".repeat(4)).unwrap();
+        let rules = Rules { forbidden: vec!["bad".into()], allowed: Vec::new(), secrets: Vec::new() };
+        assert_eq!(
+            search_file(log.path(), &rules, &[1..8, 12..13]),
+            (4, vec![(1, "bad".into()), (3, "bad".into())])
+        );
+    }
 }

@@ -186,26 +186,43 @@ mod tests {
         ending.wait().await.unwrap();
     }
 
-    struct Refusing;
-
-    impl Client for Refusing {
-        fn invoke<'a>(&'a mut self, _: &'a Request) -> Pending<'a> {
-            Box::pin(ready(Completion::Fail("not yet".into())))
-        }
-    }
-
     #[tokio::test]
     async fn final_reads_wait_for_a_node_that_needs_some_election_timeouts() {
         let (dir, clock) = (tempfile::tempdir().unwrap(), Clock::start());
         let (mut load, ending) = load(dir.path(), 1, 0.0, Duration::ZERO).unwrap();
         load.election_timeout = Duration::from_secs(1);
         let is_back = move || clock.now() > Nanos::from_millis(5000);
-        load.connect = Box::new(move |_, _| if is_back() { Box::new(Ready) } else { Box::new(Refusing) });
+        let refusing = || Box::new(Answering(Completion::Fail("not yet".into())));
+        load.connect = Box::new(move |_, _| if is_back() { Box::new(Ready) } else { refusing() });
         let (counts, templates) = (load.recorder.counts.clone(), Register.final_templates(1));
         let mut session = Session::open(Arc::new(load), 1, NodeId::numbered(1), true);
         assert!(session.one_by_one(&templates, &watch::channel(false).1, true).await);
         drop(session);
         ending.wait().await.unwrap();
         assert_eq!(counts.ok.load(Ordering::Relaxed), templates.len() as u64);
+    }
+
+    struct Answering(Completion);
+
+    impl Client for Answering {
+        fn invoke<'a>(&'a mut self, _: &'a Request) -> Pending<'a> {
+            Box::pin(ready(self.0.clone()))
+        }
+    }
+
+    #[tokio::test]
+    async fn client_is_replaced_after_any_error_and_its_process_after_an_unknown_outcome() {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut load, ending) = load(dir.path(), 1, 0.0, Duration::ZERO).unwrap();
+        let all = [Completion::Fail("no".into()), Completion::Info("late".into()), Completion::Ok(1.into())];
+        let answers = parking_lot::Mutex::new(all.into_iter());
+        load.connect = Box::new(move |_, _| Box::new(Answering(answers.lock().next().unwrap())));
+        let mut session = Session::open(Arc::new(load), 1, NodeId::numbered(1), true);
+        assert!(session.one_by_one(&Register.final_templates(1)[..1], &watch::channel(false).1, true).await);
+        drop(session);
+        ending.wait().await.unwrap();
+        let (history, _) = history::read_history(&RunPaths::new(dir.path()).history()).unwrap();
+        let recorded = Vec::from_iter(history.operations.iter().map(|row| (row.process.0, row.is_final)));
+        assert_eq!(recorded, [(1, true), (1, true), (4, true)]);
     }
 }

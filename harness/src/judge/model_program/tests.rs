@@ -76,3 +76,25 @@ fn models_in_python_agree_with_the_built_in_ones() {
         assert!(possible.contains(&violations), "{file}: {violations} violations");
     }
 }
+
+#[test]
+fn violation_counts_only_if_a_second_process_confirms_it() {
+    // The result of every operation is 0 in the first process, and the argument in the second.
+    let model = r#"
+import json, os, sys
+result = int(sys.argv[1]) if os.path.exists("started") else 0
+open("started", "w")
+for line in sys.stdin:
+    print(json.dumps(json.loads(line) | {"results": [[result, None]]}), flush=True)
+"#;
+    let (ret, outcome) = (Some(history::Nanos(1)), Outcome::Ok);
+    let read = Operation { f: "read".into(), output: json!(1), ret, outcome, ..Operation::default() };
+    let history = History { header: None, operations: [read].into_iter().collect() };
+    for (second, expected) in [("0", (CheckOutcome::Violation, 1)), ("1", (CheckOutcome::Unknown, 0))] {
+        let dir = tempfile::tempdir().unwrap();
+        let words = ["python3", "-c", model, second].map(str::to_owned).into();
+        let found =
+            judge(&Program { words, folder: dir.path().into() }, &history, &Budget::default()).unwrap();
+        assert_eq!((found.result.outcome, found.anomalies.len()), expected, "{found:?}");
+    }
+}
