@@ -20,6 +20,8 @@
 use history::{History, Nanos, NodeId, Operation, Outcome, Process};
 use serde_json::{Value, json};
 
+mod rules;
+
 /// Nanoseconds per column.
 const COLUMN: u64 = 100_000_000;
 

@@ -73,6 +73,12 @@ fn answers_that_contradict_their_revisions_are_violations() {
     for (operations, kind) in [
         (vec![one.clone(), two.clone(), get(2, json!([["a", "1", 2]]), 20)], "old-revision"),
         (vec![one.clone(), put("2", made(2), 3)], "duplicate-revision"),
+        (vec![one.clone(), put("2", made(2), 6)], "old-revision"),
+        (vec![put("1", made(1), 0)], "old-revision"),
+        (vec![one.clone(), list(0, 0, 2, json!([["a", "1", 2], ["a", "1", 2]]), 20)], "unexpected"),
+        (vec![one.clone(), get(2, json!([["a", "1", 2, 2]]), 20)], "unexpected"),
+        (vec![one.clone(), list(1, 0, 2, json!([2, [["a", "1", 2]]]), 20)], "wrong-count"),
+        (vec![one.clone(), list(0, 3, 2, json!([["a", "2", 3]]), 9), two.clone()], "unexpected"),
         (vec![one.clone(), two.clone(), get(3, json!([["a", "1", 2]]), 20)], "stale"),
         (vec![one.clone(), two.clone(), get(3, json!([]), 20)], "lost"),
         (vec![one.clone(), two.clone(), list(0, 0, 3, json!([]), 20)], "lost"),
@@ -91,6 +97,14 @@ fn operations_of_unknown_outcome_explain_their_possible_changes() {
     assert_eq!(kinds(&[put("1", made(2), 0), unknown.clone(), get(3, json!([["a", "2", 3]]), 20)]), "");
     assert_eq!(kinds(&[put("1", made(2), 0), unknown.clone(), get(2, json!([["a", "1", 2]]), 20)]), "");
     assert_eq!(kinds(&[put("1", made(2), 0), unknown, get(3, json!([["a", "3", 3]]), 20)]), "unexpected");
+}
+
+#[test]
+fn request_cannot_create_a_revision_after_a_later_one_was_answered() {
+    let known = [put("1", made(2), 0), put("3", made(4), 10), get(3, json!([["a", "2", 3]]), 14)];
+    for (call, kind) in [(15, ""), (16, "unexpected")] {
+        assert_eq!(kinds(&[&known[..], &[put("2", json!("?"), call)]].concat()), kind);
+    }
 }
 
 #[test]

@@ -60,7 +60,7 @@ fn stateright(rows: &Rows) -> bool {
 fn run(spec: Spec, (operations, keys): (usize, u8), adjusted: fn(&mut Draw), test: impl Fn(&Rows, bool)) {
     let wrong = vec((0..20_usize, 0..20_usize), 1..3);
     let all = (vec(any::<Draw>(), 3..=operations), 1..=keys, proptest::option::weighted(0.8, wrong));
-    let outcome = TestRunner::new(cases(200, 4000)).run(&all, |(mut draws, keys, wrong)| {
+    let outcome = TestRunner::new(cases(300, 4000)).run(&all, |(mut draws, keys, wrong)| {
         draws.iter_mut().for_each(adjusted);
         let mut rows = play(spec, &draws, 3, keys);
         wrong.iter().flatten().for_each(|(which, whose)| corrupt(&mut rows.operations, *which, *whose));
