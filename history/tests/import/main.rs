@@ -327,6 +327,23 @@ fn etcd_requests_for_leases_and_compaction_are_operations() {
 }
 
 #[test]
+fn etcd_request_without_a_response_fails_only_if_it_was_rejected_or_changes_nothing() {
+    let revoke = r#"{"Type":"leaseRevoke","LeaseRevoke":{"LeaseID":7}}"#;
+    let delete = r#"{"Type":"txn","Txn":{"OperationsOnFailure":[{"Type":"delete-operation","Delete":{"Key":"a"},
+        "Range":{"Start":"","End":"","Limit":0},"Put":{"Key":"","Value":{},"LeaseID":0}}]}}"#;
+    for (request, response, outcome) in [
+        (revoke, r#""Persisted":true"#, Outcome::Info),
+        (revoke, r#""PartialResponse":true"#, Outcome::Info),
+        (revoke, r#""ClientError":"no lease""#, Outcome::Fail),
+        (delete, r#""Error":"timeout""#, Outcome::Info),
+        (r#"{"Type":"txn","Txn":{}}"#, r#""Error":"timeout""#, Outcome::Fail),
+    ] {
+        let text = etcd(request).replace(r#""Revision":5"#, response);
+        assert_eq!(history_of(&text).operations.outcome(0), outcome, "{text}");
+    }
+}
+
+#[test]
 fn file_of_a_single_etcd_client_is_rejected_if_others_exist() {
     let path = sample("etcd-test/client-1/operations.json");
     let message = without_path(&path, read_history_as(&path, None).unwrap_err());

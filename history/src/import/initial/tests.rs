@@ -44,6 +44,15 @@ fn first_reads_show_the_initial_state() {
         ("register", json!([["read", null, 5, "x"], ["read", null, 7, "y"]]), json!([["x", 5], ["y", 7]])),
         ("register", json!([["read", null, null, "x"], ["read", null, 5, "y"]]), json!([["y", 5]])),
         ("register", json!([["cas", [0, 2], true, "x"]]), json!([["x", 0]])),
+        ("register", json!([["cas", [0, 2], false], ["read", null, 5]]), json!([[null, 5]])),
+        ("register", json!([["cas", [5, 5], true]]), json!([[null, 5]])),
+        ("register", json!([["read", null, 5], ["delete"], ["read"]]), json!([[null, 5]])),
+        ("register", json!([["read", null, null, null, "fail"], ["read", null, 5]]), json!([[null, 5]])),
+        (
+            "register",
+            json!([["write", 5, null, "y"], ["write", 5, null, "z"], ["read", null, 5]]),
+            json!([[null, 5]]),
+        ),
         ("register", json!([["write", 7, null, "x", "info"], ["read", null, 5, "x"]]), json!([["x", 5]])),
         ("register", json!([["read", null, 5, "x"], ["write", 5, null, "y"]]), json!([["x", 5]])),
         (
@@ -93,6 +102,9 @@ fn values_that_can_have_been_written_are_not_initial() {
         ("register", json!([["read", null, 4, "x"], ["read", null, null, "x"]])),
         ("register", json!([["write", 4, null, "y"], ["read", null, 4, "x"]])),
         ("register", json!([["write", 3, null, "x"]])),
+        ("kv", json!([["append", "a", null, "x", "info"], ["get", null, "a", "x"]])),
+        ("rw-register", json!([["txn", [["w", "y", 3]]], read(json!(3))])),
+        ("set", json!([["read", null, []]])),
     ] {
         assert_eq!(assume_initial_state(&mut history(&rows), model), [], "{model} {rows}");
     }
