@@ -39,6 +39,8 @@ pub(super) struct Interpreter {
     /// The line of such a value.
     pub(super) cut: Option<u64>,
     open: FxHashMap<Process, Open>,
+    /// Whether the last successful `write` returned no version.
+    has_plain_writes: bool,
     /// The fields of the first record, which all others must have too.
     has_times: bool,
     has_indices: bool,
@@ -84,6 +86,9 @@ impl Interpreter {
             let argument = self.open.remove(&event.process).and_then(|open| open.argument);
             (event.kind, event.value) =
                 observation(&event.f, event.kind, event.value, argument.as_ref(), marks);
+            if event.kind == EventKind::Ok && event.f == "write" {
+                self.has_plain_writes = event.value.is_null();
+            }
         }
         Ok(event)
     }
@@ -116,13 +121,15 @@ impl Interpreter {
     /// For a completion whose value may be incomplete. That does not matter if it only repeats the argument of its invocation.
     fn doubt_value(&mut self, event: &mut Event, line: u64) {
         let argument = self.open.get(&event.process).and_then(|open| open.argument.clone());
+        // A fencing token or a version can look like the beginning of the argument.
+        let may_have_result = event.f == "acquire" || event.f == "write" && !self.has_plain_writes;
         let is_repetition = match (event.f.as_str(), &event.value, argument.unwrap_or_default()) {
             ("acquire" | "release", Value::Null, _) => true,
             (_, _, Value::Null) => false,
             ("cas", value, _) => value.is_array(),
-            (_, value, argument) => {
-                value.is_null() || key_text(argument).starts_with(&key_text(value.clone()))
-            }
+            (_, Value::Null, _) => true,
+            (_, value, argument) if may_have_result => *value == argument,
+            (_, value, argument) => key_text(argument).starts_with(&key_text(value.clone())),
         };
         if is_repetition {
             event.value = Value::Null;

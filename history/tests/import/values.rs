@@ -193,6 +193,8 @@ fn last_value_needs_no_line_break() {
         "0 :invoke :cas nil\n0 :ok :cas [1 2]",
         "0 :invoke :write 5\n0 :ok :write {:value 5, :version 1}",
         "0 :invoke :add 5\n0 :ok :add 17",
+        "0 :invoke :acquire 12\n0 :ok :acquire 1",
+        "0 :invoke :write 7\n0 :ok :write 5\n0 :invoke :write 12\n0 :ok :write 1",
         "0 :invoke :read [7 nil]\n1 :invoke :write [7 nil]\n1 :ok :write [7 5]",
         "0 :invoke :send [1 2]\n0 :info :send 7",
         "0 :ok :write 5",
@@ -217,7 +219,10 @@ fn last_value_is_in_doubt_unless_it_is_closed_or_repeats_the_argument() {
     choices.is_cut = true;
     for (lines, is_in_doubt, if_cut) in [
         ("0 :invoke :write nil\n0 :ok :write 1", true, "Info null"),
-        ("0 :invoke :write 12\n0 :ok :write 1", false, "Ok null"),
+        ("0 :invoke :write 12\n0 :ok :write 1", true, "Info null"),
+        ("0 :invoke :write 12\n0 :ok :write 12", false, "Ok null"),
+        ("0 :invoke :write 12\n1 :invoke :write 3\n1 :ok :write 3\n0 :ok :write 1", false, "Ok null"),
+        ("0 :invoke :add 12\n0 :ok :add 1", false, "Ok null"),
         ("0 :invoke :write nil\n0 :fail :write 1", true, "Fail null"),
         ("0 :invoke :read nil\n0 :ok :read 1", true, "Fail null"),
         ("0 :invoke :read nil\n0 :ok :read [1]", false, "Ok [1]"),
