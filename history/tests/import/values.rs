@@ -252,6 +252,19 @@ fn results_are_interpreted_in_a_table_with_the_newest_lines_first() {
 }
 
 #[test]
+fn http_status_says_whether_a_write_may_have_happened() {
+    for (statuses, expected) in
+        [(["200", "204", "299"], "Ok"), (["400", "409", "498"], "Fail"), (["0", "499", "500"], "Info")]
+    {
+        for status in statuses {
+            let history =
+                history_of(&format!("client,op,input,start,end,http_status\n0,write,1,1,2,{status}\n"));
+            assert_eq!(format!("{:?}", history.operations.outcome(0)), expected, "{status}");
+        }
+    }
+}
+
+#[test]
 fn empty_messages_are_left_to_the_checker() {
     assert_eq!(shown("0 :invoke :send []\n1 :ok :poll [[]]\n"), ["send [] null", "poll null [[]]"]);
 }

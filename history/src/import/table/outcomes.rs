@@ -101,10 +101,10 @@ fn of_word(cell: &str) -> Option<Said> {
         "info" => Some(Said::Unknown),
         word if OK.contains(&word) || is_missing(cell) => Some(Said::Ok),
         word if FAILURE.contains(&word) => Some(Said::Unsuccessful),
-        word => of_code(word).or_else(|| of_boolean(word).filter(|_| !is_digit)).or_else(|| {
-            let said = of_error(word);
-            (said != Said::Unsuccessful && !is_digit).then_some(said)
-        }),
+        _ if is_digit => None,
+        word => of_code(word)
+            .or_else(|| of_boolean(word))
+            .or_else(|| Some(of_error(word)).filter(|said| *said != Said::Unsuccessful)),
     }
 }
 
@@ -115,7 +115,7 @@ fn of_boolean(cell: &str) -> Option<Said> {
 /// The outcome of an HTTP status. A client error means that the request had no effect, except for a timeout (408) and a cancelled
 /// request (499), which a proxy may have forwarded.
 fn of_code(cell: &str) -> Option<Said> {
-    let code: u16 = integer(cell).filter(|_| cell.len() > 1)?;
+    let code: u16 = integer(cell)?;
     match code {
         200..300 => Some(Said::Ok),
         // Clients record 0 if there was no response.
