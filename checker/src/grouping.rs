@@ -38,7 +38,6 @@ impl<T: Copy> Groups<T> {
         Self { starts, all }
     }
 
-    /// Appends a group.
     pub(crate) fn push(&mut self, group: impl Iterator<Item = T>) {
         self.all.extend(group);
         self.starts.push(self.all.len() as u32);

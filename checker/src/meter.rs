@@ -52,7 +52,6 @@ struct Held {
 }
 
 impl Meter {
-    /// Starts the time measurement.
     pub(crate) fn start(budget: &Budget) -> Self {
         let start = Instant::now();
         Self {
@@ -87,7 +86,6 @@ impl Meter {
         Ok(meter)
     }
 
-    /// Time since the start, in whole milliseconds.
     pub(crate) fn elapsed_ms(&self) -> u64 {
         u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX)
     }

@@ -6,7 +6,6 @@ use std::cmp::Reverse;
 
 use history::{Nanos, Operations};
 
-/// An operation and its number.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Numbered {
     pub(crate) number: i64,

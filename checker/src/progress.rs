@@ -80,7 +80,6 @@ impl Progress {
         self.operations.store(operations as u64, Ordering::Relaxed);
     }
 
-    /// Starts the next round.
     pub(crate) fn enter_round(&self, round: u32) {
         self.round.store(round, Ordering::Relaxed);
     }
@@ -94,12 +93,10 @@ impl Progress {
         }
     }
 
-    /// Counts steps of a search.
     pub(crate) fn add_steps(&self, steps: u64) {
         self.steps.fetch_add(steps, Ordering::Relaxed);
     }
 
-    /// Sets the memory in use.
     pub(crate) fn hold(&self, bytes: u64) {
         self.held_bytes.store(bytes, Ordering::Relaxed);
     }

@@ -21,7 +21,6 @@ const FIRST_BYTES: usize = 4 << 10;
 /// The size of batches in long files.
 const MOST_BYTES: usize = 256 << 10;
 
-/// The batches of a file.
 pub(crate) struct Batches {
     pub(crate) lines: Lines,
     pub(crate) truncation: Option<Truncation>,
@@ -70,7 +69,6 @@ impl Batch {
         self.error.clone().map_or(Ok(()), |(line, reason)| Err(Stop::Invalid(line, reason)))
     }
 
-    /// Parses the lines.
     pub(crate) fn parse(&mut self) {
         self.interned.values.clear();
         self.interned.names.clear();

@@ -174,7 +174,6 @@ impl Operations {
         self.function[at]
     }
 
-    /// The name of the function.
     pub(crate) fn function_name(&self, at: usize) -> &str {
         self.names().get(self.function[at]).unwrap_or_default()
     }

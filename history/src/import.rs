@@ -161,7 +161,6 @@ impl Format {
         detect::Start::open(path)?.format().map_err(|stop| stop.in_file(path))
     }
 
-    /// All names, for messages.
     fn names() -> String {
         Self::ALL.map(Self::name).join(", ")
     }
@@ -194,7 +193,6 @@ fn key_text(key: Value) -> String {
     }
 }
 
-/// Shortens a text for messages.
 fn shortened(text: &str) -> String {
     const SHOWN_CHARACTERS: usize = 60;
     crate::text::shortened(text, SHOWN_CHARACTERS)

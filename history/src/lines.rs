@@ -63,7 +63,6 @@ impl Lines {
         str::from_utf8(self.bytes()).map_err(|_| Stop::Invalid(self.line, NOT_UTF8.into()))
     }
 
-    /// The bytes of the current line.
     fn bytes(&self) -> &[u8] {
         &self.buffer[self.current.clone()]
     }

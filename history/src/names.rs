@@ -40,7 +40,6 @@ impl Names {
         (0..=part.last().0).map(|id| self.optional(part.get(NameId(id)))).collect()
     }
 
-    /// Forgets all strings.
     pub(crate) fn clear(&mut self) {
         self.text.clear();
         self.ends.clear();

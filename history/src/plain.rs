@@ -39,7 +39,6 @@ pub(crate) struct Scanner<'a> {
     key: u32,
 }
 
-/// The fields of an event.
 struct Fields {
     /// Whether the object has more fields.
     is_open: bool,

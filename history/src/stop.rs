@@ -18,7 +18,6 @@ pub(crate) const INCOMPLETE_LINE: &str = "the last line is incomplete";
 pub(crate) enum Stop {
     /// The input ends within an item on this line.
     Truncated(u64, &'static str),
-    /// This line is invalid.
     Invalid(u64, String),
     Io(io::Error),
 }

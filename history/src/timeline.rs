@@ -214,10 +214,8 @@ impl Part {
     }
 }
 
-/// What is known about a process.
 #[derive(Debug, Clone, Copy)]
 struct Latest {
-    /// Its latest time.
     time: u64,
     /// The number of events before its last one.
     event: u64,

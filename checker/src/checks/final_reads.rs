@@ -11,7 +11,6 @@ use crate::verdict::NOT_CHECKED;
 /// The doubt of a history without such reads.
 pub(crate) const NONE_COMPLETED: &str = "no final read completed";
 
-/// These reads.
 pub(crate) struct FinalReads {
     /// Their positions, ascending.
     pub(crate) positions: Vec<usize>,

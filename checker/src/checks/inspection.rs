@@ -22,7 +22,6 @@ pub(crate) fn doubt_if(is_doubtful: bool, reason: &str) -> Doubt {
     Ok(is_doubtful.then(|| reason.to_owned()))
 }
 
-/// Judges a history.
 pub(crate) fn inspect(
     name: &'static str,
     history: &History,
@@ -88,7 +87,6 @@ impl Proof {
         Anomaly { observations: self.observations, ..anomaly }
     }
 
-    /// The same proof for a key.
     pub(crate) fn of_key(self, key: NameId) -> Self {
         Self { key, ..self }
     }

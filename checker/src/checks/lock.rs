@@ -70,7 +70,6 @@ struct Hold {
     release: usize,
 }
 
-/// The operations on one lock.
 #[derive(Debug, Default)]
 struct Lock {
     /// Processes that acquired the lock and have not released it, with the positions of the acquires.

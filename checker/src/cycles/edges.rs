@@ -145,7 +145,6 @@ impl Edges {
         Self { nodes: later.nodes + junctions, ..self }
     }
 
-    /// The memory that it uses, in bytes.
     pub(crate) fn bytes(&self) -> u64 {
         (self.all.capacity() * size_of::<(u32, Arrow)>()) as u64
     }

@@ -26,7 +26,6 @@ const MAX_DRAWN_MICRO_OPS: usize = 8;
 /// What a cycle proves.
 const CYCLE: &str = "Each transaction must come before the next one, so the first would come before itself.";
 
-/// A micro-operation of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct MicroOp {
     pub(crate) is_write: bool,

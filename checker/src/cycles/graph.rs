@@ -52,7 +52,6 @@ impl<'a> Dependencies<'a> {
         &self.arrows[node as usize]
     }
 
-    /// The next transaction of the same process.
     pub(crate) fn next_of_process(&self, transaction: u32) -> Option<u32> {
         Some(self.next_of_process[transaction as usize]).filter(|next| *next != NONE)
     }

@@ -327,7 +327,6 @@ fn micro_operations(operation: &Operation) -> Option<&[Value]> {
     (operation.f == "txn").then(|| operation.input.as_array().map_or(&[][..], Vec::as_slice))
 }
 
-/// An operation's access to a key.
 struct Access {
     end: Nanos,
     reads: bool,

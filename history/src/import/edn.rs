@@ -64,7 +64,6 @@ impl Forms {
         Ok(Some((line, entries)))
     }
 
-    /// The next form.
     pub(super) fn next(&mut self) -> Next<Value> {
         self.outermost()?.map(|(line, form)| Ok((line, self.value(form)?))).transpose()
     }

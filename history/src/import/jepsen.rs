@@ -20,7 +20,6 @@ const ECHOING: [&str; 10] =
 /// Functions without an argument.
 const WITHOUT_ARGUMENT: [&str; 6] = ["read", "get", "dequeue", "pop", "acquire", "release"];
 
-/// An open operation.
 struct Open {
     key: Option<String>,
     /// The argument, if a completion may repeat it.
@@ -54,7 +53,6 @@ pub(super) struct Interpreter {
 }
 
 impl Interpreter {
-    /// The event of the next record.
     pub(super) fn event(&mut self, record: Record) -> Result<Event, String> {
         let Record { line, mut event, has_index, has_time, marks } = record;
         if self.count == 0 {

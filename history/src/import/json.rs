@@ -76,7 +76,6 @@ impl Objects {
         if self.state == State::Outside { Ok(None) } else { Err(self.truncation()) }
     }
 
-    /// Reads the bytes of one object.
     fn take_object(&mut self) -> Result<(), Stop> {
         self.bytes.clear();
         let (mut depth, mut values) = (0_usize, 0_u64);

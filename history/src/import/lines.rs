@@ -34,7 +34,6 @@ impl Times {
         Self { timeline, ..Self::default() }
     }
 
-    /// The time of the next event.
     pub(super) fn next(&mut self, event: Moment) -> Nanos {
         let time = self.timeline.as_mut().map_or(event.time, |timeline| timeline.time_of(event));
         self.events += 1;

@@ -43,7 +43,6 @@ impl<T> Ordered<T> {
         self.events.insert(position, event);
     }
 
-    /// The next event.
     pub(super) fn pop(&mut self) -> Option<T> {
         self.events.pop_first().map(|(_, event)| event)
     }

@@ -74,7 +74,6 @@ pub(super) struct Fields {
 }
 
 impl Fields {
-    /// The known fields of a map.
     pub(super) fn of(entries: Entries) -> Result<Self, String> {
         let mut fields = Self::default();
         let is_result = entries.iter().any(|(name, _)| name == "valid?")

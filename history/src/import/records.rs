@@ -36,7 +36,6 @@ impl Stream {
         Ok(Self::Reversed(Box::new(self), records))
     }
 
-    /// The table, if the file is one.
     pub(super) fn table(&self) -> Option<&Table> {
         match self {
             Self::Table(table) => Some(table),

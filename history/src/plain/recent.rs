@@ -11,7 +11,6 @@ pub(super) const LISTS: usize = 512;
 /// Shorter lists are read as fast as they are compared.
 pub(super) const LEAST_ELEMENTS: usize = 8;
 
-/// A list that was read.
 #[derive(Debug, Clone, Default)]
 pub(super) struct RecentList {
     pub(super) place: u32,

@@ -90,7 +90,6 @@ impl Span {
         self.previous = time;
     }
 
-    /// Whether some events have equal timestamps.
     pub(super) fn has_ties(&self) -> bool {
         self.ticks < self.events
     }

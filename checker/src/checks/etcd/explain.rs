@@ -9,7 +9,6 @@ use super::timeline::{Conflict, Timeline};
 use crate::checks::inspection::Proof;
 use crate::text::{Text, count, shorten};
 
-/// The kind of anomaly, and its proof.
 pub(super) fn mismatch(text: Text, timeline: &Timeline, mismatch: &Mismatch) -> (&'static str, Proof) {
     let Mismatch { at, revision, problem } = *mismatch;
     let (who, place) = (text.who(at), format!("at revision {revision}, {}", text.ended(at)));

@@ -91,7 +91,6 @@ pub(super) enum Lease {
 pub(super) enum Reply<'a> {
     /// Of a put.
     Done,
-    /// The number of deleted keys.
     Deleted(i64),
     /// The number of keys in the range, if it was recorded, and those that were returned.
     Found(Option<i64>, Vec<Found<'a>>),

@@ -134,7 +134,6 @@ fn neighbours(trace: &Trace, text: Text, gone: Entry) -> Vec<Entry> {
     [Ordering::Less, Ordering::Equal, Ordering::Greater].into_iter().filter_map(nearest).collect()
 }
 
-/// The proof that a message is lost.
 pub(super) fn lost(text: Text, gone: Entry, proof: &[usize], sentence: &str) -> Proof {
     Proof::by(proof, format!("{} is lost: {sentence}", message(text, gone))).of_many("messages are lost")
 }

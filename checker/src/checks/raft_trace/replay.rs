@@ -12,7 +12,6 @@ use crate::Anomaly;
 /// The maximum number of anomalies per kind.
 const ANOMALIES_PER_KIND: usize = 3;
 
-/// A committed entry.
 struct Committed {
     content: Content,
     /// The earliest term in which it was known to be committed; only leaders of later terms must have it.

@@ -56,7 +56,6 @@ struct Attempt {
     expected: Option<u64>,
 }
 
-/// The data collected for a key.
 #[derive(Default)]
 struct Draft {
     all: Vec<Attempt>,

@@ -12,7 +12,6 @@ use rustc_hash::FxHasher;
 /// The minimum length of a block.
 const BLOCK_NUMBERS: usize = 1 << 14;
 
-/// The inserted rows.
 pub(super) struct Nodes {
     width: usize,
     rows_per_block: usize,
@@ -50,7 +49,6 @@ impl Nodes {
         true
     }
 
-    /// The memory that it uses, in bytes.
     pub(super) fn bytes(&self) -> usize {
         let block = size_of::<Vec<u32>>() + size_of::<u32>() * self.rows_per_block * self.width;
         self.blocks.len() * block + self.places.allocation_size()

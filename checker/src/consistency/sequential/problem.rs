@@ -74,7 +74,6 @@ impl<'a> Problem<'a> {
         Self { sessions, keys: vec![self.keys[key]], ..*self }
     }
 
-    /// The number of operations.
     pub(super) fn len(&self) -> usize {
         self.sessions.iter().map(Vec::len).sum()
     }

@@ -111,7 +111,6 @@ impl Saturation {
         Ok(saturation)
     }
 
-    /// The memory that it uses, in bytes.
     pub(super) fn bytes(&self) -> u64 {
         base_bytes(self.edges.len(), self.sessions()) + self.bytes_of_edges()
     }

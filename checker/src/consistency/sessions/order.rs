@@ -214,7 +214,6 @@ impl Order {
         ((node as usize) < self.writes).then_some(node)
     }
 
-    /// The node of a claim's source.
     fn source(&self, source: Source) -> Node {
         match source {
             Source::Own(write, _) => write,

@@ -71,7 +71,6 @@ impl Claims {
         std::iter::successors(Some(link(last)), move |later| later.before.map(link))
     }
 
-    /// The memory that they use, in bytes.
     pub(super) fn bytes(&self) -> u64 {
         let links = self.links.capacity() * size_of::<Link>();
         (links + self.all.capacity() * size_of::<Claim>()) as u64

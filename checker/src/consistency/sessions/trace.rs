@@ -77,7 +77,6 @@ impl Trace {
         Ok(reader.trace)
     }
 
-    /// The memory that it uses, in bytes.
     pub(super) fn bytes(&self) -> u64 {
         let accesses: usize = self.sessions.iter().map(Vec::capacity).sum();
         let of_keys = self.keys.capacity() * size_of::<(NameId, WriteId)>();

@@ -92,7 +92,6 @@ impl<'a> Evidence<'a> {
         })
     }
 
-    /// Searches for cycles of dependencies.
     fn find_cycles(&mut self, edges: Edges, mut meter: Meter) -> Result<(), Limit> {
         let graph = Dependencies::new(&self.log.timeline, edges, &mut meter)?;
         let Some(cyclic_graph) = CyclicGraph::of(&graph, &meter)? else { return Ok(()) };

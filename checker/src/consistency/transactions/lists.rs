@@ -66,7 +66,6 @@ pub(super) fn relate(
 }
 
 impl Key<'_, '_> {
-    /// Finds the access that wrote each version.
     fn find_writers(&mut self) {
         let Scratch { appends, version_of, writers, .. } = &mut *self.scratch;
         list_writes(self.accesses, appends);

@@ -53,7 +53,6 @@ fn integer(text: &str) -> Value {
     number.unwrap_or_else(|_| text.into())
 }
 
-/// Resolves the escapes of a string.
 pub(super) fn unescape(text: &str) -> Result<String, String> {
     let (mut result, mut rest) = (String::with_capacity(text.len()), text);
     while let Some((plain, escape)) = rest.split_once('\\') {

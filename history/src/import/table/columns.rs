@@ -241,7 +241,6 @@ impl Columns {
     }
 }
 
-/// A cell of a table.
 #[derive(Clone)]
 pub(super) enum Cell {
     /// A text, whose type has to be detected.

@@ -31,7 +31,6 @@ pub(super) struct CsvRows {
     input: Box<dyn BufRead>,
     core: csv_core::Reader,
     pub(super) separator: u8,
-    /// The line of the column names.
     pub(super) heading_line: u64,
     pub(super) names: Vec<String>,
     /// The units of a row above the column names, in nanoseconds.

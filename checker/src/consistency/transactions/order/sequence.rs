@@ -53,14 +53,12 @@ pub(super) struct Sequence<'a> {
     relations: Vec<Relation>,
     /// For every event the last relation that was added to it.
     latest: Vec<u32>,
-    /// Whether a search ignores added relations.
     skips_added: bool,
     /// The number of visited events that the search has not counted yet.
     pub(super) steps: u64,
 }
 
 impl<'a> Sequence<'a> {
-    /// The memory per transaction, in bytes.
     pub(super) fn bytes_per_transaction(model: Model) -> usize {
         (size_of::<Mark>() + 4 * size_of::<u32>()) << model.shift()
     }
