@@ -81,9 +81,10 @@ mod parallel;
 mod plain;
 #[cfg(test)]
 mod rows;
-mod sorting;
 mod text;
 mod verdicts;
+
+use history::sorting;
 
 pub use checks::availability::{AvailabilityLimits, availability, successful_share};
 pub use checks::bank::bank;

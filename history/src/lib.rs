@@ -32,6 +32,8 @@ pub mod pairing;
 mod plain;
 pub mod run;
 pub mod run_event;
+#[doc(hidden)]
+pub mod sorting;
 mod stamp;
 mod stop;
 #[doc(hidden)]

@@ -32,6 +32,7 @@ use super::complete::{CompleteOperations, Origin, check_number, incomplete};
 use super::json::Objects;
 use super::order::Ordered;
 use super::source::Source;
+use crate::sorting::sort_by_key;
 use crate::stop::Stop;
 use crate::{Event, EventKind, Nanos, Process, ReadError, open_input};
 
@@ -81,7 +82,7 @@ pub(super) fn read(
         read_file(file, Objects::new(Source::new(input))).map_err(|stop| incomplete(stop).in_file(path))?;
     }
     // The sort is stable, so operations of a client with equal times keep the order of the file.
-    operations.sort_by_key(|(_, [invocation, _])| invocation.time);
+    sort_by_key(&mut operations, |(_, [invocation, _])| invocation.time);
     let mut ordered = Ordered::default();
     for (origin, events) in operations {
         for event in events {
@@ -104,7 +105,7 @@ fn client_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
         let reason = format!("no client-*/{FILE_NAME} in this directory");
         return Err(io::Error::new(io::ErrorKind::NotFound, reason));
     }
-    files.sort_unstable_by(|a, b| (a.as_os_str().len(), a).cmp(&(b.as_os_str().len(), b)));
+    sort_by_key(&mut files, |file| (file.as_os_str().len(), file.clone()));
     Ok(files)
 }
 

@@ -69,7 +69,7 @@ impl<'a> Timeline<'a> {
         timeline.note_times(&requests, operations);
         requests.iter().enumerate().for_each(|(index, request)| timeline.note_changes(index, request));
         requests.iter().for_each(|request| timeline.note_reads(request));
-        timeline.keys.values_mut().for_each(|facts| facts.known.sort_unstable());
+        timeline.keys.values_mut().for_each(|facts| sort_by_key(&mut facts.known, |change| *change));
         for (key, facts) in &timeline.keys {
             for revision in facts.seen.keys() {
                 if timeline.at(*revision).first().is_none_or(|event| event.is_other) {

@@ -41,7 +41,7 @@ fn in_real_time(problem: &Problem<'_>) -> Vec<Known> {
     let changes: Vec<(Nanos, Nanos, Place)> =
         changes.map(|(place, item)| (item.call.start, item.call.end_or_never(), place)).collect();
     let mut ended = changes.clone();
-    ended.sort_unstable_by_key(|(_, end, place)| (*end, *place));
+    sort_by_key(&mut ended, |(_, end, place)| (*end, *place));
     // From here on, each has the latest start of the changes that had ended by then.
     (1..ended.len()).for_each(|at| ended[at].0 = ended[at].0.max(ended[at - 1].0));
     let mut pairs = Vec::new();

@@ -1,4 +1,4 @@
-//! Sorting with little code.
+//! Sorting with little code. For the crates of shakedown; not part of the public API.
 //!
 //! The standard library compiles its sorting routine once more for every type of elements and every key function, and
 //! the routine is as large as a small module. All callers of these functions share it.
@@ -6,7 +6,7 @@
 use std::cmp::Ordering;
 
 /// Sorts places in a list by a number for each of them. Places with equal numbers keep their order.
-pub(crate) fn sort_by_number(places: &mut [u32], number: impl Fn(u32) -> u64) {
+pub fn sort_by_number(places: &mut [u32], number: impl Fn(u32) -> u64) {
     let mut numbered: Vec<(u64, u32)> = places.iter().map(|place| (number(*place), *place)).collect();
     sort(&mut numbered);
     places.iter_mut().zip(numbered).for_each(|(place, (_, sorted))| *place = sorted);
@@ -17,7 +17,7 @@ fn sort(numbered: &mut [(u64, u32)]) {
 }
 
 /// As `sort_by_key`, but slower. For lists whose sorting is no noticeable part of a check.
-pub(crate) fn sort_by_key<T, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) {
+pub fn sort_by_key<T, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) {
     let mut sources = order(items.len(), &|one, other| key(&items[one]).cmp(&key(&items[other])));
     // The items of each cycle of the permutation move on by one place.
     for first in 0..items.len() {
@@ -31,7 +31,7 @@ pub(crate) fn sort_by_key<T, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) {
 }
 
 /// The `most` places of a list that have the smallest keys, ascending. Of equal ones the first are chosen.
-pub(crate) fn best_places<K: Ord>(length: usize, most: usize, key: impl Fn(usize) -> K) -> Vec<usize> {
+pub fn best_places<K: Ord>(length: usize, most: usize, key: impl Fn(usize) -> K) -> Vec<usize> {
     let mut places = order(length, &|one, other| key(one).cmp(&key(other)));
     places.truncate(most);
     places.sort_unstable();
@@ -55,7 +55,7 @@ pub fn merge_ranges<T: Ord + Copy>(ranges: &mut Vec<(T, T)>, touches: impl Fn(T,
 }
 
 /// The first element of a sorted list that another one lacks.
-pub(crate) fn only_in<T: Ord + Copy>(one: &[T], other: &[T]) -> Option<T> {
+pub fn only_in<T: Ord + Copy>(one: &[T], other: &[T]) -> Option<T> {
     one.iter().copied().find(|element| other.binary_search(element).is_err())
 }
 
