@@ -16,7 +16,6 @@ const CHUNK_BYTES: usize = 64 << 10;
 /// The message for a line in another encoding.
 pub(crate) const NOT_UTF8: &str = "not UTF-8; save the file as UTF-8";
 
-/// The lines of a file. [`Self::advance`] reads the next one, [`Self::text`] returns it.
 pub(crate) struct Lines {
     input: Box<dyn BufRead>,
     /// The current lines, and text that was read ahead up to `end`.
@@ -53,14 +52,13 @@ impl Lines {
         if is_complete { Ok(true) } else { Err(Stop::Truncated(self.line, INCOMPLETE_LINE)) }
     }
 
-    /// The next complete line, as [`Self::advance`] reads it.
+    /// The next complete line with its line break, as [`Self::advance`] reads it.
     pub(crate) fn next(&mut self, is_whole: fn(&str) -> bool) -> Next<&str> {
-        if self.advance(0, is_whole)? { Ok(Some((self.line, self.text()?))) } else { Ok(None) }
-    }
-
-    /// The current line, with its line break.
-    pub(crate) fn text(&self) -> Result<&str, Stop> {
-        str::from_utf8(self.bytes()).map_err(|_| Stop::Invalid(self.line, NOT_UTF8.into()))
+        if !self.advance(0, is_whole)? {
+            return Ok(None);
+        }
+        let text = str::from_utf8(self.bytes()).map_err(|_| Stop::Invalid(self.line, NOT_UTF8.into()))?;
+        Ok(Some((self.line, text)))
     }
 
     fn bytes(&self) -> &[u8] {

@@ -304,7 +304,9 @@ impl Values {
     }
 
     /// The elements of a list; none for other values.
-    pub(crate) fn elements(&self, id: ValueId) -> &[ValueId] {
+    #[doc(hidden)]
+    #[inline]
+    pub fn elements(&self, id: ValueId) -> &[ValueId] {
         self.list(id).unwrap_or_default()
     }
 

@@ -108,7 +108,7 @@ fn judge_final(known: &[(ValueId, usize)], last: &FinalReads, inspection: &mut I
 }
 
 fn seen_by(operations: &Operations, read: usize) -> &[ValueId] {
-    operations.values().list(operations.output(read)).unwrap_or_default()
+    operations.values().elements(operations.output(read))
 }
 
 fn proof_of_loss(text: Text, message: ValueId, known_by: usize, last: &FinalReads) -> Proof {

@@ -205,16 +205,13 @@ pub(super) fn kind(name: &str) -> Option<EventKind> {
 /// tests it is `read` or `write` for transactions that only read or write.
 fn function(f: Value, value: &Value) -> Result<String, String> {
     match f {
-        Value::String(name) => Ok(function_of(lower_case(name), value)),
+        Value::String(name) if name.contains(char::is_lowercase) => Ok(function_of(name, value)),
+        // A name in upper case, such as `READ`.
+        Value::String(name) => Ok(function_of(name.to_ascii_lowercase(), value)),
         Value::Null if has_steps(value, |_| true) => Ok("txn".into()),
         Value::Null => Err("the operation has no function `f`".into()),
         other => Err(format!("function `{}` is not a name", shortened(&other.to_string()))),
     }
-}
-
-/// Converts names in upper case, such as `READ`, to lower case.
-fn lower_case(name: String) -> String {
-    if name.contains(|c: char| c.is_lowercase()) { name } else { name.to_ascii_lowercase() }
 }
 
 /// The function for a name: `txn` for transactions that are called `read` or `write`.

@@ -5,7 +5,7 @@
 //! number of puts since it was created.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::ops::{Bound, RangeBounds};
 
 use history::ValueId;
 use rustc_hash::FxHashMap;
@@ -319,11 +319,7 @@ impl<'a> Store<'a> {
 
 impl Scope<'_> {
     fn contains(&self, key: &str) -> bool {
-        match self.end {
-            "" => key == self.start,
-            "\0" => key >= self.start,
-            end => key >= self.start && key < end,
-        }
+        RangeBounds::<str>::contains(&self.bounds(), key)
     }
 
     pub(super) fn bounds(&self) -> (Bound<&str>, Bound<&str>) {

@@ -68,7 +68,7 @@ impl FinalPolls {
                 Step::PolledAgain { .. } => {}
                 Step::AtEnd { at } => {
                     let Some(assign) = assigned.get(&operations.process(at)) else { continue };
-                    let partitions = operations.values().list(operations.input(*assign)).unwrap_or_default();
+                    let partitions = operations.values().elements(operations.input(*assign));
                     for partition in partitions {
                         polls.finished.entry(partition.0).or_insert((text.begin(*assign), at));
                     }

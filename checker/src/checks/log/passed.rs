@@ -167,7 +167,7 @@ impl<'a> Search<'a> {
 fn consumes(operations: &Operations, at: usize) -> bool {
     let is_poll = |part: &ValueId| operations.values().list(*part).is_some_and(|part| part.len() == 1);
     match function(operations, at) {
-        "txn" => operations.values().list(operations.input(at)).unwrap_or_default().iter().any(is_poll),
+        "txn" => operations.values().elements(operations.input(at)).iter().any(is_poll),
         function => function != "send",
     }
 }

@@ -113,8 +113,8 @@ struct Reader<'a> {
     keys: FxHashMap<NameId, u32>,
     /// `None` for several writes of the same value.
     names: FxHashMap<(u32, u64), Option<WriteId>>,
-    /// The session of a process, and the end of its last operation.
-    processes: FxHashMap<Process, (u32, Nanos)>,
+    /// The session of a process, and the end of its last operation if the outcome is known.
+    processes: FxHashMap<Process, (u32, Option<Nanos>)>,
 }
 
 impl Reader<'_> {
@@ -192,12 +192,9 @@ impl Reader<'_> {
     /// previous one, begins a new session, because they have no order.
     fn session(&mut self, at: usize) -> u32 {
         let (process, call) = (self.operations.process(at), self.operations.call(at));
-        let end = match self.operations.outcome(at) {
-            Outcome::Info => NEVER,
-            _ => self.operations.ret(at).unwrap_or(NEVER),
-        };
+        let end = self.operations.ret(at).filter(|_| self.operations.outcome(at) != Outcome::Info);
         let session = match self.processes.get(&process) {
-            Some((session, before)) if *before <= call && *before != NEVER => *session,
+            Some((session, Some(before))) if *before <= call => *session,
             _ => {
                 self.trace.sessions.push(Vec::new());
                 self.trace.sessions.len() as u32 - 1

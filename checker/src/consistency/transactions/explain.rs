@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use history::{Outcome, ValueId};
 use rustc_hash::FxHashMap;
 
-use super::log::{Log, elements};
+use super::log::Log;
 use super::phenomenon::{KeyAnomaly, Phenomenon};
 use crate::Anomaly;
 use crate::cycles::{Dependency, Explain, Link, MicroOp, MicroOperation, Order, Step, Timeline};
@@ -100,7 +100,7 @@ impl Log<'_> {
             explain.anomaly(&phenomenon.name(), &format!("{damage}: {proof}{end}."), transactions)
         };
         if *phenomenon == Phenomenon::IncompatibleOrder {
-            let last = elements(self.values(), *value).last().copied().unwrap_or(ValueId::ABSENT);
+            let last = self.values().elements(*value).last().copied().unwrap_or(ValueId::ABSENT);
             anomaly.details.push(format!("the shorter read ends with {}", self.show(last)));
         }
         Anomaly { key: Some(key), ..anomaly }
@@ -240,7 +240,7 @@ impl Log<'_> {
     fn read_from(&self, writer: u32, reader: u32) -> Option<[MicroOp; 2]> {
         let wrote: Vec<MicroOp> = self.writes(writer).collect();
         self.reads(reader).find_map(|read| {
-            let seen = if self.is_list { elements(self.values(), read.value) } else { &[read.value] };
+            let seen = if self.is_list { self.values().elements(read.value) } else { &[read.value] };
             // The latest element that was read is the most informative.
             let mut writes = seen.iter().rev().map(|&value| MicroOp { is_write: true, value, ..read });
             Some([writes.find(|write| wrote.contains(write))?, read])
@@ -253,7 +253,7 @@ impl Log<'_> {
         let reads: Vec<MicroOp> = self.reads(reader).collect();
         let pairs = self.writes(writer).filter_map(|write| {
             let mut of_key = reads.iter().filter(|read| read.key == write.key);
-            Some([*of_key.find(|read| !elements(self.values(), read.value).contains(&write.value))?, write])
+            Some([*of_key.find(|read| !self.values().elements(read.value).contains(&write.value))?, write])
         });
         pairs.min_by_key(|[_, write]| (write.key != key, write.value != element))
     }
@@ -280,7 +280,7 @@ impl Log<'_> {
 
     /// A short form of a value. The end of a list shows what its reader saw and missed.
     fn brief(&self, value: ValueId) -> String {
-        let list = elements(self.values(), value);
+        let list = self.values().elements(value);
         if !self.is_list || list.len() <= MAX_ELEMENTS {
             return self.show(value);
         }
@@ -313,7 +313,7 @@ impl Log<'_> {
     fn direct_causes(&self, transaction: u32) -> Vec<u32> {
         let writer = |read: MicroOp| {
             let key = self.keys.iter().position(|name| *name == read.key)?;
-            let value = if self.is_list { *elements(self.values(), read.value).last()? } else { read.value };
+            let value = if self.is_list { *self.values().elements(read.value).last()? } else { read.value };
             let write =
                 self.accesses[key].iter().find(|access| access.is_write() && access.value == value)?;
             Some(write.transaction())

@@ -6,7 +6,7 @@
 
 use history::{Outcome, ValueId};
 
-use super::log::{Access, Log, elements, list_writes};
+use super::log::{Access, Log, list_writes};
 use super::phenomenon::{KeyAnomalies, Phenomenon};
 use crate::cycles::{Dependency, Edges, Fan, Order};
 
@@ -214,7 +214,7 @@ impl Key<'_, '_> {
     /// Returns whether the read is a prefix of the longest one.
     fn relate_read(&mut self, at: usize, access: Access, later: &mut Fan, edges: &mut Edges) -> bool {
         let reader = access.transaction();
-        let list = elements(self.log.values(), access.value);
+        let list = self.log.values().elements(access.value);
         // No read is longer than `longest`. Without an early exit, several elements are compared at once.
         let differs = || list.iter().zip(self.longest).fold(0, |bits, (a, b)| bits | a.0 ^ b.0) != 0;
         if list.as_ptr() != self.longest.as_ptr() && differs() {

@@ -116,9 +116,7 @@ impl<'a> Log<'a> {
     pub(super) fn longest_read(&self, key: usize) -> Option<(&'a [ValueId], u32)> {
         let values = self.timeline.operations.values();
         let reads = self.accesses[key].iter().rev().filter(|access| !access.is_write());
-        reads
-            .map(|read| (elements(values, read.value), read.transaction()))
-            .max_by_key(|(list, _)| list.len())
+        reads.map(|read| (values.elements(read.value), read.transaction())).max_by_key(|(list, _)| list.len())
     }
 
     /// The known micro-operations of a transaction, in order.
@@ -127,7 +125,7 @@ impl<'a> Log<'a> {
         let is_observed = operations.outcome(at) == Outcome::Ok && !operations.output(at).is_absent();
         let list = if is_observed { operations.output(at) } else { operations.input(at) };
         let values = operations.values();
-        elements(values, list).iter().filter_map(move |micro| match elements(values, *micro) {
+        values.elements(list).iter().filter_map(move |micro| match values.elements(*micro) {
             [function, key, value] => {
                 let is_write = values.str(*function) != Some("r");
                 (is_write || is_observed).then_some(MicroOp { is_write, key: *key, value: *value })
@@ -146,8 +144,7 @@ impl<'a> Log<'a> {
 
     /// The last value that a transaction wrote to a key; absent when it wrote none.
     pub(super) fn written_to(&self, key: usize, transaction: u32) -> ValueId {
-        let writes = self.accesses[key].iter().rev().filter(|access| access.is_write());
-        let last = writes.into_iter().find(|access| access.transaction() == transaction);
+        let last = self.accesses[key].iter().rfind(|access| access.owner == transaction | WRITE);
         last.map_or(ValueId::ABSENT, |access| access.value)
     }
 }
@@ -190,8 +187,8 @@ impl Reader<'_> {
     /// Records the initial values of keys (see `history::import::write_initial_values`).
     fn begin_with(&mut self, writes: ValueId) {
         let values = self.operations.values();
-        for write in elements(values, writes) {
-            if let [_, key, value] = elements(values, *write) {
+        for write in values.elements(writes) {
+            if let [_, key, value] = values.elements(*write) {
                 self.initial.insert((*key, *value));
             }
         }
@@ -238,22 +235,16 @@ impl Reader<'_> {
             return of_key.next().is_none_or(|last| last.value == value);
         }
         let values = self.operations.values();
-        let mut rest = elements(values, value);
+        let mut rest = values.elements(value);
         for access in of_key {
             match rest.split_last() {
-                _ if !access.is_write() => return rest == elements(values, access.value),
+                _ if !access.is_write() => return rest == values.elements(access.value),
                 Some((last, before)) if *last == access.value => rest = before,
                 _ => return false,
             }
         }
         true
     }
-}
-
-/// The elements of a list; none for an absent value.
-#[inline]
-pub(super) fn elements(values: &Values, list: ValueId) -> &[ValueId] {
-    values.list(list).unwrap_or_default()
 }
 
 /// Replaces `writes` by the written values and the places of their accesses, sorted.

@@ -13,7 +13,7 @@
 use history::{Outcome, Process, ValueId};
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::log::{Log, elements};
+use super::log::Log;
 use super::phenomenon::{KeyAnomalies, Phenomenon};
 use crate::cycles::{CyclicGraph, Dependency, Graph, MicroOp, View, bits};
 use crate::grouping::Keyed;
@@ -63,7 +63,7 @@ impl<'a> Examination<'a, '_> {
     /// Whether a read certainly returned a version before the one with this value.
     fn is_missed(&self, read: &MicroOp, value: ValueId) -> bool {
         if self.log.is_list {
-            return !elements(self.log.values(), read.value).contains(&value);
+            return !self.log.values().elements(read.value).contains(&value);
         }
         self.log.is_initial(read.key, read.value) && !self.emptied.contains(&read.key)
     }

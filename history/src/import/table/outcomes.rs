@@ -72,7 +72,7 @@ pub(super) fn of_row(cells: &Cells) -> Result<Said, String> {
         said = said.max(match column {
             Column::Error => of_error(&cell),
             Column::Code => of_code(&cell).unwrap_or_else(|| of_error(&cell)),
-            Column::Success if boolean(&cell).is_some() => of_boolean(&cell).unwrap_or(Said::Ok),
+            Column::Success if let Some(said) = of_boolean(&cell) => said,
             _ => of_word(&cell)
                 .ok_or_else(|| format!("outcome `{}` is none of ok, fail, info", shortened(&cell)))?,
         });
