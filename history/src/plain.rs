@@ -4,15 +4,12 @@
 //! them, with no white space but spaces. [`crate::HistoryWriter`] and most other programs write nothing else. `serde_json` reads
 //! all other lines, and reports the errors.
 //!
-//! Lists that were read shortly before are recognized by their texts, as a whole or by their beginnings; see [`recent`].
-
-mod recent;
+//! Lists that were read shortly before are recognized by their texts, as a whole or by their beginnings; see [`RecentList`].
 
 use crate::interned::{Interned, InternedEvent};
 use crate::lookup::hash_text;
 use crate::values::Kind;
 use crate::{EventKind, NameId, Nanos, ValueId};
-use recent::{LEAST_ELEMENTS, LISTS, RecentList};
 
 /// Integers with more digits may need more than 64 bits.
 const MAX_DIGITS: usize = 18;
@@ -23,6 +20,10 @@ const MAX_DEPTH: u32 = 8;
 
 /// The bits of the fields without a default.
 const REQUIRED: u32 = 0b1_1111;
+/// The number of lists that are remembered, and that of micro-operations.
+const LISTS: usize = 512;
+/// Shorter lists are read as fast as they are compared.
+const LEAST_ELEMENTS: usize = 8;
 
 /// Reads plain JSON from a position in a text. Functions return `None` if they find something else.
 pub(crate) struct Scanner<'a> {
@@ -232,7 +233,7 @@ impl<'a> Scanner<'a> {
     }
 
     fn list(&mut self, depth: u32, outer_first: usize) -> Option<ValueId> {
-        let place = recent::place(self.key, depth, self.elements.get(outer_first..).unwrap_or_default());
+        let place = place_of(self.key, depth, self.elements.get(outer_first..).unwrap_or_default());
         let (start, first, slot) = (self.at + 1, self.elements.len(), place as usize % LISTS);
         let earlier = &self.lists[slot];
         let known = if earlier.place == place { earlier.common(self.text.as_bytes(), start) } else { 0 };
@@ -286,6 +287,39 @@ fn special_bytes(word: u64) -> u64 {
     let less = |word: u64, limit: u8| word.wrapping_sub(EACH * u64::from(limit)) & !word;
     let equal = |byte: u8| less(word ^ (EACH * u64::from(byte)), 1);
     (less(word, b' ') | equal(b'"') | equal(b'\\')) & (EACH << 7)
+}
+
+/// A list that a read returns is nearly always an earlier one with something appended. The texts are compared, so the elements that
+/// both have in common need not be read again. The *place* of a list is a hash of the key of the event and of the two values before the
+/// list, such as `"r", 5` in a transaction. Equal places only mean that a comparison is worthwhile.
+#[derive(Debug, Clone, Default)]
+struct RecentList {
+    place: u32,
+    id: ValueId,
+    /// The position behind its opening bracket, and the end of each element from there.
+    start: usize,
+    ends: Vec<u32>,
+}
+
+impl RecentList {
+    /// The number of its first elements that the list at `start` has too.
+    fn common(&self, text: &[u8], start: usize) -> usize {
+        let ours = &text[self.start..][..self.ends.last().map_or(0, |end| *end as usize)];
+        let theirs = &text[start..];
+        let chunks = ours.as_chunks::<16>().0.iter().zip(theirs.as_chunks::<16>().0);
+        let from = 16 * chunks.take_while(|(a, b)| a == b).count();
+        let same = from + ours[from..].iter().zip(&theirs[from..]).take_while(|(a, b)| a == b).count();
+        // An element that ends at the difference is the same if it ends there in both.
+        let same = same + usize::from(matches!(theirs.get(same), Some(b',' | b']')));
+        self.ends.partition_point(|end| (*end as usize) < same)
+    }
+}
+
+/// The place of a list that follows these elements in an event with this key. Lists at different depths have different places.
+fn place_of(key: u32, depth: u32, before: &[ValueId]) -> u32 {
+    let before = before[before.len().saturating_sub(2)..].iter();
+    before.fold(key, |place, value| (place ^ value.0).wrapping_mul(0x9e37_79b1).rotate_left(15)) >> 4
+        | depth << 28
 }
 
 #[cfg(test)]
