@@ -74,7 +74,8 @@ pub(crate) struct Facts<'a> {
     log: &'a Log<'a>,
     /// The source of each access.
     sources: &'a [u32],
-    /// Edges from transactions to those that read from them.
+    /// Edges from transactions to those that read from them. Both took effect: only acknowledged transactions have reads, and a
+    /// failed one is no source.
     known: Dependencies<'a>,
     /// For every transaction whether it took effect: it was acknowledged, or another one read from it.
     happened: Vec<bool>,

@@ -100,13 +100,10 @@ impl<'a> Search<'a> {
 
     /// Moves every transaction behind those from which it reads.
     fn follow_reads(&mut self, poller: &mut Poller) -> Result<(), Stop> {
-        let Facts { happened, known, .. } = self.facts;
-        for writer in (0..happened.len() as u32).filter(|writer| happened[*writer as usize]) {
-            for reader in known.arrows(writer).iter().map(|arrow| arrow.node()) {
-                if happened[reader as usize] {
-                    let relation = [self.sequence.commit(writer), self.sequence.snapshot(reader)];
-                    self.sequence.put(relation).map_err(|_| Stop::Impossible)?;
-                }
+        for writer in 0..self.facts.happened.len() as u32 {
+            for reader in self.facts.known.arrows(writer) {
+                let relation = [self.sequence.commit(writer), self.sequence.snapshot(reader.node())];
+                self.sequence.put(relation).map_err(|_| Stop::Impossible)?;
             }
             self.spend(poller)?;
         }
@@ -185,8 +182,7 @@ impl<'a> Search<'a> {
         let sources = &facts.sources[facts.log.accesses.range(key)];
         for (access, source) in facts.log.accesses[key].iter().zip(sources) {
             let (source, reader) = (*source, access.transaction());
-            let is_known = source != UNKNOWN && (source == INITIAL || facts.happened[source as usize]);
-            if !is_known || !facts.happened[reader as usize] {
+            if source == UNKNOWN {
                 continue;
             }
             let place = sequence.place(sequence.snapshot(reader));

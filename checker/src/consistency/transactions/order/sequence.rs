@@ -42,8 +42,6 @@ pub(super) struct Sequence<'a> {
     timeline: &'a Timeline<'a>,
     /// The reads between transactions, and the order of processes.
     known: &'a Dependencies<'a>,
-    /// For every transaction whether it took effect; the others have no relations.
-    happened: &'a [bool],
     events: Vec<u32>,
     places: Vec<u32>,
     marks: Vec<Mark>,
@@ -72,7 +70,6 @@ impl<'a> Sequence<'a> {
             shift,
             timeline,
             known: &facts.known,
-            happened: &facts.happened,
             events: (0..events as u32).collect(),
             places: (0..events as u32).collect(),
             marks: vec![Mark::default(); events],
@@ -197,12 +194,8 @@ impl<'a> Sequence<'a> {
             self.mark(self.commit(transaction), event, NONE);
         } else {
             let known = self.known;
-            if self.happened[transaction as usize] {
-                for reader in known.arrows(transaction).iter().map(|arrow| arrow.node()) {
-                    if self.happened[reader as usize] {
-                        self.mark(self.snapshot(reader), event, NONE);
-                    }
-                }
+            for reader in known.arrows(transaction) {
+                self.mark(self.snapshot(reader.node()), event, NONE);
             }
             let next = known.next_of_process(transaction).filter(|_| self.order != Order::Data);
             if let Some(next) = next {
