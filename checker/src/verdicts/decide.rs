@@ -248,6 +248,32 @@ mod tests {
     }
 
     #[test]
+    fn events_decide_a_run_without_findings() {
+        let (time, info) = (Nanos::from_millis(2), RunInfo { nemesis: Vec::new(), ..info() });
+        let restart =
+            |time| RunEvent::RestartFailed { time, node: NodeId::numbered(1), detail: String::new() };
+        let searched = || RunEvent::LogsSearched { time, lines: 1 };
+        for (mut events, outcome) in [
+            // Nodes that ran before the test have no logs to search.
+            (vec![], RunOutcome::Valid),
+            (vec![rows::exited(3, 1, true)], RunOutcome::Unknown),
+            (vec![RunEvent::Interrupted { time }], RunOutcome::Valid),
+            (vec![RunEvent::Bypass { time, detail: String::new() }], RunOutcome::Infrastructure),
+            (vec![fault(3, "kill", FaultPhase::Injected, "")], RunOutcome::Infrastructure),
+            (vec![searched(), restart(time)], RunOutcome::Violation),
+        ] {
+            events.extend([RunEvent::FirstAcknowledged { time }, RunEvent::Recovered { time, after: time }]);
+            let verdict =
+                decide(&info, &History::default(), &events, Ok(Vec::new()), &Requirements::default());
+            assert_eq!(verdict.outcome, outcome, "{events:?}");
+            let is_met = |text: &str| text.parse::<crate::Expect>().unwrap().is_met_by(&verdict);
+            assert_eq!(is_met("valid"), outcome == RunOutcome::Valid);
+            assert_eq!(is_met("violation:restart-failed"), outcome == RunOutcome::Violation);
+            assert!(!is_met("violation:forbidden-log"));
+        }
+    }
+
+    #[test]
     fn load_that_ended_at_an_unconfirmed_violation_is_not_valid() {
         let (time, info) = (Nanos::default(), RunInfo { nemesis: Vec::new(), ..info() });
         let events = [

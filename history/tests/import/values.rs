@@ -234,8 +234,12 @@ fn last_value_is_in_doubt_unless_it_is_closed_or_repeats_the_argument() {
         ("0,invoke,acquire,\n0,ok,acquire,", false, "Ok null"),
         ("0,invoke,cas,2->34\n0,ok,cas,2->3", false, "Ok true"),
         ("0,invoke,cas,2->3\n0,ok,cas,", true, "Info null"),
+        ("0,invoke,get,\n0,ok,get,a", true, "Fail null"),
+        ("client,op,start,end,output\n0,read,1,2,5", true, "Fail null"),
+        ("client,op,start,end,input\n0,write,1,2,5", true, "Info null"),
+        ("client,op,output,start,end\n0,read,5,1,2", true, "Ok 5"),
     ] {
-        let names = if lines.contains(',') { "process,type,f,value\n" } else { "" };
+        let names = if lines.starts_with("0,") { "process,type,f,value\n" } else { "" };
         let path = temporary(format!("{names}{lines}"));
         let mut reader = EventReader::open_as(&path, ReadOptions::default(), None, choices).unwrap();
         let Operation { outcome, output, .. } = reader.read_history().unwrap().operations.get(0);
@@ -261,6 +265,35 @@ fn http_status_says_whether_a_write_may_have_happened() {
                 history_of(&format!("client,op,input,start,end,http_status\n0,write,1,1,2,{status}\n"));
             assert_eq!(format!("{:?}", history.operations.outcome(0)), expected, "{status}");
         }
+    }
+}
+
+#[test]
+fn first_operation_has_what_its_file_means() {
+    for (text, expected) in [
+        ("client,op,value,start,latency\n0,read,5,1,2", "Ok read null 5"),
+        ("client,op,input,output,start,end\n0,write,5,false,1,2", "Info write 5 null"),
+        ("client,op,input,output,start,end\n0,write,5,0,1,2", "Ok write 5 null"),
+        ("client,op,input,result,start,end\n0,write,5,timeout,1,2\n1,read,,,3,4", "Info write 5 null"),
+        ("client,op,result,start,end\n0,read,timeout,1,2\n1,read,5,3,4", r#"Ok read null "timeout""#),
+        ("process,type,f,value,output\nnemesis,info,kill,,\n0,invoke,read,,\n0,ok,read,,5", "Ok read null 5"),
+        ("process,type,f,value\n0,invoke,cas,2->3\n0,ok,cas,2", "Ok cas [2,3] true"),
+        ("process,type,f,value\n0,invoke,cas,2->3\n0,ok,cas,3", "Ok cas [2,3] false"),
+        ("{:type :invoke :f :cas :value [1 2]}{:type :fail :f :cas :mismatch true}", "Ok cas [1,2] false"),
+        ("0 :invoke :cas [7 1 2]\n0 :ok :cas [7 1 2]", "Ok cas [1,2] true"),
+        ("0 :invoke :cas nil\n1 :ok :read 5", "Info write 5 null"),
+        ("0 :invoke :write nil\n1 :ok :write 4\n1 :ok :read 4\n1 :ok :read 5", "Info write 5 null"),
+        ("r(1,0,0,0)\nw(1,0,1,1)", r#"Ok txn [["r",1,null]] [["r",1,0]]"#),
+        ("0 :ok :write 4\n0 :ok :read [4]", "Ok insert 4 null"),
+        ("0 :ok :write 4\n0 :ok :read [4 1]", "Ok write 4 null"),
+        ("0 :ok :write 4\n0 :ok :read [4]\n0 :ok :read 4", "Ok write 4 null"),
+        ("0 :ok :write 4\n0 :ok :write [4]\n0 :ok :read [4]", "Ok write 4 null"),
+        ("0 :ok :write 4\n0 :invoke :read 4\n0 :ok :read [4 [nil]]", "Ok insert-parts 4 null"),
+    ] {
+        let mut operations = history_of(&format!("{text}\n")).operations;
+        history::import::rename_inserts(&mut operations);
+        let Operation { outcome, f, input, output, .. } = operations.get(0);
+        assert_eq!(format!("{outcome:?} {f} {input} {output}"), expected, "{text}");
     }
 }
 

@@ -135,6 +135,30 @@ fn store_that_may_have_been_used_before_is_never_valid() {
 }
 
 #[test]
+fn keys_of_a_used_store_are_unknown_until_an_answer_shows_them() {
+    let delete = || ("txn", json!([[], [["delete", "a"]], []]), json!([9, true, [1]]), 10);
+    let matches = |condition: Value| ("txn", json!([[condition], [], []]), json!([8, true, []]), 10);
+    let old = |revision| get(revision, json!([["a", "0", 7, 2]]), 20);
+    for (operations, kind) in [
+        (vec![delete(), list(0, 0, 9, json!([]), 20)], ""),
+        (vec![delete(), old(9)], "stale"),
+        (vec![list(0, 0, 8, json!([]), 0), delete()], "wrong-delete"),
+        (vec![list(0, 0, 8, json!([]), 0), old(8)], "unexpected"),
+        (vec![get(8, json!([]), 0), old(8)], "unexpected"),
+        (vec![get(8, json!([["a", null, 7]]), 0), matches(json!(["a", null, 2])), old(8)], ""),
+        (vec![get(8, json!([["a", "0", 7, 1]]), 0), old(8)], "unexpected"),
+        (vec![matches(json!(["a", 8])), matches(json!(["a", null, 2]))], ""),
+        (vec![matches(json!(["a", 9]))], "wrong-compare"),
+        (vec![list(1, 0, 8, json!([2, [["a", "0", 7]]]), 0)], ""),
+        (vec![list(1, 0, 8, json!([0, [["a", "0", 7]]]), 0)], "wrong-count"),
+        (vec![list(1, 0, 8, json!([["a", "0", 7], ["b", "0", 8]]), 0)], "unexpected"),
+        (vec![list(0, 0, 8, json!([["c", "0", 7]]), 0)], "unexpected"),
+    ] {
+        assert_eq!(judged(&operations).kinds(), kind, "{operations:?}");
+    }
+}
+
+#[test]
 fn valid_outcome_names_what_was_not_checked() {
     let compact = ("compact", json!(1), json!(null), 20);
     let finding = judged(&[get(1, json!([]), 0), compact]);

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::assume_initial_state;
+use super::{assume_initial_state, has_unexplained_state};
 use crate::{History, Nanos, Operation, Outcome};
 
 /// The history of the operations `[function, argument, result, key, outcome]`. Without an outcome they are `ok`.
@@ -107,5 +107,14 @@ fn values_that_can_have_been_written_are_not_initial() {
         ("set", json!([["read", null, []]])),
     ] {
         assert_eq!(assume_initial_state(&mut history(&rows), model), [], "{model} {rows}");
+    }
+}
+
+#[test]
+fn state_is_unexplained_if_more_was_read_than_added() {
+    for (read, expected) in [(json!(2), false), (json!(3), true), (json!([2]), false), (json!([2, 3]), true)]
+    {
+        let operations = history(&json!([["add", 2], ["add", -1], ["read", null, read]])).operations;
+        assert_eq!(has_unexplained_state(&operations), expected, "{read}");
     }
 }
