@@ -577,3 +577,7 @@ fn timestamp(time: Option<TimeOrNow>) -> Timespec {
         }
     }
 }
+
+#[cfg(test)]
+#[path = "filesystem_tests.rs"]
+mod tests;

@@ -1,0 +1,109 @@
+//! What a disk saves, refuses and corrupts, without mounting it.
+
+use std::fs;
+
+use super::*;
+use crate::disk::{Corruption, Failure, Form, cut_files};
+use crate::links::FaultId;
+use crate::rng::SeededRng;
+
+/// A strict disk with some saved files, each of which contains its path.
+fn disk() -> (tempfile::TempDir, DiskFilesystem) {
+    let directory = tempfile::tempdir().unwrap();
+    let [backing, trash] = ["disk", "trash"].map(|name| directory.path().join(name));
+    for path in ["a/old", "b/new", "c/other"] {
+        fs::create_dir_all(backing.join(&path[..1])).unwrap();
+        fs::write(backing.join(path), path).unwrap();
+    }
+    let inodes = Inodes::open(&backing, Some(&trash)).unwrap();
+    (directory, DiskFilesystem::new(Arc::new(inodes), Arc::default()))
+}
+
+impl DiskFilesystem {
+    fn number(&self, path: &str) -> INodeNo {
+        path.split('/').fold(INodeNo(ROOT), |parent, name| self.look_up(parent, name.as_ref()).unwrap().ino)
+    }
+
+    fn inode(&self, path: &str) -> Arc<Inode> {
+        self.inodes.get(self.number(path).0).unwrap()
+    }
+
+    fn at(&self, path: &str) -> Place {
+        let (directory, name) = path.split_once('/').unwrap();
+        self.place(self.number(directory), name.as_ref()).unwrap()
+    }
+
+    fn text(&self, path: &str) -> String {
+        fs::read_to_string(self.inodes.directory.join(path)).unwrap_or_default()
+    }
+}
+
+#[test]
+fn change_is_saved_by_a_later_fsync_of_what_it_concerns() {
+    type Change = fn(&DiskFilesystem) -> io::Result<()>;
+    let rename: Change = |disk| disk.rename_file(disk.at("a/old"), disk.at("b/new"), RenameFlags::empty());
+    let exchange: Change = |disk| disk.rename_file(disk.at("a/old"), disk.at("b/new"), RenameFlags::EXCHANGE);
+    let remove: Change = |disk| disk.remove(disk.number("a"), "old".as_ref(), AtFlags::empty());
+    let truncate: Change = |disk| disk.resize(&disk.inode("a/old"), 1);
+    let paths = ["a", "a/old", "b", "b/new", "c", "c/other"];
+    for (change, after, concerned, is_data) in [
+        (rename, ["", "a/old"], &paths[..4], false),
+        (exchange, ["b/new", "a/old"], &paths[..4], false),
+        (remove, ["", "b/new"], &paths[..2], false),
+        (truncate, ["a", "b/new"], &paths[1..2], true),
+    ] {
+        for (call, saves) in [("fsync", true), ("fdatasync", is_data), ("earlier fsync", false)] {
+            for path in paths {
+                let (_directory, disk) = disk();
+                let journal = disk.inodes.journal.as_ref().unwrap();
+                let (synced, earlier) = (disk.number(path), journal.mark());
+                change(&disk).unwrap();
+                let mark = if call == "earlier fsync" { earlier } else { journal.mark() };
+                journal.save(synced.0, mark, call == "fdatasync");
+                cut_files(&disk.inodes, None).unwrap();
+                let expected = if saves && concerned.contains(&path) { after } else { ["a/old", "b/new"] };
+                assert_eq!([disk.text("a/old"), disk.text("b/new")], expected, "{call} of {path}");
+            }
+        }
+    }
+}
+
+#[test]
+fn full_disk_takes_only_what_needs_no_space() {
+    for thin in [false, true] {
+        let (_directory, disk) = disk();
+        disk.failures.begin(FaultId(0), Failure::Full { thin }, 0);
+        let write = |offset| disk.write_file(disk.number("a/old"), offset, b"xy", true).ok();
+        assert_eq!([0, 4, 5].map(write), if thin { [None; 3] } else { [Some(2), Some(1), None] });
+        let file = disk.inode("a/old");
+        assert_eq!(disk.allocate(&file, 0, 9, 0).unwrap_err().kind(), io::ErrorKind::StorageFull);
+        assert_eq!([6, 5, 4].map(|length| disk.resize(&file, length).is_ok()), [false, true, true]);
+    }
+}
+
+#[test]
+fn settled_page_is_corrupted_and_repaired_unless_it_was_written_since() {
+    for form in [Form::Read, Form::Stored, Form::Stale] {
+        let (_directory, disk) = disk();
+        let (number, file) = (disk.number("a/old"), disk.inode("a/old"));
+        let choose = || Corruption::choose(&disk.inodes, form, None, &mut SeededRng::new(1)).unwrap();
+        for offset in [0, 4096, 8192] {
+            assert!(choose().is_none(), "the tail of a log is left alone");
+            disk.write_file(number, offset, b"saved", true).unwrap();
+            let sync = file.image().begin_sync();
+            file.image().end_sync(sync, true, offset + 5);
+        }
+        let (corruption, stored) = (choose().unwrap(), || fs::read(file.path()).unwrap()[..5].to_vec());
+        corruption.store(&disk.inodes).unwrap();
+        assert_eq!((stored() == b"saved", stored() == b"a/old"), (form == Form::Read, form == Form::Stale));
+        for (inode, offset, is_hit) in [(number.0, 0, true), (number.0, 4096, false), (ROOT, 0, false)] {
+            let mut read = *b"saved";
+            assert_eq!(corruption.misread(inode, offset, &mut read), is_hit);
+            assert_eq!(&read != b"saved", is_hit && form == Form::Read);
+        }
+        assert!(!corruption.repair(&disk.inodes).unwrap(), "it was written since this mount");
+        assert_eq!(stored() == b"saved", form == Form::Read);
+        assert!(corruption.repair(&Inodes::open(&disk.inodes.directory, None).unwrap()).unwrap());
+        assert_eq!(stored(), b"saved");
+    }
+}
