@@ -59,7 +59,8 @@ async fn end_without_changes(silent: bool, recovers: bool) -> (Vec<(FaultPhase, 
     let (handle, _) = scene.begin(Kind::Membership, "remove leader").await;
     scene.system().is_silent = silent;
     scene.system().refuses_until = (!silent).then(|| Instant::now() + FOR_EVER);
-    scene.system().change_limit = Some(A_LONG_WHILE);
+    // Any limit will do: each request is made at least once, and this task shares its thread with the run.
+    scene.system().change_limit = Some(A_WHILE);
     scene.stop.send_replace(true);
     scene.phase(0, Skipped).await;
     if recovers {
@@ -89,6 +90,25 @@ async fn member_that_is_not_added_again_is_a_failure_only_without_an_answer() {
     assert_eq!(late.0, [(Healed, None)], "{}", late.1);
     assert_eq!(silent.0, [(Failed, Some(true))]);
     assert_eq!(silent.1, "add n1: timeout");
+}
+
+#[tokio::test]
+async fn member_is_back_when_it_and_a_majority_list_all_members() {
+    for (lonely, phase, detail) in [
+        (vec![n(1)], Skipped, "n1 was added and started, but n1 lists n1"),
+        (vec![n(2), n(3)], Skipped, "n1 was added and started, but n3 lists n3"),
+        (vec![n(2)], Healed, "n1 is back; n1, n3 list n1, n2, n3"),
+    ] {
+        let mut scene = Scene::new().await;
+        let (handle, _) = scene.begin(Kind::Membership, "remove leader").await;
+        assert!(!scene.processes.votes(&n(1)));
+        scene.system().lonely = lonely;
+        scene.system().change_limit = Some(BEAT);
+        scene.end(handle).await;
+        assert_eq!(phases(scene.host.all_events(), 0).last(), Some(&phase), "{detail}");
+        scene.reports(0, phase, detail).await;
+        assert!(scene.processes.votes(&n(1)));
+    }
 }
 
 #[tokio::test]

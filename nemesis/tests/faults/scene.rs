@@ -66,6 +66,8 @@ pub(crate) struct Behaviour {
     pub(crate) members: Option<BTreeSet<NodeId>>,
     /// Whether it confirms removals without making them.
     pub(crate) is_stubborn: bool,
+    /// The nodes that list only themselves while all nodes run.
+    pub(crate) lonely: Vec<NodeId>,
     /// Whether the next node that is waited for exits meanwhile.
     pub(crate) ends_late: bool,
     /// Whether a node answers only while all nodes run.
@@ -195,7 +197,9 @@ impl Cluster for FakeCluster {
 
     async fn members(&self, asked: &NodeId) -> Result<BTreeSet<NodeId>, RequestError> {
         let members = self.with_members(|members| members.clone()).map_err(RequestError::Refused)?;
-        if self.processes.is_active(asked) && members.contains(asked) {
+        if self.system().lonely.contains(asked) && (1..=NODES).all(|i| self.processes.is_active(&n(i))) {
+            Ok([asked.clone()].into())
+        } else if self.processes.is_active(asked) && members.contains(asked) {
             Ok(members)
         } else {
             Err(RequestError::Unanswered(format!("{asked} does not answer")))
