@@ -183,3 +183,19 @@ pub(crate) async fn are_reset(links: &Links, probes: &[(Link, u64)]) -> Result<S
     wait_while(links, probes, |_| true, "survived the reset", deadline).await?;
     Ok(format!("{} probes were reset", probes.len()))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn open_link_is_no_evidence_of_a_delay_or_a_reset() {
+        let (links, over) = (Links::new(crate::Registry::default()).unwrap(), ["n1→n2".parse().unwrap()]);
+        assert_eq!(all_pass(&links, &over).await.unwrap(), 1);
+        let probes = connections(&links, &over).await;
+        let reset = wait_while(&links, &probes, |_| true, "survived", Instant::now()).await;
+        assert_eq!(reset.unwrap_err().to_string(), "a probe over n1→n2 survived");
+        let late = take_at_least(&links, &over, Timed::Probe, Duration::MAX).await;
+        assert!(!late.unwrap_err().is_lost_precondition());
+    }
+}

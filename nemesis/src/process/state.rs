@@ -239,3 +239,26 @@ impl Processes {
         self.nodes().into_iter().filter(|node| !self.is_away(node)).collect()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::guardian::ExitStatus::{Code, Signal};
+    use crate::guardian::OpenExecutable;
+
+    #[test]
+    fn only_the_requested_exit_is_expected() {
+        let exits = [Signal(9), Code(0), Signal(15), Signal(2), Signal(3), Code(143), Code(15), Signal(6)];
+        for (request, expected) in
+            [("nothing", 0..0), ("kill", 0..1), ("shutdown", 0..1), ("term", 1..6), ("any", 0..8)]
+        {
+            let mut node = NodeState::new(SpawnCommand::new(OpenExecutable::NONE, Vec::new()));
+            (node.kill_expected, node.term_expected) = (request == "kill", request == "term");
+            node.tolerated = (request == "any").then_some([0; 2]);
+            let nodes = [(NodeId::numbered(1), node)].into();
+            let state = State { nodes, closing: request == "shutdown", ..State::default() };
+            let found = exits.into_iter().filter(|exit| state.expects(&NodeId::numbered(1), *exit));
+            assert_eq!(Vec::from_iter(found), exits[expected], "{request}");
+        }
+    }
+}

@@ -313,3 +313,23 @@ fn fault_with_the_name_of_a_scenario_as_its_argument_is_no_scenario() {
     let planned = super::plan(&nemeses[..1], &Setting { scripts, ..setting(1, LOAD, LOAD / 100, 5) });
     assert!(["one", "leader"].contains(&planned[0].selector.as_str()), "{planned:?}");
 }
+
+/// Sums of times and of the lengths of names stand for the whole schedule.
+#[test]
+fn long_schedules_of_a_seed_never_change() {
+    let kinds = "kill pause partition idle black-hole latency membership kill:x power@acked pause@hub";
+    let nemeses: Vec<Nemesis> = kinds.split(' ').map(|kind| kind.parse().unwrap()).collect();
+    let mut text = String::new();
+    for (nodes, has_leader) in [(1, true), (2, true), (3, true), (5, true), (5, false)] {
+        for quorum in Quorum::ALL {
+            let timing = Timing { quorum, ..Timing::default() };
+            let setting = Setting { timing, has_leader, ..setting(1, LOAD * 9, FAST, nodes) };
+            let faults = super::plan(&nemeses, &setting);
+            let ends_ms: u64 = faults.iter().map(|fault| (fault.at + fault.duration).0 / 1_000_000).sum();
+            let letters: usize = faults.iter().map(|fault| fault.kind.len() + fault.selector.len()).sum();
+            let sums = format!("{} faults, {ends_ms} ms, {letters} letters", faults.len());
+            writeln!(text, "{nodes} nodes, leader {has_leader}, {quorum}: {sums}").unwrap();
+        }
+    }
+    expect_test::expect_file!["snapshots/sums.txt"].assert_eq(&text);
+}

@@ -285,3 +285,29 @@ impl fmt::Display for Caught {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn acknowledgement_has_an_effect_only_with_a_timely_fault_and_a_successful_write() {
+        let (operations, node) = (crate::OpenOperations::default(), NodeId::numbered(1));
+        operations.watch();
+        for (event, was_in_time, succeeds, early, acknowledged, effect) in [
+            ("acked", true, true, 0, 1, Some("1 write ended ok after it; own")),
+            ("acked", true, false, 2, 0, Some("2 writes ended ok while fsyncs were held; own")),
+            ("acked", true, false, 0, 0, None),
+            ("acked", false, true, 2, 0, None),
+            ("sync", true, true, 0, 0, Some("own")),
+        ] {
+            let (write, writes) = (operations.begin(Process(0), &node, true), operations.writes());
+            write.end(succeeds);
+            let (trigger, place) = (event.parse().unwrap(), Place { node: node.clone(), to: None });
+            let (since, lasted) = (Instant::now(), Duration::ZERO);
+            let caught = Caught { trigger, number: 1, since, lasted, place, was_in_time, writes, early };
+            assert_eq!(caught.acknowledged().len(), acknowledged, "{effect:?}");
+            assert_eq!(caught.effect(Some("own".to_owned())).as_deref(), effect);
+        }
+    }
+}

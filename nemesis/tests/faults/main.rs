@@ -98,6 +98,7 @@ fn listen(mut stream: TcpStream) {
 
 #[tokio::test]
 async fn every_fault_is_applied_verified_and_healed() {
+    let mut chosen = String::new();
     for (kind, selector, duration) in [
         (Kind::Kill, "all", A_WHILE),
         (Kind::Pause, "minority", A_WHILE),
@@ -121,8 +122,38 @@ async fn every_fault_is_applied_verified_and_healed() {
         (Kind::ClockMonotonic, "all", A_WHILE),
     ] {
         let mut scene = Scene::new().await;
-        scene.run_one(fault(Duration::ZERO, duration, kind, selector)).await;
+        chosen += &choices(&scene.run_one(fault(Duration::ZERO, duration, kind, selector)).await);
     }
+    expect_test::expect_file!["snapshots/faults.txt"].assert_eq(&chosen);
+}
+
+/// What faults and the steps of scripts did, and whether clients could expect answers meanwhile.
+fn choices(events: &[RunEvent]) -> String {
+    let line = |event: &RunEvent| match event {
+        RunEvent::Fault { kind, leaves_quorum: Some(is_left), detail, .. } => {
+            Some(format!("{kind} {detail}; quorum: {is_left}\n"))
+        }
+        _ => None,
+    };
+    events.iter().filter_map(line).collect()
+}
+
+#[tokio::test]
+async fn seed_decides_which_links_are_affected() {
+    let (mut scene, mut chosen) = (Scene::new().await, String::new());
+    for (kind, selectors) in [
+        (Kind::Partition, "halves random-halves bridge strand-leader leader-minority follower-minority"),
+        (Kind::Partition, "isolate-one deaf-one deaf-leader mute-leader clients-leader"),
+        (Kind::Latency, "some one leader"),
+        (Kind::HalfOpen, "some"),
+    ] {
+        for selector in selectors.split(' ') {
+            chosen += &choices(&scene.run_well(&[fault(Duration::ZERO, BEAT, kind, selector)]).await);
+        }
+    }
+    let script = "wait leader as L; others as R; isolate L; cut clients -> R; heal clients -> R; cut R -> R";
+    chosen += &choices(&scene.run_well(&[scenario(&script.replace(';', "; sleep 1ms;"), FOR_EVER)]).await);
+    expect_test::expect_file!["snapshots/links.txt"].assert_eq(&chosen);
 }
 
 #[tokio::test]
