@@ -208,12 +208,10 @@ impl Record<'_> {
         }
     }
 
-    /// Heals the fault, and checks the leader once more.
+    /// Heals the fault, and checks the leader once more. It keeps its locks until the result is recorded.
     async fn heal(&self, mut fault: Box<dyn Fault>, nodes: &[NodeId], mut leader: Option<NodeId>) {
         self.step(FaultPhase::Healing, nodes, String::new()).await;
         let healed = fault.heal(self.cluster).await;
-        // This releases the locks of its nodes.
-        drop(fault);
         self.check_leader(nodes, &mut leader).await;
         match healed {
             Ok(evidence) => self.step(FaultPhase::Healed, nodes, evidence).await,

@@ -8,6 +8,7 @@ use nemesis::runner::{Rules, Served};
 use nemesis::schedule::Timing;
 use nemesis::{Kind, Nemesis};
 
+use crate::common::{eventually, n};
 use crate::scene::*;
 
 /// The variable with the number of seeds.
@@ -68,4 +69,18 @@ async fn pause_has_an_effect_although_bytes_cross_the_links_of_its_node() {
     ];
     let (_, events) = scene.run_whole(&faults).await;
     assert_eq!(phases(&events, 1), WHOLE_LIFE, "{events:#?}");
+}
+
+/// Otherwise the next fault of the node could be recorded before this one is over.
+#[tokio::test]
+async fn node_stays_locked_until_its_heal_is_recorded() {
+    let mut scene = Scene::new().await;
+    let (handle, _) = scene.begin(Kind::Starve, "leader").await;
+    // The last request for the leader comes between the heal and its record.
+    let (election, asked) = (scene.election.lock().await, scene.system().asked);
+    scene.stop.send_replace(true);
+    eventually("it is healed", || scene.system().asked > asked).await;
+    assert!(scene.processes.try_lock(&n(1)).is_none());
+    drop(election);
+    scene.end(handle).await;
 }
