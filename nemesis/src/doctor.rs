@@ -188,7 +188,7 @@ async fn examine_processes(guardian: Command) -> Result<[ProbeResult; 3], Failur
 async fn start_idler(guardian: &Guardian, account: Option<Account>) -> Result<Identity, Failure> {
     let executable = guardian.open(&find_program(IDLER)?).await?;
     let command = SpawnCommand::new(executable, vec![IDLER.into(), "60".into()]);
-    Ok(guardian.spawn(&idler(), SpawnCommand { account, ..command }).await?)
+    Ok(guardian.spawn(&idler(), SpawnCommand { account, ..command }).await?.0)
 }
 
 fn idler() -> NodeId {

@@ -16,7 +16,7 @@ use cluster::{MARK, TestHost, has_role, role_command};
 use common::{eventually, n, within};
 use futures_util::FutureExt;
 use history::RunEvent;
-use nemesis::guardian::{ExitStatus, Guardian, Mounter};
+use nemesis::guardian::{ExitStatus, Guardian, Mounter, SpawnCommand};
 use nemesis::procfs::{self, Identity, TaskCount};
 use rustix::process::Signal;
 use tokio::sync::mpsc;
@@ -306,4 +306,13 @@ for request in sys.stdin.buffer:
     let (pipe, _) = guardian.mount("awaited".as_ref(), false).await.unwrap();
     let request = std::io::read_to_string(fs::File::from(pipe)).unwrap();
     assert!(request.contains("awaited"), "{request}");
+}
+
+#[tokio::test]
+async fn command_with_unused_pipes_reads_the_end_of_its_input() {
+    let host = TestHost::new();
+    let cat = host.processes.open("/bin/cat".as_ref()).await.unwrap();
+    let command = SpawnCommand { is_piped: true, ..SpawnCommand::new(cat, vec!["cat".into()]) };
+    let status = host.processes.execute(&n(1), command, common::LIMIT).await.unwrap();
+    assert_eq!(status, Some(ExitStatus::Code(0)));
 }

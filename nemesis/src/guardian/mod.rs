@@ -99,14 +99,8 @@ pub enum GuardianEvent {
     },
 }
 
-/// The ends of pipes to a process.
-#[derive(Debug)]
-pub(crate) struct Pipes {
-    /// Writes to its standard input.
-    pub(crate) input: OwnedFd,
-    /// Reads its standard output.
-    pub(crate) output: OwnedFd,
-}
+/// The other ends of the standard input and output of a process.
+pub(crate) type Pipes = [OwnedFd; 2];
 
 /// The orchestrator's end of the control socket. Dropping it ends the guardian and everything below it.
 #[derive(Debug)]
@@ -154,25 +148,17 @@ impl Guardian {
         self.ask(Request::Open { path: path.to_owned() }).await.map(|(answer, [])| answer)
     }
 
-    /// Starts the process of a node and returns once it runs the program.
+    /// Starts the process of a node and returns once it runs the program, with the pipes of a command with `is_piped`.
     ///
     /// # Errors
     /// When the node is already running, or the program cannot be executed; the reason names the step.
-    pub async fn spawn(&self, node: &NodeId, command: SpawnCommand) -> Result<Identity, GuardianError> {
-        self.ask(Request::Spawn { node: node.clone(), command }).await.map(|(answer, [])| answer)
-    }
-
-    /// The same for a command with `is_piped`; also returns the other ends of its standard input and output.
-    ///
-    /// # Errors
-    /// Those of [`Self::spawn`].
-    pub(crate) async fn spawn_piped(
+    pub async fn spawn(
         &self,
         node: &NodeId,
         command: SpawnCommand,
-    ) -> Result<(Identity, Pipes), GuardianError> {
-        let (identity, [input, output]) = self.ask(Request::Spawn { node: node.clone(), command }).await?;
-        Ok((identity, Pipes { input, output }))
+    ) -> Result<(Identity, Option<Pipes>), GuardianError> {
+        let (identity, pipes) = self.exchange(Request::Spawn { node: node.clone(), command }).await?;
+        Ok((serde_json::from_value(identity).expect("invariant: it is an identity"), pipes.try_into().ok()))
     }
 
     /// Signals every process of a node's tree and returns their number. The signals are sent by the parent of the node,

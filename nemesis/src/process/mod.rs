@@ -248,7 +248,7 @@ impl Processes {
     ) -> Result<Option<ExitStatus>, ProcessError> {
         let end = |state: &State| state.commands.get(name).copied().flatten();
         let run = async {
-            let identity = self.guardian.spawn(name, command).await.map_err(|error| failed(name, error))?;
+            let identity = self.guardian.spawn(name, command).await.map_err(|error| failed(name, error))?.0;
             if let Some(status) = self.exit_within(limit, &end).await {
                 return Ok(Some(status));
             }
@@ -276,15 +276,10 @@ impl Processes {
             disk.mount(&self.guardian).await.map_err(|error| ProcessError::Disk(node.clone(), error))?;
         }
         self.set_pace(node, Pace::Usual);
-        let spawned = match command.is_piped {
-            false => self.guardian.spawn(node, command).await,
-            true => self.guardian.spawn_piped(node, command).await.map(|(identity, pipes)| {
-                // Without a receiver the pipes are closed, and the node notices that.
-                let _ = self.pipes.get().map(|receiver| receiver.send((node.clone(), pipes)));
-                identity
-            }),
-        };
-        let identity = spawned.map_err(|error| failed(node, error))?;
+        let (identity, pipes) =
+            self.guardian.spawn(node, command).await.map_err(|error| failed(node, error))?;
+        // Without a receiver the pipes are closed, and the node notices that.
+        let _ = self.pipes.get().zip(pipes).map(|(receiver, pipes)| receiver.send((node.clone(), pipes)));
         // The event of the start follows the answer; callers that read the state afterwards must see it.
         let is_known =
             |state: &NodeState| state.running == Some(identity) || state.status_of(identity).is_some();

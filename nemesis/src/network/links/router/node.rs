@@ -113,10 +113,9 @@ pub(super) async fn serve_all(network: Arc<Network>, mut started: UnboundedRecei
 }
 
 /// Serves one process until its output ends.
-async fn serve(network: Arc<Network>, name: NodeId, pipes: Pipes) {
-    let opened = pipe::Sender::from_owned_fd(pipes.input)
-        .and_then(|input| Ok((input, pipe::Receiver::from_owned_fd(pipes.output)?)));
-    let (Ok((input, output)), Some(node)) = (opened, network.node(&name)) else { return };
+async fn serve(network: Arc<Network>, name: NodeId, [input, output]: Pipes) {
+    let (input, output) = (pipe::Sender::from_owned_fd(input), pipe::Receiver::from_owned_fd(output));
+    let (Ok(input), Ok(output), Some(node)) = (input, output, network.node(&name)) else { return };
     let [(messages, queue), (served, answers), (greeted, greetings)] =
         [(); 3].map(|()| mpsc::channel(QUEUE_MESSAGES));
     let own = messages.clone();
