@@ -8,14 +8,12 @@
 //! A followed process stops at every signal until the guardian has delivered it. Launchers receive few signals.
 
 use std::fs::{self, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::fchown;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use rustix::process::Pid;
 
 use super::sys;
-use super::wire::Account;
 use crate::clock::trace::{self, Stop};
 use crate::clock::{ClockFile, Reader, substitute};
 
@@ -32,17 +30,11 @@ pub(super) struct Following {
 }
 
 impl Following {
-    /// Clears the readings of earlier processes, and lets another account use the file.
-    pub(super) fn prepare(&self, account: Option<Account>) -> Result<(), String> {
-        let Reader::Node = self.clock.reader else { return Ok(()) };
-        let prepare = || -> io::Result<()> {
-            let file = OpenOptions::new().write(true).open(&self.clock.path)?;
-            if let Some(Account::Other { uid, gid }) = account {
-                fchown(&file, Some(uid), Some(gid))?;
-            }
-            self.clock.reader.forget(&file)
-        };
-        prepare().map_err(|error| format!("cannot use {}: {error}", self.clock.path.display()))
+    /// Clears the readings of earlier processes.
+    pub(super) fn prepare(&self) -> Result<(), String> {
+        let ClockFile { path, reader: Reader::Node } = &self.clock else { return Ok(()) };
+        let cleared = OpenOptions::new().write(true).open(path).and_then(|file| Reader::Node.forget(&file));
+        cleared.map_err(|error| format!("cannot use {}: {error}", path.display()))
     }
 
     /// Waits until a new process has executed its program, and continues as [`Self::began`] does.

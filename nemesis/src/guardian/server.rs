@@ -217,7 +217,7 @@ impl Server {
             }
             Err(at) => at,
         };
-        let &SpawnCommand { executable, account, is_outlived, .. } = command;
+        let &SpawnCommand { executable, is_outlived, .. } = command;
         let program = self.programs.get(executable.0 as usize).ok_or("the executable was never opened")?;
         let (pipes, ends) = if command.is_piped {
             let pipe = || io::pipe().context("cannot open a pipe");
@@ -227,7 +227,7 @@ impl Server {
             (None, Vec::new())
         };
         let following = command.clock.clone().map(|clock| Following { clock, log: command.stderr.clone() });
-        following.as_ref().map_or(Ok(()), |following| following.prepare(account))?;
+        following.as_ref().map_or(Ok(()), Following::prepare)?;
         let network = self.networks.of(&name);
         let pid = sys::spawn(Launch { node: &name, command, program, pipes, network })?;
         if let Some(following) = &following {

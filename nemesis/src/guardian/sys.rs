@@ -6,10 +6,7 @@
 //! An ordinary user needs a user namespace to create others. A namespace disappears with its last process, descriptor
 //! and socket, so no cleanup is needed.
 
-#![allow(
-    unsafe_code,
-    reason = "fork, exec, signal dispositions, credentials and namespaces have no safe wrapper"
-)]
+#![allow(unsafe_code, reason = "fork, exec, signal dispositions and namespaces have no safe wrapper")]
 
 use std::ffi::{CStr, CString};
 use std::fs::{self, File};
@@ -181,7 +178,6 @@ fn become_node(launch: Launch<'_>, guardian: Pid) -> Result<(), String> {
     match command.account {
         Some(Account::Disguised) if geteuid().is_root() => enter_as_ordinary_user().context(NO_DISGUISE)?,
         Some(Account::Namespaced) => enter_as_ordinary_user().context("cannot enter a user namespace")?,
-        Some(Account::Other { uid, gid }) => change_account(uid, gid).context("cannot change the account")?,
         Some(Account::Disguised) | None => {}
     }
     // A change of account clears the parent-death signal, so it is set afterwards. A guardian that exited before this
@@ -214,14 +210,6 @@ fn close_on_exec_from(first: u32) -> io::Result<()> {
     // SAFETY: the call only sets a flag on descriptors of this process.
     let done = unsafe { libc::syscall(libc::SYS_close_range, first, u32::MAX, libc::CLOSE_RANGE_CLOEXEC) };
     if done == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
-}
-
-fn change_account(uid: u32, gid: u32) -> io::Result<()> {
-    // SAFETY: plain system calls; the list of groups is empty, so no pointer is read. Groups go first, because a
-    // process that gave up root cannot change them.
-    let failed =
-        unsafe { libc::setgroups(0, ptr::null()) != 0 || libc::setgid(gid) != 0 || libc::setuid(uid) != 0 };
-    if failed { Err(io::Error::last_os_error()) } else { Ok(()) }
 }
 
 fn exec(program: &File, arguments: &[CString], environment: &[CString]) -> io::Error {

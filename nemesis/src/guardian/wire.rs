@@ -45,13 +45,6 @@ pub enum Account {
     Disguised,
     /// The same, but always in a user namespace, to test whether they are allowed.
     Namespaced,
-    /// Another account. Supplementary groups are dropped.
-    Other {
-        /// User id.
-        uid: u32,
-        /// Group id.
-        gid: u32,
-    },
 }
 
 /// How to start the process of a node.

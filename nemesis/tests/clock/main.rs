@@ -361,9 +361,9 @@ async fn clocks_work_without_privileges() {
 }
 
 #[tokio::test]
-async fn node_of_another_account_can_have_a_wrong_clock() {
-    if !rustix::process::getuid().is_root() {
-        eprintln!("skipped: only root can start nodes of another account");
+async fn node_that_refuses_root_can_have_a_wrong_clock() {
+    if !nemesis::doctor::examine(&cluster::guardian_command).await.iter().any(|probe| probe.hides_root()) {
+        eprintln!("skipped: no user namespaces here");
         return;
     }
     let host = TestHost::new();
@@ -375,7 +375,7 @@ async fn node_of_another_account_can_have_a_wrong_clock() {
         environment: vec![(ROLE.to_owned(), "reader".to_owned())],
         stdout: host.log(&n(1)),
         stderr: host.log(&n(1)),
-        account: Some(Account::Other { uid: UNPRIVILEGED, gid: UNPRIVILEGED }),
+        account: Some(Account::Disguised),
         ..SpawnCommand::new(executable, READER.map(str::to_owned).to_vec())
     };
     host.processes.add(n(1), command);
