@@ -309,7 +309,7 @@ async fn disk_that_the_helper_mounted_loses_power_and_is_unmounted_at_the_end() 
 async fn disk_that_the_helper_mounted_is_unmounted_when_the_guardian_is_killed() {
     let Some(scene) = with_helper(HELPED).await else { return };
     scene.start_until("ready").await;
-    let guardian = nemesis::procfs::identity(scene.host.processes.guardian_pid()).unwrap();
+    let guardian = nemesis::procfs::identity(scene.host.processes.guardian().pid()).unwrap();
     assert!(guardian.signal(rustix::process::Signal::KILL));
     eventually("it is not mounted", || !is_mounted(&scene.mount_point)).await;
 }

@@ -277,7 +277,7 @@ async fn other_guardians_survive_the_end_of_one() {
     let mut dying = TestHost::new();
     let other = TestHost::new();
     let survivor = other.start_shell(&n(1), MESSY).await;
-    let guardian = procfs::identity(dying.processes.guardian_pid()).unwrap();
+    let guardian = procfs::identity(dying.processes.guardian().pid()).unwrap();
     assert!(guardian.signal(Signal::KILL));
     within(dying.next_event(|event| matches!(event, RunEvent::Infrastructure { .. }))).await;
     eventually("the loss is known", || dying.processes.guardian_died()).await;

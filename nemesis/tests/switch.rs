@@ -153,7 +153,7 @@ async fn nodes_reach_each_other_only_through_the_switch() {
     eventually("both directions are counted", || carried(forth()) && carried(forth().reversed())).await;
     let pid = scene.host.processes.identity(&n(1)).unwrap().pid;
     assert_eq!(interfaces(&pid.to_string()), ["lo", "eth0"]);
-    let elsewhere = [interfaces("self"), interfaces(&scene.host.processes.guardian_pid().to_string())];
+    let elsewhere = [interfaces("self"), interfaces(&scene.host.processes.guardian().pid().to_string())];
     assert!(elsewhere.iter().flatten().all(|name| !name.starts_with("host")), "the machine sees no cable");
 }
 

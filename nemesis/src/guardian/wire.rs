@@ -33,9 +33,11 @@ pub(super) const LINE_LIMIT_BYTES: usize = 4 << 20;
 #[serde(transparent)]
 pub struct OpenExecutable(pub(super) u32);
 
-impl OpenExecutable {
-    /// None, for nodes that are never started.
-    pub(crate) const NONE: Self = Self(u32::MAX);
+/// None, for nodes that are never started.
+impl Default for OpenExecutable {
+    fn default() -> Self {
+        Self(u32::MAX)
+    }
 }
 
 /// The account of a node, for servers that refuse root.
@@ -48,7 +50,7 @@ pub enum Account {
 }
 
 /// How to start the process of a node.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct SpawnCommand {
     /// The executable.
     pub executable: OpenExecutable,
@@ -76,29 +78,20 @@ pub struct SpawnCommand {
 impl SpawnCommand {
     /// A command in the root directory with an empty environment, without output.
     pub fn new(executable: OpenExecutable, arguments: Vec<String>) -> Self {
-        Self {
-            executable,
-            arguments,
-            environment: Vec::new(),
-            directory: "/".into(),
-            stdout: "/dev/null".into(),
-            stderr: "/dev/null".into(),
-            account: None,
-            clock: None,
-            is_outlived: false,
-            is_piped: false,
-        }
+        let [directory, stdout, stderr] = ["/", "/dev/null", "/dev/null"].map(PathBuf::from);
+        Self { executable, arguments, directory, stdout, stderr, ..Self::default() }
     }
 }
 
 /// A signal for all processes of a node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum NodeSignal {
     /// `SIGSTOP`.
     Stop,
     /// `SIGCONT`.
     Continue,
     /// `SIGTERM`.
+    #[default]
     Terminate,
     /// `SIGINT`.
     Interrupt,

@@ -113,13 +113,9 @@ impl Processes {
         &self.registry
     }
 
-    pub(crate) fn guardian(&self) -> &Guardian {
+    /// The parent of all nodes.
+    pub fn guardian(&self) -> &Guardian {
         &self.guardian
-    }
-
-    /// The pid of the guardian.
-    pub fn guardian_pid(&self) -> i32 {
-        self.guardian.pid()
     }
 
     /// Opens an executable for the whole run.
@@ -132,17 +128,15 @@ impl Processes {
 
     /// Adds a node, or replaces the command for its next start.
     pub fn add(&self, node: NodeId, command: SpawnCommand) {
-        self.state.send_modify(|state| match state.nodes.get_mut(&node) {
-            Some(known) => (known.command, known.clock) = (command, None),
-            None => _ = state.nodes.insert(node, NodeState::new(command)),
+        self.state.send_modify(|state| {
+            let node = state.nodes.entry(node).or_default();
+            (node.command, node.clock) = (command, None);
         });
     }
 
     /// Adds a node that runs already. It has no process here: the run can neither stop it nor see it end.
     pub fn add_external(&self, node: NodeId) {
-        let command = SpawnCommand::new(OpenExecutable::NONE, Vec::new());
-        let added = NodeState { is_external: true, ..NodeState::new(command) };
-        self.state.send_modify(|state| _ = state.nodes.insert(node, added));
+        self.state.send_modify(|state| state.nodes.entry(node).or_default().is_external = true);
     }
 
     /// Whether a node ran before the run began.

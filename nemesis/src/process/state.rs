@@ -17,7 +17,7 @@ use crate::guardian::{ExitStatus, GuardianEvent, NodeSignal, SpawnCommand};
 use crate::{EventSink, Registry};
 
 /// The state of a node's process.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct NodeState {
     pub(super) command: SpawnCommand,
     /// The simulated disk with its data, if there is one.
@@ -69,29 +69,6 @@ impl NodeState {
     /// The exit status of a process, if it was the last one that exited.
     pub(super) fn status_of(&self, process: Identity) -> Option<ExitStatus> {
         self.last_end.filter(|(ended, _)| *ended == process).map(|(_, status)| status)
-    }
-
-    pub(super) fn new(command: SpawnCommand) -> Self {
-        Self {
-            command,
-            disk: None,
-            running: None,
-            is_external: false,
-            paused: false,
-            kill_expected: false,
-            term_expected: false,
-            last_end: None,
-            tolerated: None,
-            tolerated_logs: Vec::new(),
-            starts: 0,
-            lock: Arc::default(),
-            stop: NodeSignal::Terminate,
-            clock: None,
-            place: Place::default(),
-            removal: None,
-            is_restarting: false,
-            downgrade: Downgrade::default(),
-        }
     }
 }
 
@@ -244,7 +221,6 @@ impl Processes {
 mod tests {
     use super::*;
     use crate::guardian::ExitStatus::{Code, Signal};
-    use crate::guardian::OpenExecutable;
 
     #[test]
     fn only_the_requested_exit_is_expected() {
@@ -252,9 +228,9 @@ mod tests {
         for (request, expected) in
             [("nothing", 0..0), ("kill", 0..1), ("shutdown", 0..1), ("term", 1..6), ("any", 0..8)]
         {
-            let mut node = NodeState::new(SpawnCommand::new(OpenExecutable::NONE, Vec::new()));
-            (node.kill_expected, node.term_expected) = (request == "kill", request == "term");
-            node.tolerated = (request == "any").then_some([0; 2]);
+            let (kill_expected, term_expected) = (request == "kill", request == "term");
+            let tolerated = (request == "any").then_some([0; 2]);
+            let node = NodeState { kill_expected, term_expected, tolerated, ..NodeState::default() };
             let nodes = [(NodeId::numbered(1), node)].into();
             let state = State { nodes, closing: request == "shutdown", ..State::default() };
             let found = exits.into_iter().filter(|exit| state.expects(&NodeId::numbered(1), *exit));

@@ -314,7 +314,7 @@ async fn last_heal_waits_for_all_nodes_at_the_same_time() {
 async fn lost_guardian_is_not_reported_as_a_node_failure() {
     let mut scene = Scene::new().await;
     let (handle, _) = scene.begin(Kind::Kill, "leader").await;
-    let guardian = nemesis::procfs::identity(scene.processes.guardian_pid()).unwrap();
+    let guardian = nemesis::procfs::identity(scene.processes.guardian().pid()).unwrap();
     assert!(guardian.signal(rustix::process::Signal::KILL));
     scene.host.next_event(|event| matches!(event, RunEvent::Infrastructure { .. })).await;
     scene.stop.send_replace(true);
