@@ -73,6 +73,12 @@ pub enum GuardianError {
     Silent,
 }
 
+impl From<GuardianError> for io::Error {
+    fn from(error: GuardianError) -> Self {
+        Self::other(error)
+    }
+}
+
 /// An event reported by the guardian, in order of occurrence.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GuardianEvent {

@@ -28,7 +28,6 @@ use execution::{Execution, State};
 use script::{Line, Step};
 
 pub(crate) use script::Script;
-pub use script::ScriptError;
 
 pub(crate) const SCENARIO: Description = Description {
     argument: Argument::Required("NAME"),
@@ -94,8 +93,8 @@ pub enum UnknownScenario {
         error: std::io::Error,
     },
     /// The script is invalid.
-    #[error(transparent)]
-    Wrong(#[from] ScriptError),
+    #[error("{0}")]
+    Wrong(String),
 }
 
 /// The script of that name, or in the file of that name.
@@ -106,7 +105,7 @@ fn load(name: &str) -> Result<Script, UnknownScenario> {
         None => std::fs::read_to_string(name)
             .map_err(|error| UnknownScenario::Unreadable { name: name.to_owned(), error })?,
     };
-    Ok(Script::parse(name, &text)?)
+    Script::parse(name, &text).map_err(UnknownScenario::Wrong)
 }
 
 /// The scripts of the scenarios among some nemeses.
@@ -162,7 +161,7 @@ impl Fault for Scenario {
     /// The selector of a scenario is its whole script in one line.
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
         let name = request.argument.unwrap_or_default();
-        let script = Script::parse(name, request.selector)?;
+        let script = Script::parse(name, request.selector).map_err(Skip)?;
         let (nodes, needed) = (cluster.processes().nodes(), script.nodes_needed);
         if nodes.len() < needed {
             return Err(Skip(format!("it needs {needed} nodes, and there are {}", nodes.len())));

@@ -65,11 +65,6 @@ const A_TRY: Expected = "`try remove F at M`, `try add F at M` or `try start F`"
 const A_SPAN: Expected = "a time, such as `2 units`, `1..3 units`, `300ms` or `1.5s`";
 const NAMES: Expected = "one or more names, which begin with a capital letter";
 
-/// Why a script is invalid.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct ScriptError(String);
-
 /// A script, and the smallest cluster for it.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Script {
@@ -171,17 +166,17 @@ impl Script {
     ///
     /// # Errors
     /// The first invalid line, and the expected syntax.
-    pub(crate) fn parse(file: &str, text: &str) -> Result<Self, ScriptError> {
+    pub(crate) fn parse(file: &str, text: &str) -> Result<Self, String> {
         let mut script = Self { steps: Vec::new(), nodes_needed: 1 };
         for (number, line) in (1..).zip(text.lines()) {
             let line = line.split_once('#').map_or(line, |(before, _)| before);
             for step in line.split(';').map(str::trim).filter(|step| !step.is_empty()) {
-                let wrong = |expected| ScriptError(format!("{file}:{number}: `{step}`: expected {expected}"));
+                let wrong = |expected| format!("{file}:{number}: `{step}`: expected {expected}");
                 script.push(&step.split_whitespace().collect::<Vec<_>>()).map_err(wrong)?;
             }
         }
         let idle = format!("{file}: no step does anything to the cluster, such as `cut L -> R` or `kill L`");
-        if script.has(Step::changes) { Ok(script) } else { Err(ScriptError(idle)) }
+        if script.has(Step::changes) { Ok(script) } else { Err(idle) }
     }
 
     /// Adds a step, or returns what is expected in its place.
@@ -397,7 +392,7 @@ mod tests {
     const UNIT: Duration = Duration::from_millis(200);
 
     fn parse(text: &str) -> Result<Script, String> {
-        Script::parse("a.scenario", text).map_err(|error| error.to_string())
+        Script::parse("a.scenario", text)
     }
 
     #[test]

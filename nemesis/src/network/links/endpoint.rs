@@ -77,24 +77,20 @@ impl Link {
     }
 }
 
-/// A text that is not a link.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is not a link; write n1→n2 or clients→n1")]
-pub struct InvalidLink(String);
-
 impl FromStr for Link {
-    type Err = InvalidLink;
+    type Err = String;
 
-    fn from_str(text: &str) -> Result<Self, InvalidLink> {
+    fn from_str(text: &str) -> Result<Self, String> {
         let endpoint = |name: &str| match name {
             "clients" => Endpoint::Clients,
             node => Endpoint::Node(NodeId(node.to_owned())),
         };
-        let ends = text
-            .split_once('→')
-            .filter(|(source, destination)| !source.is_empty() && !destination.is_empty());
-        let (source, destination) = ends.ok_or_else(|| InvalidLink(text.to_owned()))?;
-        Ok(Self { source: endpoint(source), destination: endpoint(destination) })
+        match text.split_once('→') {
+            None | Some(("", _) | (_, "")) => {
+                Err(format!("{text:?} is not a link; write n1→n2 or clients→n1"))
+            }
+            Some((source, destination)) => Ok(Self::new(endpoint(source), endpoint(destination))),
+        }
     }
 }
 

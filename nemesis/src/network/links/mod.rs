@@ -50,7 +50,7 @@ use crate::{Endpoint, Link, Processes, Registry};
 use netlink::SockDiag;
 use proxy::{Attribution, Proxy, Upstream};
 use router::Network;
-use switch::{Switch, SwitchError};
+use switch::Switch;
 use table::Table;
 
 pub use probe::ProbeEnds;
@@ -105,14 +105,10 @@ impl Links {
     ///
     /// # Errors
     /// When this machine does not allow it.
-    pub async fn switched(
-        processes: &Arc<Processes>,
-        nodes: &[NodeId],
-        seed: u64,
-    ) -> Result<Self, SwitchError> {
+    pub async fn switched(processes: &Arc<Processes>, nodes: &[NodeId], seed: u64) -> io::Result<Self> {
         let table = Table::default();
         let switch = Switch::start(Arc::clone(processes), nodes, seed, &table).await?;
-        Ok(Self::with(processes.registry().clone(), table, Some(Arc::new(switch)), None)?)
+        Self::with(processes.registry().clone(), table, Some(Arc::new(switch)), None)
     }
 
     fn with(

@@ -34,7 +34,7 @@ use tokio::time::{Instant, sleep};
 
 use self::frame::PROBE_PORT;
 use super::table::Table;
-use crate::guardian::{GuardianError, Transport};
+use crate::guardian::Transport;
 use crate::links::netlink::SockDiag;
 use crate::links::series::{LABEL_BYTES, Receiver, Series, SeriesProbe, read_label};
 use crate::rng::SeededRng;
@@ -57,17 +57,6 @@ const PACKET_PAUSE: Duration = Duration::from_millis(1);
 const COPY_WAIT: Duration = Duration::from_millis(25);
 /// The pause before a lost packet is sent again.
 const REPEAT_PAUSE: Duration = Duration::from_millis(10);
-
-/// Why the switch cannot be used.
-#[derive(Debug, thiserror::Error)]
-pub enum SwitchError {
-    /// The guardian could not create the namespaces.
-    #[error(transparent)]
-    Guardian(#[from] GuardianError),
-    /// A socket failed.
-    #[error(transparent)]
-    Io(#[from] io::Error),
-}
 
 /// A running switch. It ends when it is dropped; the namespaces end with the guardian.
 #[derive(Debug)]
@@ -100,7 +89,7 @@ impl Switch {
         nodes: &[NodeId],
         seed: u64,
         table: &Table,
-    ) -> Result<Self, SwitchError> {
+    ) -> io::Result<Self> {
         let sorted: BTreeSet<NodeId> = nodes.iter().cloned().collect();
         let guardian = processes.guardian();
         let mut rng = SeededRng::new(seed);
@@ -143,9 +132,8 @@ impl Switch {
     pub(super) async fn connect(&self, address: SocketAddr) -> io::Result<TcpStream> {
         let mut unused = self.unused.lock().await;
         if unused.is_empty() {
-            let opened =
-                self.processes.guardian().sockets::<CLIENT_SOCKETS>(&clients(), Transport::Tcp).await;
-            unused.extend(opened.map_err(io::Error::other)?);
+            let guardian = self.processes.guardian();
+            unused.extend(guardian.sockets::<CLIENT_SOCKETS>(&clients(), Transport::Tcp).await?);
         }
         let socket = unused.pop().expect("invariant: some were opened");
         drop(unused);
