@@ -60,6 +60,9 @@ const PROBE_WRITES: u32 = 64;
 const SHORT_BLOCKS: usize = 32;
 /// The maximum number of write calls of a probe that are not for its blocks.
 const OTHER_CALLS: usize = 16;
+/// Writes blocks, and prints the number of write calls, as the kernel counts them.
+const COUNT_CALLS: &str =
+    "dd if=/dev/zero of=\"$0\" bs=512 count=BLOCKS 2>&1 && sed -n 's/syscw: //p' /proc/$$/io; rm -f \"$0\"";
 
 /// A fault of the disks of some nodes.
 struct DiskFault {
@@ -101,7 +104,13 @@ impl Fault for DiskFault {
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
         let mut evidence = Vec::new();
         for node in &self.victims.nodes {
-            evidence.push(self.observe(cluster, node).await?);
+            let deadline = Deadline::after(EVIDENCE_LIMIT);
+            evidence.push(loop {
+                match self.probe(cluster, node).await? {
+                    (true, seen) => break seen,
+                    (false, seen) => deadline.wait_or(FaultError::NotVerified(seen)).await?,
+                }
+            });
         }
         self.met_by_probe = self.met();
         if !self.failure.is_fatal() {
@@ -143,7 +152,7 @@ impl Fault for DiskFault {
             // Another fault of the same disk may be active.
             loop {
                 let error = match write(cluster, node, 1).await {
-                    Ok(Probe::Failed(error)) | Err(FaultError::NotApplicable(error)) => error,
+                    Ok(Err(error)) | Err(FaultError::NotApplicable(error)) => error,
                     passed => break drop(passed?),
                 };
                 let reason = format!("the disk of {node} still fails: {error}");
@@ -154,49 +163,32 @@ impl Fault for DiskFault {
     }
 }
 
-/// The result of a probe.
-#[derive(Debug)]
-enum Probe {
-    /// All writes were saved; the average duration of one.
-    Passed(Duration),
-    /// All blocks were written, with so many calls.
-    Calls { blocks: usize, calls: usize },
-    /// The error output.
-    Failed(String),
-}
-
 impl DiskFault {
     fn met(&self) -> u64 {
         self.disks.iter().map(|disk| disk.failures.hits(self.id)).sum()
     }
 
-    /// Sends probes to the disk of a node until one meets the fault.
-    async fn observe(&self, cluster: &dyn Cluster, node: &NodeId) -> Result<String, FaultError> {
-        let deadline = Deadline::after(EVIDENCE_LIMIT);
-        loop {
-            let probe = match self.failure {
-                Failure::SlowSync { low, .. } => match write(cluster, node, 1).await? {
-                    Probe::Passed(took) if took >= low => {
-                        return Ok(format!("an fsync on the disk of {node} took {took:.0?}"));
-                    }
-                    other => other,
-                },
-                Failure::ShortWrites { one_in, .. } => match count_calls(cluster, node, one_in).await? {
-                    Probe::Calls { blocks, calls } if calls > blocks + OTHER_CALLS => {
-                        return Ok(format!("{blocks} blocks on the disk of {node} took {calls} writes"));
-                    }
-                    other => other,
-                },
-                _ => match write(cluster, node, PROBE_WRITES).await? {
-                    Probe::Failed(error) => return Ok(format!("a probe on the disk of {node}: {error}")),
-                    other => other,
-                },
-            };
-            let reason = format!("a probe on the disk of {node} {probe:?}");
-            deadline.wait_or(FaultError::NotVerified(reason)).await?;
+    /// Sends a probe to the disk of a node; returns whether it met the fault, and what it saw.
+    async fn probe(&self, cluster: &dyn Cluster, node: &NodeId) -> Result<(bool, String), FaultError> {
+        let disk = format!("the disk of {node}");
+        if let Failure::Errors { of: Operation::ShortWrite, one_in, .. } = self.failure {
+            let blocks = SHORT_BLOCKS * one_in;
+            let script = COUNT_CALLS.replace("BLOCKS", &blocks.to_string());
+            let printed = probes::send(cluster, node, &script, PROBE_FILE).await?.printed;
+            let calls = printed.lines().last().unwrap_or_default();
+            let is_met = calls.parse().is_ok_and(|calls: usize| calls > blocks + OTHER_CALLS);
+            return Ok((is_met, format!("{blocks} blocks on {disk} took {calls} writes")));
         }
+        let least = if let Failure::SlowSync { low, .. } = self.failure { Some(low) } else { None };
+        Ok(match write(cluster, node, if least.is_some() { 1 } else { PROBE_WRITES }).await? {
+            Ok(took) => (least.is_some_and(|low| took >= low), format!("an fsync on {disk} took {took:.0?}")),
+            Err(error) => (least.is_none(), format!("a probe on {disk}: {error}")),
+        })
     }
 }
+
+/// The average duration of a saved write, or the error output.
+type Probe = Result<Duration, String>;
 
 /// Writes to the disk of a node and waits until each write is saved.
 async fn write(cluster: &dyn Cluster, node: &NodeId, writes: u32) -> Result<Probe, FaultError> {
@@ -205,20 +197,9 @@ async fn write(cluster: &dyn Cluster, node: &NodeId, writes: u32) -> Result<Prob
     );
     let output = probes::send(cluster, node, &script, PROBE_FILE).await?;
     Ok(match output.succeeded {
-        true => Probe::Passed(output.took / writes),
-        false => Probe::Failed(output.printed.lines().next().unwrap_or("failed").to_owned()),
+        true => Ok(output.took / writes),
+        false => Err(output.printed.lines().next().unwrap_or("failed").to_owned()),
     })
-}
-
-/// Writes blocks, and reads the probe's number of write calls from the kernel.
-async fn count_calls(cluster: &dyn Cluster, node: &NodeId, one_in: usize) -> Result<Probe, FaultError> {
-    let blocks = SHORT_BLOCKS * one_in;
-    let script = format!(
-        "dd if=/dev/zero of=\"$0\" bs=512 count={blocks} 2>&1 && sed -n 's/syscw: //p' /proc/$$/io; rm -f \"$0\""
-    );
-    let output = probes::send(cluster, node, &script, PROBE_FILE).await?;
-    let calls = output.printed.lines().last().and_then(|line| line.parse().ok());
-    Ok(calls.map_or_else(|| Probe::Failed(output.printed), |calls| Probe::Calls { blocks, calls }))
 }
 
 fn draw(kind: Kind, files: Option<Regex>, unit: Duration, rng: &mut SeededRng) -> (Failure, String) {
@@ -239,13 +220,12 @@ fn draw(kind: Kind, files: Option<Regex>, unit: Duration, rng: &mut SeededRng) -
                 None if rng.one_in(3) => (Files::WrittenLast(None), " of the file written last".to_owned()),
                 None => (Files::All, String::new()),
             };
-            let (of, name) =
-                if rng.one_in(2) { (Operation::Write, "writes") } else { (Operation::Sync, "fsyncs") };
-            if of == Operation::Write && rng.one_in(2) {
-                let words = format!("one in {one_in} writes{whose} is short");
-                return (Failure::ShortWrites { one_in, files }, words);
-            }
-            (Failure::Errors { of, one_in, files }, format!("one in {one_in} {name}{whose} fails"))
+            let (of, name, outcome) = match rng.one_in(2) {
+                true if rng.one_in(2) => (Operation::ShortWrite, "writes", "is short"),
+                true => (Operation::Write, "writes", "fails"),
+                false => (Operation::Sync, "fsyncs", "fails"),
+            };
+            (Failure::Errors { of, one_in, files }, format!("one in {one_in} {name}{whose} {outcome}"))
         }
     }
 }

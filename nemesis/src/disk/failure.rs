@@ -21,48 +21,22 @@ const SYNC_SECONDS: (f64, f64) = (0.000_5, 0.005);
 /// A fault of a disk.
 #[derive(Debug, Clone)]
 pub(crate) enum Failure {
-    /// Some fsyncs or writes fail with `EIO`.
-    Errors {
-        /// The failing operation.
-        of: Operation,
-        /// The probability: one in so many.
-        one_in: usize,
-        /// The affected files.
-        files: Files,
-    },
-    /// Some writes are short, as POSIX allows.
-    ShortWrites {
-        /// The probability: one in so many.
-        one_in: usize,
-        /// The affected files.
-        files: Files,
-    },
+    /// One in so many operations on these files goes wrong.
+    Errors { of: Operation, one_in: usize, files: Files },
     /// Operations that need space fail with `ENOSPC`; a write that is partly within the file is short.
-    Full {
-        /// Whether existing data needs new space when it is written again, as with copy on write or thin provisioning.
-        thin: bool,
-    },
+    /// If it is `thin`, overwritten data needs new space too, as with copy on write or thin provisioning.
+    Full { thin: bool },
     /// An fsync takes a random time in this range.
-    SlowSync {
-        /// The minimum.
-        low: Duration,
-        /// The maximum.
-        high: Duration,
-    },
-    /// A page is corrupt.
-    Corrupt {
-        /// The page, and its corruption.
-        corruption: Arc<Corruption>,
-        /// The probability of a corrupt read, if only reads are affected: one in so many.
-        one_in: usize,
-    },
+    SlowSync { low: Duration, high: Duration },
+    /// A page is corrupt; if only reads are affected, in one in so many.
+    Corrupt { corruption: Arc<Corruption>, one_in: usize },
 }
 
 impl Failure {
     /// Whether a server may exit because of it. A local file system makes a write short only when space runs out, and servers
     /// such as PostgreSQL take it for that.
     pub(crate) fn is_fatal(&self) -> bool {
-        matches!(self, Self::Errors { .. } | Self::ShortWrites { .. } | Self::Full { .. })
+        matches!(self, Self::Errors { .. } | Self::Full { .. })
     }
 }
 
@@ -104,10 +78,12 @@ impl Files {
 /// An operation that can fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Operation {
-    /// `fsync` and `fdatasync`.
+    /// `fsync` and `fdatasync`, with `EIO`.
     Sync,
-    /// `write` and its variants.
+    /// `write` and its variants, with `EIO`.
     Write,
+    /// The last part of a write, which is then short, as POSIX allows.
+    ShortWrite,
 }
 
 #[derive(Debug)]
@@ -161,9 +137,7 @@ impl Failures {
     /// Starts a fault.
     pub(crate) fn begin(&self, fault: FaultId, mut failure: Failure, seed: u64) {
         let mut state = self.state.lock();
-        if let Failure::Errors { files, .. } | Failure::ShortWrites { files, .. } = &mut failure
-            && let Files::WrittenLast(number) = files
-        {
+        if let Failure::Errors { files: Files::WrittenLast(number), .. } = &mut failure {
             *number = state.written_last;
         }
         state.activity.push(Activity { fault, failure, rng: SeededRng::new(seed), hits: 0 });
@@ -230,7 +204,7 @@ impl Failures {
     pub(super) fn shortened(&self, length: usize, subject: &Subject<'_>) -> usize {
         let mut left = length;
         self.meet(|failure, rng| match failure {
-            Failure::ShortWrites { one_in, files } => {
+            Failure::Errors { of: Operation::ShortWrite, one_in, files } => {
                 let is_short = left > 1 && files.have(subject) && rng.one_in(*one_in);
                 left = if is_short { 1 + rng.below(left - 1) } else { left };
                 is_short
@@ -393,7 +367,9 @@ mod tests {
             let path = || Some(PathBuf::from(path));
             failures.shortened(100, &Subject { number, path: &path }) < 100
         };
-        let begin = |files| failures.begin(FaultId(1), Failure::ShortWrites { one_in: 1, files }, 7);
+        let begin = |files| {
+            failures.begin(FaultId(1), Failure::Errors { of: Operation::ShortWrite, one_in: 1, files }, 7)
+        };
         begin(Files::Matching(Regex::new("^log/").unwrap()));
         assert!(met(1, "log/1") && met(2, PROBE_FILE) && !met(1, "data/log/1"));
         failures.end(FaultId(1));
