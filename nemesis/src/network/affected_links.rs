@@ -1,4 +1,4 @@
-//! Chooses the links of a fault: `all`, `some`, `one`, those of the `leader`, or `links n1→n2 n2→n1`.
+//! Chooses the links of a fault: `all`, `some`, `one`, `leader`, `from-leader`, `to-leader`, or `links n1→n2 n2→n1`.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::{Cluster, Link, Links};
 /// The links of a fault.
 #[derive(Debug)]
 pub(crate) struct AffectedLinks {
-    fault: FaultId,
+    pub(crate) fault: FaultId,
     pub(crate) all: Vec<Link>,
     /// The counters when they were chosen.
     before: BTreeMap<Link, LinkStats>,
@@ -39,11 +39,6 @@ impl AffectedLinks {
         self.all.iter().for_each(|link| links.impose(self.fault, link, rule));
     }
 
-    /// Removes the rules of the fault.
-    pub(crate) fn lift(&self, links: &Links) {
-        links.lift(self.fault);
-    }
-
     /// How much a counter has grown since they were chosen.
     pub(crate) fn grown(&self, cluster: &dyn Cluster, counter: fn(&LinkStats) -> u64) -> u64 {
         let after = cluster.links().stats();
@@ -53,7 +48,7 @@ impl AffectedLinks {
 
     /// Removes the rules of the fault, and verifies that bytes pass.
     pub(crate) async fn reopen(&self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        self.lift(cluster.links());
+        cluster.links().lift(self.fault);
         let passed = link_probes::all_pass(cluster.links(), &self.all).await?;
         let held = self.all.len() - passed.min(self.all.len());
         let others =
@@ -63,7 +58,7 @@ impl AffectedLinks {
 }
 
 /// The links of a selector.
-async fn by_selector(request: &Request<'_>, cluster: &dyn Cluster) -> Result<Vec<Link>, Skip> {
+pub(crate) async fn by_selector(request: &Request<'_>, cluster: &dyn Cluster) -> Result<Vec<Link>, Skip> {
     let nodes = cluster.processes().nodes();
     let all = all_links(&nodes);
     match request.selector {
@@ -75,9 +70,11 @@ async fn by_selector(request: &Request<'_>, cluster: &dyn Cluster) -> Result<Vec
             Ok(some)
         }
         "one" => Ok(SeededRng::new(request.seed).pick(&all).cloned().into_iter().collect()),
-        "leader" => {
+        side @ ("leader" | "from-leader" | "to-leader") => {
             let leader = leader(cluster).await?.into();
-            Ok(all.into_iter().filter(|link| link.source == leader || link.destination == leader).collect())
+            let from = |link: &Link| side != "to-leader" && link.source == leader;
+            let to = |link: &Link| side != "from-leader" && link.destination == leader;
+            Ok(all.into_iter().filter(|link| from(link) || to(link)).collect())
         }
         _ => by_name(request, &nodes),
     }

@@ -9,16 +9,14 @@
 
 use async_trait::async_trait;
 use history::NodeId;
-use tokio::time::Instant;
 
-use crate::fault::{EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, Request, Scope, Skip};
+use crate::fault::{Deadline, EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, Request, Scope, Skip};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::links::Rule;
-use crate::network::affected_links::{AffectedLinks, all_links, by_name};
+use crate::network::affected_links::{AffectedLinks, all_links, by_selector};
 use crate::network::link_probes::{self, wait_while};
 use crate::rng::SeededRng;
-use crate::selection::victims::leader;
-use crate::{Cluster, Endpoint, Link};
+use crate::{Cluster, Link};
 
 pub(crate) const HALF_OPEN: Description = Description {
     needs: &[Need::Links, Need::PEER_ADDRESSES],
@@ -43,7 +41,10 @@ pub(crate) struct HalfOpen {
 #[async_trait]
 impl Fault for HalfOpen {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
-        let links = choose(request, cluster).await?;
+        let links = match request.selector {
+            "some" => some(&cluster.processes().nodes(), &mut SeededRng::new(request.seed)),
+            _ => by_selector(request, cluster).await?,
+        };
         let is_new = |link: &Link| !cluster.links().rule(link).half_open;
         let links: Vec<Link> =
             link_probes::open_ones(cluster.links(), &links).into_iter().filter(is_new).collect();
@@ -65,7 +66,7 @@ impl Fault for HalfOpen {
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        let deadline = Instant::now() + EVIDENCE_LIMIT;
+        let deadline = &Deadline::after(EVIDENCE_LIMIT);
         loop {
             let (links, failure) = (cluster.links(), "kept both ends");
             let verified = wait_while(links, &self.probes, |ends| ends.received, failure, deadline).await?;
@@ -75,11 +76,10 @@ impl Fault for HalfOpen {
             if link_probes::open_ones(cluster.links(), &self.links.all).is_empty() {
                 return Err(FaultError::links_are_cut());
             }
-            if Instant::now() > deadline {
-                return Err(FaultError::NotVerified("no probe was connected at its source only".into()));
-            }
+            let reason = "no probe was connected at its source only";
+            deadline.wait_or(FaultError::NotVerified(reason.into())).await?;
             // Another fault has reset the probes, and the connections with them.
-            self.links.lift(cluster.links());
+            links.lift(self.links.fault);
             self.inject(cluster).await?;
         }
     }
@@ -93,28 +93,9 @@ impl Fault for HalfOpen {
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
         let passed = self.links.reopen(cluster).await?;
         // Where the reverse direction is held, no probe has passed, and nothing else waits for the resets.
-        let (links, deadline) = (cluster.links(), Instant::now() + HEAL_LIMIT);
+        let (links, deadline) = (cluster.links(), &Deadline::after(HEAL_LIMIT));
         wait_while(links, &self.probes, |ends| !ends.received, "still has one end", deadline).await?;
         Ok(passed)
-    }
-}
-
-/// One direction of some pairs: `from-leader` (the leader believes that its connections are established), `to-leader`,
-/// `some`, or named links.
-async fn choose(request: &Request<'_>, cluster: &dyn Cluster) -> Result<Vec<Link>, Skip> {
-    let nodes = cluster.processes().nodes();
-    let all = || all_links(&nodes).into_iter();
-    match request.selector {
-        "from-leader" => {
-            let leader: Endpoint = leader(cluster).await?.into();
-            Ok(all().filter(|link| link.source == leader).collect())
-        }
-        "to-leader" => {
-            let leader: Endpoint = leader(cluster).await?.into();
-            Ok(all().filter(|link| link.destination == leader).collect())
-        }
-        "some" => Ok(some(&nodes, &mut SeededRng::new(request.seed))),
-        _ => by_name(request, &nodes),
     }
 }
 

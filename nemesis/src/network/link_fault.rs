@@ -82,7 +82,7 @@ pub(crate) struct LinkFault {
 impl Fault for LinkFault {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
         let links = AffectedLinks::choose(request, cluster).await?;
-        let mut rng = SeededRng::new(!request.seed);
+        let mut rng = request.rng();
         let rule = draw(request.kind, cluster.election_timeout(), &mut rng);
         let scope = Scope::of_links(request, cluster, &links.all, &[]);
         let scope = if rule == Rule::OPEN { scope } else { scope.with(rule) };
@@ -133,13 +133,13 @@ impl Fault for LinkFault {
     }
 
     async fn while_active(&mut self, cluster: &dyn Cluster, activity: &Activity) -> Result<(), FaultError> {
-        let (shortest, longest) = match self.kind {
+        let pause = match self.kind {
             Kind::Reset => RESET_PAUSE_UNITS,
             Kind::SlowClose => CLOSE_PAUSE_UNITS,
             _ => return Ok(()),
         };
         let (links, election_timeout) = (cluster.links(), cluster.election_timeout());
-        while activity.lasts(election_timeout.mul_f64(self.rng.log_even(shortest, longest))).await {
+        while activity.lasts(self.rng.time(election_timeout, pause)).await {
             if self.kind == Kind::Reset {
                 self.links.all.iter().for_each(|link| links.reset(link));
             } else if let Some(link) = self.rng.pick(&self.links.all) {
@@ -177,8 +177,7 @@ fn draw(kind: Kind, election_timeout: Duration, rng: &mut SeededRng) -> Rule {
             Rule { rate: NonZeroU32::new(rng.log_even(RATES.0, RATES.1) as u32), ..Rule::OPEN }
         }
         Kind::SlowClose => {
-            let delay = rng.log_even(END_DELAY_UNITS.0, END_DELAY_UNITS.1);
-            Rule { end_delay: whole_millis(election_timeout.mul_f64(delay)), ..Rule::OPEN }
+            Rule { end_delay: whole_millis(rng.time(election_timeout, END_DELAY_UNITS)), ..Rule::OPEN }
         }
         _ => Rule::OPEN,
     }
@@ -186,7 +185,7 @@ fn draw(kind: Kind, election_timeout: Duration, rng: &mut SeededRng) -> Rule {
 
 /// A delay in whole milliseconds, and a jitter of at most the same length.
 pub(crate) fn draw_latency(election_timeout: Duration, rng: &mut SeededRng) -> Rule {
-    let delay = election_timeout.mul_f64(rng.log_even(DELAY_UNITS.0, DELAY_UNITS.1));
+    let delay = rng.time(election_timeout, DELAY_UNITS);
     Rule::late(whole_millis(delay), whole_millis(delay.mul_f64(rng.fraction())))
 }
 

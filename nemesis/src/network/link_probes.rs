@@ -6,9 +6,9 @@ use std::iter::zip;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-use crate::fault::{EVIDENCE_LIMIT, FaultError, HEAL_LIMIT, POLL_INTERVAL, list};
+use crate::fault::{Deadline, EVIDENCE_LIMIT, FaultError, HEAL_LIMIT, list};
 use crate::links::{ProbeEnds, SeriesProbe};
 use crate::{Link, Links};
 
@@ -157,7 +157,7 @@ pub(crate) async fn wait_while(
     probes: &[(Link, u64)],
     has_such_ends: fn(ProbeEnds) -> bool,
     failure: &str,
-    deadline: Instant,
+    deadline: &Deadline,
 ) -> Result<usize, FaultError> {
     let mut open = 0;
     for (link, number) in probes {
@@ -168,10 +168,7 @@ pub(crate) async fn wait_while(
                 open += 1;
                 break;
             }
-            if Instant::now() > deadline {
-                return Err(FaultError::NotVerified(format!("a probe over {link} {failure}")));
-            }
-            sleep(POLL_INTERVAL).await;
+            deadline.wait_or(FaultError::NotVerified(format!("a probe over {link} {failure}"))).await?;
         }
     }
     Ok(open)
@@ -179,8 +176,7 @@ pub(crate) async fn wait_while(
 
 /// Waits until these probe connections are reset.
 pub(crate) async fn are_reset(links: &Links, probes: &[(Link, u64)]) -> Result<String, FaultError> {
-    let deadline = Instant::now() + EVIDENCE_LIMIT;
-    wait_while(links, probes, |_| true, "survived the reset", deadline).await?;
+    wait_while(links, probes, |_| true, "survived the reset", &Deadline::after(EVIDENCE_LIMIT)).await?;
     Ok(format!("{} probes were reset", probes.len()))
 }
 
@@ -193,7 +189,7 @@ mod tests {
         let (links, over) = (Links::new(crate::Registry::default()).unwrap(), ["n1→n2".parse().unwrap()]);
         assert_eq!(all_pass(&links, &over).await.unwrap(), 1);
         let probes = connections(&links, &over).await;
-        let reset = wait_while(&links, &probes, |_| true, "survived", Instant::now()).await;
+        let reset = wait_while(&links, &probes, |_| true, "survived", &Deadline::after(Duration::ZERO)).await;
         assert_eq!(reset.unwrap_err().to_string(), "a probe over n1→n2 survived");
         let late = take_at_least(&links, &over, Timed::Probe, Duration::MAX).await;
         assert!(!late.unwrap_err().is_lost_precondition());

@@ -97,7 +97,7 @@ pub(crate) struct MessageFault {
 #[async_trait]
 impl Fault for MessageFault {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
-        let (election_timeout, mut rng) = (cluster.election_timeout(), SeededRng::new(!request.seed));
+        let (election_timeout, mut rng) = (cluster.election_timeout(), request.rng());
         let (kind, links) = (request.kind, cluster.links());
         let (request, rule) = match kind {
             Kind::Packet if !links.are_switched() => {
@@ -207,7 +207,7 @@ fn draw_odds(election_timeout: Duration, rng: &mut SeededRng) -> Odds {
     let one_in = rng.log_even(ONE_IN.0, ONE_IN.1) as u16;
     let (one, all) = (rng.below(MESSAGE_EFFECTS), rng.one_in(1 + MESSAGE_EFFECTS));
     let odds = |effect| if all || effect == one { one_in } else { 0 };
-    let late_by = election_timeout.mul_f64(rng.log_even(LATE_UNITS.0, LATE_UNITS.1));
+    let late_by = rng.time(election_timeout, LATE_UNITS);
     Odds { lost: odds(0), repeated: odds(1), swapped: odds(2), late: odds(3), late_by }
 }
 

@@ -111,24 +111,14 @@ enum CutMode {
 }
 
 impl CutMode {
-    fn words(self) -> &'static str {
-        match self {
-            Self::Holds => "holds bytes",
-            Self::Resets => "resets connections",
-            Self::Drops => "drops what is sent",
-            Self::Loses => "loses bytes",
-        }
-    }
-
-    fn draw(request: &Request<'_>, links: &Links) -> Self {
-        let resets =
-            || request.selector == "strand-leader" || SeededRng::new(!request.seed).one_in(RESETS_ONE_IN);
+    /// A mode, with its description.
+    fn draw(request: &Request<'_>, links: &Links) -> (Self, &'static str) {
+        let resets = || request.selector == "strand-leader" || request.rng().one_in(RESETS_ONE_IN);
         match request.kind {
-            Kind::BlackHole => Self::Loses,
-            _ if links.lose_what_is_held() => Self::Drops,
-            Kind::Idle => Self::Holds,
-            _ if resets() => Self::Resets,
-            _ => Self::Holds,
+            Kind::BlackHole => (Self::Loses, "loses bytes"),
+            _ if links.lose_what_is_held() => (Self::Drops, "drops what is sent"),
+            Kind::Partition if resets() => (Self::Resets, "resets connections"),
+            _ => (Self::Holds, "holds bytes"),
         }
     }
 }
@@ -141,9 +131,9 @@ impl Fault for Partition {
         if grudges.is_empty() {
             return Err(Skip(format!("a cluster of {} nodes cannot be partitioned like that", nodes.len())));
         }
-        let mode = CutMode::draw(request, cluster.links());
+        let (mode, words) = CutMode::draw(request, cluster.links());
         let cut: Vec<Link> = grudges.into_iter().collect();
-        let mut scope = Scope::of_links(request, cluster, &cut, &cut).with(mode.words());
+        let mut scope = Scope::of_links(request, cluster, &cut, &cut).with(words);
         // No client can expect an answer.
         scope.leaves_quorum &= request.kind != Kind::Idle;
         Ok((scope, Self { links: AffectedLinks::new(request, cluster, cut), mode, passed_before: 0 }))

@@ -19,14 +19,13 @@ use crate::disk::Loss;
 use crate::fault::{Activity, Fault, FaultError, Request, Scope, Skip, any_left, list, retry, unless_ended};
 use crate::faults::description::{Argument, Description, Need, Removes, resolve};
 use crate::guardian::ExitStatus;
-use crate::links::LinkStats;
 use crate::process::Running;
 use crate::process::procfs::Identity;
 use crate::process::restart::{bring_up_all, start};
 use crate::rng::SeededRng;
 use crate::selection::quorum::majority;
 use crate::selection::victims::Victims;
-use crate::{Cluster, Kind, ProcessError};
+use crate::{Cluster, Kind, Link, ProcessError};
 
 pub(crate) const KILL: Description = Description {
     argument: Argument::Pattern,
@@ -240,8 +239,6 @@ impl End {
 
 fn ended_connections(cluster: &dyn Cluster, nodes: &[NodeId]) -> u64 {
     let concerns = |node: Option<&NodeId>| node.is_some_and(|node| nodes.contains(node));
-    let stats = cluster.links().stats();
-    let of_nodes =
-        stats.iter().filter(|(link, _)| concerns(link.source.node()) || concerns(link.destination.node()));
-    of_nodes.map(|(_, LinkStats { ended, .. })| ended).sum()
+    let of_nodes = |link: &Link| concerns(link.source.node()) || concerns(link.destination.node());
+    cluster.links().total(&of_nodes, |stats| stats.ended)
 }

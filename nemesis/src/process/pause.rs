@@ -10,7 +10,6 @@ use history::NodeId;
 use crate::Cluster;
 use crate::fault::{Fault, FaultError, Request, Scope, Skip, any_left, list, unless_ended};
 use crate::faults::description::{Description, Need, Removes, resolve};
-use crate::links::LinkStats;
 use crate::process::Running;
 use crate::process::procfs::TaskCount;
 use crate::process::restart::{all_stopped, resume};
@@ -32,10 +31,9 @@ struct Pause {
 }
 
 /// The bytes that a node received and sent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Traffic {
     pub(crate) received: u64,
-    pub(crate) sent: u64,
+    sent: u64,
 }
 
 #[async_trait]
@@ -104,14 +102,7 @@ pub(super) async fn pause_all(cluster: &dyn Cluster, nodes: &[NodeId]) -> Result
 
 /// The bytes on the links of a node so far.
 pub(crate) fn traffic(cluster: &dyn Cluster, node: &NodeId) -> Traffic {
-    let mut traffic = Traffic::default();
-    for (link, LinkStats { bytes_in, bytes_out, .. }) in cluster.links().stats() {
-        if link.destination.node() == Some(node) {
-            traffic.received += bytes_out;
-        }
-        if link.source.node() == Some(node) {
-            traffic.sent += bytes_in;
-        }
-    }
-    traffic
+    let received = cluster.links().total(&|link| link.destination.node() == Some(node), |of| of.bytes_out);
+    let sent = cluster.links().total(&|link| link.source.node() == Some(node), |of| of.bytes_in);
+    Traffic { received, sent }
 }

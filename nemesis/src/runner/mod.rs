@@ -19,12 +19,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use history::{Nanos, RunEvent, ScheduledFault};
-use tokio::sync::{Mutex, MutexGuard, watch};
+use tokio::sync::{Mutex, MutexGuard, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use crate::fault::Skip;
-use crate::links::audit::PeriodicAudit;
+use crate::links::audit::audit_until;
 use crate::recovery::heal_everything;
 use crate::schedule::Quorum;
 use crate::selection::quorum::{is_idle, is_left_after};
@@ -105,7 +105,8 @@ pub fn run_rest<'a>(
     let runner = Arc::new(Runner { cluster, sink, stop, rules, injection, early_heal });
     // The box compiles all faults in this crate and not in every program that awaits the result.
     Box::pin(async move {
-        let audit = PeriodicAudit::start(runner.cluster.links().clone(), runner.sink.clone());
+        let (audits, ended) = oneshot::channel();
+        let audit = tokio::spawn(audit_until(ended, runner.cluster.links().clone(), runner.sink.clone()));
         let begin = Instant::now();
         let mut lives = JoinSet::new();
         let mut begun = done;
@@ -122,7 +123,8 @@ pub fn run_rest<'a>(
             }
         }
         lives.join_all().await;
-        audit.finish().await;
+        drop(audits);
+        audit.await.expect("invariant: an audit does not panic");
         Summary { unhealed: heal_everything(&*runner.cluster, &runner.sink).await, begun }
     })
 }

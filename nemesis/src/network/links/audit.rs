@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use history::{NodeId, RunEvent};
 use tokio::sync::oneshot;
-use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use crate::links::netlink::{Connection, SockDiag, unmapped};
@@ -82,29 +81,9 @@ fn find(
     found
 }
 
-/// A running periodic audit.
-pub(crate) struct PeriodicAudit {
-    end: oneshot::Sender<()>,
-    task: JoinHandle<()>,
-}
-
-impl PeriodicAudit {
-    /// Starts with an audit at once.
-    pub(crate) fn start(links: Links, sink: EventSink) -> Self {
-        let (end, ended) = oneshot::channel();
-        Self { end, task: tokio::spawn(audit_until(ended, links, sink)) }
-    }
-
-    /// Ends with a last audit.
-    pub(crate) async fn finish(self) {
-        // The task waits for nothing else.
-        let _ = self.end.send(());
-        self.task.await.expect("invariant: an audit does not panic");
-    }
-}
-
-/// Records each pair of nodes with a bypass once, and each unattributed connection.
-async fn audit_until(mut ended: oneshot::Receiver<()>, links: Links, sink: EventSink) {
+/// Records each pair of nodes with a bypass once, and each unattributed connection. The first audit is at once, and the
+/// last one when the sender of `ended` is dropped.
+pub(crate) async fn audit_until(mut ended: oneshot::Receiver<()>, links: Links, sink: EventSink) {
     let complain = |detail| sink.record(RunEvent::Infrastructure { time: sink.now(), detail });
     let (mut pairs, mut unattributed, mut is_last) = (Vec::new(), 0, false);
     loop {

@@ -180,6 +180,11 @@ impl Links {
         stats
     }
 
+    /// The sum of a counter of some links.
+    pub(crate) fn total(&self, of: &dyn Fn(&Link) -> bool, counter: fn(&LinkStats) -> u64) -> u64 {
+        self.stats().iter().filter(|(link, _)| of(link)).map(|(_, stats)| counter(stats)).sum()
+    }
+
     /// Descriptions of the first connections that were refused because their source is unknown.
     pub fn unattributed(&self) -> Vec<String> {
         self.0.table.unattributed.lock().clone()
