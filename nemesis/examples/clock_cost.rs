@@ -45,11 +45,11 @@ fn best(call: impl Fn()) -> f64 {
 
 async fn compare() -> host::Result {
     let (directory, processes) = (tempfile::tempdir()?, host::start()?);
-    let strobe = Movement::Strobe { by_ns: 60_000_000_000, period: Duration::from_millis(300) };
+    let strobe = Movement::Strobe(60_000_000_000, Duration::from_millis(300));
     let mut rows = vec![("the machine's clocks", None, [f64::INFINITY; 2])];
     for (name, movement) in [
         ("own clocks, right", None),
-        ("own clocks, jump", Some(Movement::Jump { by_ns: -86_400_000_000_000 })),
+        ("own clocks, jump", Some(Movement::Jump(-86_400_000_000_000))),
         ("own clocks, strobe", Some(strobe)),
     ] {
         let path = directory.path().join(name);

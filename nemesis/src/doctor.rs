@@ -247,7 +247,7 @@ async fn clock(guardian: Command) -> ProbeResult {
     let directory = tempfile::tempdir()?;
     let processes = processes(guardian)?;
     let clock = NodeClock::create(&directory.path().join("clock"))?;
-    let skew = clock.change(Area::Wall, Movement::Jump { by_ns: -DAY_NS });
+    let skew = clock.change(Area::Wall, Movement::Jump(-DAY_NS));
     let seen = probe::send(&processes, &idler(), &clock, Area::Wall, &skew).await;
     processes.shutdown().await?;
     Ok(format!("a process read a clock that is off by {}", seen?))

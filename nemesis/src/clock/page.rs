@@ -290,7 +290,7 @@ mod tests {
         assert!(clock.is_right(Area::Wall));
         for by_ns in 1..5 {
             clock.make_right(Area::Wall);
-            let skew = clock.change(Area::Wall, Movement::Jump { by_ns });
+            let skew = clock.change(Area::Wall, Movement::Jump(by_ns));
             assert_eq!((clock.skew(Area::Wall), skew.offset_ns), (skew, by_ns));
             assert!(clock.is_right(Area::Monotonic) && !clock.is_right(Area::Wall));
         }
@@ -302,7 +302,7 @@ mod tests {
         let mut versions = vec![clock.version(Area::Wall)];
         for wrong in [true, true, false, false, true] {
             match wrong {
-                true => _ = clock.change(Area::Wall, Movement::Jump { by_ns: 1 }),
+                true => _ = clock.change(Area::Wall, Movement::Jump(1)),
                 false => assert!(clock.make_right(Area::Wall)),
             }
             versions.push(clock.version(Area::Wall));
@@ -323,7 +323,7 @@ mod tests {
         let mut last = shown();
         for i in 0..200 {
             let (by_ns, rate) = (1_000_000 * i, 0.005 * i as f64);
-            clock.change(area, if i % 2 == 0 { Movement::Jump { by_ns } } else { Movement::Drift { rate } });
+            clock.change(area, if i % 2 == 0 { Movement::Jump(by_ns) } else { Movement::Drift(rate) });
             assert!(shown() >= last);
             last = shown();
             assert!(clock.make_right(area) && clock.is_right(area));

@@ -51,23 +51,12 @@ impl Skew {
 /// A change of a clock.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Movement {
-    /// A jump.
-    Jump {
-        /// Its distance.
-        by_ns: i64,
-    },
-    /// A drift.
-    Drift {
-        /// The gain per unit of true time.
-        rate: f64,
-    },
-    /// A strobe between two times.
-    Strobe {
-        /// Their difference.
-        by_ns: i64,
-        /// How long each of them is shown.
-        period: Duration,
-    },
+    /// A jump by so many nanoseconds.
+    Jump(i64),
+    /// A drift, with its gain per unit of true time.
+    Drift(f64),
+    /// A strobe between two times: their difference in nanoseconds, and how long each of them is shown.
+    Strobe(i64, Duration),
 }
 
 impl Movement {
@@ -75,9 +64,9 @@ impl Movement {
     pub(crate) fn on(self, before: Skew, now_ns: i64) -> Skew {
         let still = before.carried(now_ns);
         match self {
-            Self::Jump { by_ns } => Skew { offset_ns: still.offset_ns + by_ns, ..still },
-            Self::Drift { rate } => Skew { base_ns: now_ns, rate: (rate * RATE_ONE) as i64, ..still },
-            Self::Strobe { by_ns, period } => {
+            Self::Jump(by_ns) => Skew { offset_ns: still.offset_ns + by_ns, ..still },
+            Self::Drift(rate) => Skew { base_ns: now_ns, rate: (rate * RATE_ONE) as i64, ..still },
+            Self::Strobe(by_ns, period) => {
                 let period_ns = i64::try_from(period.as_nanos()).expect("invariant: periods are short");
                 Skew { period_ns, delta_ns: by_ns, ..still }
             }
@@ -88,9 +77,9 @@ impl Movement {
 impl fmt::Display for Movement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Jump { by_ns } => write!(f, "jumps by {}", Span(*by_ns)),
-            Self::Drift { rate } => write!(f, "drifts by {:+.2} %", rate * 100.0),
-            Self::Strobe { by_ns, period } => {
+            Self::Jump(by_ns) => write!(f, "jumps by {}", Span(*by_ns)),
+            Self::Drift(rate) => write!(f, "drifts by {:+.2} %", rate * 100.0),
+            Self::Strobe(by_ns, period) => {
                 write!(f, "alternates by {} every {period:.0?}", Span(*by_ns))
             }
         }
@@ -124,22 +113,22 @@ mod tests {
     #[test]
     fn movements_do_what_they_say() {
         let now = 1_000 * SECOND;
-        let jump = Movement::Jump { by_ns: -SECOND }.on(RIGHT, now);
+        let jump = Movement::Jump(-SECOND).on(RIGHT, now);
         assert_eq!(jump.apply(now), 999 * SECOND);
-        let drift = Movement::Drift { rate: 0.5 }.on(RIGHT, now);
+        let drift = Movement::Drift(0.5).on(RIGHT, now);
         assert_eq!((drift.apply(now), drift.apply(now + 2 * SECOND)), (now, now + 3 * SECOND));
-        let strobe = Movement::Strobe { by_ns: 7, period: Duration::from_secs(1) }.on(RIGHT, now);
+        let strobe = Movement::Strobe(7, Duration::from_secs(1)).on(RIGHT, now);
         assert_eq!((strobe.apply(now) - now, strobe.apply(now + SECOND) - now - SECOND), (0, 7));
         assert!(RIGHT.is_none() && ![jump, drift, strobe].iter().any(Skew::is_none));
     }
 
     #[test]
     fn carried_clock_goes_on_where_it_was() {
-        let drift = Movement::Drift { rate: 1.0 }.on(RIGHT, SECOND);
+        let drift = Movement::Drift(1.0).on(RIGHT, SECOND);
         let carried = drift.carried(3 * SECOND);
         assert_eq!(carried.apply(3 * SECOND), drift.apply(3 * SECOND));
         assert_eq!(carried.apply(4 * SECOND) - carried.apply(3 * SECOND), SECOND);
-        let again = Movement::Jump { by_ns: SECOND }.on(drift, 3 * SECOND);
+        let again = Movement::Jump(SECOND).on(drift, 3 * SECOND);
         assert_eq!(again.apply(3 * SECOND), drift.apply(3 * SECOND) + SECOND);
     }
 

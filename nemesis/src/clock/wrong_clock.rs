@@ -186,20 +186,20 @@ fn draw(rng: &mut SeededRng, area: Area) -> Movement {
     if area == Area::Monotonic {
         let by_ns = nanoseconds(rng.log_even(MONOTONIC_JUMP_SECONDS.0, MONOTONIC_JUMP_SECONDS.1));
         let rate = rng.log_even(DRIFT.0, DRIFT.1);
-        return if rng.one_in(2) { Movement::Jump { by_ns } } else { Movement::Drift { rate } };
+        return if rng.one_in(2) { Movement::Jump(by_ns) } else { Movement::Drift(rate) };
     }
     let backwards = rng.one_in(2);
     let length = nanoseconds(rng.log_even(JUMP_SECONDS.0, JUMP_SECONDS.1));
     let by_ns = if backwards { -length } else { length };
     match rng.below(4) {
-        0 | 1 => Movement::Jump { by_ns },
+        0 | 1 => Movement::Jump(by_ns),
         2 => {
             let gain = rng.log_even(DRIFT.0, DRIFT.1);
-            Movement::Drift { rate: if backwards { -gain / (1.0 + gain) } else { gain } }
+            Movement::Drift(if backwards { -gain / (1.0 + gain) } else { gain })
         }
         _ => {
             let period = Duration::from_secs_f64(rng.log_even(STROBE_SECONDS.0, STROBE_SECONDS.1));
-            Movement::Strobe { by_ns, period }
+            Movement::Strobe(by_ns, period)
         }
     }
 }
@@ -215,11 +215,11 @@ mod tests {
         let count = |wanted: fn(&Movement) -> bool| drawn.iter().filter(|drawn| wanted(drawn)).count();
         const HOUR: i64 = 3_600_000_000_000;
         const SECOND: i64 = 1_000_000_000;
-        assert!(count(|m| matches!(m, Movement::Jump { by_ns } if *by_ns > HOUR)) > 50);
-        assert!(count(|m| matches!(m, Movement::Jump { by_ns } if *by_ns < -HOUR)) > 50);
-        assert!(count(|m| matches!(m, Movement::Jump { by_ns } if by_ns.abs() < SECOND)) > 50);
-        assert!(count(|m| matches!(m, Movement::Drift { rate } if *rate > 0.0)) > 50);
-        assert!(count(|m| matches!(m, Movement::Drift { rate } if (-0.5..0.0).contains(rate))) > 50);
-        assert!(count(|m| matches!(m, Movement::Strobe { .. })) > 100);
+        assert!(count(|m| matches!(m, Movement::Jump(by_ns) if *by_ns > HOUR)) > 50);
+        assert!(count(|m| matches!(m, Movement::Jump(by_ns) if *by_ns < -HOUR)) > 50);
+        assert!(count(|m| matches!(m, Movement::Jump(by_ns) if by_ns.abs() < SECOND)) > 50);
+        assert!(count(|m| matches!(m, Movement::Drift(rate) if *rate > 0.0)) > 50);
+        assert!(count(|m| matches!(m, Movement::Drift(rate) if (-0.5..0.0).contains(rate))) > 50);
+        assert!(count(|m| matches!(m, Movement::Strobe(..))) > 100);
     }
 }

@@ -125,7 +125,7 @@ impl Watched {
         self.tells(0).await;
         for off in [DAY, -7 * DAY] {
             self.clock.make_right(Area::Wall);
-            self.clock.change(Area::Wall, Movement::Jump { by_ns: off });
+            self.clock.change(Area::Wall, Movement::Jump(off));
             self.tells(off).await;
         }
         self.clock.make_right(Area::Wall);
@@ -144,11 +144,11 @@ async fn every_clock_function_returns_the_configured_time() {
     for area in [Area::Wall, Area::Monotonic] {
         watched.reads(area).await;
         for movement in [
-            Movement::Jump { by_ns: 3 * DAY },
-            Movement::Drift { rate: 0.5 },
-            Movement::Jump { by_ns: 12_345_678 },
-            Movement::Drift { rate: 1.0 },
-            Movement::Strobe { by_ns: 3_600 * SECOND, period: Duration::from_millis(7) },
+            Movement::Jump(3 * DAY),
+            Movement::Drift(0.5),
+            Movement::Jump(12_345_678),
+            Movement::Drift(1.0),
+            Movement::Strobe(3_600 * SECOND, Duration::from_millis(7)),
         ] {
             watched.clock.change(area, movement);
             for _ in 0..3 {
@@ -158,15 +158,15 @@ async fn every_clock_function_returns_the_configured_time() {
         assert!(watched.clock.make_right(area));
         watched.reads(area).await;
     }
-    watched.follows(Movement::Jump { by_ns: -400 * DAY }).await;
-    watched.follows(Movement::Drift { rate: -0.3 }).await;
+    watched.follows(Movement::Jump(-400 * DAY)).await;
+    watched.follows(Movement::Drift(-0.3)).await;
 }
 
 #[tokio::test]
 async fn strobe_shows_both_times() {
     let watched = Watched::reader().await;
     let period = Duration::from_millis(20);
-    let skew = watched.clock.change(Area::Wall, Movement::Strobe { by_ns: DAY, period });
+    let skew = watched.clock.change(Area::Wall, Movement::Strobe(DAY, period));
     let mut sides = [false; 2];
     while sides != [true; 2] {
         watched.reads(Area::Wall).await;
@@ -185,8 +185,8 @@ async fn clock_changes_are_atomic() {
     let flips = tokio::task::spawn_blocking(move || {
         for _ in 0..1_000_000 {
             clock.make_right(Area::Wall);
-            clock.change(Area::Wall, Movement::Drift { rate: 1e-6 });
-            clock.change(Area::Wall, Movement::Jump { by_ns: JUMP });
+            clock.change(Area::Wall, Movement::Drift(1e-6));
+            clock.change(Area::Wall, Movement::Jump(JUMP));
         }
     });
     flips.await.unwrap();
@@ -242,7 +242,7 @@ async fn launch_scripts_are_followed_to_the_server() {
         format!("sh -c '{inner} & true'; while :; do sleep 0.01; done"),
     ] {
         let watched = Watched::shell(&launch).await;
-        watched.follows(Movement::Jump { by_ns: DAY }).await;
+        watched.follows(Movement::Jump(DAY)).await;
         watched.host.processes.kill(&n(1)).await.unwrap();
     }
 }
@@ -281,7 +281,7 @@ async fn process_tree_with_a_traced_shell_can_be_paused() {
 #[tokio::test]
 async fn restarted_node_has_the_same_clock() {
     let watched = Watched::reader().await;
-    watched.follows(Movement::Jump { by_ns: -DAY }).await;
+    watched.follows(Movement::Jump(-DAY)).await;
     watched.host.kill(&n(1)).await;
     fs::remove_file(watched.host.log(&n(1))).unwrap();
     assert!(watched.clock.is_seen(Area::Wall));
@@ -357,7 +357,7 @@ async fn clocks_work_without_privileges() {
         status.contains("Uid:\t65534\t65534") && status.contains("CapEff:\t0000000000000000"),
         "{status}"
     );
-    watched.follows(Movement::Jump { by_ns: DAY }).await;
+    watched.follows(Movement::Jump(DAY)).await;
 }
 
 #[tokio::test]
@@ -382,5 +382,5 @@ async fn node_that_refuses_root_can_have_a_wrong_clock() {
     let clock = host.processes.give_clock(&n(1), &host.directory.path().join("clock")).unwrap();
     host.processes.launch(&n(1)).await.unwrap();
     let watched = Watched { host, clock };
-    watched.follows(Movement::Jump { by_ns: DAY }).await;
+    watched.follows(Movement::Jump(DAY)).await;
 }
