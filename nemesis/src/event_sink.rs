@@ -3,6 +3,8 @@
 use history::{Clock, Nanos, RunEvent};
 use tokio::sync::mpsc;
 
+use crate::Answer;
+
 /// Sends run events with their time. Clones share clock and channel.
 #[derive(Debug, Clone)]
 pub struct EventSink {
@@ -22,7 +24,7 @@ impl EventSink {
     }
 
     /// Sends an event, and waits while the channel is full. A closed channel is no error.
-    pub async fn record(&self, event: RunEvent) {
-        let _ = self.events.send(event).await;
+    pub fn record(&self, event: RunEvent) -> Answer<'_, ()> {
+        Box::pin(async { _ = self.events.send(event).await })
     }
 }

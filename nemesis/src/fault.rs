@@ -191,12 +191,15 @@ impl Scope {
     }
 }
 
+/// A fault that can be injected, or the reason why it is skipped.
+pub(crate) type Resolved = Result<(Scope, Box<dyn Fault>), Skip>;
+
 /// A fault with its life cycle: resolve, inject, evidence, while active, effect, heal, in this order. One fault of a run
 /// at a time is in the first three steps; the later steps of several faults overlap.
 #[async_trait]
 pub(crate) trait Fault: Send {
     /// Chooses the affected nodes or links by the current state of the cluster.
-    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip>
+    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved
     where
         Self: Sized;
 

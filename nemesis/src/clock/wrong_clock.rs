@@ -23,7 +23,8 @@ use tokio::time::sleep;
 use crate::Cluster;
 use crate::clock::{Area, Movement, NodeClock, Skew, probe};
 use crate::fault::{
-    EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, POLL_INTERVAL, Request, Scope, Skip, any_left, list, until,
+    EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, POLL_INTERVAL, Request, Resolved, Scope, Skip, any_left,
+    list, until,
 };
 use crate::faults::description::{Description, Need, resolve};
 use crate::rng::SeededRng;
@@ -82,7 +83,7 @@ struct ChangedClock {
 
 #[async_trait]
 impl Fault for WrongClock {
-    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
+    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let area = request.kind.clock().ok_or_else(|| request.unknown_selector())?;
         let processes = cluster.processes();
         if processes.nodes().iter().all(|node| processes.clock(node).is_none()) {
@@ -103,7 +104,7 @@ impl Fault for WrongClock {
         }
         let moves = list(clocks.iter().map(|moved| format!("{} {}", moved.node, moved.movement)));
         let scope = Scope::of_nodes(request, cluster, &victims.nodes, &[]).with(moves);
-        Ok((scope, Self { area, victims, clocks }))
+        Ok((scope, Box::new(Self { area, victims, clocks })))
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {

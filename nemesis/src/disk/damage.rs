@@ -22,7 +22,7 @@ use history::NodeId;
 use crate::Cluster;
 use crate::disk::wrong_page::WrongPage;
 use crate::disk::{Form, Inodes, probes};
-use crate::fault::{Fault, FaultError, Request, Scope, Skip, until};
+use crate::fault::{Fault, FaultError, Request, Resolved, Scope, until};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::members::data_directory;
 use crate::process::kill::End;
@@ -81,7 +81,7 @@ struct Damage {
 
 #[async_trait]
 impl Fault for Damage {
-    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
+    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let chosen = request.split_variant()?;
         let is_old_copy = chosen.variant == "old-copy";
         if !is_old_copy && chosen.variant != "truncate" {
@@ -90,7 +90,8 @@ impl Fault for Damage {
         let victims = Victims::active(&chosen, cluster).await?;
         let scope = Scope::of_nodes(&chosen, cluster, &victims.nodes, &victims.nodes);
         let node = victims.only_one()?;
-        Ok((scope, Self { is_old_copy, node, victims, rng: request.rng(), kept: None, started: None }))
+        let fault = Self { is_old_copy, node, victims, rng: request.rng(), kept: None, started: None };
+        Ok((scope, Box::new(fault)))
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {

@@ -18,7 +18,7 @@ use history::NodeId;
 use regex_lite::Regex;
 
 use crate::disk::{Disk, Failure, Files, Operation, PROBE_FILE, probes};
-use crate::fault::{Deadline, EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, Request, Scope, Skip, list};
+use crate::fault::{Deadline, EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, Request, Resolved, Scope, list};
 use crate::faults::description::{Argument, Description, Need, resolve};
 use crate::links::FaultId;
 use crate::process::Running;
@@ -78,7 +78,7 @@ struct DiskFault {
 
 #[async_trait]
 impl Fault for DiskFault {
-    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
+    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let processes = cluster.processes();
         let victims = Victims::active(request, cluster).await?;
         let mut rng = request.rng();
@@ -88,7 +88,8 @@ impl Fault for DiskFault {
         let scope = Scope::of_nodes(request, cluster, &victims.nodes, gone).with(words);
         let disks = victims.nodes.iter().filter_map(|node| processes.disk(node)).collect();
         let (id, processes) = (request.id, processes.running(&victims.nodes));
-        Ok((scope, Self { id, victims, disks, failure, seed: rng.seed(), processes, met_by_probe: 0 }))
+        let fault = Self { id, victims, disks, failure, seed: rng.seed(), processes, met_by_probe: 0 };
+        Ok((scope, Box::new(fault)))
     }
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {

@@ -24,7 +24,7 @@ use history::NodeId;
 use regex_lite::Regex;
 
 use crate::disk::{Corruption, Disk, Failure, Form, probes};
-use crate::fault::{Deadline, EVIDENCE_LIMIT, Fault, FaultError, Request, Scope, Skip, retry};
+use crate::fault::{Deadline, EVIDENCE_LIMIT, Fault, FaultError, Request, Resolved, Scope, Skip, retry};
 use crate::faults::description::{Argument, Description, Need, Removes, resolve};
 use crate::links::FaultId;
 use crate::process::kill::End;
@@ -72,7 +72,7 @@ pub(super) struct WrongPage {
 
 #[async_trait]
 impl Fault for WrongPage {
-    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
+    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let chosen = request.split_variant()?;
         let form = Form::named(chosen.variant).ok_or_else(|| request.unknown_selector())?;
         let files = request.argument.map(Regex::new).transpose()?;
@@ -88,7 +88,8 @@ impl Fault for WrongPage {
             return Err(Skip(format!("{node} has no settled page")));
         }
         let scope = Scope::of_nodes(&chosen, cluster, &victims.nodes, &victims.nodes);
-        Ok((scope, Self { id, form, files, node, disk, victims, seed, one_in, page: None, started: None }))
+        let fault = Self { id, form, files, node, disk, victims, seed, one_in, page: None, started: None };
+        Ok((scope, Box::new(fault)))
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {

@@ -23,7 +23,7 @@ use history::NodeId;
 use history::text::last_lines;
 
 use crate::Cluster;
-use crate::fault::{Fault, FaultError, Request, Scope, Skip, words};
+use crate::fault::{Fault, FaultError, Request, Resolved, Scope, Skip, words};
 use crate::faults::description::{Argument, Description, Need, resolve};
 use crate::guardian::{ExitStatus, SpawnCommand};
 use crate::selection::victims::Victims;
@@ -55,12 +55,12 @@ struct Command {
 
 #[async_trait]
 impl Fault for Command {
-    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
+    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let file = request.argument.ok_or_else(|| Skip("it names no file".into()))?.to_owned();
         let nodes = Victims::active(request, cluster).await?.nodes;
         let (name, leader) = (format!("command-{}", request.id.0), cluster.leader().await);
         let scope = Scope::of_nodes(request, cluster, &nodes, &[]);
-        Ok((scope, Self { nodes, file, name, seed: request.seed, leader, printed: String::new() }))
+        Ok((scope, Box::new(Self { nodes, file, name, seed: request.seed, leader, printed: String::new() })))
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {

@@ -22,7 +22,7 @@ use history::text::last_lines;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::Cluster;
-use crate::fault::{Fault, FaultError, Request, Scope, Skip, list};
+use crate::fault::{Fault, FaultError, Request, Resolved, Scope, Skip, list};
 use crate::faults::description::{Argument, Description, Need, resolve};
 use crate::process::kill::KILL;
 use crate::recovery::external_answers;
@@ -63,7 +63,7 @@ struct Affected {
 
 #[async_trait]
 impl Fault for Custom {
-    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
+    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let name = request.argument.ok_or_else(|| Skip("it names no fault".into()))?;
         let victims = Victims::active(request, cluster).await?;
         let mut nodes = Vec::new();
@@ -74,7 +74,7 @@ impl Fault for Custom {
             nodes.push(Affected { node: node.clone(), commands, logs, connection: None });
         }
         let scope = Scope::of_nodes(request, cluster, &victims.nodes, &victims.nodes);
-        Ok((scope, Self { victims, nodes, printed: Vec::new() }))
+        Ok((scope, Box::new(Self { victims, nodes, printed: Vec::new() })))
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::fault::{Fault, Request, Scope, Skip};
+use crate::fault::{Fault, Request, Resolved};
 use crate::selection::quorum::{majority, minority};
 use crate::{Answer, Area, Cluster};
 
@@ -32,20 +32,14 @@ pub(crate) struct Description {
 }
 
 /// Chooses the affected nodes or links by the current state of the cluster.
-pub(crate) type Resolve = for<'a> fn(&'a Request<'a>, &'a dyn Cluster) -> Resolved<'a>;
-
-/// A fault that can be injected, or the reason why it is skipped.
-pub(crate) type Resolved<'a> = Answer<'a, Result<(Scope, Box<dyn Fault>), Skip>>;
+pub(crate) type Resolve = for<'a> fn(&'a Request<'a>, &'a dyn Cluster) -> Answer<'a, Resolved>;
 
 /// [`Fault::resolve`] of one type.
 pub(crate) fn resolve<'a, F: Fault + 'static>(
     request: &'a Request<'a>,
     cluster: &'a dyn Cluster,
-) -> Resolved<'a> {
-    Box::pin(async move {
-        let (scope, fault) = F::resolve(request, cluster).await?;
-        Ok((scope, Box::new(fault) as Box<dyn Fault>))
-    })
+) -> Answer<'a, Resolved> {
+    F::resolve(request, cluster)
 }
 
 impl Description {

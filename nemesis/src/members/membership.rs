@@ -16,7 +16,7 @@ use async_trait::async_trait;
 use history::NodeId;
 
 use crate::Cluster;
-use crate::fault::{Activity, Fault, FaultError, Request, Scope, Skip, list, retry};
+use crate::fault::{Activity, Fault, FaultError, Request, Resolved, Scope, Skip, list, retry};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::members::reconfiguration::{Change, Member};
 use crate::selection::quorum::minority;
@@ -55,7 +55,7 @@ struct ChangeMembers {
 
 #[async_trait]
 impl Fault for ChangeMembers {
-    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
+    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         if !cluster.offers_membership() {
             return Err(Skip("the target offers no changes of members".to_owned()));
         }
@@ -104,7 +104,7 @@ impl Fault for ChangeMembers {
 }
 
 impl ChangeMembers {
-    async fn choose(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
+    async fn choose(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         all_are_settled(cluster)?;
         let chosen = request.split_variant()?;
         if !["remove", "replace", "shrink"].contains(&chosen.variant) {
@@ -120,7 +120,7 @@ impl ChangeMembers {
             return Err(Skip(format!("no majority would be left without {}", list(&victims.nodes))));
         }
         let replaces = chosen.variant == "replace";
-        Ok((scope, Self { victims, replaces, changes: Vec::new(), is_verified: false }))
+        Ok((scope, Box::new(Self { victims, replaces, changes: Vec::new(), is_verified: false })))
     }
 }
 

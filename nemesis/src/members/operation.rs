@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use history::NodeId;
 
 use crate::cluster::operate;
-use crate::fault::{Deadline, Fault, FaultError, Request, Scope, Skip, retry};
+use crate::fault::{Deadline, Fault, FaultError, Request, Resolved, Scope, Skip, retry};
 use crate::faults::description::{Argument, Description, Need, resolve};
 use crate::rng::SeededRng;
 use crate::selection::victims::chosen;
@@ -54,7 +54,7 @@ struct Operate {
 
 #[async_trait]
 impl Fault for Operate {
-    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
+    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let nodes = chosen(request, cluster, &|node| cluster.processes().is_active(node)).await?;
         let node = nodes.first().cloned().ok_or_else(|| Skip("no node is up".to_owned()))?;
         let mut rng = request.rng();
@@ -63,7 +63,7 @@ impl Fault for Operate {
             _ => Operation::Named(request.argument.unwrap_or_default().to_owned()),
         };
         let scope = Scope::of_nodes(request, cluster, &nodes, &[]).with(&operation);
-        Ok((scope, Self { node, operation, rng, done: None }))
+        Ok((scope, Box::new(Self { node, operation, rng, done: None })))
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {

@@ -25,7 +25,7 @@
 use async_trait::async_trait;
 use history::NodeId;
 
-use crate::fault::{Fault, FaultError, READY_LIMIT, Request, Scope, Skip, retry};
+use crate::fault::{Fault, FaultError, READY_LIMIT, Request, Resolved, Scope, Skip, retry};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::members::data_directory::Contents;
 use crate::members::membership::{PATIENCE_UNITS, all_are_settled};
@@ -59,7 +59,7 @@ struct Wipe {
 
 #[async_trait]
 impl Fault for Wipe {
-    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
+    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         retry(cluster.election_timeout() * PATIENCE_UNITS, || Self::choose(request, cluster)).await
     }
 
@@ -100,7 +100,7 @@ impl Fault for Wipe {
 }
 
 impl Wipe {
-    async fn choose(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
+    async fn choose(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         all_are_settled(cluster)?;
         let victims = Victims::active(request, cluster).await?;
         let node = victims.only_one()?;
@@ -114,7 +114,7 @@ impl Wipe {
             others_are_whole(cluster, &node)?;
             "comes back in place"
         };
-        Ok((scope.with(how), Self { _victims: victims, node, lost: Contents::default() }))
+        Ok((scope.with(how), Box::new(Self { _victims: victims, node, lost: Contents::default() })))
     }
 }
 

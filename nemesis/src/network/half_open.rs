@@ -10,7 +10,7 @@
 use async_trait::async_trait;
 use history::NodeId;
 
-use crate::fault::{Deadline, EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, Request, Scope, Skip};
+use crate::fault::{Deadline, EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, Request, Resolved, Scope, Skip};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::links::Rule;
 use crate::network::affected_links::{AffectedLinks, all_links, by_selector};
@@ -40,7 +40,7 @@ pub(crate) struct HalfOpen {
 
 #[async_trait]
 impl Fault for HalfOpen {
-    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
+    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let links = match request.selector {
             "some" => some(&cluster.processes().nodes(), &mut SeededRng::new(request.seed)),
             _ => by_selector(request, cluster).await?,
@@ -54,7 +54,7 @@ impl Fault for HalfOpen {
         // Bytes that are sent into existing connections are lost, and no node has to notice.
         let scope = Scope::of_links(request, cluster, &links, &links);
         let links = AffectedLinks::new(request, cluster, links);
-        Ok((scope, Self { links, probes: Vec::new() }))
+        Ok((scope, Box::new(Self { links, probes: Vec::new() })))
     }
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {

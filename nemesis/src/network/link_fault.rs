@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use crate::fault::{Activity, Fault, FaultError, Request, Scope, Skip};
+use crate::fault::{Activity, Fault, FaultError, Request, Resolved, Scope};
 use crate::faults::description::{Description, Need, resolve};
 use crate::links::{LinkStats, Rule};
 use crate::network::affected_links::AffectedLinks;
@@ -80,13 +80,13 @@ pub(crate) struct LinkFault {
 
 #[async_trait]
 impl Fault for LinkFault {
-    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
+    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let links = AffectedLinks::choose(request, cluster).await?;
         let mut rng = request.rng();
         let rule = draw(request.kind, cluster.election_timeout(), &mut rng);
         let scope = Scope::of_links(request, cluster, &links.all, &[]);
         let scope = if rule == Rule::OPEN { scope } else { scope.with(rule) };
-        Ok((scope, Self { kind: request.kind, links, rule, rng, probes: Vec::new() }))
+        Ok((scope, Box::new(Self { kind: request.kind, links, rule, rng, probes: Vec::new() })))
     }
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {

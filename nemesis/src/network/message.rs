@@ -22,7 +22,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use tokio::time::Instant;
 
-use crate::fault::{EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, Request, Scope, Skip, list};
+use crate::fault::{EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, Request, Resolved, Scope, Skip, list};
 use crate::faults::description::{Description, Need, resolve};
 use crate::links::{LinkStats, Noise, Odds, Rate, Rule, SeriesProbe};
 use crate::network::affected_links::AffectedLinks;
@@ -96,7 +96,7 @@ pub(crate) struct MessageFault {
 
 #[async_trait]
 impl Fault for MessageFault {
-    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
+    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let (election_timeout, mut rng) = (cluster.election_timeout(), request.rng());
         let (kind, links) = (request.kind, cluster.links());
         let (request, rule) = match kind {
@@ -115,7 +115,7 @@ impl Fault for MessageFault {
         };
         let links = AffectedLinks::choose(&request, cluster).await?;
         let scope = Scope::of_links(&request, cluster, &links.all, &[]).with(rule);
-        Ok((scope, Self { kind, links, rule }))
+        Ok((scope, Box::new(Self { kind, links, rule })))
     }
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {

@@ -14,7 +14,7 @@
 use async_trait::async_trait;
 use history::NodeId;
 
-use crate::fault::{Fault, FaultError, Request, Scope, Skip};
+use crate::fault::{Fault, FaultError, Request, Resolved, Scope, Skip};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::links::Rule;
 use crate::network::affected_links::{AffectedLinks, by_name};
@@ -125,7 +125,7 @@ impl CutMode {
 
 #[async_trait]
 impl Fault for Partition {
-    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
+    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let nodes = cluster.processes().nodes();
         let grudges = shape(request, cluster, &nodes).await?;
         if grudges.is_empty() {
@@ -136,7 +136,8 @@ impl Fault for Partition {
         let mut scope = Scope::of_links(request, cluster, &cut, &cut).with(words);
         // No client can expect an answer.
         scope.leaves_quorum &= request.kind != Kind::Idle;
-        Ok((scope, Self { links: AffectedLinks::new(request, cluster, cut), mode, passed_before: 0 }))
+        let fault = Self { links: AffectedLinks::new(request, cluster, cut), mode, passed_before: 0 };
+        Ok((scope, Box::new(fault)))
     }
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {

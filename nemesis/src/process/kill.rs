@@ -16,7 +16,9 @@ use async_trait::async_trait;
 use history::NodeId;
 
 use crate::disk::Loss;
-use crate::fault::{Activity, Fault, FaultError, Request, Scope, Skip, any_left, list, retry, unless_ended};
+use crate::fault::{
+    Activity, Fault, FaultError, Request, Resolved, Scope, any_left, list, retry, unless_ended,
+};
 use crate::faults::description::{Argument, Description, Need, Removes, resolve};
 use crate::guardian::ExitStatus;
 use crate::process::Running;
@@ -85,7 +87,7 @@ struct Kill {
 
 #[async_trait]
 impl Fault for Kill {
-    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
+    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let end = match request.kind {
             Kind::Term => End::Orderly,
             Kind::Power => End::Powerless,
@@ -96,7 +98,7 @@ impl Fault for Kill {
         let ended_before = ended_connections(cluster, &victims.nodes);
         let (rng, again) = (request.rng(), (request.kind == Kind::CrashLoop).then_some(0));
         let (killed, lost, at_event) = (Vec::new(), Loss::default(), request.at_event);
-        Ok((scope, Self { end, victims, killed, ended_before, rng, again, lost, at_event }))
+        Ok((scope, Box::new(Self { end, victims, killed, ended_before, rng, again, lost, at_event })))
     }
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {

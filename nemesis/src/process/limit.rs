@@ -25,7 +25,7 @@ use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-use crate::fault::{EVIDENCE_LIMIT, Fault, FaultError, Request, Scope, Skip, list, until};
+use crate::fault::{EVIDENCE_LIMIT, Fault, FaultError, Request, Resolved, Scope, list, until};
 use crate::faults::description::{Description, Need, resolve};
 use crate::links::netlink::SockDiag;
 use crate::process::Running;
@@ -103,7 +103,7 @@ struct Limit {
 
 #[async_trait]
 impl Fault for Limit {
-    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
+    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let victims = Victims::active(request, cluster).await?;
         let (means, room) = match request.kind {
             Kind::MemoryLimit => (MEMORY, request.rng().log_even(ROOM_BYTES.0, ROOM_BYTES.1) as u64),
@@ -112,7 +112,8 @@ impl Fault for Limit {
         let scope = Scope::of_nodes(request, cluster, &victims.nodes, &victims.nodes)
             .with(format_args!("{} left", (means.amount)(room)));
         let processes = cluster.processes().running(&victims.nodes);
-        Ok((scope, Self { victims, means, room, processes, limits: Vec::new(), connections: Vec::new() }))
+        let fault = Self { victims, means, room, processes, limits: Vec::new(), connections: Vec::new() };
+        Ok((scope, Box::new(fault)))
     }
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {

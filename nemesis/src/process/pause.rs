@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use history::NodeId;
 
 use crate::Cluster;
-use crate::fault::{Fault, FaultError, Request, Scope, Skip, any_left, list, unless_ended};
+use crate::fault::{Fault, FaultError, Request, Resolved, Scope, any_left, list, unless_ended};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::process::Running;
 use crate::process::procfs::TaskCount;
@@ -38,10 +38,10 @@ pub(crate) struct Traffic {
 
 #[async_trait]
 impl Fault for Pause {
-    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
+    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let victims = Victims::active(request, cluster).await?;
         let scope = Scope::of_nodes(request, cluster, &victims.nodes, &victims.nodes);
-        Ok((scope, Self { victims, paused: Vec::new(), traffic_before: Vec::new() }))
+        Ok((scope, Box::new(Self { victims, paused: Vec::new(), traffic_before: Vec::new() })))
     }
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {

@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use history::NodeId;
 
 use crate::cluster::Upgrade;
-use crate::fault::{Activity, Fault, FaultError, Request, Scope, Skip, list};
+use crate::fault::{Activity, Fault, FaultError, Request, Resolved, Scope, Skip, list};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::process::kill::End;
 use crate::process::procfs::Image;
@@ -54,7 +54,7 @@ struct RollingRestart {
 
 #[async_trait]
 impl Fault for RollingRestart {
-    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
+    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let upgrade = (request.kind == Kind::Upgrade)
             .then(|| cluster.upgrade().ok_or_else(|| Skip("there is no executable to upgrade to".into())))
             .transpose()?;
@@ -73,7 +73,7 @@ impl Fault for RollingRestart {
         if let Some(upgrade) = &upgrade {
             scope = scope.with(format_args!("to {}", upgrade.path.display()));
         }
-        Ok((scope, Self { nodes, rng: request.rng(), upgrade, restarted: Vec::new(), tried: 0 }))
+        Ok((scope, Box::new(Self { nodes, rng: request.rng(), upgrade, restarted: Vec::new(), tried: 0 })))
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {

@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use history::NodeId;
 
 use crate::Cluster;
-use crate::fault::{Activity, Fault, FaultError, Request, Scope, Skip, any_left, list};
+use crate::fault::{Activity, Fault, FaultError, Request, Resolved, Scope, any_left, list};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::process::pause::{pause_all, traffic};
 use crate::process::restart::{all_stopped, resume};
@@ -45,7 +45,7 @@ struct Starve {
 
 #[async_trait]
 impl Fault for Starve {
-    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
+    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let victims = Victims::active(request, cluster).await?;
         let mut rng = request.rng();
         let period = rng.time(cluster.election_timeout(), PERIOD_UNITS);
@@ -53,7 +53,7 @@ impl Fault for Starve {
         let running = period - stopped;
         let scope = Scope::of_nodes(request, cluster, &victims.nodes, &victims.nodes)
             .with(format_args!("stopped for {stopped:.0?}, running for {running:.0?}"));
-        Ok((scope, Self { victims, stopped, running, missed: 0, periods: 0 }))
+        Ok((scope, Box::new(Self { victims, stopped, running, missed: 0, periods: 0 })))
     }
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {

@@ -5,7 +5,7 @@
 use async_trait::async_trait;
 
 use crate::Cluster;
-use crate::fault::{Fault, FaultError, Request, Scope, Skip};
+use crate::fault::{Fault, FaultError, Request, Resolved, Scope};
 use crate::faults::description::{Description, Need, resolve};
 use crate::selection::quorum;
 
@@ -28,9 +28,9 @@ struct Hold;
 
 #[async_trait]
 impl Fault for Hold {
-    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
+    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let leaves_quorum = quorum::is_left_after(cluster, &[], &[]);
-        Ok((Scope { nodes: Vec::new(), detail: request.selector.to_owned(), leaves_quorum }, Self))
+        Ok((Scope { nodes: Vec::new(), detail: request.selector.to_owned(), leaves_quorum }, Box::new(Self)))
     }
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {

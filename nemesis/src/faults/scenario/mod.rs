@@ -17,7 +17,7 @@ use async_trait::async_trait;
 use history::ScheduledFault;
 use tokio::time::Instant;
 
-use crate::fault::{Activity, Fault, FaultError, Request, Scope, Skip};
+use crate::fault::{Activity, Fault, FaultError, Request, Resolved, Scope, Skip};
 use crate::faults::description::{Argument, Description, Need, resolve};
 use crate::links::FaultId;
 use crate::network::affected_links::all_links;
@@ -159,7 +159,7 @@ struct Scenario {
 #[async_trait]
 impl Fault for Scenario {
     /// The selector of a scenario is its whole script in one line.
-    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Result<(Scope, Self), Skip> {
+    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let name = request.argument.unwrap_or_default();
         let script = Script::parse(name, request.selector).map_err(Skip)?;
         let (nodes, needed) = (cluster.processes().nodes(), script.nodes_needed);
@@ -174,7 +174,7 @@ impl Fault for Scenario {
             let done = fault.step(cluster, &opening).await;
             done.map_err(|error| Skip(format!("`{}`: {error}", fault.next().text)))?;
         }
-        Ok((Scope { nodes, detail: fault.state.named_nodes(), leaves_quorum }, fault))
+        Ok((Scope { nodes, detail: fault.state.named_nodes(), leaves_quorum }, Box::new(fault)))
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
