@@ -43,9 +43,6 @@ pub struct ClockFile {
 }
 
 /// The stub exists only for x86-64.
-///
-/// # Errors
-/// Always.
 #[cfg(not(target_arch = "x86_64"))]
 pub(crate) fn substitute(pid: rustix::process::Pid, _clock: &ClockFile) -> Result<(), String> {
     trace::detach(pid).map_err(|error| format!("cannot be continued: {error}"))?;

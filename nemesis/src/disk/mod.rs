@@ -197,9 +197,6 @@ impl Disk {
     }
 
     /// Moves the files to the mount point, where they are expected after the run. All processes must have exited.
-    ///
-    /// # Errors
-    /// When they cannot be moved.
     pub(crate) fn settle(&self) -> io::Result<()> {
         if let Some(trash) = self.trash.as_ref().filter(|trash| trash.exists()) {
             fs::remove_dir_all(trash)?;

@@ -197,9 +197,6 @@ impl Guardian {
     /// Gives a host a network namespace, in which the node of this name is started. Returns a packet socket at the
     /// other end of its only cable: frames that are sent into it reach the host, and the frames of the host arrive
     /// there.
-    ///
-    /// # Errors
-    /// When the machine does not allow it.
     pub(crate) async fn attach(&self, host: &NodeId, address: Ipv4Addr) -> Result<OwnedFd, GuardianError> {
         let ((), [cable]) = self.ask(Request::Attach { host: host.clone(), address }).await?;
         Ok(cable)

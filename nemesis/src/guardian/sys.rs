@@ -96,9 +96,6 @@ pub(super) fn spawn(launch: Launch<'_>) -> Result<Pid, String> {
 }
 
 /// Opens descriptors in a child process, in namespaces from which the guardian could not return.
-///
-/// # Errors
-/// The error of the child.
 pub(super) fn open_in_child(
     count: usize,
     open: &dyn Fn() -> Result<Vec<OwnedFd>, String>,

@@ -91,13 +91,13 @@ impl Image {
 
 /// The used fields of `/proc/PID/stat`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Stat {
+pub(crate) struct Stat {
     /// The state letter: `R`, `S`, `D`, `T`, `Z`, …
-    pub state: char,
+    pub(crate) state: char,
     /// The session that the process belongs to.
-    pub session: i32,
+    pub(crate) session: i32,
     /// Clock ticks since the machine booted.
-    pub start_time: u64,
+    pub(crate) start_time: u64,
 }
 
 impl Stat {
@@ -114,7 +114,7 @@ impl Stat {
 }
 
 /// The state of a process; `None` when there is none.
-pub fn stat(pid: i32) -> Option<Stat> {
+pub(crate) fn stat(pid: i32) -> Option<Stat> {
     Stat::parse(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
 }
 
@@ -148,14 +148,14 @@ fn with_descendants(mut open: Vec<i32>) -> BTreeSet<Identity> {
 
 /// The process tree of a node: its main process, all descendants, and the processes that the guardian adopted after
 /// their parents had exited (daemons that fork twice).
-pub fn tree(node: &NodeId, main: i32, guardian: i32) -> BTreeSet<Identity> {
+pub(crate) fn tree(node: &NodeId, main: i32, guardian: i32) -> BTreeSet<Identity> {
     let mut found = with_descendants(vec![main]);
     found.extend(strays(node, main, guardian));
     found
 }
 
 /// The processes of a node outside the tree of its main process.
-pub fn strays(node: &NodeId, main: i32, guardian: i32) -> BTreeSet<Identity> {
+pub(crate) fn strays(node: &NodeId, main: i32, guardian: i32) -> BTreeSet<Identity> {
     let is_stray = |&pid: &i32| pid != main && belongs(pid, node, main);
     with_descendants(children(guardian).into_iter().filter(is_stray).collect())
 }
@@ -188,12 +188,12 @@ pub(crate) fn texts(pid: i32, file: &str) -> Vec<String> {
 }
 
 /// The state letters of all tasks (threads) of a process.
-pub fn task_states(pid: i32) -> Vec<char> {
+pub(crate) fn task_states(pid: i32) -> Vec<char> {
     of_tasks(pid, "stat").iter().filter_map(|text| Some(Stat::parse(text)?.state)).collect()
 }
 
 /// The inodes of all sockets that a process has open; empty when its descriptors cannot be read.
-pub fn sockets(pid: i32) -> BTreeSet<u64> {
+pub(crate) fn sockets(pid: i32) -> BTreeSet<u64> {
     let Ok(descriptors) = fs::read_dir(format!("/proc/{pid}/fd")) else { return BTreeSet::new() };
     let targets = descriptors.flatten().filter_map(|descriptor| fs::read_link(descriptor.path()).ok());
     targets.filter_map(|target| socket_inode(target.to_str()?)).collect()

@@ -15,33 +15,29 @@ use crate::process::procfs::{self, Identity};
 
 /// The shared table. Clones refer to the same table.
 #[derive(Debug, Clone, Default)]
-pub struct Registry(Arc<RwLock<Known>>);
-
-#[derive(Debug, Default)]
-struct Known {
+pub struct Registry {
     /// The process that adopts orphans of nodes; 0 if there is none.
     guardian: i32,
-    mains: Vec<(NodeId, i32)>,
+    mains: Arc<RwLock<Vec<(NodeId, i32)>>>,
 }
 
 impl Registry {
     /// An empty table for the nodes below a guardian.
     pub(super) fn below(guardian: i32) -> Self {
-        Self(Arc::new(Known { guardian, ..Known::default() }.into()))
+        Self { guardian, ..Self::default() }
     }
 
     /// Sets or clears the main process of a node.
     pub(super) fn set_main(&self, node: &NodeId, main: Option<i32>) {
-        let mains = &mut self.0.write().mains;
+        let mut mains = self.mains.write();
         mains.retain(|(other, _)| other != node);
         mains.extend(main.map(|main| (node.clone(), main)));
     }
 
     /// All processes of a node at this moment.
     pub fn tree(&self, node: &NodeId) -> BTreeSet<Identity> {
-        let guardian = self.0.read().guardian;
-        let main = self.0.read().mains.iter().find(|(other, _)| other == node).map(|(_, main)| *main);
-        main.map(|main| procfs::tree(node, main, guardian)).unwrap_or_default()
+        let main = self.mains.read().iter().find(|(other, _)| other == node).map(|(_, main)| *main);
+        main.map(|main| procfs::tree(node, main, self.guardian)).unwrap_or_default()
     }
 
     /// The node that holds a socket.
@@ -55,7 +51,7 @@ impl Registry {
     }
 
     fn sockets(&self) -> impl Iterator<Item = (u64, NodeId)> {
-        let mains = self.0.read().mains.clone();
+        let mains = self.mains.read().clone();
         mains.into_iter().flat_map(|(node, _)| {
             let sockets = self.tree(&node).into_iter().flat_map(|process| procfs::sockets(process.pid));
             sockets.map(move |inode| (inode, node.clone()))
