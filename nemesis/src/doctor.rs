@@ -180,7 +180,7 @@ async fn examine_processes(guardian: Command) -> Result<[ProbeResult; 3], Failur
     let pause = pause(&guardian, node).await;
     let parent_death = parent_death(&guardian, node).await;
     // The event stream ends when the guardian and everything below it have exited.
-    while !matches!(events.recv().await, Some(GuardianEvent::Died { .. }) | None) {}
+    while !matches!(events.recv().await, Some(GuardianEvent::Died(..)) | None) {}
     Ok([Ok(format!("started and listed {node}")), pause, parent_death])
 }
 
@@ -307,7 +307,7 @@ async fn try_disk(guardian: Command) -> ProbeResult {
     let arguments = ["sh", "-c", "echo seen > data/file"].map(String::from).to_vec();
     let directory = directory.path().to_owned();
     guardian.spawn(&idler(), SpawnCommand { directory, ..SpawnCommand::new(executable, arguments) }).await?;
-    while !matches!(events.recv().await, Some(GuardianEvent::Exited { .. }) | None) {}
+    while !matches!(events.recv().await, Some(GuardianEvent::Exited(..)) | None) {}
     let seen = fs::read_to_string(backing.join("file")).unwrap_or_default() == "seen\n";
     let by = disk.mounter().await;
     let loss = disk.offline(&guardian, |inodes| cut_files(inodes, Some(0))).await?;

@@ -156,7 +156,6 @@ pub(crate) const LINKS_PREFIX: &str = "links ";
 pub(crate) struct Scope {
     /// The affected nodes.
     pub(crate) nodes: Vec<NodeId>,
-    /// A description.
     pub(crate) detail: String,
     /// Whether a majority stays up and connected.
     pub(crate) leaves_quorum: bool,
@@ -250,7 +249,6 @@ impl Activity {
         Self { end: Some(end), ..Self::default() }
     }
 
-    /// Records a step.
     pub(crate) async fn record(&self, step: String) {
         if let Some(steps) = &self.steps {
             // The receiver lives as long as the fault.

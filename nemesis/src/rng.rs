@@ -8,7 +8,6 @@ use std::time::Duration;
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64;
 
-/// A seeded random number generator.
 #[derive(Debug)]
 pub(crate) struct SeededRng(Pcg64);
 
@@ -19,7 +18,6 @@ impl Default for SeededRng {
 }
 
 impl SeededRng {
-    /// The generator for a seed.
     pub(crate) fn new(seed: u64) -> Self {
         Self(Pcg64::seed_from_u64(seed))
     }
@@ -66,14 +64,12 @@ impl SeededRng {
         if choices.is_empty() { None } else { choices.get(self.below(choices.len())) }
     }
 
-    /// Shuffles in place.
     pub(crate) fn shuffle<T>(&mut self, things: &mut [T]) {
         for last in (1..things.len()).rev() {
             things.swap(last, self.below(last + 1));
         }
     }
 
-    /// A shuffled copy.
     pub(crate) fn shuffled<T: Clone>(&mut self, things: &[T]) -> Vec<T> {
         let mut shuffled = things.to_vec();
         self.shuffle(&mut shuffled);

@@ -66,7 +66,6 @@ impl Area {
         }
     }
 
-    /// The name.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Wall => "wall",
@@ -131,7 +130,6 @@ impl Reader {
 /// The simulated clocks of a node.
 #[derive(Debug)]
 pub struct NodeClock {
-    /// The file.
     pub(super) path: PathBuf,
     memory: Memory,
     /// Held during a change of a clock.

@@ -59,14 +59,12 @@ const STROBE_SECONDS: (f64, f64) = (0.005, 0.5);
 /// The range of jumps of a monotonic clock, in seconds.
 const MONOTONIC_JUMP_SECONDS: (f64, f64) = (0.01, 600.0);
 
-/// Wrong clocks of some nodes.
 struct WrongClock {
     area: Area,
     victims: Victims,
     clocks: Vec<ChangedClock>,
 }
 
-/// A clock and its change.
 struct ChangedClock {
     node: NodeId,
     clock: Arc<NodeClock>,

@@ -11,7 +11,6 @@ use super::image::{PAGE_BYTES, Page, read_up_to};
 use super::inodes::{Inode, Inodes};
 use crate::rng::SeededRng;
 
-/// A form of corruption.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Form {
     /// Reads return the page with a flipped bit; the stored page is correct.

@@ -43,7 +43,6 @@ impl Failure {
 /// The files that a fault affects. The files of probes are always included.
 #[derive(Debug, Clone)]
 pub(crate) enum Files {
-    /// All.
     All,
     /// Those whose path from the root of the disk matches.
     Matching(Regex),
@@ -117,7 +116,6 @@ struct State {
     freezes: usize,
     /// The generator for the durations of fsyncs without a fault.
     rng: SeededRng,
-    /// The file that was written last.
     written_last: Option<u64>,
     /// The time of the last write, and of the last one before an fsync that succeeded.
     written_at: Option<Instant>,
@@ -134,7 +132,6 @@ pub(crate) struct Failures {
 }
 
 impl Failures {
-    /// Starts a fault.
     pub(crate) fn begin(&self, fault: FaultId, mut failure: Failure, seed: u64) {
         let mut state = self.state.lock();
         if let Failure::Errors { files: Files::WrittenLast(number), .. } = &mut failure {
@@ -143,7 +140,6 @@ impl Failures {
         state.activity.push(Activity { fault, failure, rng: SeededRng::new(seed), hits: 0 });
     }
 
-    /// Ends a fault.
     pub(crate) fn end(&self, fault: FaultId) {
         self.state.lock().activity.retain(|active| active.fault != fault);
     }

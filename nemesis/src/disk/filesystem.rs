@@ -267,7 +267,6 @@ impl DiskFilesystem {
     }
 }
 
-/// The type of a file.
 fn kind(kind: rustix::fs::FileType) -> FileType {
     match kind {
         rustix::fs::FileType::Directory => FileType::Directory,

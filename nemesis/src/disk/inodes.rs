@@ -35,7 +35,6 @@ impl Inode {
         Arc::new(Self { handle, file: OnceLock::new(), image: Mutex::default() })
     }
 
-    /// Its attributes.
     pub(super) fn stat(&self) -> io::Result<Stat> {
         Ok(rustix::fs::statat(&self.handle, "", AtFlags::EMPTY_PATH)?)
     }

@@ -118,14 +118,12 @@ impl Journal {
         Ok(())
     }
 
-    /// A file was truncated.
     pub(super) fn truncated(&self, inode: &Arc<Inode>, truncation: Truncation) -> io::Result<()> {
         let number = inode.stat()?.st_ino;
         self.push(Change::Truncated(Arc::clone(inode), truncation), vec![number], true);
         Ok(())
     }
 
-    /// Removes a name.
     pub(super) fn remove(&self, place: Place, flags: AtFlags) -> io::Result<()> {
         let concerns = place.inodes()?;
         let trashed = self.move_to_trash(&place)?;

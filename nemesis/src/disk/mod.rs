@@ -91,7 +91,6 @@ pub struct Disk {
     trash: Option<PathBuf>,
     /// Whether the helper must mount it.
     by_helper: bool,
-    /// The active faults.
     pub(crate) failures: Arc<Failures>,
     mounted: Mutex<Option<Mounted>>,
 }

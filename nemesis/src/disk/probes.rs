@@ -12,12 +12,9 @@ use crate::guardian::{ExitStatus, SpawnCommand};
 /// The number of probes so far, which makes their names unique.
 static SENT: AtomicU32 = AtomicU32::new(0);
 
-/// The result of a probe.
 #[derive(Debug)]
 pub(crate) struct ProbeOutput {
-    /// Whether it exited successfully.
     pub(crate) succeeded: bool,
-    /// Its output.
     pub(crate) printed: String,
     /// The time from its start to its exit.
     pub(crate) took: Duration,

@@ -12,7 +12,6 @@ pub(crate) struct Description {
     pub(crate) name: &'static str,
     /// What it does, in one sentence.
     pub(crate) summary: &'static str,
-    /// The argument after the name.
     pub(crate) argument: Argument,
     /// What it needs of the machine, the target and the run.
     pub(crate) needs: &'static [Need],
@@ -63,7 +62,6 @@ impl Description {
 /// The argument after the name of a fault and a colon.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Argument {
-    /// None.
     None,
     /// An optional regular expression.
     Pattern,

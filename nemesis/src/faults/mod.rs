@@ -33,7 +33,6 @@ macro_rules! registry {
             /// All kinds, in the order of the registry.
             pub const ALL: [Self; [$(stringify!($kind)),*].len()] = [$(Self::$kind),*];
 
-            /// The description of the fault.
             pub(crate) fn description(self) -> &'static Description {
                 match self {
                     $(Self::$kind => &$description,)*

@@ -82,27 +82,12 @@ impl From<GuardianError> for io::Error {
 /// An event reported by the guardian, in order of occurrence.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GuardianEvent {
-    /// A node runs its program.
-    Spawned {
-        /// Which node.
-        node: NodeId,
-        /// Its main process.
-        identity: Identity,
-    },
-    /// The process tree of a node has exited.
-    Exited {
-        /// Which node.
-        node: NodeId,
-        /// Its main process.
-        identity: Identity,
-        /// The exit status of the main process.
-        status: ExitStatus,
-    },
-    /// The guardian exited unexpectedly. Everything below it was killed.
-    Died {
-        /// Its exit status, and what was cleaned up.
-        detail: String,
-    },
+    /// A node runs its program in this main process.
+    Spawned(NodeId, Identity),
+    /// The process tree of a node has exited, its main process with this status.
+    Exited(NodeId, Identity, ExitStatus),
+    /// The guardian exited unexpectedly, and everything below it was killed: its exit status, and what was cleaned up.
+    Died(String),
 }
 
 /// The other ends of the standard input and output of a process.

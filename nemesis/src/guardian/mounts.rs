@@ -31,7 +31,6 @@ const DEVICE: &str = "/dev/fuse";
 const HELPER: &str = "fusermount3";
 const HELPER_OPTIONS: &str = "rw,nosuid,nodev,noatime,default_permissions,fsname=shakedown,subtype=shakedown";
 
-/// The mounts of a guardian.
 #[derive(Default)]
 pub(super) struct Mounts {
     /// The chosen mounter, after the first mount.

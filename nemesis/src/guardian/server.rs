@@ -92,7 +92,6 @@ struct Server {
     programs: Vec<Program>,
     /// In the order of their names.
     nodes: Vec<Node>,
-    /// The socket for descriptors.
     descriptors: UnixStream,
     mounts: Mounts,
     networks: Networks,
@@ -237,7 +236,7 @@ impl Server {
         // The child was not waited for, so its pid is not reused, even if it has exited.
         let identity = procfs::identity(pid.as_raw_pid()).ok_or("the new process is not in /proc")?;
         let end = pidfd_open(pid, PidfdFlags::empty()).context(&format!("cannot watch {identity}"))?;
-        self.say(&Message::Event(GuardianEvent::Spawned { node: name.clone(), identity }));
+        self.say(&Message::Event(GuardianEvent::Spawned(name.clone(), identity)));
         let dying = BTreeSet::new();
         self.nodes.insert(at, Node { name, identity, end, status: None, dying, following, is_outlived });
         Ok((json!(identity), ends))
@@ -304,7 +303,7 @@ impl Server {
         while let Some(at) = self.nodes.iter().position(is_gone) {
             if let Node { name: node, identity, status: Some(status), .. } = self.nodes.remove(at) {
                 // The next read notices a closed socket.
-                self.say(&Message::Event(GuardianEvent::Exited { node, identity, status }));
+                self.say(&Message::Event(GuardianEvent::Exited(node, identity, status)));
             }
         }
     }
@@ -331,7 +330,6 @@ fn exit_status(status: WaitStatus) -> ExitStatus {
     }
 }
 
-/// The pid of the calling process.
 pub(super) fn own_pid() -> i32 {
     std::process::id().cast_signed()
 }

@@ -41,7 +41,6 @@ pub(super) struct Session {
     from_guardian: Lines<BufReader<OwnedReadHalf>>,
     /// `None` after a shutdown was requested, which closes the guardian's input.
     to_guardian: Option<OwnedWriteHalf>,
-    /// The socket for descriptors.
     descriptors: UnixStream,
     events: mpsc::Sender<GuardianEvent>,
     /// Visible mounts, which the guardian unmounts unless it is killed.
@@ -77,7 +76,7 @@ impl Session {
             let detail =
                 format!("the guardian exited unexpectedly ({how}{why}); {killed} processes were cleaned up");
             // The receiver may be closed.
-            let _ = self.events.send(GuardianEvent::Died { detail }).await;
+            let _ = self.events.send(GuardianEvent::Died(detail)).await;
         }
     }
 

@@ -44,7 +44,6 @@ pub(crate) const MEMBERSHIP: Description = Description {
 /// How long to wait for other faults that prevent the removal, in election timeouts. No other fault starts meanwhile.
 pub(crate) const PATIENCE_UNITS: u32 = 6;
 
-/// A change of members.
 struct ChangeMembers {
     victims: Victims,
     /// Whether the nodes are added again at once.

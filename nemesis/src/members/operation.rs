@@ -42,7 +42,6 @@ pub(crate) const OPERATION: Description = Description {
 /// How long the system may refuse, in election timeouts. No other fault starts meanwhile.
 const PATIENCE_UNITS: u32 = 15;
 
-/// One operation.
 struct Operate {
     node: NodeId,
     operation: Operation,

@@ -57,7 +57,6 @@ impl AffectedLinks {
     }
 }
 
-/// The links of a selector.
 pub(crate) async fn by_selector(request: &Request<'_>, cluster: &dyn Cluster) -> Result<Vec<Link>, Skip> {
     let nodes = cluster.processes().nodes();
     let all = all_links(&nodes);

@@ -66,7 +66,6 @@ const RESET_PAUSE_UNITS: (f64, f64) = (0.1, 1.5);
 /// The range of the time between two closes, in election timeouts.
 const CLOSE_PAUSE_UNITS: (f64, f64) = (0.3, 2.0);
 
-/// One of these faults.
 #[derive(Debug)]
 pub(crate) struct LinkFault {
     kind: Kind,

@@ -88,7 +88,6 @@ pub(crate) const ALL_CLIENTS: &str = "clients-all";
 /// One in so many partitions resets connections.
 const RESETS_ONE_IN: usize = 2;
 
-/// A partition of some shape.
 #[derive(Debug)]
 pub(crate) struct Partition {
     links: AffectedLinks,

@@ -87,7 +87,6 @@ const DESCRIPTORS: Limited = Limited {
     leaving: |pid, room| limit_above(&descriptors(pid).ok()?, room),
 };
 
-/// A limit on some nodes.
 struct Limit {
     victims: Victims,
     means: Limited,

@@ -23,7 +23,6 @@ pub(crate) const PAUSE: Description = Description {
     ..Description::new("pause", "pauses all tasks of nodes (SIGSTOP), and resumes them", resolve::<Pause>)
 };
 
-/// A pause of some nodes.
 struct Pause {
     victims: Victims,
     paused: Running,

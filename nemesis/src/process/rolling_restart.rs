@@ -41,7 +41,6 @@ pub(crate) const UPGRADE: Description = Description {
 /// The range of the pause between two nodes, in election timeouts.
 const REST_UNITS: (f64, f64) = (0.1, 1.0);
 
-/// A rolling restart.
 struct RollingRestart {
     nodes: Vec<NodeId>,
     rng: SeededRng,

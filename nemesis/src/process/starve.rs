@@ -33,7 +33,6 @@ const PERIOD_UNITS: (f64, f64) = (0.05, 0.4);
 /// The range of the stopped share of a period.
 const STOPPED_PART: (f64, f64) = (0.5, 0.9);
 
-/// Starvation of some nodes.
 struct Starve {
     victims: Victims,
     stopped: Duration,

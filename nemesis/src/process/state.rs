@@ -37,7 +37,6 @@ pub(super) struct NodeState {
     pub(super) tolerated_logs: Vec<(PathBuf, Range<u64>)>,
     /// Whether a fault has started it again, and it has not answered since.
     pub(super) is_restarting: bool,
-    /// The number of starts.
     pub(super) starts: u32,
     /// Held during a change of the process, so that a restart and a pause do not interfere.
     pub(super) lock: Arc<Mutex<()>>,
@@ -85,12 +84,12 @@ pub(super) async fn follow(
     };
     while let Some(event) = events.recv().await {
         match event {
-            GuardianEvent::Spawned { node, .. } if !state.borrow().nodes.contains_key(&node) => {}
+            GuardianEvent::Spawned(node, _) if !state.borrow().nodes.contains_key(&node) => {}
             // A command, whose caller may have given up.
-            GuardianEvent::Exited { node, status, .. } if !state.borrow().nodes.contains_key(&node) => {
+            GuardianEvent::Exited(node, _, status) if !state.borrow().nodes.contains_key(&node) => {
                 state.send_modify(|state| _ = state.commands.get_mut(&node).map(|end| *end = Some(status)));
             }
-            GuardianEvent::Spawned { node, identity } => {
+            GuardianEvent::Spawned(node, identity) => {
                 registry.set_main(&node, Some(identity.pid));
                 let generation = state.borrow().nodes[&node].starts;
                 let (time, pid) = (sink.now(), identity.pid);
@@ -100,7 +99,7 @@ pub(super) async fn follow(
                     (state.paused, state.kill_expected, state.term_expected) = (false, false, false);
                 });
             }
-            GuardianEvent::Exited { node, identity, status } => {
+            GuardianEvent::Exited(node, identity, status) => {
                 registry.set_main(&node, None);
                 for log in state.borrow().nodes[&node].logs() {
                     // Without the mark, the whole log counts as the output of the process.
@@ -117,7 +116,7 @@ pub(super) async fn follow(
                     }
                 });
             }
-            GuardianEvent::Died { detail } => {
+            GuardianEvent::Died(detail) => {
                 sink.record(RunEvent::Infrastructure { time: sink.now(), detail }).await;
                 state.send_modify(|state| {
                     state.guardian_died = true;
@@ -158,7 +157,6 @@ pub(crate) enum Place {
 pub(crate) struct Removal {
     /// The position of the fault in the schedule.
     pub(crate) fault: u32,
-    /// Its kind.
     pub(crate) kind: String,
 }
 

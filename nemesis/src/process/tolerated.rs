@@ -43,7 +43,6 @@ impl Processes {
         self.modify(node, |state| state.tolerated = state.tolerated.or(Some(state.logs().map(length))));
     }
 
-    /// Ends the tolerance.
     pub(crate) fn stop_tolerating_failures(&self, node: &NodeId) {
         self.modify(node, |state| {
             let Some(begins) = state.tolerated.take() else { return };

@@ -45,12 +45,10 @@ impl Operation {
         self.is_waiting.store(waits, Ordering::Relaxed);
     }
 
-    /// Whether it has ended with success.
     pub(crate) fn has_succeeded(&self) -> bool {
         self.succeeded.get() == Some(&true)
     }
 
-    /// Whether it has ended.
     pub(crate) fn has_ended(&self) -> bool {
         self.succeeded.get().is_some()
     }

@@ -45,11 +45,8 @@ const START: Duration = Duration::from_millis(200);
 const MEMBERS: Duration = Duration::from_millis(1500);
 /// Additional planned time for all steps together, in election timeouts.
 const SLACK_UNITS: f64 = 4.0;
-/// The maximum number of steps.
 const STEPS_LIMIT: usize = 200;
-/// The maximum number of names.
 const NAMES_LIMIT: usize = 12;
-/// The longest sleep.
 const SLEEP_LIMIT: Duration = Duration::from_secs(3600);
 
 /// The syntax that an error names.
@@ -72,7 +69,6 @@ pub(crate) struct Script {
     pub(crate) nodes_needed: usize,
 }
 
-/// A step, and its text.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Line {
     pub(crate) step: Step,
@@ -120,7 +116,6 @@ pub(crate) enum ProcessChange {
     Resume,
 }
 
-/// A change of members.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct MemberChange {
     pub(crate) adds: bool,
@@ -274,7 +269,6 @@ impl Step {
         matches!(self, Self::Links(..) | Self::Isolate(_) | Self::Process(..) | Self::Members(_))
     }
 
-    /// Whether it needs simulated disks.
     pub(crate) fn needs_disks(&self) -> bool {
         match self {
             Self::Process(ProcessChange::Power, _) => true,

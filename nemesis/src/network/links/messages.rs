@@ -87,7 +87,6 @@ impl Messages {
         Self { header_bytes: framing.header_bytes, preamble_left: framing.preamble_bytes, ..Self::default() }
     }
 
-    /// Processes received bytes.
     pub(super) fn take(&mut self, bytes: &[u8], odds: Odds, rng: &mut Pcg64) -> Forwarded {
         let (preamble, bytes) = bytes.split_at(self.preamble_left.min(bytes.len()));
         self.preamble_left -= preamble.len();
@@ -107,7 +106,6 @@ impl Messages {
         going
     }
 
-    /// The messages that are due.
     pub(super) fn due(&mut self, now: Instant) -> Vec<u8> {
         self.release(|aside| aside.due <= now)
     }

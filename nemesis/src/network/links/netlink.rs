@@ -94,9 +94,7 @@ impl Interfaces {
 /// One end of an established connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct Connection {
-    /// The address of this end.
     pub(crate) local: SocketAddr,
-    /// The address of the far end.
     pub(crate) remote: SocketAddr,
     /// The inode of this end's socket; 0 when no process holds it.
     pub(crate) inode: u64,

@@ -267,7 +267,6 @@ impl Pump {
     }
 }
 
-/// The maximum queue of a link.
 fn queue_limit(rule: Rule) -> usize {
     rule.rate.map_or(QUEUE_LIMIT_BYTES, |rate| QUEUE_LIMIT_BYTES.min(rate.get() as usize))
 }

@@ -133,7 +133,6 @@ impl Series {
     }
 }
 
-/// The size of a label.
 pub(super) const LABEL_BYTES: usize = 16;
 
 /// The series of a label, and the number in it.

@@ -123,7 +123,6 @@ impl Network {
         self.hosts.binary_search_by(|host| host.name.0.as_str().cmp(name)).ok()
     }
 
-    /// A node of the cluster.
     pub(super) fn node(&self, name: &NodeId) -> Option<&Node> {
         self.node_at(self.index(&name.0)?)
     }

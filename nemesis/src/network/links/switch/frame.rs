@@ -21,7 +21,6 @@ pub(super) fn destination(frame: &[u8]) -> Option<Ipv4Addr> {
     (version == 4).then(|| octets.into())
 }
 
-/// Whether it carries a probe.
 pub(super) fn is_probe(frame: &[u8]) -> bool {
     let port_at = payload_at(frame) + 2;
     frame.get(PROTOCOL_AT) == Some(&UDP) && frame.get(port_at..port_at + 2) == Some(&PROBE_PORT.to_be_bytes())

@@ -118,7 +118,6 @@ impl Switch {
         Ok(Self { processes, hosts, open_series, _receivers: receivers, unused, _forwarding: forwarding })
     }
 
-    /// The address of a node.
     pub(super) fn address(&self, node: &NodeId) -> Option<Ipv4Addr> {
         self.hosts.iter().find(|host| host.node == *node).map(|host| host.address)
     }
