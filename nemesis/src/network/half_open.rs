@@ -43,6 +43,8 @@ impl Fault for HalfOpen {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let links = match request.selector {
             "some" => some(&cluster.processes().nodes(), &mut SeededRng::new(request.seed)),
+            // These have both directions, so no end would be left.
+            "all" | "leader" => return Err(request.unknown_selector()),
             _ => by_selector(request, cluster).await?,
         };
         let is_new = |link: &Link| !cluster.links().rule(link).half_open;
