@@ -64,7 +64,7 @@ impl Table {
         let mut rows = CsvRows::open(input)?;
         let mut columns = Columns::named(&rows.names, &rows.units).map_err(Stop::at(rows.heading_line))?;
         columns.has_decimal_commas = rows.separator != b',';
-        columns.has_seconds = rows.sample().any(|row| columns.of_row(cells_of_text(row)).has_fraction());
+        rows.sample().for_each(|row| columns.learn(&columns.of_row(cells_of_text(row))));
         Self { csv: Some(rows), columns, choices, ..Self::default() }.with_operations()
     }
 
@@ -82,7 +82,7 @@ impl Table {
             check_number(rows.len(), 1)?;
         }
         let mut columns = Columns::named(&names, &[]).map_err(Stop::at(1))?;
-        columns.has_seconds = rows.iter().any(|(_, row)| columns.of_row(row.clone()).has_fraction());
+        rows.iter().for_each(|(_, row)| columns.learn(&columns.of_row(row.clone())));
         Self { objects: rows.into_iter(), columns, choices, ..Self::default() }.with_operations()
     }
 
@@ -198,7 +198,11 @@ impl Table {
         // A data frame fills missing results with zeros.
         let is_word = !output.starts_with(|c: char| c.is_ascii_digit());
         let is_refused = WITHOUT_RESULT.contains(&&*function) && is_word && boolean(&output) == Some(false);
-        let said = outcomes::of_row(cells)?.max(if is_refused { Said::Unsuccessful } else { Said::Ok });
+        let said = outcomes::of_row(cells, self.columns.has_http_statuses)?.max(if is_refused {
+            Said::Unsuccessful
+        } else {
+            Said::Ok
+        });
         let is_certain = said == Said::Refused
             || said == Said::Unsuccessful && self.choices.unsuccessful == Some(Unsuccessful::Fail);
         let kind = match said {
@@ -254,7 +258,7 @@ impl Table {
             check_number(rows.len(), 1)?;
         }
         move_outcomes(&mut rows);
-        self.columns.has_seconds = rows.iter().any(|(_, cells)| cells.has_fraction());
+        rows.iter().for_each(|(_, cells)| self.columns.learn(cells));
         let mut timed = Vec::with_capacity(rows.len());
         for (line, cells) in rows {
             timed.push((self.columns.span(&cells).map_err(Stop::at(line))?, line, cells));

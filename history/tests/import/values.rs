@@ -298,6 +298,14 @@ fn first_operation_has_what_its_file_means() {
 }
 
 #[test]
+fn status_code_0_is_a_success_of_grpc_but_not_of_http() {
+    for (other, expected) in [(0, "Ok"), (14, "Ok"), (200, "Info")] {
+        let text = format!("client,op,input,start,end,status_code\n0,write,1,1,2,0\n1,write,2,3,4,{other}\n");
+        assert_eq!(format!("{:?}", history_of(&text).operations.outcome(0)), expected, "{other}");
+    }
+}
+
+#[test]
 fn empty_messages_are_left_to_the_checker() {
     assert_eq!(shown("0 :invoke :send []\n1 :ok :poll [[]]\n"), ["send [] null", "poll null [[]]"]);
 }

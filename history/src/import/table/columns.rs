@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use serde_json::Value;
 
-use super::cells::is_missing;
+use super::cells::{integer, is_missing};
 use crate::import::{is_digits, shortened};
 use crate::stamp;
 
@@ -87,7 +87,9 @@ pub(in crate::import) struct Columns {
     /// The names of columns that are not used.
     pub(in crate::import) unused: Vec<String>,
     /// Whether all other times are in seconds, because one of them has a fraction, and not in nanoseconds.
-    pub(super) has_seconds: bool,
+    has_seconds: bool,
+    /// Whether the status code 0 means "no response". Among those of gRPC it means success.
+    pub(super) has_http_statuses: bool,
     /// Whether `2,5` is a number. Where commas separate columns, it is rather a list.
     pub(super) has_decimal_commas: bool,
 }
@@ -173,7 +175,14 @@ impl Columns {
         let unused =
             names.iter().zip(&columns.columns).filter(|(name, column)| column.is_none() && !name.is_empty());
         columns.unused = unused.map(|(name, _)| name.clone()).collect();
+        columns.has_http_statuses = normal.iter().any(|(name, _)| name.starts_with("http"));
         columns.complete(names).map(|()| columns)
+    }
+
+    /// Learns from a row what the names of columns leave open.
+    pub(super) fn learn(&mut self, cells: &Cells) {
+        self.has_seconds |= cells.has_fraction();
+        self.has_http_statuses |= integer(&cells.text(Column::Code)).is_some_and(|code: u16| code >= 100);
     }
 
     /// Gives the first column of a kind another meaning.
@@ -280,7 +289,7 @@ impl Cells {
     }
 
     /// Whether a time has digits after its decimal point, other than zeros.
-    pub(super) fn has_fraction(&self) -> bool {
+    fn has_fraction(&self) -> bool {
         let is_fraction = |(_, digits): (&str, &str)| is_digits(digits.trim_start_matches('0'));
         let times = [Column::Time, Column::Start, Column::End, Column::Duration];
         times.iter().any(|column| self.text(*column).split_once(['.', ',']).is_some_and(is_fraction))

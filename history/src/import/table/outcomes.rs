@@ -66,11 +66,12 @@ const OK: [&str; 13] = [
 const FAILURE: [&str; 8] = ["failed", "failure", "error", "exception", "unsuccessful", "ko", "nok", "err"];
 
 /// The outcome that a row says; an error if a word in a column of outcomes is unknown.
-pub(super) fn of_row(cells: &Cells) -> Result<Said, String> {
+pub(super) fn of_row(cells: &Cells, has_http_statuses: bool) -> Result<Said, String> {
     let mut said = Said::Ok;
     for (column, cell) in cells.of_outcomes() {
         said = said.max(match column {
             Column::Error => of_error(&cell),
+            Column::Code if !has_http_statuses && integer(&cell) == Some(0_u16) => Said::Ok,
             Column::Code => of_code(&cell).unwrap_or_else(|| of_error(&cell)),
             Column::Success if let Some(said) = of_boolean(&cell) => said,
             _ => of_word(&cell)
