@@ -110,6 +110,8 @@ fn repeated(seed: u64, worker: u32, workers: u32, i: u64) -> Template {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use checker::{Budget, CheckOutcome};
 
     use super::*;
@@ -132,5 +134,15 @@ mod tests {
             let findings = REPEATED.check(&history, &Budget::default()).unwrap();
             assert_eq!(findings[0].result.outcome, outcome, "{defect:?}");
         }
+    }
+
+    #[test]
+    fn transactions_have_every_shape() {
+        let shape = |request| {
+            let Request::Transaction { steps, .. } = request else { panic!("{request:?}") };
+            steps.iter().map(Step::function).collect::<String>()
+        };
+        let shapes: BTreeSet<String> = memory::requests(&RwRegister, 100).map(shape).collect();
+        assert_eq!(Vec::from_iter(shapes).join(" "), "r rr rrr rrrw rrrwww rrw rrww rw w ww www");
     }
 }

@@ -369,6 +369,9 @@ mod tests {
             };
             assert_eq!(next_after(Completion::Ok(first)), 3);
             assert_eq!(next_after(completion(true, Exchange::Compacted(9))), 8);
+            // A watch that stays open begins anew with a read.
+            let resumed = matches!(template, Template::WatchOn { .. }).then_some(8);
+            assert_eq!(next_after(Completion::Fail("timeout".into())).as_i64(), resumed);
         }
     }
 

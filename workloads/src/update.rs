@@ -101,10 +101,13 @@ impl Update {
 
 #[cfg(test)]
 mod tests {
+    use history::EventKind;
     use serde_json::json;
 
     use super::*;
+    use crate::Invocation;
     use crate::memory::{Store, now};
+    use crate::outcome::{Exchange, completion};
 
     fn increment(update: &Update, found: &[Option<i64>]) -> Decision {
         let next = found[0].unwrap_or(0) + 1;
@@ -144,5 +147,32 @@ mod tests {
         let mut client = Contended { store: Store::default(), others: ATTEMPTS };
         assert!(matches!(now(update().perform(&mut client)), Err(Completion::Fail(_))));
         assert_eq!(now(client.store.invoke(&Request::Read { key: "k".into() })), Completion::Ok(json!(10)));
+    }
+
+    /// A store that does not answer reads, or writes.
+    struct Silent {
+        store: Store,
+        to_reads: bool,
+    }
+
+    impl Client for Silent {
+        fn invoke<'a>(&'a mut self, request: &'a Request) -> crate::client::Pending<'a> {
+            let answer = self.store.invoke(request);
+            let lost = completion(request.is_read(), Exchange::NoAnswer("timeout".into()));
+            if request.is_read() == self.to_reads { Box::pin(std::future::ready(lost)) } else { answer }
+        }
+    }
+
+    #[test]
+    fn outcome_is_unknown_only_if_the_write_was_not_answered() {
+        let outcome = |update: Update, to_reads| {
+            let invocation = Invocation::Update(update);
+            let completion = now(invocation.perform(&mut Silent { store: Store::default(), to_reads }));
+            invocation.completed(&completion).kind
+        };
+        assert_eq!(outcome(update(), true), EventKind::Fail);
+        assert_eq!(outcome(update(), false), EventKind::Info);
+        let refused = Update { decide: |_, _| Decision::Refuse("not held"), ..update() };
+        assert_eq!(outcome(refused, false), EventKind::Fail);
     }
 }

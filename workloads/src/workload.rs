@@ -251,6 +251,8 @@ mod tests {
     use std::collections::BTreeSet;
 
     use checker::CheckOutcome;
+    use expect_test::{expect, expect_file};
+    use serde_json::json;
 
     use super::*;
     use crate::memory::{self, Defect};
@@ -399,5 +401,72 @@ mod tests {
                 .collect();
             assert!(missing.is_empty(), "{} ends without {missing:?}", workload.name());
         }
+    }
+
+    /// The digest (FNV-1a) covers the operations with their results. If it changes, seeds no longer repeat the runs of earlier versions.
+    #[test]
+    fn operations_checks_and_coverage_are_the_same_in_every_build() {
+        let describe = |workload: Box<dyn Workload>| {
+            let Properties { name, needs, optional, .. } = workload.properties();
+            let all = Vec::from_iter(optional.iter().map(|(_, feature)| *feature).chain(workload.native()));
+            let histories =
+                [needs, &all].map(|offers| memory::run(&*workload, Defect::None, offers, WORKERS, 70));
+            let rows = histories.iter().flat_map(|history| history.operations.iter());
+            let text: String =
+                rows.map(|row| json!([row.f, row.key, row.input, row.output]).to_string()).collect();
+            let digest = text
+                .bytes()
+                .fold(0x811c_9dc5, |hash: u32, byte| (hash ^ u32::from(byte)).wrapping_mul(0x100_0193));
+            let findings = workload.check(&histories[0], &Budget::default()).unwrap();
+            let checks = Vec::from_iter(findings.into_iter().map(|finding| finding.result.name)).join(", ");
+            let (model, unused, coverage) =
+                (workload.model(), workload.unused(needs), workload.requirements(20.0));
+            format!(
+                "{name} {digest:08x}: {checks}\n    model {model:?}, optional {unused:?}\n    {coverage:?}\n"
+            )
+        };
+        expect_file!["snapshots/workloads.txt"]
+            .assert_eq(&all().into_iter().map(describe).collect::<String>());
+    }
+
+    #[test]
+    fn short_loads_need_less_coverage_but_some() {
+        assert_eq!([0.0, 10.0, 20.0, 60.0].map(|seconds| scaled(50, seconds)), [1, 25, 50, 50]);
+        assert_eq!(scaled(0, 20.0), 0);
+    }
+
+    /// A request without an answer is recorded as `fail` if it is read-only, and as `info` otherwise.
+    #[test]
+    fn only_requests_without_an_effect_are_read_only() {
+        const READS: [&str; 7] = ["read", "watch", "poll", "leader", "members", "echo", "generate"];
+        for workload in all() {
+            let offers = [Feature::CompareAndSet, Feature::Creates, Feature::Deletes];
+            let offers = Vec::from_iter(offers.into_iter().chain(workload.native()));
+            for template in templates(&*workload, 1) {
+                let invocation = Observed::default().resolve(&template).unwrap().for_target(&offers);
+                let Invocation::Request(request) = &invocation else { continue };
+                let expected = match request.function() {
+                    "txn" => request.argument().as_array().unwrap().iter().all(|step| step[0] == "r"),
+                    function => READS.contains(&function),
+                };
+                assert_eq!(invocation.is_read(), expected, "{request:?}");
+            }
+        }
+        let own = |function| Request::Own { function, key: None, value: json!(null) };
+        assert!(own("read").is_read() && !own("reserve").is_read());
+    }
+
+    #[test]
+    fn parts_that_a_claim_does_not_cover_are_named() {
+        let checked = |claim, recorded| {
+            let history = memory::run(&*find(recorded).unwrap(), Defect::None, &[], 2, 8);
+            let workload = find("mixed").unwrap().for_claim(claim).unwrap();
+            let result = workload.check(&history, &Budget::default()).unwrap().remove(0).result;
+            format!("{:?}: {}", result.outcome, result.note.unwrap_or_default())
+        };
+        let serializable = Claim::Isolation(checker::Isolation::Serializable);
+        expect!["Valid: `serializable` is defined for `list-append`, `exactly-once`; the rest (`register`, `set`) was not checked"].assert_eq(&checked(serializable, "mixed"));
+        expect!["Unknown: it is not defined for the operations of this run; record a run with one of the workloads `list-append`, `rw-register`, `exactly-once`"].assert_eq(&checked(serializable, "set"));
+        expect!["Valid: `register`, `set`, `list-append`, `exactly-once` have an order each; a common one was not checked"].assert_eq(&checked(Claim::Sequential, "mixed"));
     }
 }
