@@ -176,3 +176,34 @@ fn listing(outcome: &Outcome) -> HttpResponse {
 fn event(change: &Change) -> String {
     format!("{}\n", json!({ "revision": change.revision.0, "changes": [{ "value": change.value }] }))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Injection;
+
+    #[tokio::test]
+    async fn correct_server_answers_as_the_raft_server() {
+        let mut store = FaultyStore::new(Injection { anomaly: None, one_in: 1, seed: 0 });
+        let append = r#"{"then": [{"append": "l", "value": "7"}, {"read": "l"}]}"#;
+        let appended = json!({"matched": true, "revision": 3, "results": [{}, {"list": ["7"]}]});
+        let guarded = r#"{"guards": [{"key": "k", "value": null}], "then": [{"read": "k"}]}"#;
+        for (request, body, expected) in [
+            ("PUT /kv/k", "1", json!({"matched": true, "revision": 1})),
+            ("PUT /kv/k?expect=2", "3", json!({"matched": false, "revision": 1})),
+            ("PUT /kv/k?expect=1", "2", json!({"matched": true, "revision": 2})),
+            ("POST /txn?session=1&sequence=1", append, appended.clone()),
+            ("POST /txn?session=1&sequence=1", append, appended),
+            ("POST /txn", guarded, json!({"matched": false, "revision": 3, "results": []})),
+            ("PUT /kv/m", "4", json!({"matched": true, "revision": 4})),
+            ("GET /kv/k", "", json!(2)),
+            ("GET /kv?prefix=k", "", json!({"entries": [["k", "2"]]})),
+            ("GET /watch?key=k&from=2", "", json!({"revision": 2, "changes": [{"value": "2"}]})),
+        ] {
+            let (method, uri) = request.split_once(' ').unwrap();
+            let response = route(&mut store, &method.parse().unwrap(), &uri.parse().unwrap(), body);
+            let answer = response.collect().await.unwrap().to_bytes();
+            assert_eq!(serde_json::from_slice(&answer).ok(), Some(expected), "{request}");
+        }
+    }
+}
