@@ -205,8 +205,7 @@ impl Consumer {
     }
 }
 
-/// The workload `log`.
-pub const LOG: Simple = Simple {
+pub(crate) const LOG: Simple = Simple {
     properties: || Properties {
         name: "log",
         description: "send messages to partitions and poll them, with transactions on lists; the guarantees of Kafka without consumer groups",
@@ -231,15 +230,15 @@ fn template(seed: u64, worker: u32, workers: u32, i: u64) -> Template {
     let partitions = PARTITIONS.draw_different(rng, assigned_at, ASSIGNED_PARTITIONS);
     let partitions = partitions.into_iter().map(|partition| PARTITIONS.name(partition));
     if i == assigned_at {
-        return Action::Assign(partitions.collect()).into();
+        return Template::Log(Action::Assign(partitions.collect()));
     }
-    let positions = partitions.map(|partition| (partition, 0)).collect();
+    let positions = from_start(partitions);
     let mut rng = Rng::of(seed, worker, i);
     let message = |rng: &mut Rng, place: u64| {
         let value = unique(worker, workers, i * MOST_MESSAGES + place);
         Message { partition: PARTITIONS.name(PARTITIONS.draw(rng, i)), value }
     };
-    match mix(&mut rng, &MIX) {
+    Template::Log(match mix(&mut rng, &MIX) {
         _ if only_reads(worker, workers) => Action::Poll(positions),
         "send" => Action::Send(message(&mut rng, 0)),
         "txn" => {
@@ -248,16 +247,21 @@ fn template(seed: u64, worker: u32, workers: u32, i: u64) -> Template {
         }
         "crash" => Action::Crash,
         _ => Action::Poll(positions),
-    }
-    .into()
+    })
+}
+
+fn from_start(partitions: impl Iterator<Item = String>) -> Positions {
+    let mut positions = Positions::new();
+    positions.extend(partitions.map(|partition| (partition, 0)));
+    positions
 }
 
 /// The second poll finds nothing, which shows that the first reached the end.
 fn final_templates(used: u64) -> Vec<Template> {
     let partitions: Vec<String> = PARTITIONS.used(used).collect();
     let read = |together: &[String]| {
-        let poll = Action::Poll(together.iter().map(|partition| (partition.clone(), 0)).collect());
-        [Action::Assign(together.to_vec()), poll.clone(), poll].map(Template::from)
+        let poll = Action::Poll(from_start(together.iter().cloned()));
+        [Action::Assign(together.to_vec()), poll.clone(), poll].map(Template::Log)
     };
     partitions.chunks(READ_TOGETHER).flat_map(read).collect()
 }

@@ -83,158 +83,61 @@ impl fmt::Display for Feature {
 
 /// One request, ready to be sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the variants describe their fields")]
 pub enum Request {
     /// Reads a register.
-    Read {
-        /// Which.
-        key: String,
-    },
+    Read { key: String },
     /// Overwrites a register.
-    Write {
-        /// Which.
-        key: String,
-        /// With what.
-        value: i64,
-    },
+    Write { key: String, value: i64 },
     /// Sets a register to `new` if it holds `expected`. An absent register never matches.
-    Cas {
-        /// Which.
-        key: String,
-        /// What it must hold.
-        expected: i64,
-        /// What it then holds.
-        new: i64,
-    },
+    Cas { key: String, expected: i64, new: i64 },
     /// Deletes a register, if it exists.
-    Delete {
-        /// Which.
-        key: String,
-    },
+    Delete { key: String },
     /// Sets an absent register. Recorded as a compare-and-set from `null`.
-    Create {
-        /// Which.
-        key: String,
-        /// What it then holds.
-        value: i64,
-    },
+    Create { key: String, value: i64 },
     /// Adds an element to the set.
-    Add {
-        /// Which.
-        element: i64,
-    },
+    Add { element: i64 },
     /// Reads the whole set, atomically.
     ReadAll,
     /// Reads a register, and the revision of the data that it was read at.
-    Scan {
-        /// Which.
-        key: String,
-    },
+    Scan { key: String },
     /// Overwrites a register and returns the new revision.
-    Put {
-        /// Which.
-        key: String,
-        /// With what.
-        value: i64,
-    },
+    Put { key: String, value: i64 },
     /// Deletes a register and returns the new revision, or `false` if it was absent.
-    Remove {
-        /// Which.
-        key: String,
-    },
-    /// Waits for all changes of a register after a revision, up to the last one at the time of the request.
-    Watch {
-        /// Which.
-        key: String,
-        /// The revision.
-        after: i64,
-        /// Whether it has to fail if it may have left out a change.
-        is_final: bool,
-    },
-    /// Takes the changes that have arrived on a watch that stays open. Recorded as a watch.
-    TakeChanges {
-        /// Of which register.
-        key: String,
-        /// The last revision that is known.
-        after: i64,
-    },
-    /// Creates a register that is deleted unless it is renewed in time. It may have any value.
-    Grant {
-        /// Which.
-        key: String,
-        /// The time to live.
-        seconds: i64,
-    },
-    /// Starts the time to live of such a register anew, and returns whether it exists.
-    Renew {
-        /// Which.
-        key: String,
-        /// The time to live of its grant.
-        seconds: i64,
-    },
+    Remove { key: String },
+    /// Waits for all changes of a register after a revision, up to the last one at the time of the request. A final
+    /// one has to fail if it may have left out a change.
+    Watch { key: String, after: i64, is_final: bool },
+    /// Takes the changes that have arrived on a watch that stays open, after the last known revision. Recorded as a watch.
+    TakeChanges { key: String, after: i64 },
+    /// Creates a register that is deleted unless it is renewed within its time to live. It may have any value.
+    Grant { key: String, seconds: i64 },
+    /// Starts the time to live of such a register anew, and returns whether it exists. The `seconds` are those of its grant.
+    Renew { key: String, seconds: i64 },
     /// Appends to a list by a numbered write. Recorded as a transaction.
-    AppendOnce {
-        /// To which.
-        key: String,
-        /// What.
-        element: i64,
-        /// How it is sent.
-        copies: Copies,
-    },
+    AppendOnce { key: String, element: i64, copies: Copies },
     /// Asks a node for the leader that it knows.
     Leader,
     /// Reads the members linearizably.
     Members,
     /// Adds an element to a queue.
-    Enqueue {
-        /// Which queue.
-        key: String,
-        /// The element.
-        value: i64,
-    },
+    Enqueue { key: String, value: i64 },
     /// Takes the oldest element out of a queue.
-    Dequeue {
-        /// Which queue.
-        key: String,
-    },
+    Dequeue { key: String },
     /// Adds a message to a message queue.
-    Publish {
-        /// Which queue.
-        key: String,
-        /// The message.
-        value: i64,
-    },
+    Publish { key: String, value: i64 },
     /// Takes a message from a message queue.
     Deliver(Delivery),
     /// Sends a message to a partition of a log.
-    Send {
-        /// Which partition.
-        partition: String,
-        /// The message.
-        value: i64,
-    },
+    Send { partition: String, value: i64 },
     /// Reads all messages from these offsets on.
-    Poll {
-        /// The next offset of each partition.
-        positions: Positions,
-    },
+    Poll { positions: Positions },
     /// A message of Maelstrom's protocol.
     Call(Call),
-    /// Calls a function that a user has defined.
-    Own {
-        /// Its name.
-        function: &'static str,
-        /// The object, if there are several.
-        key: Option<String>,
-        /// The argument; `null` if it has none.
-        value: Value,
-    },
+    /// Calls a function that a user has defined. It has a `key` if there are several objects, and `null` if it takes no `value`.
+    Own { function: &'static str, key: Option<String>, value: Value },
     /// Executes all steps atomically if all guards hold, else none.
-    Transaction {
-        /// What must hold.
-        guards: Vec<Guard>,
-        /// The steps, in order.
-        steps: Vec<Step>,
-    },
+    Transaction { guards: Vec<Guard>, steps: Vec<Step> },
 }
 
 /// A message of Maelstrom's protocol, which a program answers with one whose type ends with `_ok`.
@@ -286,37 +189,25 @@ pub enum Copies {
     Late,
 }
 
-/// The value that a key must have for a transaction to take effect; `None` if it must be absent.
+/// The value that a key must have for a transaction to take effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Guard {
-    /// Which key.
+    /// The key of a register.
     pub key: String,
-    /// What it must hold.
+    /// `None` if it must be absent.
     pub expected: Option<i64>,
 }
 
 /// A step of a transaction. Keys are registers or lists, never both.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the variants describe their fields")]
 pub enum Step {
     /// Reads a register or a list.
-    Read {
-        /// Which.
-        key: String,
-    },
+    Read { key: String },
     /// Overwrites a register.
-    Write {
-        /// Which.
-        key: String,
-        /// With what.
-        value: i64,
-    },
+    Write { key: String, value: i64 },
     /// Appends to a list.
-    Append {
-        /// To which.
-        key: String,
-        /// What.
-        element: i64,
-    },
+    Append { key: String, element: i64 },
 }
 
 impl Step {
@@ -379,11 +270,10 @@ impl Request {
             | Self::Deliver(Delivery { key, .. })
             | Self::Send { partition: key, .. } => change(key),
             Self::Poll { positions } => {
-                let renamed = std::mem::take(positions).into_iter().map(|(mut partition, offset)| {
+                for (mut partition, offset) in std::mem::take(positions) {
                     change(&mut partition);
-                    (partition, offset)
-                });
-                *positions = renamed.collect();
+                    positions.insert(partition, offset);
+                }
             }
             Self::Transaction { guards, steps } => {
                 guards.iter_mut().for_each(|guard| change(&mut guard.key));

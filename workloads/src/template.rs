@@ -4,7 +4,7 @@
 //! whatever the interleaving was. A compare-and-set expects the value that its worker last observed, which is known at run time
 //! only; the template says so, and the invocation records the value.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use history::{Event, EventKind};
 use serde_json::Value;
@@ -20,29 +20,17 @@ const NEVER_WRITTEN: i64 = 0;
 
 /// The part of an operation that the generator determines.
 #[derive(Debug, Clone)]
+#[expect(missing_docs, reason = "the variants describe their fields")]
 pub enum Template {
     /// All of it.
     Known(Invocation),
     /// Compare-and-set from the value of the key that the worker last observed, or of an absent key.
-    CasFromLastObserved {
-        /// The key.
-        key: String,
-        /// The new value.
-        new: i64,
-    },
-    /// Watch a key from the last revision that the worker knows.
-    WatchOn {
-        /// The key.
-        key: String,
-        /// See [`Request::Watch`].
-        is_final: bool,
-    },
+    CasFromLastObserved { key: String, new: i64 },
+    /// Watch a key from the last revision that the worker knows, with a [`Request::Watch`].
+    WatchOn { key: String, is_final: bool },
     /// Take the changes of a key from a watch that stays open. It begins with a read, and so it does after a failure other
     /// than a compaction.
-    KeepWatching {
-        /// The key.
-        key: String,
-    },
+    KeepWatching { key: String },
     /// An operation on a log, from the next offsets of the worker's consumer.
     Log(Action),
     /// A function of the user, whose argument can depend on earlier operations of the worker.
@@ -77,12 +65,6 @@ impl From<Update> for Template {
 impl From<Delivery> for Template {
     fn from(delivery: Delivery) -> Self {
         Self::Known(Invocation::Delivery(delivery))
-    }
-}
-
-impl From<Action> for Template {
-    fn from(action: Action) -> Self {
-        Self::Log(action)
     }
 }
 
@@ -224,8 +206,8 @@ const KEYS_REMEMBERED: usize = 256;
 /// A value for each of at least the last `KEYS` keys, in bounded memory.
 #[derive(Debug, Default)]
 pub(crate) struct Latest<T, const KEYS: usize = KEYS_REMEMBERED> {
-    recent: BTreeMap<String, T>,
-    earlier: BTreeMap<String, T>,
+    recent: HashMap<String, T>,
+    earlier: HashMap<String, T>,
 }
 
 impl<T, const KEYS: usize> Latest<T, KEYS> {
