@@ -156,7 +156,8 @@ impl Definition {
 
     /// The names of its functions, each once.
     pub fn functions(&self) -> Vec<&'static str> {
-        let all: BTreeSet<&str> = self.operations.iter().map(Operation::function).collect();
+        let mut all = BTreeSet::new();
+        all.extend(self.operations.iter().map(Operation::function));
         all.into_iter().collect()
     }
 

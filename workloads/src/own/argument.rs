@@ -23,7 +23,7 @@ impl TryFrom<Value> for Argument {
     type Error = String;
 
     fn try_from(written: Value) -> Result<Self, String> {
-        placeholders(&written, &mut |_| Ok(())).map(|()| Self(written))
+        fill(&mut written.clone(), &mut |_| Ok(Value::Null)).map(|()| Self(written))
     }
 }
 
@@ -113,45 +113,29 @@ fn pieces(text: &str) -> Result<Vec<Piece<'_>>, String> {
     Ok(pieces)
 }
 
-/// Calls `check` for each placeholder.
-fn placeholders(
-    written: &Value,
-    check: &mut dyn FnMut(&Placeholder<'_>) -> Result<(), String>,
-) -> Result<(), String> {
-    match written {
-        Value::String(text) => pieces(text)?.iter().try_for_each(|piece| match piece {
-            Piece::Placeholder(placeholder) => check(placeholder),
-            Piece::Text(_) => Ok(()),
-        }),
-        Value::Array(parts) => parts.iter().try_for_each(|part| placeholders(part, check)),
-        Value::Object(parts) => parts.values().try_for_each(|part| placeholders(part, check)),
-        _ => Ok(()),
-    }
-}
+/// The value of a placeholder, or why it has none.
+type Filler<'a> = dyn FnMut(&Placeholder<'_>) -> Result<Value, String> + 'a;
 
-/// The value with those of its placeholders; `None` if one has none.
-fn filled(written: &Value, value: &mut dyn FnMut(&Placeholder<'_>) -> Option<Value>) -> Option<Value> {
-    match written {
-        Value::String(text) => {
-            let pieces = pieces(text).expect("invariant: it was checked when it was read");
-            if let [Piece::Placeholder(alone)] = &pieces[..] {
-                return value(alone);
-            }
-            let mut shown = |piece: &Piece<'_>| match piece {
-                Piece::Text(text) => Some((*text).to_owned()),
-                Piece::Placeholder(placeholder) => value(placeholder).map(|value| match value {
-                    Value::String(text) => text,
-                    other => other.to_string(),
-                }),
-            };
-            pieces.iter().map(&mut shown).collect::<Option<String>>().map(Value::String)
+/// Replaces all placeholders by their values.
+fn fill(written: &mut Value, value: &mut Filler<'_>) -> Result<(), String> {
+    let text = match written {
+        Value::String(text) => text,
+        Value::Array(parts) => return parts.iter_mut().try_for_each(|part| fill(part, value)),
+        Value::Object(parts) => return parts.values_mut().try_for_each(|part| fill(part, value)),
+        _ => return Ok(()),
+    };
+    let shown = |value: Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    *written = match &pieces(text)?[..] {
+        [Piece::Placeholder(alone)] => value(alone)?,
+        pieces => {
+            let texts = pieces.iter().map(|piece| match piece {
+                Piece::Text(text) => Ok((*text).to_owned()),
+                Piece::Placeholder(placeholder) => value(placeholder).map(shown),
+            });
+            Value::String(texts.collect::<Result<_, _>>()?)
         }
-        Value::Array(parts) => parts.iter().map(|part| filled(part, value)).collect(),
-        Value::Object(parts) => {
-            parts.iter().map(|(name, part)| Some((name.clone(), filled(part, value)?))).collect()
-        }
-        other => Some(other.clone()),
-    }
+    };
+    Ok(())
 }
 
 impl Argument {
@@ -161,31 +145,33 @@ impl Argument {
 
     /// Checks placeholders that depend on other operations. Final operations are the same through every node, and come from no worker.
     pub(super) fn check(&self, is_final: bool, functions: &[&str]) -> Result<(), String> {
-        placeholders(&self.0, &mut |placeholder| match placeholder {
+        fill(&mut self.0.clone(), &mut |placeholder| match placeholder {
             Placeholder::Last(function, _) if !functions.contains(function) => {
                 Err(format!("{{last.{function}}} needs an operation `{function}`"))
             }
-            Placeholder::Range(..) | Placeholder::Choice(_) => Ok(()),
+            Placeholder::Range(..) | Placeholder::Choice(_) => Ok(Value::Null),
             _ if is_final => Err("with `final = true` it can have only ranges and choices".to_owned()),
-            _ => Ok(()),
+            _ => Ok(Value::Null),
         })
     }
 
     /// The value for one operation; `None` if `last` has not what it needs.
     pub(super) fn value(&self, draw: Draw, last: impl Fn(&str, Part) -> Option<Value>) -> Option<Value> {
         let mut rng = Rng::of(draw.seed ^ ARGUMENT_STREAM, draw.worker, draw.i);
-        filled(&self.0, &mut |placeholder| match placeholder {
-            Placeholder::Unique => Some(unique(draw.worker, draw.workers, draw.i).into()),
-            Placeholder::Process => Some(draw.worker.into()),
+        let mut argument = self.0.clone();
+        let filled = fill(&mut argument, &mut |placeholder| match placeholder {
+            Placeholder::Unique => Ok(unique(draw.worker, draw.workers, draw.i).into()),
+            Placeholder::Process => Ok(draw.worker.into()),
             Placeholder::Range(first, last) => {
-                Some(first.saturating_add_unsigned(rng.below(last.abs_diff(*first).saturating_add(1))).into())
+                Ok(first.saturating_add_unsigned(rng.below(last.abs_diff(*first).saturating_add(1))).into())
             }
             Placeholder::Choice(all) => {
                 let chosen = all[rng.below(all.len() as u64) as usize];
-                Some(serde_json::from_str(chosen).unwrap_or_else(|_| chosen.into()))
+                Ok(serde_json::from_str(chosen).unwrap_or_else(|_| chosen.into()))
             }
-            Placeholder::Last(function, part) => last(function, *part),
-        })
+            Placeholder::Last(function, part) => last(function, *part).ok_or_else(String::new),
+        });
+        filled.ok().map(|()| argument)
     }
 }
 
