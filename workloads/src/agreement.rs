@@ -11,7 +11,6 @@ use crate::rw_register::RwRegister;
 use crate::set::SET;
 use crate::{Feature, Properties};
 
-/// The workload `agreement`.
 pub(crate) fn agreement() -> Parts {
     Parts {
         properties: Properties {

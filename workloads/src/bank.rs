@@ -20,9 +20,7 @@ const MOST: u64 = 5;
 /// The mix of operations in percent. A read returns all balances. A wrong total stays wrong, so few reads are enough.
 const MIX: [(u64, &str); 2] = [(25, "read"), (75, "transfer")];
 
-/// The workload `bank`.
-#[derive(Debug, Clone, Copy)]
-pub struct Bank;
+pub(crate) struct Bank;
 
 impl Workload for Bank {
     fn properties(&self) -> Properties {

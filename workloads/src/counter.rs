@@ -16,8 +16,7 @@ const MIX: [(u64, &str); 2] = [(40, "read"), (60, "add")];
 /// The numbers that are added, without 0.
 const NUMBERS: [i64; 6] = [1, 2, 3, 5, -1, -2];
 
-/// The workload `counter`.
-pub const COUNTER: Simple = Simple {
+pub(crate) const COUNTER: Simple = Simple {
     properties: || Properties {
         name: "counter",
         description: "add to counters with guarded transactions and read them; linearizability per counter",

@@ -19,8 +19,7 @@ pub(crate) const KEYS: Keys =
 const MIX: [(u64, Option<Copies>); 4] =
     [(25, None), (25, Some(Copies::One)), (25, Some(Copies::Hedged)), (25, Some(Copies::Late))];
 
-/// The workload `exactly-once`.
-pub const EXACTLY_ONCE: Simple = Simple {
+pub(crate) const EXACTLY_ONCE: Simple = Simple {
     properties: || Properties {
         name: "exactly-once",
         description: "append to lists with writes that are resent, duplicated and delayed; each takes effect once",

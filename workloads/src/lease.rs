@@ -18,8 +18,7 @@ const GENERATIONS: u64 = 10;
 /// One operation in so many is a read.
 const READ_EVERY: u64 = 3;
 
-/// The workload `lease`.
-pub const LEASE: Simple = Simple {
+pub(crate) const LEASE: Simple = Simple {
     properties: || Properties {
         name: "lease",
         description: "grant leases, renew them and read their keys; none ends before its time, and none comes back",

@@ -9,19 +9,19 @@
 
 mod agreement;
 pub mod availability;
-pub mod bank;
+mod bank;
 mod calls;
 pub mod client;
-pub mod counter;
-pub mod exactly_once;
+mod counter;
+mod exactly_once;
 pub mod generator;
 mod keys;
-pub mod lease;
-pub mod list_append;
-pub mod lock;
+mod lease;
+mod list_append;
+mod lock;
 pub mod log;
-pub mod long_fork;
-pub mod membership;
+mod long_fork;
+mod membership;
 #[cfg(test)]
 mod memory;
 pub mod message_queue;
@@ -30,18 +30,18 @@ pub mod outcome;
 pub mod own;
 mod parts;
 mod prefixed;
-pub mod queue;
+mod queue;
 pub mod register;
 pub mod request;
-pub mod rw_register;
-pub mod sessions;
-pub mod set;
+mod rw_register;
+mod sessions;
+mod set;
 pub mod template;
-pub mod unique_ids;
-pub mod update;
-pub mod watch;
+mod unique_ids;
+mod update;
+mod watch;
 mod workload;
-pub mod write_skew;
+mod write_skew;
 
 pub use client::{Client, Completion, Reads, Transcript};
 pub use generator::Rng;
@@ -49,7 +49,8 @@ pub use prefixed::Prefixed;
 pub use request::{Call, Feature, Guard, Request, Shape, Step};
 pub use template::{Invocation, Template};
 pub use update::{Decision, Update};
-pub use workload::{Check, Promised, Properties, Run, Simple, Workload};
+use workload::Simple;
+pub use workload::{Check, Promised, Properties, Run, Workload};
 
 /// Every workload, in the order of `list workloads`.
 pub fn all() -> Vec<Box<dyn Workload>> {

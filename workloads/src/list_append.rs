@@ -23,8 +23,7 @@ const LONGEST: u64 = 4;
 /// How many lists a final transaction reads.
 const READ_TOGETHER: usize = 8;
 
-/// The workload `list-append`.
-pub const LIST_APPEND: Simple = Simple {
+pub(crate) const LIST_APPEND: Simple = Simple {
     properties: || Properties {
         name: "list-append",
         description: "transactions of up to 4 reads of lists and appends to them; strict serializability",

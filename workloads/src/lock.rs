@@ -16,8 +16,7 @@ const KEYS: Keys = Keys { prefix: "m", busy: 4, templates_each: 12, distribution
 /// The value of a free lock in place of its holder.
 const FREE: i64 = 0;
 
-/// The workload `lock`.
-pub const LOCK: Simple = Simple {
+pub(crate) const LOCK: Simple = Simple {
     properties: || Properties {
         name: "lock",
         description: "acquire locks with fencing tokens and release them, with guarded transactions; linearizability per lock",

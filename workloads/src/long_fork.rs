@@ -17,8 +17,7 @@ const ROUNDS: u64 = 2;
 /// The groups that the final phase reads.
 const FINAL_GROUPS: u64 = 50;
 
-/// The workload `long-fork`.
-pub const LONG_FORK: Simple = Simple {
+pub(crate) const LONG_FORK: Simple = Simple {
     properties: || Properties {
         name: "long-fork",
         description: "insert single elements, read groups of them in transactions; all reads agree on one order, that of real time",

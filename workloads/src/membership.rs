@@ -12,9 +12,7 @@ use crate::{Feature, Properties, Request, Rng, Template, Workload};
 /// The share of operations that ask for the leader, in percent. The others ask for the members.
 const LEADER_PERCENT: u64 = 60;
 
-/// The workload `membership`.
-#[derive(Debug, Clone, Copy)]
-pub struct Membership;
+pub(crate) struct Membership;
 
 impl Workload for Membership {
     fn properties(&self) -> Properties {

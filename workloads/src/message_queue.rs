@@ -9,7 +9,7 @@
 //! A message may be delivered again after its acknowledgement, which can be lost. The workload counts that. More is published than
 //! received, so that messages stay in the queues while faults are active; in the end all queues are emptied.
 //!
-//! On a key-value store a queue has the keys of [`queue`](crate::queue). A consumer reads the oldest message, and moves the head
+//! On a key-value store a queue has the keys of the workload `queue`. A consumer reads the oldest message, and moves the head
 //! only afterwards.
 
 use checker::{delivery_order, message_queue};
@@ -27,8 +27,7 @@ const KEYS: Keys = Keys { prefix: "q", busy: 6, templates_each: 40, distribution
 /// The mix of operations in percent.
 const MIX: [(u64, &str); 3] = [(52, "publish"), (43, "receive"), (5, "requeue")];
 
-/// The workload `message-queue`.
-pub const MESSAGE_QUEUE: Simple = Simple {
+pub(crate) const MESSAGE_QUEUE: Simple = Simple {
     properties: || Properties {
         name: "message-queue",
         description: "publish messages, and receive and acknowledge them; each is delivered at least once",
@@ -47,8 +46,7 @@ pub const MESSAGE_QUEUE: Simple = Simple {
     final_templates: |used| KEYS.used(used).map(|key| Delivery { key, acknowledges: true }.into()).collect(),
 };
 
-/// The workload `ordered-message-queue`.
-pub const ORDERED_MESSAGE_QUEUE: Simple = Simple {
+pub(crate) const ORDERED_MESSAGE_QUEUE: Simple = Simple {
     properties: || Properties {
         name: "ordered-message-queue",
         description: "as message-queue; each consumer also receives the messages of a publisher in order",

@@ -11,7 +11,6 @@ use crate::rw_register::RwRegister;
 use crate::set::SET;
 use crate::{Feature, Properties};
 
-/// The workload `mixed`.
 pub(crate) fn mixed() -> Parts {
     Parts {
         properties: Properties {

@@ -17,8 +17,7 @@ const MIX: [(u64, &str); 2] = [(45, "enqueue"), (55, "dequeue")];
 /// The final dequeues of each node from each queue.
 const FINAL_DEQUEUES: usize = 6;
 
-/// The workload `queue`.
-pub const QUEUE: Simple = Simple {
+pub(crate) const QUEUE: Simple = Simple {
     properties: || Properties {
         name: "queue",
         description: "enqueue and dequeue unique values, with guarded transactions; linearizability per queue",

@@ -23,9 +23,7 @@ const MOST_KEYS: u64 = 3;
 /// The numbers of values for each transaction.
 const VALUES_EACH: u64 = MOST_KEYS + 1;
 
-/// The workload `rw-register`.
-#[derive(Debug, Clone, Copy)]
-pub struct RwRegister;
+pub(crate) struct RwRegister;
 
 /// The shape of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -15,9 +15,7 @@ const KEYS: Keys = Keys { prefix: "s", busy: 5, templates_each: 40, distribution
 /// The mix of operations in percent.
 const MIX: [(u64, &str); 2] = [(60, "read"), (40, "write")];
 
-/// The workload `sessions`.
-#[derive(Debug, Clone, Copy)]
-pub struct Sessions;
+pub(crate) struct Sessions;
 
 impl Workload for Sessions {
     fn properties(&self) -> Properties {

@@ -14,8 +14,7 @@ const ALIKE: u64 = 5000;
 /// The reads among them.
 const READS: u64 = 400;
 
-/// The workload `set`.
-pub const SET: Simple = Simple {
+pub(crate) const SET: Simple = Simple {
     properties: || Properties {
         name: "set",
         description: "add unique elements to one set, read it whole, finally from every node; nothing lost, stale or invented",

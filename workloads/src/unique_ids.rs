@@ -11,8 +11,7 @@ use crate::{Decision, Properties, Simple, Step, Template, Update};
 /// The key of the last identifier.
 const KEY: &str = "id";
 
-/// The workload `unique-ids`.
-pub const UNIQUE_IDS: Simple = Simple {
+pub(crate) const UNIQUE_IDS: Simple = Simple {
     properties: || Properties {
         name: "unique-ids",
         description: "generate identifiers with guarded transactions; unique, and growing in real time",

@@ -28,7 +28,7 @@ pub struct Update {
 }
 
 /// See [`Update::decide`].
-pub type Decide = fn(&Update, &[Option<i64>]) -> Decision;
+pub(crate) type Decide = fn(&Update, &[Option<i64>]) -> Decision;
 
 /// What an update does after its reads.
 pub enum Decision {

@@ -34,8 +34,7 @@ const MIX: [(u64, &str); 7] = [
     (8, "read"),
 ];
 
-/// The workload `watch`.
-pub const WATCH: Simple = Simple {
+pub(crate) const WATCH: Simple = Simple {
     properties: || Properties {
         name: "watch",
         description: "write registers and watch them; every watcher gets every change once, in one order",

@@ -214,7 +214,7 @@ impl dyn Workload + '_ {
 }
 
 /// A workload that defines only what every [`Workload`] has to. The fields are the methods of the same names.
-pub struct Simple {
+pub(crate) struct Simple {
     pub(crate) properties: fn() -> Properties,
     pub(crate) template: fn(seed: u64, worker: u32, workers: u32, i: u64) -> Template,
     pub(crate) final_templates: fn(used: u64) -> Vec<Template>,

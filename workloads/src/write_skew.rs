@@ -13,8 +13,7 @@ const TABLES: [&str; 2] = ["left", "right"];
 /// The pairs that the final phase tries again.
 const FINAL_PAIRS: u64 = 50;
 
-/// The workload `write-skew`.
-pub const WRITE_SKEW: Simple = Simple {
+pub(crate) const WRITE_SKEW: Simple = Simple {
     properties: || Properties {
         name: "write-skew",
         description: "insert a row unless another one exists, with guarded transactions; at most one row per key",
