@@ -54,29 +54,34 @@ pub(super) fn filled(
         }
     }
     let Some(empty) = first else { return Ok(None) };
-    let mut proof = spans.proof(&chain(in_order(), empty), empty.end);
+    let stays = in_order().map(|span| (span.insert_end, span.remove_start, *span));
+    let mut proof = spans.proof(&chain(stays, empty.start, empty.end), empty.end);
     proof.push(empty.id);
     Ok(Some(proof))
 }
 
-/// The fewest spans that together cover an interval. They are sorted by the end of their insert.
-fn chain<'a>(spans: impl Iterator<Item = &'a Span>, empty: &Interval) -> Vec<Span> {
-    let mut chain = Vec::new();
-    let mut uncovered = empty.start;
-    let mut longest: Option<&Span> = None;
-    for span in spans {
-        if span.insert_end >= uncovered {
-            let link = longest.expect("invariant: the spans cover the interval");
-            uncovered = link.remove_start;
-            chain.push(*link);
-            if uncovered > empty.end {
-                return chain;
+/// The fewest items that together cover all times from `first` to `last`. Each covers those strictly between its beginning and its
+/// end, and they are sorted by their beginning.
+pub(super) fn chain<N: Ord + Copy, T: Copy>(
+    items: impl Iterator<Item = (N, N, T)>,
+    first: N,
+    last: N,
+) -> Vec<T> {
+    let (mut chain, mut uncovered) = (Vec::new(), first);
+    let mut longest: Option<(N, T)> = None;
+    for (begin, end, item) in items {
+        if begin >= uncovered {
+            let (reach, link) = longest.expect("invariant: the items cover the interval");
+            if reach > last {
+                break;
             }
+            uncovered = reach;
+            chain.push(link);
         }
-        if longest.is_none_or(|longest| longest.remove_start < span.remove_start) {
-            longest = Some(span);
+        if longest.is_none_or(|(reach, _)| reach < end) {
+            longest = Some((end, item));
         }
     }
-    chain.extend(longest);
+    chain.extend(longest.map(|(_, link)| link));
     chain
 }

@@ -4,7 +4,7 @@
 //! inside. Two rules split a history:
 //!
 //! * **Split.** At a time that no stay covers, the history before and the history after are independent: see
-//!   [`cover`](super::super::cover).
+//!   [`cover`].
 //! * **Peel.** Within a segment that stays cover completely, the stack is never empty, so one value is at the
 //!   bottom throughout: its push began by the beginning of the segment, and its pop ended at the end or later.
 //!   *Any* value with these two properties may be the bottom: in an order of the others, every earlier push can
@@ -16,8 +16,8 @@
 //! Removing values only makes segments shorter, so an end that fits its segment continues to fit, and each is
 //! found once: O(n log n) in total, with a list of segments instead of recursion.
 
-use super::super::STEP;
 use super::super::spans::Span;
+use super::super::{STEP, cover};
 use super::stays::{Segment, Stays};
 use super::tree::{TAKEN, Tree};
 use crate::delta_debugging::reduce;
@@ -105,7 +105,9 @@ impl<'a> Peeling<'a> {
 
     /// The fewest stays that cover a stuck segment.
     pub(super) fn chain(&self, segment: Segment) -> Vec<usize> {
-        self.stays.chain(segment, |stay| self.fitting_ends[stay] < 2)
+        let left = self.stays.within(segment).filter(|stay| self.fitting_ends[*stay] < 2);
+        let stays = left.map(|stay| (self.stays.begins[stay], self.stays.ends[stay], stay));
+        cover::chain(stays, segment.begin + 1, segment.end - 1)
     }
 
     fn take_out(&mut self, stay: usize) {

@@ -89,24 +89,6 @@ impl Stays {
         let before = |position| self.begins.partition_point(|begin| *begin < position);
         before(segment.begin)..before(segment.end)
     }
-
-    /// The fewest stays that cover a segment, of those that `are_left`.
-    pub(super) fn chain(&self, segment: Segment, are_left: impl Fn(usize) -> bool) -> Vec<usize> {
-        let mut chain = Vec::new();
-        let (mut filled, mut longest) = (segment.begin, (0, 0));
-        for stay in self.within(segment).filter(|stay| are_left(*stay)) {
-            if self.begins[stay] > filled {
-                filled = longest.0;
-                chain.push(longest.1);
-            }
-            longest = longest.max((self.ends[stay], stay));
-            if longest.0 == segment.end {
-                break;
-            }
-        }
-        chain.push(longest.1);
-        chain
-    }
 }
 
 fn marks(spans: &[Span], poller: &mut Poller<'_>) -> Result<Vec<Mark>, Limit> {
