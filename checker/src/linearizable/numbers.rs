@@ -25,23 +25,15 @@ mod transitions;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct State(pub u32);
 
+/// Stands for a changed state whose number was not asked for.
+const CHANGED: State = State(u32::MAX - 1);
+
 /// The number of an input with its output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct Kind(pub u32);
 
 /// A call whose input and output have a number.
 pub(crate) type NumberedCall = Call<Kind, ()>;
-
-/// What a call does to a state.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Transition {
-    /// It cannot have its result in this state.
-    Impossible,
-    /// It leaves the state as it is.
-    Same,
-    /// It leads to another state, which has a number if that was asked for.
-    Changed(Option<State>),
-}
 
 /// The calls of a partition for a search.
 pub(crate) struct Prepared {
@@ -96,16 +88,12 @@ pub(crate) trait Numbered {
 
     fn initial(&self) -> State;
 
-    /// What a call of a kind does to a state; a new state gets its number only if `is_wanted`.
-    fn step(&self, state: State, kind: Kind, is_wanted: bool) -> Transition;
+    /// As [`Self::next`], but a changed state is [`CHANGED`] unless its number `is_wanted`.
+    fn step(&self, state: State, kind: Kind, is_wanted: bool) -> Option<State>;
 
     /// The state after a call of a kind; `None` when that is impossible.
     fn next(&self, state: State, kind: Kind) -> Option<State> {
-        match self.step(state, kind, true) {
-            Transition::Impossible => None,
-            Transition::Same => Some(state),
-            Transition::Changed(next) => next,
-        }
+        self.step(state, kind, true)
     }
 
     /// The kinds that a call of unknown outcome can have in a state; `None` when it keeps its kind.
@@ -274,14 +262,14 @@ impl<O: Object> Numbered for Numbers<'_, O> {
         self.state(self.object.initial())
     }
 
-    fn step(&self, State(state): State, Kind(kind): Kind, is_wanted: bool) -> Transition {
+    fn step(&self, State(state): State, Kind(kind): Kind, is_wanted: bool) -> Option<State> {
         let (kinds, mut states) = (self.kinds.borrow(), self.states.borrow_mut());
         let ((op, ret), before) = (kinds.get(kind), states.get(state));
-        match self.object.step(before, op, ret.as_ref()) {
-            None => Transition::Impossible,
-            Some(after) if after == *before => Transition::Same,
-            Some(after) => Transition::Changed(is_wanted.then(|| self.add(&mut states, after))),
-        }
+        Some(match self.object.step(before, op, ret.as_ref())? {
+            after if after == *before => State(state),
+            after if is_wanted => self.add(&mut states, after),
+            _ => CHANGED,
+        })
     }
 
     fn outcomes(&self, State(state): State, Kind(kind): Kind) -> Option<Vec<Kind>> {

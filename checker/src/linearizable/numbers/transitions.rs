@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 
-use super::{Kind, Numbered, State, Transition};
+use super::{CHANGED, Kind, Numbered, State};
 
 /// What calls do to states, as far as it is remembered.
 pub(crate) struct Transitions<'a> {
@@ -17,9 +17,8 @@ struct CachedTransition {
     after: u32,
 }
 
-/// Values of [`CachedTransition::after`] that are no states.
+/// [`CachedTransition::after`] of a call that cannot have its result.
 const IMPOSSIBLE: u32 = u32::MAX;
-const CHANGED: u32 = u32::MAX - 1;
 
 /// No call has this kind.
 const EMPTY: CachedTransition = CachedTransition { state: State(0), kind: Kind(u32::MAX), after: 0 };
@@ -42,7 +41,7 @@ impl<'a> Transitions<'a> {
     pub(crate) fn next(&self, state: State, kind: Kind) -> Option<State> {
         let place = self.place(state, kind);
         let known = place.get();
-        let is_known = known.state == state && known.kind == kind && known.after != CHANGED;
+        let is_known = known.state == state && known.kind == kind && known.after != CHANGED.0;
         let after = if is_known { known.after } else { self.look_up(place, state, kind, true) };
         (after != IMPOSSIBLE).then_some(State(after))
     }
@@ -63,11 +62,7 @@ impl<'a> Transitions<'a> {
 
     #[cold]
     fn look_up(&self, place: &Cell<CachedTransition>, state: State, kind: Kind, is_wanted: bool) -> u32 {
-        let after = match self.object.step(state, kind, is_wanted) {
-            Transition::Impossible => IMPOSSIBLE,
-            Transition::Same => state.0,
-            Transition::Changed(next) => next.map_or(CHANGED, |next| next.0),
-        };
+        let after = self.object.step(state, kind, is_wanted).map_or(IMPOSSIBLE, |after| after.0);
         place.set(CachedTransition { state, kind, after });
         after
     }
