@@ -40,21 +40,22 @@ pub(crate) fn some_order<S: Clone + Eq + Hash>(
     assert!(count <= 24, "the exhaustive oracle is for small histories");
     let set = |contains: &dyn Fn(usize) -> bool| (0..count).map(|at| u32::from(contains(at)) << at).sum();
     let earlier = (0..count).map(|at| set(&|other| precedes(other, at))).collect();
-    let mut orders = Orders { certain: set(&is_certain), earlier, steps, failed: FxHashSet::default() };
+    let mut orders =
+        Orders { certain: set(&is_certain), earlier, steps: &steps, failed: FxHashSet::default() };
     states.iter().any(|state| orders.any(0, state))
 }
 
 /// Sets of operations are bits.
-struct Orders<S, F> {
+struct Orders<'a, S> {
     certain: u32,
     /// For each operation those that precede it.
     earlier: Vec<u32>,
-    steps: F,
+    steps: &'a dyn Fn(usize, &S) -> Vec<S>,
     /// The ordered operations and the states from which no order exists.
     failed: FxHashSet<(u32, S)>,
 }
 
-impl<S: Clone + Eq + Hash, F: Fn(usize, &S) -> Vec<S>> Orders<S, F> {
+impl<S: Clone + Eq + Hash> Orders<'_, S> {
     /// Whether some order of the remaining operations explains their results.
     fn any(&mut self, done: u32, state: &S) -> bool {
         if self.certain & !done == 0 {

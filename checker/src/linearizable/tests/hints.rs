@@ -1,14 +1,15 @@
 //! The information that objects give to the search holds in every reachable state: effects, parts, removable
 //! calls, simplified calls, and initial states.
 
-use history::{Operations, ValueId};
+use history::{Nanos, Operations, ValueId};
 use proptest::prelude::*;
-use proptest::test_runner::{TestError, TestRunner};
+use proptest::test_runner::TestRunner;
+use rustc_hash::FxHashSet;
 use serde_json::{Value, json};
 
-use crate::linearizable::calls::calls_of;
-use crate::linearizable::numbers::Numbers;
-use crate::linearizable::object::{CallOf, Object, Removal, Shortcut, Step};
+use crate::linearizable::calls::{Call, calls_of};
+use crate::linearizable::numbers::{Kind as CallKind, Numbered, NumberedCall, Numbers, State};
+use crate::linearizable::object::{Object, Removal, Shortcut, Step};
 use crate::linearizable::objects::append_list::AppendListObject;
 use crate::linearizable::objects::collection::CollectionObject;
 use crate::linearizable::objects::counter::CounterObject;
@@ -50,51 +51,72 @@ struct Seen {
 
 type Tested = Result<(), TestCaseError>;
 
-/// Tests all information about the operations of a history.
+/// Tests all information about the operations of a history. Only this function is compiled for each object.
 fn test<O: Object>(object: &O, operations: &Operations, seen: &mut Seen) -> Tested {
-    let mut hints = Hints { object, seen };
-    hints.parts_are_independent(operations)?;
-    for partition in split(&Numbers::new(object), operations).unwrap() {
-        let calls = calls_of(object, operations, &partition.positions);
-        let states = hints.reached(&calls);
-        hints.effects_hold(&calls, &states)?;
-        let late = &calls[calls.len() / 2..];
-        for start in [object.initial()].iter().chain(object.any_start(&calls).iter().take(MAX_STARTS)) {
-            for some in [&calls, late] {
-                hints.removable_calls_never_help(some, start)?;
-                hints.simplified_calls_are_equivalent(some, start)?;
+    let (numbers, meter) = (Numbers::new(object), Meter::start(&Budget::default()));
+    let kind = |op, ret| numbers.calls(vec![Call::new(0, op, ret, Nanos(0), None)])[0].op;
+    let mut hints = Hints { object: &numbers, seen };
+    let of_part = |at: usize| {
+        let Step { op, ret } = object.translate(operations, at).unwrap();
+        (object.part(operations, at).1, kind(op, ret))
+    };
+    hints.parts_are_independent(&Vec::from_iter((0..operations.len()).map(of_part)))?;
+    for partition in split(&numbers, operations).unwrap() {
+        let mut typed = calls_of(object, operations, &partition.positions);
+        // Every operation with every result, including those of other operations and an unknown one.
+        let mut steps = Vec::new();
+        for call in &typed {
+            let results = typed.iter().map(|other| other.ret.clone()).chain([None]);
+            steps.extend(results.map(|ret| kind(call.op.clone(), ret)));
+        }
+        let calls = partition.calls(&numbers, operations);
+        hints.hold_for(&calls, &steps)?;
+        object.simplify(&mut typed, &object.initial());
+        match object.shortcut(&typed, &mut Poller::new(&meter)) {
+            None => {}
+            Some(Shortcut::Legal) => hints.shortcut_is_correct(&calls, None)?,
+            Some(Shortcut::Illegal(proof)) => {
+                hints.shortcut_is_correct(&calls, Some(&numbers.calls(proof)))?
             }
         }
-        hints.any_start_covers_every_state(late, &states)?;
-        hints.shortcut_is_correct(&calls)?;
+        let is_certain = calls.iter().all(Call::is_certain);
+        assert!(!is_certain || numbers.calls(typed) == calls, "certain calls were simplified");
     }
     Ok(())
 }
 
-/// Every operation with every result, including those of other operations and an unknown one.
-fn steps<O: Object>(calls: &[CallOf<O>]) -> Vec<Step<O>> {
-    let results = || calls.iter().map(|call| call.ret.clone()).chain([None]);
-    calls.iter().flat_map(|call| results().map(|ret| Step { op: call.op.clone(), ret })).collect()
-}
-
 /// The information of an object.
-struct Hints<'a, O> {
-    object: &'a O,
+struct Hints<'a> {
+    object: &'a dyn Numbered,
     seen: &'a mut Seen,
 }
 
-impl<O: Object> Hints<'_, O> {
-    fn after(&self, state: &O::State, Step { op, ret }: &Step<O>) -> Option<O::State> {
-        self.object.step(state, op, ret.as_ref())
+impl Hints<'_> {
+    fn hold_for(&mut self, calls: &[NumberedCall], steps: &[CallKind]) -> Tested {
+        let mut distinct = FxHashSet::default();
+        let steps = Vec::from_iter(steps.iter().copied().filter(|step| distinct.insert(*step)));
+        let states = self.reached(&steps);
+        self.effects_hold(&steps, &states)?;
+        let (late, starts) = (&calls[calls.len() / 2..], self.object.any_start(calls));
+        for start in [self.object.initial()].iter().chain(starts.iter().take(MAX_STARTS)) {
+            for some in [calls, late] {
+                self.removable_calls_never_help(some, start)?;
+                self.simplified_calls_are_equivalent(some, start)?;
+            }
+        }
+        self.any_start_covers_every_state(late, &states)
     }
 
-    /// The states that sequences of the operations can reach, with any of their results.
-    fn reached(&self, calls: &[CallOf<O>]) -> Vec<O::State> {
-        let steps = steps::<O>(calls);
+    fn after(&self, state: &State, step: &CallKind) -> Option<State> {
+        self.object.next(*state, *step)
+    }
+
+    /// The states that sequences of the steps can reach.
+    fn reached(&self, steps: &[CallKind]) -> Vec<State> {
         let mut states = vec![self.object.initial()];
         let mut at = 0;
         while at < states.len() && states.len() < MAX_STATES {
-            for step in &steps {
+            for step in steps {
                 let next = self.after(&states[at], step);
                 states.extend(next.filter(|next| !states.contains(next)));
             }
@@ -103,46 +125,45 @@ impl<O: Object> Hints<'_, O> {
         states
     }
 
-    fn effects_hold(&mut self, calls: &[CallOf<O>], states: &[O::State]) -> Tested {
-        for step in steps::<O>(calls) {
-            let effect = self.object.effect(&step.op, step.ret.as_ref());
+    fn effects_hold(&mut self, steps: &[CallKind], states: &[State]) -> Tested {
+        for step in steps {
+            let effect = self.object.effect(*step);
             self.seen.overwrite += u32::from(effect == Effect::Overwrite && states.len() > 1);
-            let first = self.after(&states[0], &step);
+            let first = self.after(&states[0], step);
             for state in states {
-                let next = self.after(state, &step);
+                let next = self.after(state, step);
                 let holds = match effect {
                     Effect::Pure => next.as_ref().is_none_or(|next| next == state),
                     Effect::Overwrite => next.is_some() && next == first,
                     Effect::General => true,
                 };
                 self.seen.pure += u32::from(effect == Effect::Pure && next.is_some());
-                let Step { op, ret } = &step;
-                prop_assert!(holds, "{op:?} {ret:?} is not {effect:?} in {state:?}");
+                prop_assert!(
+                    holds,
+                    "{step:?} is not {effect:?} if it {}",
+                    self.object.show_states(&[*state])
+                );
             }
         }
         Ok(())
     }
 
     /// Operations on different parts are independent.
-    fn parts_are_independent(&mut self, operations: &Operations) -> Tested {
-        let object = self.object;
-        let of_part = |at: usize| (object.part(operations, at).1, object.translate(operations, at).unwrap());
-        let steps: Vec<(ValueId, Step<O>)> = (0..operations.len()).map(of_part).collect();
-        let mut states = vec![object.initial()];
+    fn parts_are_independent(&mut self, steps: &[(ValueId, CallKind)]) -> Tested {
+        let mut states = vec![self.object.initial()];
         for at in 0..MAX_STATES {
-            let Some(state) = states.get(at).cloned() else { break };
+            let Some(state) = states.get(at).copied() else { break };
             states.extend(steps.iter().filter_map(|(_, step)| self.after(&state, step)));
             states.truncate(MAX_STATES);
-            for (part, step) in &steps {
+            for (part, step) in steps {
                 for (_, other) in steps.iter().filter(|(other, _)| other != part) {
                     self.seen.pairs_of_parts += 1;
                     let (alone, between) = (self.after(&state, step), self.after(&state, other));
                     let after_other = between.as_ref().and_then(|between| self.after(between, step));
                     let before_other = alone.as_ref().and_then(|next| self.after(next, other));
-                    let (op, other) = (&step.op, &other.op);
-                    prop_assert!(before_other == after_other, "{op:?} and {other:?} meet in {state:?}");
+                    prop_assert!(before_other == after_other, "{step:?} and {other:?} meet in {state:?}");
                     let is_same = between.is_none() || after_other.is_some() == alone.is_some();
-                    prop_assert!(is_same, "{op:?} sees {other:?} in {state:?}");
+                    prop_assert!(is_same, "{step:?} sees {other:?} in {state:?}");
                 }
             }
         }
@@ -150,23 +171,22 @@ impl<O: Object> Hints<'_, O> {
     }
 
     /// Whether some order explains the calls; rejects histories with too many orders.
-    fn is_legal(&self, calls: &[CallOf<O>], start: &O::State) -> Result<bool, TestCaseError> {
-        let numbers = Numbers::new(self.object);
-        match orders(&numbers, &numbers.calls(calls.to_vec()), &[numbers.state(start.clone())], 0) {
+    fn is_legal(&self, calls: &[NumberedCall], start: &State) -> Result<bool, TestCaseError> {
+        match orders(self.object, calls, &[*start], 0) {
             Some(found) => Ok(found == Orders::Explained),
             None => Err(TestCaseError::reject("too many orders")),
         }
     }
 
-    fn removable_calls_never_help(&mut self, calls: &[CallOf<O>], start: &O::State) -> Tested {
+    fn removable_calls_never_help(&mut self, calls: &[NumberedCall], start: &State) -> Tested {
         if !self.is_legal(calls, start)? {
             return Ok(());
         }
         let removable = self.object.removable(calls);
-        let rest = |goes: &dyn Fn(usize) -> bool| -> Vec<CallOf<O>> {
+        let rest = |goes: &dyn Fn(usize) -> bool| -> Vec<NumberedCall> {
             (0..calls.len()).filter(|at| !goes(*at)).map(|at| calls[at].clone()).collect()
         };
-        let mut rests: Vec<Vec<CallOf<O>>> = Vec::new();
+        let mut rests: Vec<Vec<NumberedCall>> = Vec::new();
         for (at, removal) in removable.iter().enumerate() {
             match removal {
                 Removal::Kept => {}
@@ -183,9 +203,8 @@ impl<O: Object> Hints<'_, O> {
         Ok(())
     }
 
-    fn simplified_calls_are_equivalent(&mut self, calls: &[CallOf<O>], start: &O::State) -> Tested {
-        let mut simple = calls.to_vec();
-        self.object.simplify(&mut simple, start);
+    fn simplified_calls_are_equivalent(&mut self, calls: &[NumberedCall], start: &State) -> Tested {
+        let simple = self.object.simplified(calls, *start);
         if simple != calls {
             self.seen.simplified += 1;
             let (before, after) = (self.is_legal(calls, start)?, self.is_legal(&simple, start)?);
@@ -195,9 +214,9 @@ impl<O: Object> Hints<'_, O> {
     }
 
     /// If any state explains the later calls, one of `any_start` does.
-    fn any_start_covers_every_state(&mut self, late: &[CallOf<O>], states: &[O::State]) -> Tested {
+    fn any_start_covers_every_state(&mut self, late: &[NumberedCall], states: &[State]) -> Tested {
         let mut late = late.to_vec();
-        late.retain(|call| call.matters(self.object.effect(&call.op, call.ret.as_ref())));
+        late.retain(|call| call.matters(self.object.effect(call.op)));
         let starts = self.object.any_start(&late);
         for start in &starts {
             if self.is_legal(&late, start)? {
@@ -211,22 +230,15 @@ impl<O: Object> Hints<'_, O> {
         Ok(())
     }
 
-    fn shortcut_is_correct(&mut self, calls: &[CallOf<O>]) -> Tested {
+    /// A shortcut without a proof has found the calls legal.
+    fn shortcut_is_correct(&mut self, calls: &[NumberedCall], proof: Option<&[NumberedCall]>) -> Tested {
         let start = self.object.initial();
-        let mut simple = calls.to_vec();
-        self.object.simplify(&mut simple, &start);
-        let meter = Meter::start(&Budget::default());
-        match self.object.shortcut(&simple, &mut Poller::new(&meter)) {
-            None => {}
-            Some(Shortcut::Legal) => {
-                self.seen.legal_by_shortcut += 1;
-                prop_assert!(self.is_legal(calls, &start)?, "no order explains {calls:?}");
-            }
-            Some(Shortcut::Illegal(proof)) => {
-                self.seen.illegal_by_shortcut += 1;
-                prop_assert!(!self.is_legal(calls, &start)?, "some order explains {calls:?}");
-                prop_assert!(!self.is_legal(&proof, &start)?, "some order explains {proof:?} of {calls:?}");
-            }
+        prop_assert_eq!(self.is_legal(calls, &start)?, proof.is_none(), "{:?}", calls);
+        if let Some(proof) = proof {
+            self.seen.illegal_by_shortcut += 1;
+            prop_assert!(!self.is_legal(proof, &start)?, "some order explains {proof:?} of {calls:?}");
+        } else {
+            self.seen.legal_by_shortcut += 1;
         }
         Ok(())
     }
@@ -253,19 +265,16 @@ fn test_model(spec: Spec, operations: &Operations, seen: &mut Seen) -> Tested {
 
 /// Tests the information of a model on random histories.
 fn seen_in(spec: Spec) -> Seen {
-    let lied = corruption(0.5);
-    let seen = std::cell::RefCell::new(Seen::default());
-    let outcome = TestRunner::new(cases(4000, 4000)).run(&(script(30), lied), |(steps, lied)| {
+    let histories = (script(30), corruption(0.5)).prop_map(|(steps, lied)| {
         let mut rows = play(spec, steps, false);
         rows.operations.truncate(MAX_OPERATIONS);
-        let rows = corrupted(rows, lied);
-        test_model(spec, &rows.history().operations, &mut seen.borrow_mut())
+        corrupted(rows, lied)
     });
-    match outcome {
-        Ok(()) => seen.into_inner(),
-        Err(TestError::Fail(reason, (steps, _))) => panic!("{spec}: {reason}, after {} steps", steps.len()),
-        Err(error) => panic!("{spec}: {error}"),
-    }
+    let seen = std::cell::RefCell::new(Seen::default());
+    let outcome = TestRunner::new(cases(4000, 4000))
+        .run(&histories, |rows| test_model(spec, &rows.history().operations, &mut seen.borrow_mut()));
+    assert!(outcome.is_ok(), "{spec}: {}", outcome.unwrap_err());
+    seen.into_inner()
 }
 
 #[test]
