@@ -132,8 +132,7 @@ impl Stream {
         let Some(at) = self.pairing.push(event)? else { return Ok(()) };
         self.counts.add(self.pairing.operations().outcome(at));
         if self.keys.take(self.pairing.operations(), at)? {
-            let until = self.settled_until();
-            self.keys.judge_due(until);
+            self.keys.judge_due(self.settled_until());
         }
         let len = self.pairing.operations().len();
         if len >= DISCARD_AT_ONCE && len >= 2 * self.pairing.open().len() {
@@ -184,10 +183,8 @@ impl Stream {
 
     /// The time up to which nothing new can happen.
     fn settled_until(&self) -> Nanos {
-        let operations = self.pairing.operations();
-        let earliest_open = self.pairing.open().into_iter().map(|at| operations.call(at)).min();
-        let until = self.clock.settled();
-        earliest_open.map_or(until, |open| open.min(until))
+        let open = self.pairing.open().into_iter().map(|at| self.pairing.operations().call(at));
+        open.fold(self.clock.settled(), Nanos::min)
     }
 
     fn judge_until(&mut self, until: Nanos) {

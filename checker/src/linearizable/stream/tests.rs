@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::CheckOutcome;
 use crate::rows::{self, Rows};
+use crate::simulation::sequence;
 
 /// The events of operations by time; invocations come first.
 fn events(rows: &Rows) -> Vec<Event> {
@@ -109,6 +110,78 @@ fn values_keep_their_meaning_after_renumbering() {
         }
         assert_eq!(streamed(Spec::Register, &rows, || true), Some(expected));
     }
+}
+
+/// Asserts that operations are valid but for the last one, in a stream that is checked and renumbered after every event.
+fn assert_only_last_is_wrong(spec: Spec, operations: &[Value]) {
+    let mut rows = sequence(operations.iter().flat_map(|some| some.as_array().unwrap().clone()).collect());
+    assert_eq!(streamed(spec, &rows, || true), Some(CheckOutcome::Violation), "{rows:?}");
+    rows.operations.pop();
+    assert_eq!(streamed(spec, &rows, || true), Some(CheckOutcome::Valid), "{rows:?}");
+}
+
+/// The mismatch needs one of the two writes, so only the other one can follow the overwrite.
+#[test]
+fn pending_write_that_may_have_taken_effect_does_not_take_effect_again() {
+    for (spec, write, read) in [(Spec::Register, "write", "read"), (Spec::Kv, "put", "get")] {
+        // Equal writes are counted, others have a slot each.
+        for second in ["a", "b"] {
+            let pending = json!([[write, "a", "?"], [write, second, "?"], ["cas", [null, "c"], false]]);
+            let shown = |value| json!([[write, "d"], [read, null, value]]);
+            assert_only_last_is_wrong(spec, &[pending, shown("a"), shown(second)]);
+        }
+    }
+}
+
+#[test]
+fn pending_operations_keep_their_values_after_renumbering() {
+    let changes = json!([["write", "a"], ["cas", ["b", "c"], "?"], ["write", "d", "?"], ["write", "b"]]);
+    let reads = json!([["read", null, "c"], ["read", null, "d"], ["read", null, "c"]]);
+    assert_only_last_is_wrong(Spec::Register, &[changes, reads]);
+    let changes = json!([["write", "a", 1], ["cas", [2, "c"], "?"], ["write", "b", 2]]);
+    let reads = json!([["read", null, ["b", 2]], ["read", null, ["c", 3]], ["read", null, ["a", 3]]]);
+    assert_only_last_is_wrong(Spec::VersionedRegister, &[changes, reads]);
+}
+
+/// Pending appends can precede a completed one in more orders than are kept.
+#[test]
+fn dropped_configurations_never_make_a_violation() {
+    for (read, expected) in [("a.", CheckOutcome::Valid), ("edcba.", CheckOutcome::Unknown)] {
+        let pending = ["a", "b", "c", "d", "e"].map(|text| json!(["append", text, "?"]));
+        let completed = [json!(["append", "."]), json!(["get", null, read])];
+        let rows = sequence(pending.into_iter().chain(completed).collect());
+        assert_eq!(streamed(Spec::Kv, &rows, || true), Some(expected), "{read}");
+    }
+}
+
+#[test]
+fn check_stops_before_open_operations_and_recent_events() {
+    let until = |events| {
+        let mut stream = after(events, &Budget::default());
+        stream.judge();
+        stream.standing().until
+    };
+    let mut rows = writes_and_reads(200, false);
+    assert_eq!(until(events(&rows)) + SLACK, Nanos::from_millis(799));
+    rows.operations.push(Operation {
+        process: Process(2),
+        ret: None,
+        ..row(3, "read", json!(null), json!(null))
+    });
+    assert_eq!(until(events(&rows)), Nanos::from_millis(6));
+
+    let mut clock = HeldBack::default();
+    for time in 1..=3 * HELD_BACK_EVENTS {
+        clock.see(Nanos(time as u64));
+        let held = time - clock.settled().0 as usize;
+        assert!((time.min(HELD_BACK_EVENTS - EVENTS_PER_NOTE)..HELD_BACK_EVENTS).contains(&held), "{time}");
+    }
+}
+
+#[test]
+fn stream_without_a_result_is_not_valid() {
+    let rows = sequence(json!([["write", 1, "?"]]));
+    assert_eq!(streamed(Spec::Register, &rows, || false), Some(CheckOutcome::Unknown));
 }
 
 #[test]
