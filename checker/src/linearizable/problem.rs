@@ -15,7 +15,6 @@ use rustc_hash::FxHashMap;
 
 use super::bits::{COUNTERS_PER_WORD, WORD_BITS};
 use super::numbers::{Kind, Numbered, NumberedCall, Transitions};
-use super::window::Rules;
 use crate::model::Effect;
 use crate::sorting::sort_by_key;
 
@@ -71,7 +70,6 @@ impl Operation {
 pub(super) struct Problem<'a> {
     /// See [`Object::is_remote`](super::object::Object::is_remote).
     pub is_remote: bool,
-    pub rules: Rules,
     pub transitions: Transitions<'a>,
     /// The calls, by index.
     pub operations: Vec<Operation>,
@@ -98,8 +96,7 @@ impl<'a> Problem<'a> {
         let (counter_of, counters) = assign_counters(&operations);
         let (events, slots) = assign_slots(&order, &counter_of);
         let transitions = Transitions::new(object, calls.len(), slots + counters.len());
-        let (is_remote, rules) = (object.is_remote(), Rules::ALL);
-        Self { is_remote, rules, transitions, operations, events, slots, counters }
+        Self { is_remote: object.is_remote(), transitions, operations, events, slots, counters }
     }
 
     pub(super) fn slot_words(&self) -> usize {

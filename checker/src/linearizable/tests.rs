@@ -1,6 +1,7 @@
 //! Compares verdicts with independent oracles, and checks properties of histories of any size.
 
 mod agreement;
+mod borderline;
 mod cores;
 mod hints;
 mod large;

@@ -25,22 +25,8 @@ use super::numbers::State;
 use super::problem::{Event, EventKind, Operation, Problem};
 use crate::model::Effect;
 
-/// The rules that the search applies. They do not change the verdict; tests disable them one by one.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Rules {
-    pub pure_greedy: bool,
-    pub unobserved: bool,
-    pub equivalence: bool,
-    pub dominance: bool,
-}
-
-impl Rules {
-    pub(crate) const ALL: Self =
-        Self { pure_greedy: true, unobserved: true, equivalence: true, dominance: true };
-}
-
 /// A state and the status of the open operations. Bits of unused slots are zero.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub(super) struct Configuration<B> {
     pub state: State,
     pub masks: Masks<B>,
@@ -48,7 +34,7 @@ pub(super) struct Configuration<B> {
 
 /// The status of the open operations; a slot in neither set is required. `linearized` also contains the
 /// counters.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub(super) struct Masks<B> {
     pub linearized: B,
     pub optional: B,
@@ -64,7 +50,6 @@ pub(super) enum Candidate {
 /// The open operations just before an event. The window moves along the history in both directions.
 pub(super) struct Window<'a, B> {
     pub problem: &'a Problem<'a>,
-    rules: Rules,
     slot_words: usize,
     /// The index of the next event.
     pub at: usize,
@@ -85,7 +70,6 @@ impl<'a, B: Bits> Window<'a, B> {
         let empty = || B::empty(words);
         Self {
             problem,
-            rules: problem.rules,
             slot_words: problem.slot_words(),
             at: 0,
             open: empty(),
@@ -151,8 +135,7 @@ impl<'a, B: Bits> Window<'a, B> {
         let masks = &configuration.masks;
         let free = move |at| self.open.word(at) & !self.pure.word(at) & !masks.linearized.word(at);
         let in_slots = (0..self.slot_words).flat_map(move |at| slots(at, free(at)));
-        let in_slots = in_slots
-            .filter(move |slot| !self.rules.equivalence || !self.has_earlier_equivalent(masks, *slot));
+        let in_slots = in_slots.filter(move |slot| !self.has_earlier_equivalent(masks, *slot));
         let counters = 0..self.called.len() as u32;
         let in_counters = counters
             .filter(move |counter| self.linearized_count(masks, *counter) < self.called[*counter as usize]);
@@ -189,7 +172,7 @@ impl<'a, B: Bits> Window<'a, B> {
             Candidate::Slot(slot) => next.masks.linearized.add(slot),
             Candidate::Counter(counter) => next.masks.linearized.count_up(self.slot_words, counter),
         }
-        if self.rules.unobserved && operation.effect == Effect::Overwrite {
+        if operation.effect == Effect::Overwrite {
             self.make_overwritten_optional(&mut next.masks);
         }
         self.settle(&mut next);
@@ -198,9 +181,6 @@ impl<'a, B: Bits> Window<'a, B> {
 
     /// Whether configuration `a` can reach everything that `b` can. Their states are equal.
     pub(super) fn dominates(&self, a: &Masks<B>, b: &Masks<B>) -> bool {
-        if !self.rules.dominance {
-            return a == b;
-        }
         let slots = (0..self.slot_words).all(|at| {
             let (open, pure) = (self.open.word(at), self.pure.word(at));
             let required = |masks: &Masks<B>| open & !masks.linearized.word(at) & !masks.optional.word(at);
@@ -233,12 +213,10 @@ impl<'a, B: Bits> Window<'a, B> {
     fn put(&mut self, event: Event) {
         let operation = self.problem.operations[event.call as usize];
         self.occupants[event.place as usize] = operation;
-        self.pure.set(event.place, self.rules.pure_greedy && operation.effect == Effect::Pure);
+        self.pure.set(event.place, operation.effect == Effect::Pure);
         self.overwrite.set(event.place, operation.effect == Effect::Overwrite);
         self.earlier_equivalents[event.place as usize] = B::empty(self.problem.words());
-        if self.rules.equivalence {
-            self.order_equivalents(event.place, operation);
-        }
+        self.order_equivalents(event.place, operation);
         self.open.add(event.place);
     }
 
@@ -247,7 +225,7 @@ impl<'a, B: Bits> Window<'a, B> {
             for other in slots(at, self.open.word(at)) {
                 let equivalent = self.occupants[other as usize];
                 self.earlier_equivalents[other as usize].erase(new);
-                if equivalent.kind != operation.kind || other == new {
+                if equivalent.kind != operation.kind {
                     continue;
                 }
                 let (later, earlier) =
@@ -277,13 +255,9 @@ impl<'a, B: Bits> Window<'a, B> {
     }
 
     fn settle_slot(&self, configuration: &mut Configuration<B>, slot: u32) {
-        let is_pure = self.pure.has(slot);
-        if !is_pure && !self.rules.unobserved {
-            return;
-        }
         if self.problem.transitions.keeps(configuration.state, self.occupants[slot as usize].kind) {
             let masks = &mut configuration.masks;
-            if is_pure { masks.linearized.add(slot) } else { masks.optional.add(slot) }
+            if self.pure.has(slot) { masks.linearized.add(slot) } else { masks.optional.add(slot) }
         }
     }
 }

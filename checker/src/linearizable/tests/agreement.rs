@@ -1,5 +1,4 @@
-//! The search agrees with both oracles on small valid and corrupted histories, under every combination of
-//! rules.
+//! The search agrees with both oracles and with the shortcuts on small valid and corrupted histories.
 
 use history::Outcome;
 use proptest::prelude::*;
@@ -9,12 +8,11 @@ use super::registers::{Mix, check, long, small, stale_read};
 use crate::linearizable::calls::calls_of;
 use crate::linearizable::numbers::{Kind, Numbered, Numbers};
 use crate::linearizable::object::{Object, Shortcut};
+use crate::linearizable::objects::object;
 use crate::linearizable::objects::register::RegisterObject;
 use crate::linearizable::partition::split;
 use crate::linearizable::pieces;
-use crate::linearizable::problem::Problem;
-use crate::linearizable::search::{Answer, judge, search};
-use crate::linearizable::window::Rules;
+use crate::linearizable::search::{Answer, judge};
 use crate::meter::{Meter, Poller};
 use crate::model::{Register, RegisterOp};
 use crate::oracle::is_linearizable;
@@ -48,16 +46,17 @@ pub(super) fn stateright(history: &Rows) -> bool {
     tester.is_consistent()
 }
 
-/// The verdict with some rules only, with or without simplifying the calls.
-fn verdict_with(history: &Rows, rules: Rules, simplified: bool) -> bool {
+/// The verdicts of the search alone, without and with simplifying the calls. A check decides most small histories without it.
+pub(super) fn searched(spec: Spec, history: &Rows) -> [bool; 2] {
     let operations = &history.history().operations;
-    let object = RegisterObject::new(operations);
-    let (object, mut meter) = (Numbers::new(&object), Meter::start(&Budget::default()));
-    split(&object, operations).unwrap().iter().all(|partition| {
-        let calls = partition.calls(&object, operations);
-        let calls = if simplified { object.simplified(&calls, object.initial()) } else { calls };
-        let problem = Problem { rules, ..Problem::new(&object, &calls) };
-        search(&problem, object.initial(), u64::MAX, &mut meter) == Ok(Answer::Legal)
+    let object = object(spec, operations).unwrap();
+    let (object, mut meter) = (&*object.numbered(), Meter::start(&Budget::default()));
+    [false, true].map(|is_simplified| {
+        split(object, operations).unwrap().iter().all(|partition| {
+            let calls = partition.calls(object, operations);
+            let calls = if is_simplified { object.simplified(&calls, object.initial()) } else { calls };
+            judge(object, &calls, object.initial(), u64::MAX, &mut meter) == Ok(Answer::Legal)
+        })
     })
 }
 
@@ -76,7 +75,7 @@ fn zones_and_search(history: &Rows) -> Vec<(Option<Shortcut<Kind, ()>>, bool)> {
     both.collect()
 }
 
-fn is_legal_in_pieces(history: &Rows, size: usize) -> bool {
+pub(super) fn is_legal_in_pieces(history: &Rows, size: usize) -> bool {
     let (operations, meter) = (&history.history().operations, Meter::start(&Budget::default()));
     let (object, all) = (RegisterObject::new(operations), Vec::from_iter(0..operations.len() as u32));
     let chunks = all.chunks(size).map(|chunk| calls_of(&object, operations, chunk));
@@ -95,13 +94,9 @@ proptest! {
     }
 
     #[test]
-    fn every_combination_of_rules_gives_the_same_verdict((_, history) in small(36)) {
-        let expected = is_linearizable(Spec::Register, &history);
-        for bits in 0..32_u8 {
-            let on = |bit: u8| bits >> bit & 1 == 1;
-            let rules = Rules { pure_greedy: on(0), unobserved: on(1), equivalence: on(2), dominance: on(3) };
-            prop_assert_eq!(verdict_with(&history, rules, on(4)), expected, "{:?}", rules);
-        }
+    fn search_alone_agrees_with_the_oracle((_, history) in small(44)) {
+        prop_assume!(history.operations.len() <= 24);
+        prop_assert_eq!(searched(Spec::Register, &history), [is_linearizable(Spec::Register, &history); 2]);
     }
 
     #[test]

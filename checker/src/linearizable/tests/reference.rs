@@ -9,6 +9,7 @@ use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
 use serde_json::json;
 
+use super::agreement::searched;
 use crate::linearizable::stream::tests::streamed;
 use crate::oracle::is_linearizable;
 use crate::rows::Rows;
@@ -50,7 +51,7 @@ impl Tally {
     }
 }
 
-fn verdict(spec: Spec, rows: &Rows) -> CheckOutcome {
+pub(super) fn verdict(spec: Spec, rows: &Rows) -> CheckOutcome {
     linearizable(spec, &rows.history(), &Budget::default()).unwrap().result.outcome
 }
 
@@ -64,6 +65,7 @@ fn agrees(
     let expected = is_linearizable(spec, rows);
     prop_assert!(expected || is_corrupt, "what was played is legal");
     prop_assert_eq!(verdict(spec, rows) != CheckOutcome::Violation, expected, "{}: {:#?}", spec, rows);
+    prop_assert_eq!(searched(spec, rows), [expected; 2], "{}: {:#?}", spec, rows);
     // A stream gives the same outcome wherever it is cut.
     let has_result = rows.operations.iter().any(|row| row.outcome == Outcome::Ok);
     let mut rolls = steps.iter().map(|step| step.roll).cycle();
@@ -116,6 +118,56 @@ fn counter_may_gain_more_in_total_than_it_can_hold() {
     }
 }
 
+#[test]
+fn mismatch_of_a_version_has_to_touch_its_write_or_the_next_one() {
+    for (times, is_valid) in [((1, 3), true), ((2, 3), false), ((2, 4), true)] {
+        let mut rows = Rows::default();
+        rows.push(0, ("write", json!(7)), (Outcome::Ok, json!(1)), (0, 1));
+        rows.push(1, ("cas", json!([1, 9])), (Outcome::Ok, json!(false)), times);
+        rows.push(2, ("write", json!(8)), (Outcome::Ok, json!(2)), (4, 5));
+        assert_eq!(verdict(Spec::VersionedRegister, &rows) == CheckOutcome::Valid, is_valid, "{times:?}");
+    }
+}
+
+#[test]
+fn wrong_sum_is_shown_with_the_possible_ones_until_its_end() {
+    let rows = sequence(json!([["add", 3], ["add", -1, "?"], ["add", -2], ["read", null, 2], ["add", 1]]));
+    let finding = linearizable(Spec::Counter, &rows.history(), &Budget::default()).unwrap();
+    let range = finding.anomalies[0].range.as_ref().unwrap();
+    let steps = Vec::from_iter(range.steps.iter().map(|step| (step.time.0, step.least, step.most)));
+    assert_eq!((range.read, steps), (2, vec![(0, 0, 3), (5, 3, 3), (10, 2, 3), (20, 0, 3), (25, 0, 1)]));
+}
+
+#[test]
+fn operation_of_the_wrong_shape_gets_no_verdict() {
+    for (spec, operations) in [
+        (Spec::Counter, json!([["add", "1"], ["read"], ["read", null, 0.5]])),
+        (Spec::Kv, json!([["put", 1], ["append"], ["get", null, 1], ["cas", ["a", "b"]]])),
+        (Spec::Kv, json!([["cas", [1, "b"], true], ["cas", ["a", null], true]])),
+        (Spec::Set, json!([["contains", 1], ["read"]])),
+        (Spec::AppendList, json!([["read", null, 1]])),
+        (Spec::Mutex, json!([["acquire", null, -1], ["acquire", null, {}]])),
+        (Spec::VersionedRegister, json!([["write", 1], ["write", 1, false], ["read", null, [1, -1]]])),
+        (Spec::VersionedRegister, json!([["cas", [null, 1], 1], ["cas", [0, 1], true]])),
+        (Spec::Queue, json!([["push", 1], ["pop"]])),
+    ] {
+        for operation in operations.as_array().unwrap() {
+            let checked = linearizable(spec, &sequence(json!([operation])).history(), &Budget::default());
+            assert!(checked.is_err(), "{spec}: {operation}");
+        }
+    }
+}
+
+#[test]
+fn results_may_leave_out_what_is_not_there() {
+    for (spec, rows) in [
+        (Spec::AppendList, json!([["read"]])),
+        (Spec::Mutex, json!([["acquire"], ["release", null, true], ["acquire", null, true]])),
+    ] {
+        assert_eq!(verdict(spec, &sequence(rows)), CheckOutcome::Valid, "{spec}");
+    }
+}
+
 /// Whether every key has a valid order.
 fn has_valid_order(spec: Spec, history: &History) -> bool {
     let mut keys: BTreeMap<Option<String>, Rows> = BTreeMap::new();
@@ -127,10 +179,13 @@ fn has_valid_order(spec: Spec, history: &History) -> bool {
 fn generated_histories_are_valid_unless_a_violation_is_asked_for() {
     let seeds = u64::from(cases(100, 3000).cases).min(10_000);
     let check = |model: SimulatedModel| {
+        // Every order of insertions is a state of its own, so the time of the oracle grows exponentially with their number.
+        let has_list =
+            matches!(model.spec(), Spec::Queue | Spec::UnorderedQueue | Spec::Stack | Spec::AppendList);
         let mut wrong = 0;
         for seed in 0..seeds {
             let simulation = Simulation {
-                operations: 14 + seed % 10,
+                operations: 14 + seed % if has_list { 5 } else { 10 },
                 concurrency: 1 + seed as u32 % 4,
                 keys: 1 + seed / 4 % 2,
                 unknown_percent: if seed % 3 == 0 { 15.0 } else { 0.0 },
@@ -147,7 +202,6 @@ fn generated_histories_are_valid_unless_a_violation_is_asked_for() {
         }
         assert!(wrong * 3 >= seeds, "{model}: only {wrong} of {seeds} histories have a violation");
     };
-    // This is the longest test of the crate.
     std::thread::scope(|scope| {
         for model in objects() {
             scope.spawn(move || check(model));
