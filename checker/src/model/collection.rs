@@ -82,10 +82,7 @@ impl SequentialSpec for Collection {
 
     fn is_valid_step(&mut self, op: &CollectionOp, ret: &CollectionRet) -> bool {
         match (op, ret) {
-            (CollectionOp::Insert(_), CollectionRet::Inserted) => {
-                self.invoke(op);
-                true
-            }
+            (CollectionOp::Insert(_), CollectionRet::Inserted) => self.invoke(op) == *ret,
             (CollectionOp::Remove, CollectionRet::Empty) => self.elements.is_empty(),
             (CollectionOp::Remove, CollectionRet::Removed(value)) => self.remove(Some(*value)).is_some(),
             _ => false,

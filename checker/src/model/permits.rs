@@ -58,10 +58,7 @@ impl Permits {
                 self.held[place].1 += 1;
                 self.recognize(place, client);
             }
-            None => {
-                self.held.push((client, 1));
-                self.held.sort_unstable();
-            }
+            None => self.held.insert(self.held.partition_point(|(holder, _)| *holder < client), (client, 1)),
         }
         true
     }

@@ -83,20 +83,16 @@ impl<'a> Texts<'a> {
     pub(super) fn longer(&self, of: u32, len: u32, suffix: &[u8]) -> Text {
         let prefix = self.bytes_of(of, len);
         let from = &self.observed[of as usize..];
-        let rest = |at: usize| from.get(at).and_then(|(_, observed)| observed.strip_prefix(prefix));
-        let is_before = |at: usize| rest(at).is_some_and(|rest| rest < suffix);
+        let rest = |(_, observed): &SortKey<'a>| observed.strip_prefix(prefix);
+        let is_before = |observed: &SortKey<'a>| rest(observed).is_some_and(|rest| rest < suffix);
         let (mut before, mut beyond) = (0, 1);
-        while is_before(beyond - 1) {
+        while from.get(beyond - 1).is_some_and(is_before) {
             (before, beyond) = (beyond, 2 * beyond);
         }
         // The element that ends the doubling is not less, so the answer is there or before.
-        let mut last = beyond - 1;
-        while before < last {
-            let middle = usize::midpoint(before, last);
-            if is_before(middle) { before = middle + 1 } else { last = middle }
-        }
-        match rest(last).filter(|rest| rest.starts_with(suffix)) {
-            Some(_) => Text::Beginning { of: of + last as u32, len: len + suffix.len() as u32 },
+        let first = before + from[before..from.len().min(beyond - 1)].partition_point(is_before);
+        match from.get(first).and_then(rest).filter(|rest| rest.starts_with(suffix)) {
+            Some(_) => Text::Beginning { of: of + first as u32, len: len + suffix.len() as u32 },
             None => Text::Dead,
         }
     }

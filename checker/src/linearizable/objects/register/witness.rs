@@ -152,11 +152,26 @@ fn explains(order: &[&RegisterCall], between: Vec<(Position, &RegisterCall)>) ->
         next.is_some() && latest_start <= call.end_or_never()
     };
     (0..=order.len()).all(|gap| {
-        while let Some((_, call)) = between.next_if(|((at, _), _)| *at as usize == gap) {
-            if !takes_effect(call) {
-                return false;
-            }
-        }
-        order.get(gap).is_none_or(|call| takes_effect(call))
+        let in_gap = std::iter::from_fn(|| between.next_if(|((at, _), _)| *at as usize == gap));
+        in_gap.map(|(_, call)| call).chain(order.get(gap).copied()).all(&mut takes_effect)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::RegisterRet;
+
+    #[test]
+    fn order_against_a_result_or_real_time_is_no_witness() {
+        let call = |op, ret, time| RegisterCall::new(0, op, Some(ret), Nanos(time), Some(Nanos(time)));
+        let write = call(RegisterOp::Write(ValueId::TRUE), RegisterRet::Written, 5);
+        for (value, time, expected) in
+            [(ValueId::TRUE, 5, true), (ValueId::TRUE, 4, false), (ValueId::FALSE, 5, false)]
+        {
+            let read = call(RegisterOp::Read, RegisterRet::Read(value), time);
+            assert_eq!(explains(&[&write, &read], Vec::new()), expected);
+            assert_eq!(explains(&[&write], vec![((1, false), &read)]), expected);
+        }
+    }
 }

@@ -54,7 +54,7 @@ pub(super) fn have_places(calls: &[VersionedCall], written: Vec<u64>) -> Option<
     }
 }
 
-/// The written versions, each with the range of times that all operations allow for its write.
+/// The written versions, each with the range of times that the operations on it and on earlier ones allow for its write.
 fn versions(calls: &[VersionedCall], numbers: Vec<u64>) -> Option<Vec<Version>> {
     let unbounded = |number| Version { number, earliest: Nanos(0), latest: Nanos(u64::MAX) };
     let mut versions: Vec<Version> = numbers.into_iter().map(unbounded).collect();
@@ -73,9 +73,6 @@ fn versions(calls: &[VersionedCall], numbers: Vec<u64>) -> Option<Vec<Version>> 
     }
     for at in 1..versions.len() {
         versions[at].earliest = versions[at].earliest.max(versions[at - 1].earliest);
-    }
-    for at in (1..versions.len()).rev() {
-        versions[at - 1].latest = versions[at - 1].latest.min(versions[at].latest);
     }
     Some(versions)
 }
