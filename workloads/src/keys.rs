@@ -8,7 +8,6 @@ use std::ops::Range;
 
 use crate::Rng;
 
-/// The keys of a workload.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Keys {
     /// The prefix of their names.
@@ -48,7 +47,6 @@ impl Keys {
             .collect()
     }
 
-    /// The name of a key.
     pub(crate) fn name(&self, key: u64) -> String {
         format!("{}{key}", self.prefix)
     }

@@ -85,7 +85,6 @@ impl Action {
         }
     }
 
-    /// Its partitions.
     pub(crate) fn partitions(&self) -> Vec<&str> {
         match self {
             Self::Assign(partitions) => partitions.iter().map(String::as_str).collect(),

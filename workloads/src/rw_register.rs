@@ -25,7 +25,6 @@ const VALUES_EACH: u64 = MOST_KEYS + 1;
 
 pub(crate) struct RwRegister;
 
-/// The shape of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Shape {
     /// Reads all.

@@ -120,7 +120,6 @@ pub(crate) fn calls_of<O: Object>(object: &O, operations: &Operations, positions
     calls
 }
 
-/// The calls by the times at which they began.
 pub(super) fn by_start(calls: &[NumberedCall]) -> Vec<&NumberedCall> {
     let mut by_start: Vec<&NumberedCall> = calls.iter().collect();
     sort_by_key(&mut by_start, |call| (call.start, call.position));

@@ -23,7 +23,6 @@ const MAX_LISTED: usize = 24;
 /// The maximum number of possible states that a sentence lists. A counter has bounds instead.
 const MAX_STATES: usize = 4;
 
-/// Explains a core as an anomaly.
 pub(super) fn explain(
     object: &dyn Numbered,
     operations: &Operations,

@@ -59,7 +59,6 @@ impl<O: Object> AnyObject for O {
 pub(crate) trait Numbered {
     fn is_remote(&self) -> bool;
 
-    /// The memory of the object, in bytes.
     fn object_bytes(&self) -> u64;
 
     /// The memory of all numbers after `more` further states, in bytes, at the peak of a reallocation.
@@ -99,7 +98,6 @@ pub(crate) trait Numbered {
     /// The kinds that a call of unknown outcome can have in a state; `None` when it keeps its kind.
     fn outcomes(&self, state: State, kind: Kind) -> Option<Vec<Kind>>;
 
-    /// The effect of a call of a kind.
     fn effect(&self, kind: Kind) -> Effect;
 
     /// The number of states so far.
@@ -114,20 +112,16 @@ pub(crate) trait Numbered {
     /// Simplifies calls that begin in a state.
     fn simplified(&self, calls: &[NumberedCall], start: State) -> Vec<NumberedCall>;
 
-    /// Whether the calls can be left out.
     fn removable(&self, calls: &[NumberedCall]) -> Vec<Removal>;
 
     fn prefers_changes(&self) -> bool;
 
-    /// The states to try when nothing is known about earlier operations.
     fn any_start(&self, calls: &[NumberedCall]) -> Vec<State>;
 
     fn show_states(&self, states: &[State]) -> String;
 
-    /// A call and its result in words.
     fn show_call(&self, call: &NumberedCall) -> String;
 
-    /// What readers call the object.
     fn noun(&self) -> &'static str;
 
     /// What contradicts the failing call of a core, which can have taken effect in these states.
@@ -183,7 +177,6 @@ impl<'a, O: Object> Numbers<'a, O> {
         numbered
     }
 
-    /// Calls with numbers.
     pub(crate) fn calls(&self, calls: Vec<CallOf<O>>) -> Vec<NumberedCall> {
         calls.into_iter().map(|call| self.number(call)).collect()
     }

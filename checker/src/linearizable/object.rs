@@ -182,7 +182,6 @@ pub(crate) enum Shortcut<P, R> {
     Illegal(Vec<Call<P, R>>),
 }
 
-/// The shortcut result of an object.
 pub(crate) type ShortcutOf<O> = Shortcut<<O as Object>::Op, <O as Object>::Ret>;
 
 impl<P: Clone, R: Clone> Shortcut<P, R> {
@@ -209,13 +208,11 @@ pub(crate) struct Case<'a, O: Object + ?Sized> {
     pub states: &'a [O::State],
 }
 
-/// An input of the wrong shape.
 pub(crate) fn malformed_input(operations: &Operations, at: usize, expected: Shape) -> CheckError {
     let (function, found) = (function(operations, at).to_owned(), found(operations, operations.input(at)));
     CheckError::MalformedInput { index: operations.index(at), function, expected, found }
 }
 
-/// An output of the wrong shape.
 pub(crate) fn malformed_output(operations: &Operations, at: usize, expected: Shape) -> CheckError {
     let (function, found) = (function(operations, at).to_owned(), found(operations, operations.output(at)));
     CheckError::MalformedOutput { index: operations.index(at), function, expected, found }

@@ -20,7 +20,6 @@ pub(crate) struct Partition {
 }
 
 impl Partition {
-    /// The key, when there is one.
     pub(crate) fn key<'a>(&self, operations: &'a Operations) -> Option<&'a str> {
         operations.names().get(self.key)
     }

@@ -13,7 +13,6 @@ use serde_json::Value;
 
 use super::{Random, Simulation, Summary, UNIT_NS, Violation};
 
-/// The shortest operation.
 const SHORTEST_NS: u64 = UNIT_NS / 5;
 /// The difference to the longest one.
 const SPREAD_NS: u64 = UNIT_NS * 8 / 5;
@@ -41,11 +40,9 @@ pub(super) enum Effect {
 pub(super) struct Turn {
     /// The number of the client, from 0. It stays the same when the client continues as a new process.
     pub client: usize,
-    /// The key of the operation.
     pub key: u64,
     /// The number of earlier invocations, for unique values.
     pub serial: u64,
-    /// When the operation will take effect.
     pub effect: Effect,
 }
 

@@ -14,7 +14,6 @@ use crate::model::collection::Kind;
 use crate::model::{Collection, CollectionOp, CollectionRet, Effect, Model};
 use crate::text::show_value;
 
-/// A call of a queue or a stack.
 pub(crate) type CollectionCall = Call<CollectionOp, CollectionRet>;
 
 /// A queue or a stack per key; a remove returns `null` when the collection is empty.

@@ -29,7 +29,6 @@ pub(crate) enum Input {
     Delete,
 }
 
-/// The names of the functions.
 pub(crate) const FUNCTIONS: [&str; 5] = ["get", "put", "append", "cas", "delete"];
 
 impl Input {
@@ -62,7 +61,6 @@ impl Input {
 /// The result of a get.
 pub(crate) const GOT: Shape = "a string or null";
 
-/// A call on a key.
 type KvCall = Call<Input, RegisterRet>;
 
 /// A string per key.

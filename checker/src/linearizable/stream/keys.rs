@@ -21,10 +21,8 @@ pub(super) trait Judge {
     /// Checks the key of the last operation.
     fn judge_due(&mut self, until: Nanos);
 
-    /// Checks every key.
     fn judge_all(&mut self, until: Nanos);
 
-    /// Marks every key as lost.
     fn mark_all_lost(&mut self, why: &str);
 
     /// Renumbers the values.

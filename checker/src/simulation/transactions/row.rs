@@ -34,7 +34,6 @@ impl View {
     }
 }
 
-/// Which commit of which site.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Commit {
     pub site: usize,
