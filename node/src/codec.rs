@@ -399,4 +399,16 @@ pub(crate) mod tests {
     fn impossibly_high_term_is_rejected() {
         assert_eq!(Term::decode(Term(MAX_TERM + 1).encode()), Err(DecodeError::InvalidTerm));
     }
+
+    #[test]
+    fn inconsistent_membership_is_rejected() {
+        let id = NodeId::new("n1").expect("a legal name");
+        for members in [
+            Membership { learners: [id].into(), ..Membership::of_voters([id]) },
+            Membership { outgoing: [id].into(), ..Membership::default() },
+            Membership { addresses: [(id, ([127, 0, 0, 1], 7).into())].into(), ..Membership::default() },
+        ] {
+            assert_eq!(Membership::decode(members.encode()), Err(DecodeError::InvalidMembership));
+        }
+    }
 }

@@ -119,6 +119,18 @@ async fn concurrent_requests_are_limited_except_for_those_of_operators() {
 }
 
 #[tokio::test]
+async fn outcome_is_unknown_only_if_a_change_has_reached_the_driver() {
+    let mut fixture = start(Limits { connections: 8, ..SMALL }).await;
+    for head in ["PUT /kv/a", "POST /members", "POST /leader", "GET /kv/a"] {
+        let (mut stream, _) = fixture.open(head, b"").await;
+        let error = if head.starts_with("GET") { "no-quorum" } else { "unknown-outcome" };
+        assert_eq!(read_error(&mut stream).await, (503, error.to_owned()), "{head}");
+    }
+    fixture.requests.close();
+    assert_eq!(fixture.error_of("PUT /kv/a", b"").await, (421, "not-leader".to_owned()));
+}
+
+#[tokio::test]
 async fn total_size_of_bodies_is_limited() {
     let mut fixture = start(Limits { requests: 4, ..SMALL }).await;
     let (_first, _one) = fixture.open("PUT /kv/a", &vec![b'x'; 60 << 10]).await;

@@ -228,3 +228,48 @@ fn listing(entries: &[Entry]) -> String {
     text.push(']');
     text
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::{Append, Config, Jitter, Log, Membership, Millis, RequestId};
+
+    /// The node is elected, commits an entry and answers a read. The next leader replaces its last entry.
+    #[test]
+    fn trace_has_every_step_and_only_the_replies_that_count() {
+        let ids @ [one, two, three] = ["1", "2", "3"].map(|id| NodeId::new(id).expect("a legal name"));
+        let config = Config::new(one, Millis(20), Millis(150));
+        let log = Log::recovered(None, Membership::of_voters(ids), Vec::new());
+        let mut core = Core::new(config, HardState::default(), log, None, Millis(0), Jitter(0));
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let mut trace = Trace::begin(file.path(), &core, false).expect("a working disk");
+        let receive = |from, term, body| Input::Receive { from, message: Message { term: Term(term), body } };
+        let at = |term, index| LogPosition { term: Term(term), index: Index(index) };
+        let entries = vec![Entry { index: Index(2), term: Term(2), payload: Payload::Noop }];
+        for input in [
+            receive(three, 0, Body::Heartbeat { commit: Index(0), round: Round(0) }),
+            receive(three, 0, Body::TimeoutNow),
+            receive(three, 0, Body::VoteReply { granted: true }),
+            receive(three, 1, Body::VoteReply { granted: false }),
+            receive(three, 1, Body::Vote { last: at(0, 0), transferred: false }),
+            receive(two, 1, Body::VoteReply { granted: true }),
+            receive(two, 1, Body::AppendReply(AppendReply::Accepted { matched: Index(1) })),
+            Input::Read { request: RequestId(1) },
+            receive(three, 0, Body::HeartbeatReply { round: Round(9) }),
+            receive(two, 1, Body::HeartbeatReply { round: Round(1) }),
+            Input::Propose { request: RequestId(2), command: "x".into() },
+            receive(two, 2, Body::Vote { last: at(1, 2), transferred: true }),
+            receive(three, 2, Body::Append(Append { previous: at(1, 1), entries, commit: Index(2) })),
+        ] {
+            let mut next = Some(input);
+            while let Some(input) = next {
+                trace.receive(&input);
+                let effects = core.step(Millis(0), [input]);
+                trace.record_step(&core, &effects).expect("a working disk");
+                next = effects.persist.map(|write| Input::Persisted(write.io));
+            }
+        }
+        expect_test::expect_file![concat!(env!("CARGO_MANIFEST_DIR"), "/src/server/trace.txt")]
+            .assert_eq(&std::fs::read_to_string(file.path()).expect("a file"));
+    }
+}

@@ -339,6 +339,32 @@ fn snapshot_replaces_a_shorter_or_conflicting_log() {
     }
 }
 
+/// Recovery does not reset a log that ends before the snapshot, so later entries follow the truncation.
+#[test]
+fn entry_that_was_truncated_does_not_conflict_with_the_snapshot() {
+    for (from, kept) in [(2, 1), (3, 1), (4, 0)] {
+        let (directory, _) = three_batches();
+        directory.append([write(voted(3), Some(from), vec![entry(4, 3, 1)])]);
+        directory.save(&snapshot(3, 3));
+        let recovered = directory.recover();
+        assert_eq!((recovered.damage, recovered.entries.len()), (None, kept), "truncated from {from}");
+    }
+}
+
+#[test]
+fn complete_batch_with_impossible_records_is_damage() {
+    for (batch, reason) in [
+        (write(voted(1), None, vec![]), "the term decreases"),
+        (write(None, None, vec![entry(5, 3, 1)]), "an entry has a later term than the node"),
+        (write(None, None, vec![entry(6, 2, 1)]), "the entries are not contiguous"),
+        (write(None, None, vec![entry(4, 2, 1)]), "the entries are not contiguous"),
+    ] {
+        let (directory, _) = three_batches();
+        directory.append([batch]);
+        assert!(directory.recover().damage.is_some_and(|damage| damage.contains(reason)), "{reason}");
+    }
+}
+
 #[test]
 fn older_and_unfinished_snapshots_are_deleted() {
     let (directory, _) = three_batches();

@@ -57,6 +57,7 @@ impl World {
             #[cfg(feature = "mutants")]
             ["mutant", id] => self.mutant = Some(Mutant::parse(id).expect("a catalogued id")),
             ["limit", "pending-proposals", _] => limits.pending_proposals = number(2),
+            ["limit", "pending-reads", _] => limits.pending_reads = number(2),
             ["limit", "pending-bytes", _] => limits.pending_bytes = number(2),
             ["limit", "inflight-messages", _] => limits.inflight_messages = number(2),
             ["limit", "needed-entries", _] => limits.needed_entries = number(2) as u64,

@@ -134,7 +134,7 @@ fn replacement_of_all_voters_with_slow_disks_and_a_crash_is_safe() {
     check_all_states(scope, &[CHANGE]);
 }
 
-/// More than ten million states.
+/// `--nocapture` shows the number of its states.
 #[test]
 #[ignore = "takes minutes; `cargo xtask nightly` runs it"]
 fn two_concurrent_writes_with_slow_disks_and_a_crash_are_safe() {
