@@ -216,3 +216,18 @@ fn load_window(history: &History, events: &[RunEvent], end: Nanos) -> (Nanos, Na
         next.or_else(|| load().map(|operation| operation.ret.unwrap_or(operation.call)).max()).unwrap_or(end);
     (from, to.max(from))
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_operations_that_change_nothing_are_reads() {
+        let reads = |f: &str, input| is_read(&Operation { f: f.into(), input, ..Operation::default() });
+        assert!(["read-all", "get", "scan", "poll"].iter().all(|f| reads(f, Value::Null)));
+        assert!(reads("txn", json!([["r", "x"], ["poll"]])));
+        assert!(!reads("txn", json!([["r", "x"], ["w", "x", 1]])) && !reads("add", json!([])));
+    }
+}

@@ -179,10 +179,14 @@ mod tests {
             message("n0", "n2", false, carrying()),
             message("n0", "n1", true, carrying()),
             message("n1", "n0", true, carrying()),
+            message("n1", "c8", true, carrying()),
+            message("n1", "n2", false, json!({"message": "17"})),
+            message("n0", "n2", true, json!({"known": {"17": true}})),
+            message("n3", "n2", false, carrying()),
         ];
         let drawn = spread(&messages, "17");
         let drawn: Vec<(&str, &str)> =
             drawn.iter().map(|sent| (sent.message.src.as_str(), sent.message.dest.as_str())).collect();
-        assert_eq!(drawn, [("c7", "n0"), ("n0", "n2"), ("n0", "n1")]);
+        assert_eq!(drawn, [("c7", "n0"), ("n0", "n2"), ("n0", "n1"), ("n1", "n2"), ("n0", "n2")]);
     }
 }

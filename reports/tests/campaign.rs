@@ -9,13 +9,15 @@ use jiff::ToSpan;
 use jiff::civil::{Date, date};
 use proptest::prelude::*;
 use reports::campaign::{
-    Build, Cell, Gone, PlanHeader, PlannedRun, RunResult, Started, Status, Summary, annotations, headline,
-    render,
+    Build, Cell, Earlier, Gone, Known, PlanHeader, PlannedRun, RunResult, Started, Status, Summary,
+    annotations, headline, render,
 };
 
 use crate::campaigns::campaign;
+use crate::snapshot::{assert_stored, lines_with};
 
 mod campaigns;
+mod snapshot;
 
 /// The summary and all files of a campaign whose results come from several places.
 fn report(runs: u32, places: &[Vec<u32>]) -> (Summary, reports::campaign::Files) {
@@ -91,8 +93,6 @@ fn names_of_test_cases_do_not_depend_on_seeds() {
     let second = render(&Summary::of(&header, &planned, Vec::new()), "").unwrap().junit;
     assert_eq!(names(&first).len(), 100);
     assert_eq!(names(&first), names(&second));
-    assert!(first.contains("classname=\"etcd.register\""), "{first}");
-    assert!(first.contains("seed 2"), "{first}");
 }
 
 #[test]
@@ -106,7 +106,11 @@ fn texts_stay_within_the_limits_of_github() {
     let summary = Summary::of(&header, &planned, results);
     let markdown = render(&summary, "").unwrap().markdown;
     assert!((10_000..65_536).contains(&markdown.len()), "{}", markdown.len());
-    assert!(markdown.contains("more, see index.html"));
+    expect![[r#"
+        - … and 1346 more, see index.html
+        - … and 1470 more, see index.html
+        - … and 28 more, see index.html"#]]
+    .assert_eq(&lines_with(&markdown, &["see index.html"]));
     let commands = annotations(&summary);
     let of = |level: &str| commands.lines().filter(|line| line.starts_with(level)).count();
     assert_eq!((of("::error "), of("::notice ")), (10, 1));
@@ -133,26 +137,26 @@ fn page_needs_no_other_files_and_escapes_what_it_shows() {
 
 #[test]
 fn failures_do_not_refer_to_operations_that_only_their_report_lists() {
-    let (header, planned, mut results) = campaign(10);
+    let (header, planned, mut results) = campaign(1);
     for result in &mut results {
         (result.code, result.outcome) = (1, RunOutcome::Violation);
         result.reason =
             "The read returned 1. No order of the 3 operations below explains all results.".into();
     }
     let files = render(&Summary::of(&header, &planned, results), "").unwrap();
-    for text in [files.html, files.markdown] {
-        assert!(text.contains("The read returned 1.") && !text.contains("operations below"), "{text}");
-    }
+    expect![[r#"
+        <p>The read returned 1.</p>
+        - **etcd: register, kill, 3 nodes** violation, 1 of 1 run: The read returned 1."#]]
+    .assert_eq(&lines_with(&(files.html + &files.markdown), &["The read"]));
 }
 
 #[test]
 fn names_of_violations_are_explained_on_the_page() {
     let (header, planned, results) = campaign(1);
     let page = render(&Summary::of(&header, &planned, [lost_write(&results[0])]), "").unwrap().html;
-    let lines: Vec<&str> = page.lines().filter(|line| line.contains("name-lost-write")).collect();
     expect![[r##"
         <h3>etcd: register, kill, 3 nodes <a class="tag" href="#name-lost-write">lost write</a></h3>
-        <div id="name-lost-write"><dt>lost write</dt><dd class="meaning">an acknowledged write is gone for good.</dd></div>"##]].assert_eq(&lines.join("\n"));
+        <div id="name-lost-write"><dt>lost write</dt><dd class="meaning">an acknowledged write is gone for good.</dd></div>"##]].assert_eq(&lines_with(&page, &["name-lost-write"]));
 }
 
 #[test]
@@ -178,16 +182,27 @@ fn earlier_start_is_a_sentence_of_its_own() {
         ..results[0].clone()
     };
     let summary = Summary::of(&header, &planned, results);
-    let files = render(&summary, "").unwrap();
-    for text in [files.html, files.markdown, annotations(&summary)] {
-        assert!(text.contains("n1 exited with status 1. Nodes started in other runs"), "{text}");
-    }
+    expect![[r#"
+        - **etcd: register, kill, 3 nodes** not-started, 1 of 1 run: n1 exited with status 1. Nodes started in other runs of this campaign, but it is not known which builds were tested.
+        ::error title=etcd%3A register%2C kill%2C 3 nodes%3A not-started%2C 1 of 1 run::n1 exited with status 1. Nodes started in other runs of this campaign, but it is not known which builds were tested.
+        <p>n1 exited with status 1. Nodes started in other runs of this campaign, but it is not known which builds were tested.</p>"#]].assert_eq(&lines_with(&texts(&summary), &["Nodes started"]));
+}
+
+/// All reports of a campaign, without the style sheet.
+fn texts(summary: &Summary) -> String {
+    let files = render(summary, "report").unwrap();
+    let page = files.html.rsplit_once("</style>").unwrap().1;
+    [&files.markdown, &annotations(summary), &files.junit, page].join("\n---\n")
 }
 
 #[test]
-fn headline_counts_every_status() {
-    let summary = report(100, &[(1..=100).collect()]).0;
-    expect!["100 runs: 6 cells fail, all new since 2026-12-19. 6 failed, 1 infrastructure, 1 not run, 3 unknown, 1 known to fail, 88 passed"].assert_eq(&headline(&summary));
+fn reports_with_every_status_are_as_stored() {
+    let (mut header, mut planned, mut results) = campaign(130);
+    header.nights.drain(..17);
+    planned.retain(|planned| [1, 2, 5, 9, 13, 17, 25, 71, 96, 102].contains(&planned.run));
+    // The first run is expected to find a violation, and does not.
+    (planned[0].expect, results[0].code) = ("violation".into(), 1);
+    assert_stored("campaign", &texts(&Summary::of(&header, &planned, results)));
 }
 
 /// The build that a night tests, how many of its runs fail, and how many it has.
@@ -236,22 +251,9 @@ fn gone(summary: &Summary) -> Option<(Gone, String)> {
 #[test]
 fn failure_is_new_in_its_first_night_and_then_has_a_date() {
     let all = nights(&[(1, 0, 3), (2, 2, 3), (3, 3, 3)]);
-    assert!(!headline(&all[0]).contains("new"), "there is nothing to compare with");
-    let texts = |summary: &Summary| {
-        let files = render(summary, "report").unwrap();
-        [files.html, files.markdown, files.junit, annotations(summary)]
-    };
+    expect!["3 runs: 3 passed"].assert_eq(&headline(&all[0]));
     expect!["3 runs: 1 cell fails, new since 2026-12-20. 2 failed, 1 passed"].assert_eq(&headline(&all[1]));
     expect!["3 runs: 1 cell fails, none of them new. 3 failed"].assert_eq(&headline(&all[2]));
-    for text in texts(&all[1]) {
-        assert!(text.contains("new") && !text.contains("since 2026-12-21"), "{text}");
-    }
-    for text in texts(&all[2]) {
-        assert!(text.replace("%2C", ",").contains("since 2026-12-21, 2 nights"), "{text}");
-    }
-    for text in texts(&all[2]).into_iter().take(2) {
-        assert!(text.contains("passed on 2026-12-20 with c1"), "{text}");
-    }
 }
 
 #[test]
@@ -273,13 +275,51 @@ fn fixed_failure_is_not_flaky_and_a_flaky_one_is_not_fixed() {
         .assert_eq(&words);
 }
 
+/// It is new, stays, is flaky, is not seen, is fixed, is no news, and comes back.
+#[test]
+fn reports_of_a_failure_over_several_nights_are_as_stored() {
+    let all =
+        nights(&[(1, 0, 1), (2, 2, 3), (3, 3, 3), (3, 0, 1), (4, 0, 1), (4, 0, 3), (4, 0, 1), (5, 1, 1)]);
+    let parts = ["lost write", "### ", "ailure", "night", "before: ", "passed on", "<section"];
+    assert_stored(
+        "nights",
+        &all.iter().map(|night| lines_with(&texts(night), &parts) + "\n\n").collect::<String>(),
+    );
+}
+
+#[test]
+fn known_failure_that_is_gone_is_not_reported_as_fixed() {
+    let mut summary = nights(&[(1, 3, 3), (2, 0, 6)]).remove(1);
+    let known = &mut summary.plan.known;
+    known.push(Known { cell: "mykv".into(), kind: "lost".into(), ..known[0].clone() });
+    assert_eq!(headline(&summary), "6 runs: 1 failure fixed. 6 passed");
+}
+
+#[test]
+fn failure_is_remembered_for_two_weeks() {
+    let failed = &nights(&[(1, 3, 3)])[0];
+    let after = |days: i64| night(Some(failed), failed.plan.date + days.days(), "--nodes=3", (1, 0, 1));
+    assert_eq!([14, 15].map(|days| gone(&after(days)).is_some()), [true, false]);
+}
+
+#[test]
+fn seed_that_failed_and_passes_is_flaky_only_with_the_same_build() {
+    let Summary { plan, runs, .. } = &nights(&[(1, 1, 2)])[0];
+    let is_flaky = |date, digest: &str, code| {
+        let earlier = Some(Earlier { date, kinds: vec!["lost".into()], target_digest: String::new() });
+        let result = RunResult { code, build_digest: Some(digest.into()), ..runs[1].result.clone().unwrap() };
+        Summary::of(plan, &[PlannedRun { earlier, ..runs[1].planned.clone() }], [result]).runs[0].flaky
+    };
+    assert!(is_flaky(plan.date, "digest 1", 0));
+    assert!(!is_flaky(plan.date, "digest 2", 0) && !is_flaky(plan.date, "digest 1", 1));
+    assert!(!is_flaky(plan.date - 1.day(), "digest 1", 0), "the build of that night is not known");
+}
+
 #[test]
 fn failure_that_comes_back_after_it_was_fixed_is_new() {
     let all = nights(&[(1, 3, 3), (2, 0, 6), (2, 0, 6), (3, 1, 3)]);
-    let page = |night: usize| render(&all[night], "").unwrap().html;
-    assert_eq!([1, 2].map(|night| page(night).contains("id=\"fixed\"")), [true, false], "it is news once");
+    assert_eq!(headline(&all[2]), "6 runs: 6 passed", "a fix is news once");
     expect!["3 runs: 1 cell fails, new since 2026-12-22. 1 failed, 2 passed"].assert_eq(&headline(&all[3]));
-    assert!(page(3).contains("counted as fixed since 2026-12-21"), "{}", page(3));
 }
 
 proptest! {
@@ -318,7 +358,10 @@ fn summary_of_an_older_version_is_complete_and_can_be_continued() {
     let written = serde_json::to_string(&old).unwrap();
     assert_eq!(written + "\n", OLD, "nothing is lost or added");
     let page = render(&old, "").unwrap().html;
-    assert!(page.contains("Element 896 is lost.") && page.contains("class=\"tag\">lost<"), "{page}");
+    expect![[r#"
+        <h3>liar: set, no faults, 3 nodes <span class="tag">lost</span></h3>
+        <p>The read of process 1 (via n2) did not return 896. Element 896 is lost.</p>"#]]
+    .assert_eq(&lines_with(&page, &["Element 896", "class=\"tag\">lost<"]));
 
     let mut header = old.plan.clone();
     header.date = date(2026, 12, 22);
@@ -328,9 +371,9 @@ fn summary_of_an_older_version_is_complete_and_can_be_continued() {
     expect!["4 runs: 1 cell fails, none of them new. 1 failed, 1 unknown, 2 passed"]
         .assert_eq(&headline(&again));
     let page = render(&again, "").unwrap().html;
-    assert!(page.contains("since 2026-12-20, 3 nights"), "{page}");
+    expect![[r#"<h3>liar: set, no faults, 3 nodes <span class="tag">lost</span> <span class="since">since 2026-12-20, 3 nights</span></h3>"#]].assert_eq(&lines_with(&page, &["since 2026"]));
     let passed = old.runs.iter().filter_map(|row| row.result.clone()).filter(|result| result.run != 1);
     let summary = Summary::of(&header, &planned, passed);
     let (state, words) = gone(&summary).unwrap();
-    assert!(state == Gone::NotSeen && words.contains("cannot be compared"), "{words}");
+    expect!["NotSeen: before: 1 of 2 runs; the builds cannot be compared: it is not known which builds were tested"].assert_eq(&format!("{state:?}: {words}"));
 }

@@ -1,7 +1,6 @@
 //! Renders complete run directories and checks the contents of the files.
 
 use std::fs;
-use std::path::Path;
 
 use checker::RunOutcome;
 use expect_test::expect;
@@ -10,9 +9,11 @@ use serde_json::{Value, json};
 
 use crate::fixture::{MALICIOUS, Scenario, write};
 use crate::rendered::{TestRun, assert_escaped, assert_no_request, rendered, without_drawings};
+use crate::snapshot::{assert_stored, lines_with};
 
 mod fixture;
 mod rendered;
+mod snapshot;
 
 #[test]
 fn output_depends_on_neither_earlier_outputs_nor_the_path_of_the_run_directory() {
@@ -34,37 +35,48 @@ fn history_that_was_read_is_not_read_again() {
     assert!(first == run.outputs());
 }
 
-/// `UPDATE_EXPECT=1` rewrites `tests/rendered/*.txt`.
+/// Compares all texts about a run with the stored ones.
+fn check_outputs(name: &str, run: &TestRun) {
+    let (html, junit) = (run.html(), run.junit());
+    assert_escaped(&html, "report.html");
+    assert_escaped(&junit, "junit.xml");
+    assert_no_request(&html);
+    quick_junit::Report::deserialize_from_str(&junit).unwrap();
+    let summary = reports::summary_within(&run.verdict(), Some(&run.dir), None);
+    let all = [summary, without_drawings(&html), junit, run.read("metrics.json")].join("\n---\n");
+    // The logs of the nodes have hundreds of these lines.
+    let all: String = all.split_inclusive('\n').filter(|line| !line.contains("last_index")).collect();
+    assert_stored(name, &all.replace(&run.dir.dir.display().to_string(), "RUN"));
+}
+
 #[test]
 fn outputs_are_as_stored_and_need_no_other_files() {
     for outcome in [RunOutcome::Valid, RunOutcome::Violation, RunOutcome::Unknown, RunOutcome::Infrastructure]
     {
-        let run = rendered(outcome);
-        let (html, junit) = (run.html(), run.junit());
-        assert_escaped(&html, "report.html");
-        assert_escaped(&junit, "junit.xml");
-        assert_no_request(&html);
-        quick_junit::Report::deserialize_from_str(&junit).unwrap();
-        let summary = reports::summary_within(&run.verdict(), Some(&run.dir), None);
-        let metrics = fs::read_to_string(run.dir.metrics()).unwrap();
-        let all = [summary, without_drawings(&html), junit, metrics].join("\n---\n");
-        // The logs of the nodes have hundreds of these lines.
-        let all: String = all.split_inclusive('\n').filter(|line| !line.contains("last_index")).collect();
-        let name = format!("tests/rendered/{outcome:?}.txt").to_lowercase();
-        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(name);
-        expect_test::expect_file![file].assert_eq(&all.replace(&run.dir.dir.display().to_string(), "RUN"));
+        check_outputs(&format!("{outcome:?}").to_lowercase(), &rendered(outcome));
     }
 }
 
 #[test]
-fn operations_of_an_anomaly_are_in_its_diagram() {
-    let run = rendered(RunOutcome::Violation);
-    let (html, verdict) = (run.html(), run.verdict());
-    assert!(verdict.anomalies[0].operations.len() >= 7);
-    for index in &verdict.anomalies[0].operations {
-        assert!(html.contains(&format!("<title>#{index} ")), "{index} is not drawn");
-    }
-    assert!(html.contains("w 15") && html.contains("r → 12"));
+fn outputs_and_drawings_with_every_kind_of_event_are_as_stored() {
+    let run = TestRun::new(RunOutcome::Violation);
+    fs::write(run.dir.nemesis(), run.read("nemesis.jsonl") + include_str!("fixture/events.jsonl")).unwrap();
+    fs::write(run.dir.messages(), include_str!("fixture/messages.jsonl")).unwrap();
+    fs::remove_dir_all(run.dir.nodes()).unwrap();
+    run.edit("verdict.json", &|verdict| {
+        let steps =
+            [0, 4, 8].map(|n: u64| json!({"time": (19_000 + n) * 1_000_000, "least": 9 + n, "most": 20}));
+        let mut counter = verdict["anomalies"][0].clone();
+        (counter["id"], counter["range"]) = (json!("A4"), json!({"read": 12, "steps": steps}));
+        verdict["anomalies"].as_array_mut().unwrap().push(counter);
+    });
+    assert_eq!(run.render(), Vec::<String>::new());
+    check_outputs("events", &run);
+    let html = run.html();
+    let drawing = |id| html.split_once(&format!(" d-{id}\">")).unwrap().1.split_once("</svg>").unwrap().0;
+    assert_stored("plots", &["timeline", "rate", "latency-quantiles"].map(drawing).concat());
+    let diagrams = ["anomaly-1", "anomaly-3-narrow", "anomaly-3-messages", "anomaly-4", "around-3-names"];
+    assert_stored("diagrams", &diagrams.map(drawing).concat());
 }
 
 /// Renders a run without the events of one kind.
@@ -89,13 +101,13 @@ fn section(html: &str, number: usize) -> &str {
 #[test]
 fn faults_are_listed_only_for_anomalies_with_a_known_time() {
     let run = without(RunOutcome::Violation, "exited");
-    let html = run.html();
-    assert!(!section(&html, 2).contains("Faults at that time"), "the time of the crash is unknown");
-    assert!(!section(&html, 2).contains("No fault was active"));
+    let faults = || lines_with(section(&run.html(), 2), &["Faults at that time", "No fault was active"]);
+    assert_eq!(faults(), "", "the time of the crash is unknown");
     let exit = r#"{"event":"exited","time":1900000000,"node":"n2","pid":4002,"status":"exit status 101","licensed":false}"#;
     fs::write(run.dir.nemesis(), run.read("nemesis.jsonl") + exit + "\n").unwrap();
     run.render();
-    assert!(section(&run.html(), 2).contains("No fault was active within two seconds"));
+    expect![[r#"<p class="quiet">No fault was active within two seconds of the anomaly.</p>"#]]
+        .assert_eq(&faults());
 }
 
 /// The SVG elements of a page, except for patterns and the symbol of the outcome, whose parts inherit their colours.
@@ -118,23 +130,14 @@ fn drawings_have_colours_without_the_style_sheet() {
 }
 
 #[test]
-fn drawings_and_timeline_show_the_deciding_value() {
-    let run = rendered(RunOutcome::Violation);
-    let html = run.html();
-    let lost = section(&html, 3);
-    for part in ["✕ lacks 246", "has 246", "op op-wrong", "No later read returned it.", "lost write"] {
-        assert!(lost.contains(part), "{part} is missing");
-    }
-    let timeline = fs::read_to_string(run.dir.plots().join("timeline.svg")).unwrap();
-    assert!(timeline.contains("<a href=\"#anomaly-3\"><title>A3 lost write, 19.013 s</title>"));
-    assert!(timeline.contains("3,256 writes of A3, acknowledged from 4.719 s to 18.150 s"));
-}
-
-#[test]
 fn operations_on_the_same_key_are_around_an_anomaly() {
     let html = rendered(RunOutcome::Violation).html();
     let (_, around) = section(&html, 1).split_once("The operations around it").unwrap();
-    assert!(around.contains(" operations on k7 from ") && around.contains("n1 leads"));
+    expect![[r#"
+        <title id="t-around-1">All 60 operations on k7 from 8.012 s to 22.011 s</title>
+        <text x="14.0" y="41.0" text-anchor="start" class="inside">n1 leads</text>
+        <text x="604.0" y="41.0" text-anchor="start" class="inside">n3 leads</text>"#]]
+    .assert_eq(&lines_with(around, &["<title id=\"t-around-1\"", " leads<", "no leader<"]));
     assert!(around.matches("class=\"op ").count() >= 60);
     assert!(!around.split("</details>").next().unwrap().contains("k6: "));
 }
@@ -157,9 +160,10 @@ fn page_has_the_faults_with_the_longest_outages() {
     let rows = behaviour.split("</table>").next().unwrap().matches("<tr><th scope=\"row\"").count();
     assert_eq!(rows, 11, "ten faults, and the time without any");
     assert!(behaviour.contains("kill n2, 26."), "the worst moment is missing");
-    assert!(html.contains("The worst of 900 faults"));
-    assert!(html.contains("890 more faults are listed in nemesis.jsonl"));
-    assert!(!html.contains("Shaded areas are faults"));
+    expect![[r#"
+        <summary>The worst of 900 faults</summary>
+        </div><p class="quiet">890 more faults are listed in nemesis.jsonl.</p>"#]]
+    .assert_eq(&lines_with(&html, &["The worst of", "more faults", "Shaded areas are faults"]));
 }
 
 #[test]
@@ -183,9 +187,12 @@ fn cycle_of_transactions_is_in_the_page_and_in_a_file() {
     let cycle = json!({"steps": steps});
     run.edit("verdict.json", &|verdict| verdict["anomalies"][1]["cycle"] = cycle.clone()).render();
     let drawn = run.read("plots/cycle-2.svg");
-    assert!(drawn.contains("#9 ended before process 1 started #7") && drawn.contains("<style>"));
+    expect![[r#"
+        <style>
+        <text x="500.0" y="104.0" text-anchor="middle" class="why">#9 ended before process 1 started #7</text>"#]].assert_eq(&lines_with(&drawn, &["<style>", ">#9 ended"]));
     assert_escaped(&drawn, "cycle-2.svg");
-    assert!(section(&run.html(), 2).contains("<title id=\"t-cycle-2\">A cycle of 2 transactions</title>"));
+    expect![[r#"<title id="t-cycle-2">A cycle of 2 transactions</title>"#]]
+        .assert_eq(&lines_with(section(&run.html(), 2), &["\"t-cycle-2\""]));
 }
 
 /// Renders a run with another value in `run.json`.
@@ -202,9 +209,9 @@ fn promise_is_shown_with_a_link_to_its_source() {
         with_key(RunOutcome::Valid, "promise", promise).html()
     };
     let html = page("https://example.org/?a=1&b=\"2\"");
-    assert!(html.contains("Reads are &#60;b&#62;linearizable&#60;/b&#62;."));
-    let link = "<a href=\"https://example.org/?a=1&#38;b=&#34;2&#34;\">";
-    assert!(html.find(link).unwrap() < html.find("class=\"facts\"").unwrap());
+    expect![[r#"
+        <p class="promise"><span>Tested promise</span> Reads are &#60;b&#62;linearizable&#60;/b&#62;. <a href="https://example.org/?a=1&#38;b=&#34;2&#34;">https://example.org/?a=1&#38;b=&#34;2&#34;</a></p>
+        <dl class="facts">"#]].assert_eq(&lines_with(&html, &["Tested promise", "<dl class=\"facts\">"]));
     for other in ["javascript://example.org/%0aalert(1)", "the manual, page 7", "https:example.org"] {
         let html = page(other);
         assert!(html.contains(&format!("({other})")), "{other} is missing");
@@ -226,7 +233,9 @@ fn unknown_version_of_a_node_that_did_not_start_is_not_another_build() {
         (info["target_version"], info["build_digest"]) = ("unknown".into(), "7".into());
     });
     run.render();
-    assert!(run.html().contains("Same build on 2026-12-20: started."));
+    expect![[r#"
+        <h1>Node did not start</h1>
+        <p class="next"><strong>Next step.</strong> Either this build cannot start, or an option of its nodes is wrong. Same build on 2026-12-20: started.</p>"#]].assert_eq(&lines_with(&run.html(), &["<h1>", "Next step"]));
 }
 
 #[test]
@@ -245,15 +254,14 @@ fn second_crash_is_shown_with_the_events_of_its_own_time() {
 #[test]
 fn unknown_version_is_not_shown() {
     let html = with_key(RunOutcome::Valid, "target_version", "unknown".into()).html();
-    assert!(html.contains("<dt>Target</dt><dd>raft</dd>"));
+    expect!["<div><dt>Target</dt><dd>raft</dd></div>"].assert_eq(&lines_with(&html, &["<dt>Target</dt>"]));
 }
 
 #[test]
 fn leader_changes_are_counted_only_if_leaders_are_known() {
     let run = without(RunOutcome::Valid, "leader");
-    assert!(run.read("metrics.json").contains(r#""leader_changes": null"#));
-    assert!(!run.html().to_lowercase().contains("leader was detected"));
-    assert!(!run.html().contains("Leader changes"));
+    expect![[r#""leader_changes": null,"#]].assert_eq(&lines_with(&run.read("metrics.json"), &["leader"]));
+    assert_eq!(lines_with(&run.html().to_lowercase(), &["leader was detected", "leader changes"]), "");
 }
 
 /// Lets every operation of some seconds of the run fail.
@@ -270,13 +278,9 @@ fn silenced(run: &TestRun, seconds: std::ops::Range<u64>) {
 
 #[test]
 fn silence_with_a_majority_is_a_fact() {
-    let title = "Silence although a majority was up";
     let run = TestRun::new(RunOutcome::Valid);
     silenced(&run, 26..31);
-    let html = run.html();
-    let words = html.split_once(title).unwrap().1;
-    assert!(words.starts_with("</dt><dd>5.0"), "{}", &words[..80]);
-    assert!(words.contains(" s on: no operation of any client succeeded</dd>"));
+    expect!["<div><dt>Silence although a majority was up</dt><dd>5.00 s from 26.000 s on: no operation of any client succeeded</dd></div>"].assert_eq(&lines_with(&run.html(), &["<dt>Silence"]));
 }
 
 #[test]
@@ -284,11 +288,22 @@ fn most_frequent_errors_are_in_every_report_and_in_the_summary_if_they_matter() 
     let run = TestRun::new(RunOutcome::Unknown);
     silenced(&run, 4..36);
     let (summary, html) = (reports::summary_within(&run.verdict(), Some(&run.dir), Some(100)), run.html());
-    assert!(summary.contains("<i>no leader</i> after … ns\n"), "{summary}");
-    assert!(summary.contains(" operations: read "), "{summary}");
-    assert!(run.junit().contains("after … ns"));
-    let error = "&#60;i&#62;no leader&#60;/i&#62; after … ns";
-    assert_eq!(html.matches(error).count(), 2, "in the reasons and in the table");
+    expect![[r#"
+        96 %  <i>no leader</i> after … ns
+        1,231 operations: read 641, write 350, cas 240; via n4 248, n5 248, n1 246, n2 246, others
+        19 operations: read 10, write 6, cas 3; via n1 4, n2 4, n3 4, n4 4, others 3
+        8 operations: read 3, write 3, cas 2; via n3 4, n2 3, n1 1
+        96 %  &lt;i&gt;no leader&lt;/i&gt; after … ns
+        1,231 operations: read 641, write 350, cas 240; via n4 248, n5 248, n1 246, n2 246, others 243
+        19 operations: read 10, write 6, cas 3; via n1 4, n2 4, n3 4, n4 4, others 3
+        8 operations: read 3, write 3, cas 2; via n3 4, n2 3, n1 1
+        <li>Clients: 1,280 of 1,368 operations did not succeed. The most frequent error (96 %): &#60;i&#62;no leader&#60;/i&#62; after … ns</li>
+        <tr><td class="n">96 %</td><td class="value">&#60;i&#62;no leader&#60;/i&#62; after … ns</td><td>1,231 operations: read 641, write 350, cas 240</td><td>n4 248, n5 248, n1 246, n2 246, others 243</td></tr>
+        <tr><td class="n">1 %</td><td class="value">timed out after 1 s</td><td>19 operations: read 10, write 6, cas 3</td><td>n1 4, n2 4, n3 4, n4 4, others 3</td></tr>
+        <tr><td class="n">&#60;1 %</td><td class="value">no leader is known</td><td>8 operations: read 3, write 3, cas 2</td><td>n3 4, n2 3, n1 1</td></tr>"#]].assert_eq(&lines_with(
+        &[summary, run.junit(), html].concat(),
+        &["after … ns", " operations: read "],
+    ));
 }
 
 #[test]
@@ -297,19 +312,29 @@ fn next_step_is_the_advice_of_the_verdict() {
     let missing = &run.verdict().coverage.missing[0];
     let reason = format!("The coverage of the run is too low: {missing}. Use a lower --rate.");
     run.edit("verdict.json", &|verdict| verdict["reason"] = json!(reason)).render();
-    assert!(run.html().contains("<strong>Next step.</strong> Use a lower --rate.</p>"));
+    expect![[r#"<p class="next"><strong>Next step.</strong> Use a lower --rate.</p>"#]]
+        .assert_eq(&lines_with(&run.html(), &["Next step"]));
 }
 
 #[test]
 fn expected_violation_is_a_success_and_a_valid_run_a_failure() {
-    let met = with_key(RunOutcome::Violation, "expect", "violation:stale".into());
-    assert!(!met.junit().contains("<failure"));
-    assert!(met.html().contains("<h1>As expected: violation (stale)</h1>"));
-    assert!(met.html().contains("<body class=\"valid\">"), "an expected violation is not red");
-    let missed = with_key(RunOutcome::Valid, "expect", "violation:stale".into());
-    assert!(missed.junit().contains("type=\"unexpected-pass\""));
-    assert!(missed.html().contains("<h1>valid, but expected: violation (stale)</h1>"));
-    assert!(missed.html().contains("<body class=\"violation\">"));
+    let shown = |outcome| {
+        let run = with_key(outcome, "expect", "violation:stale".into());
+        lines_with(&(run.html() + &run.junit()), &["<body", "<h1>", "<failure", "<error"])
+    };
+    expect![[r#"
+        <body class="valid">
+        <h1>As expected: violation (stale)</h1>"#]]
+    .assert_eq(&shown(RunOutcome::Violation));
+    expect![[r#"
+        <body class="violation">
+        <h1>valid, but expected: violation (stale)</h1>
+        <failure message="valid, but expected: violation (stale)" type="unexpected-pass"/>"#]]
+    .assert_eq(&shown(RunOutcome::Valid));
+    expect![[r#"
+        <body class="infrastructure">
+        <h1>infrastructure, but expected: violation (stale)</h1>
+        <error message="Node n3 did not start: port 7003 is in use." type="infrastructure">repeat: shakedown run --target raft --workload register --nemesis kill,pause,partition,clock --seed 7341"#]].assert_eq(&shown(RunOutcome::Infrastructure));
 }
 
 #[test]
@@ -318,9 +343,10 @@ fn damaged_history_is_reported_and_rendered_up_to_the_damage() {
     let path = run.dir.history_plain();
     let bytes = fs::read(&path).unwrap();
     fs::write(&path, &bytes[..bytes.len() / 2]).unwrap();
-    let problems = run.render();
-    assert!(problems[0].starts_with("history.jsonl is damaged at line "), "{problems:?}");
-    assert!(run.html().contains("This report is incomplete"));
+    expect!["history.jsonl is damaged at line 1382: the last line is incomplete. The report uses the 691 operations before that line."].assert_eq(&run.render().join("\n"));
+    expect![[r#"
+        <h2 id="h-problems">This report is incomplete</h2>
+        <li>history.jsonl is damaged at line 1382: the last line is incomplete. The report uses the 691 operations before that line.</li>"#]].assert_eq(&lines_with(&run.html(), &["incomplete"]));
 }
 
 #[test]
@@ -339,8 +365,10 @@ fn report_is_written_despite_invalid_or_missing_files() {
         plots/timeline.svg could not be written: File exists (os error 17)"#]]
     .assert_eq(&run.render().join("\n"));
     let html = run.html();
-    assert!(html.contains("plots/timeline.svg could not be written"));
-    assert!(html.contains("Missing from the readable part of the history"));
+    expect![[r#"
+        <li>plots/timeline.svg could not be written: File exists (os error 17)</li>
+        <p class="quiet">Missing from the readable part of the history: #1340 #1345 #1350 #1352 #1353 #1359 #1362 </p>
+        <p class="quiet">Missing from the readable part of the history: #1340 #1345 #1359 </p>"#]].assert_eq(&lines_with(&html, &["could not be written", "Missing from"]));
     assert!(!html.contains(run.dir.dir.to_str().unwrap()), "the page has the path of the run directory");
 }
 
@@ -350,7 +378,10 @@ fn empty_history_is_rendered() {
     fs::write(run.dir.history_plain(), "").unwrap();
     fs::write(run.dir.nemesis(), "").unwrap();
     assert_eq!(run.render(), Vec::<String>::new());
-    assert!(run.html().contains("No operations were recorded"));
+    expect![[r#"
+        <p class="quiet">No operations were recorded, so there are no plots of latency and throughput.</p>
+        <p class="quiet">No operations were recorded.</p>"#]]
+    .assert_eq(&lines_with(&run.html(), &["No operations"]));
 }
 
 #[test]
@@ -370,7 +401,8 @@ fn report_is_written_despite_invalid_times() {
 fn error_names_the_missing_run_json() {
     let directory = tempfile::tempdir().unwrap();
     let error = reports::render(&RunPaths::new(directory.path()), None).unwrap_err().to_string();
-    assert!(error.contains("run.json") && error.contains("is this a run directory?"), "{error}");
+    expect!["cannot read RUN/run.json: No such file or directory (os error 2); is this a run directory?"]
+        .assert_eq(&error.replace(directory.path().to_str().unwrap(), "RUN"));
 }
 
 /// Replaces every string by the malicious value, except in fields with a fixed set of values.
