@@ -22,30 +22,19 @@ pub(crate) const MAX_TERM: u64 = u64::MAX / 2;
 /// Why decoding failed. The messages continue a sentence such as "the snapshot ...".
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum DecodeError {
-    /// The bytes end too early.
     #[error("ends too early")]
     Truncated,
-    /// There are bytes after the end.
     #[error("has {0} bytes after its end")]
     Trailing(usize),
     /// An unknown code, possibly of a later version.
     #[error("has an unknown {what} code {code}")]
-    UnknownCode {
-        /// What the code encodes.
-        what: &'static str,
-        /// The code.
-        code: u8,
-    },
-    /// The indices of the entries are not contiguous.
+    UnknownCode { what: &'static str, code: u8 },
     #[error("has a gap between its entries")]
     NotContiguous,
-    /// A term so high that it must be invalid.
     #[error("has an impossibly high term")]
     InvalidTerm,
-    /// An inconsistent membership.
     #[error("has an inconsistent membership")]
     InvalidMembership,
-    /// An invalid node id.
     #[error("has an invalid node id")]
     InvalidNodeId,
 }

@@ -31,9 +31,6 @@ impl Identity {
     /// Loads the cluster id and the founders from the data directory. An empty directory is initialized for
     /// the cluster of these `founders`; a node that joins has none. If the directory has stored founders, the
     /// argument is ignored.
-    ///
-    /// # Errors
-    /// If the directory cannot be read or written.
     pub(crate) fn recover(
         node: NodeId,
         folder: Folder,
@@ -72,9 +69,6 @@ impl Identity {
     /// The cluster id. A node without one takes and stores the `offered` id.
     ///
     /// Blocks on the disk: this happens once per data directory, and the node can do nothing else before.
-    ///
-    /// # Errors
-    /// If the id cannot be stored.
     pub(crate) fn get_or_adopt(&self, offered: ClusterId) -> Result<ClusterId, WalError> {
         if let Some(cluster) = self.get() {
             return Ok(cluster);

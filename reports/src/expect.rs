@@ -5,7 +5,6 @@ use checker::{Expect, Verdict};
 use crate::summary::outcome_words;
 use crate::text::clip;
 
-/// The result of the comparison.
 pub(crate) struct Expectation {
     pub(crate) is_met: bool,
     pub(crate) message: String,

@@ -58,7 +58,6 @@ impl Fault {
         steps.collect()
     }
 
-    /// Whether a phase was reached.
     pub(crate) fn reached(&self, phase: FaultPhase) -> bool {
         self.steps(phase).next().is_some()
     }

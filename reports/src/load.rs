@@ -67,7 +67,6 @@ pub(crate) struct Run {
     pub(crate) events: Vec<RunEvent>,
     /// The faults in `events`.
     pub(crate) faults: Vec<Fault>,
-    /// The nodes' logs.
     pub(crate) logs: Vec<Log>,
     /// The messages between nodes that concern anomalies, by the value of the anomaly.
     pub(crate) messages: Vec<(String, Vec<Message>)>,
@@ -168,7 +167,6 @@ pub(crate) fn rank(outcome: Outcome) -> usize {
     }
 }
 
-/// The name of an outcome.
 pub(crate) fn outcome_word(outcome: Outcome) -> &'static str {
     OUTCOMES[rank(outcome)]
 }

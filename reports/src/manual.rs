@@ -5,7 +5,6 @@ use checker::verdict::anchor;
 /// The page that explains every name: a row has the name behind an anchor, and the meaning behind it or in the last column.
 const MANUAL: &str = include_str!("../../docs/verdicts.md");
 
-/// The meaning of a name.
 pub(crate) fn meaning(name: &str) -> Option<String> {
     let mark = format!("<a id=\"{}\"></a>", anchor(name));
     let row = MANUAL.lines().find(|line| line.starts_with('|') && line.contains(&mark))?;

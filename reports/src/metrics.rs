@@ -152,7 +152,6 @@ impl Samples {
 }
 
 impl Metrics {
-    /// Measures a run.
     pub(crate) fn of(run: &Run) -> Self {
         let (counts, mut samples) = (Counts::of(&run.history), Samples::of(run));
         let latency =

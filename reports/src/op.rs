@@ -33,7 +33,6 @@ pub(crate) struct OpRow {
     pub(crate) is_wrong: bool,
     pub(crate) start: String,
     pub(crate) end: String,
-    /// The duration.
     pub(crate) duration: String,
     pub(crate) outcome: &'static str,
     /// Why the operation failed, or why its outcome is unknown.
@@ -58,7 +57,6 @@ impl OpRow {
         row
     }
 
-    /// The row of an operation.
     pub(crate) fn of(operation: &Operation) -> Self {
         let is_assumed = operation.is_assumed();
         let recorded = |text: Option<String>| or_dash(text.filter(|_| !is_assumed));

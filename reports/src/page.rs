@@ -135,7 +135,6 @@ impl<'a> Page<'a> {
     }
 }
 
-/// The page of a run.
 pub(crate) fn of_run(
     dir: &RunPaths,
     run: &Run,

@@ -35,7 +35,6 @@ pub(crate) const STYLE: &str =
 /// The patterns that the style sheet refers to.
 pub(crate) const PATTERNS: &str = include_str!("../templates/patterns.svg");
 
-/// A plot.
 pub(crate) struct Drawing {
     /// The file name without extension, which is also the id in a page.
     pub(crate) name: &'static str,
@@ -124,7 +123,6 @@ pub(crate) fn draw_all(run: &Run, metrics: &Metrics) -> Vec<Drawing> {
     drawings
 }
 
-/// The result of drawing something.
 type Drawn<T = ()> = Result<T, Box<dyn Error>>;
 
 /// Makes a plot. `draw` gets the title and the caption.

@@ -87,7 +87,6 @@ pub(crate) fn outcome_words(outcome: RunOutcome) -> (&'static str, &'static str)
     }
 }
 
-/// The name of a check's outcome.
 pub(crate) fn check_word(outcome: CheckOutcome) -> &'static str {
     match outcome {
         CheckOutcome::Valid => "valid",
@@ -101,7 +100,6 @@ pub(crate) fn by_phase(tally: &FaultTally) -> [String; 5] {
     [tally.planned, tally.skipped, tally.injected, tally.evidenced, tally.effective].map(grouped)
 }
 
-/// The kinds of faults as text.
 pub(crate) fn nemesis_words(kinds: &[String]) -> String {
     let names: Vec<&str> = kinds.iter().map(|kind| fault_name(kind)).collect();
     if names.is_empty() { "none".to_owned() } else { names.join(", ") }

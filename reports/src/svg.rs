@@ -20,11 +20,8 @@ pub(crate) struct Svg {
 /// The alignment of a text at its position.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Anchor {
-    /// The left end.
     Start,
-    /// The middle.
     Middle,
-    /// The right end.
     End,
 }
 
@@ -46,7 +43,6 @@ impl Svg {
         self.out += &part.out;
     }
 
-    /// Draws a rectangle.
     pub(crate) fn rect(&mut self, x: f64, y: f64, width: f64, height: f64, class: &str) {
         self.rounded(x, y, width, height, 0.0, class);
     }
@@ -62,7 +58,6 @@ impl Svg {
         );
     }
 
-    /// Draws a line.
     pub(crate) fn line(&mut self, x1: f64, y1: f64, x2: f64, y2: f64, class: &str) {
         let _ = writeln!(
             self.out,
@@ -76,7 +71,6 @@ impl Svg {
         let _ = writeln!(self.out, "<path d=\"{d}\" class=\"{class}\"{}/>", paint(class));
     }
 
-    /// Writes a text.
     pub(crate) fn text(&mut self, x: f64, y: f64, anchor: Anchor, class: &str, text: &str) {
         let anchor = match anchor {
             Anchor::Start => "start",
@@ -91,7 +85,6 @@ impl Svg {
         );
     }
 
-    /// Starts a group with a tooltip.
     pub(crate) fn open_tooltip(&mut self, tooltip: &str) {
         let _ = writeln!(self.out, "<g><title>{}</title>", escape(tooltip));
     }
@@ -106,7 +99,6 @@ impl Svg {
         let _ = writeln!(self.out, "<a href=\"#{id}\"><title>{}</title>", escape(tooltip));
     }
 
-    /// Ends the link.
     pub(crate) fn close_link(&mut self) {
         self.out.push_str("</a>\n");
     }
@@ -116,7 +108,6 @@ impl Svg {
         self.out.push_str("</g>\n");
     }
 
-    /// The document.
     pub(crate) fn finish(mut self) -> String {
         self.out.push_str("</svg>\n");
         self.out

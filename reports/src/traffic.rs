@@ -53,7 +53,6 @@ impl Traffic {
         })
     }
 
-    /// The measures in words.
     pub(crate) fn words(&self) -> String {
         let (nodes, services) = (grouped(self.between_nodes), grouped(self.with_services));
         let per = format!(

@@ -27,7 +27,6 @@ pub(super) enum Route {
 /// Name and value.
 type Parameter<'a> = (&'a str, &'a str);
 
-/// Parses method and URL.
 pub(super) fn route(method: &Method, uri: &Uri) -> Result<Route, Rejection> {
     let pairs = uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty());
     let mut query: Vec<Parameter<'_>> =

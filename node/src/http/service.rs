@@ -44,7 +44,6 @@ pub(crate) struct Limits {
     pub(crate) body_bytes: usize,
     /// Bytes of listings that are being sent; a single one may exceed the limit.
     pub(crate) listing_bytes: usize,
-    /// Open watches.
     pub(crate) watchers: usize,
     /// The timeout for the head of the next request. It also closes the connections of clients that have
     /// disappeared.
@@ -124,7 +123,6 @@ impl Service {
         }
     }
 
-    /// Handles one request.
     pub(super) async fn respond(&self, request: HttpRequest<Incoming>) -> HttpResponse {
         let response = self.handle(request).await.unwrap_or_else(|rejection| *rejection);
         self.metrics.count_response(response.status().as_u16());

@@ -9,9 +9,7 @@ use crate::codec::codec;
 /// The condition of a compare-and-set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Expected {
-    /// No condition.
     Anything,
-    /// The key must be absent.
     Absent,
     /// The key must have this value; a list never equals a value.
     Value(Bytes),
@@ -45,24 +43,13 @@ pub(crate) struct Guard {
     pub(crate) expected: Expected,
 }
 
-/// One operation of a transaction.
+/// One operation of a transaction. An append makes a list of an absent key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
-    Read {
-        key: Bytes,
-    },
-    Put {
-        key: Bytes,
-        value: Bytes,
-    },
-    Delete {
-        key: Bytes,
-    },
-    /// Appends an element to a list; an absent key becomes a list.
-    Append {
-        key: Bytes,
-        element: Bytes,
-    },
+    Read { key: Bytes },
+    Put { key: Bytes, value: Bytes },
+    Delete { key: Bytes },
+    Append { key: Bytes, element: Bytes },
 }
 
 /// The payload of a log entry for the state machine.

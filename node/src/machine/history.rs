@@ -10,7 +10,6 @@ use bytes::Bytes;
 
 use super::value::Revision;
 
-/// The maximum number of changes.
 pub(crate) const MAX_CHANGES: usize = 65_536;
 /// The maximum number of bytes of keys and values: the limit for uncommitted proposals, so that an up-to-date
 /// watcher misses no change if all of them are applied at once.
@@ -31,7 +30,6 @@ pub(crate) struct Change {
     pub(crate) version: u64,
 }
 
-/// The kind of a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ChangeKind {
     Put(Bytes),
@@ -67,7 +65,6 @@ pub(crate) struct Batch {
 /// Some of the requested changes were dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Compacted {
-    /// The oldest available revision.
     pub(crate) oldest: Revision,
 }
 

@@ -49,7 +49,6 @@ pub(crate) struct Machine {
     /// The digest of all applied entries in order. Nodes that differ in a single applied entry keep different
     /// digests, even if later writes make their data equal again.
     chain: u64,
-    /// The mutant to run.
     mutant: Option<crate::mutant::Mutant>,
 }
 

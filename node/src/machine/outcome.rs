@@ -28,12 +28,12 @@ pub(crate) struct Outcome {
     pub(crate) effect: Effect,
 }
 
-/// The effect of a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Effect {
     /// A single write; if the condition did not match, nothing changed.
-    Single { matched: bool },
-    /// A transaction.
+    Single {
+        matched: bool,
+    },
     Transaction(Arc<Transacted>),
     /// A transaction that failed; nothing changed.
     Failed(TransactionError),
@@ -50,32 +50,21 @@ pub(crate) struct Transacted {
     pub(crate) results: Vec<StepResult>,
 }
 
-/// The result of a step.
+/// Versions and lengths are those after the step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum StepResult {
     Read(Option<Stored>),
-    /// The new version of the key.
-    Put {
-        version: u64,
-    },
-    /// Whether the key existed.
-    Deleted {
-        existed: bool,
-    },
-    /// The new length of the list.
-    Appended {
-        length: u64,
-    },
+    Put { version: u64 },
+    Deleted { existed: bool },
+    Appended { length: u64 },
 }
 
-/// Why a transaction failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TransactionError {
     /// An append to a key with a value.
     NotAList,
     /// A list would exceed the maximum size.
     ListTooLarge,
-    /// The transaction reads too many bytes.
     ReadTooLarge,
 }
 

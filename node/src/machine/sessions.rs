@@ -39,7 +39,6 @@ pub(crate) const MAX_KEPT_BYTES: usize = 64 << 20;
 /// Identifies a write of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SessionWrite {
-    /// The session.
     pub(crate) session: u64,
     /// The number of the write, from 1.
     pub(crate) sequence: u64,
@@ -58,7 +57,6 @@ pub(crate) enum SessionError {
     Acknowledged,
     /// The number is too far ahead of the last acknowledged one.
     TooFarAhead,
-    /// There are too many active sessions.
     TooManySessions,
     /// There are too many results that clients have not acknowledged.
     TooManyResults,
@@ -170,7 +168,6 @@ impl Sessions {
         }
     }
 
-    /// The number of sessions.
     pub(crate) fn count(&self) -> usize {
         self.sessions.len()
     }

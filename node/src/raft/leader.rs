@@ -25,7 +25,6 @@ pub(super) struct Leadership {
     pub(super) reads: Reads,
     /// The request that started the current membership change.
     pub(super) change: Option<RequestId>,
-    /// The current leadership transfer.
     pub(super) leader_transfer: Option<LeaderTransfer>,
     /// The number of snapshot transfers started so far.
     transfers: u64,

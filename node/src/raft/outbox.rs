@@ -93,7 +93,6 @@ impl Outbox {
         }
     }
 
-    /// Answers a request.
     pub(crate) fn respond(&mut self, request: RequestId, response: Response) {
         self.effects.responses.push((request, response));
     }

@@ -72,7 +72,6 @@ struct Inflight {
     size_bytes: usize,
 }
 
-/// The leader's view of one follower.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Progress {
     /// Highest index known to be durable at the follower and equal to the leader's.

@@ -20,7 +20,6 @@ pub(super) struct Snapshots {
     receiving: Option<Receiving>,
 }
 
-/// A snapshot that is being stored.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Storing {
     snapshot: Snapshot,
@@ -28,7 +27,6 @@ struct Storing {
     from: Option<NodeId>,
 }
 
-/// A snapshot that is being received.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Receiving {
     from: NodeId,

@@ -26,7 +26,6 @@ pub(crate) struct Metrics {
 }
 
 impl Metrics {
-    /// Counts a response to a client.
     pub(crate) fn count_response(&self, status: u16) {
         let bucket = STATUSES.iter().position(|known| *known == status).unwrap_or(STATUSES.len() - 1);
         self.responses[bucket].fetch_add(1, Relaxed);
@@ -58,7 +57,6 @@ pub(crate) struct Counters {
 }
 
 impl Driver {
-    /// All metrics as text.
     pub(super) fn metrics_page(&self, load: &HttpLoad) -> String {
         let mut page = Page::default();
         protocol(&mut page, self);

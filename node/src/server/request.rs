@@ -14,7 +14,6 @@ pub(crate) struct Request {
     pub(crate) reply: oneshot::Sender<Reply>,
 }
 
-/// The operation of a request.
 #[derive(Debug)]
 pub(crate) enum Operation {
     /// A write to the state machine.
@@ -23,20 +22,20 @@ pub(crate) enum Operation {
     Read(Selection),
     /// A read of the state that this node has applied, which may be stale.
     ReadLocal(Selection),
-    /// The status of this node.
     Status,
     /// The members in the log of this node.
     Members,
-    /// Change the members.
     Change(Change),
-    /// Transfer the leadership.
     Transfer(Option<NodeId>),
     /// The next changes that a watcher has not seen.
     Watch(Watch),
     /// The metrics of this node, with those that other tasks count.
     Metrics(HttpLoad),
     /// Entries in the log of this node; by default from the first one in the log to the last.
-    Log { from: Option<Index>, to: Option<Index> },
+    Log {
+        from: Option<Index>,
+        to: Option<Index>,
+    },
     /// The digests of the applied state.
     Hash,
 }
@@ -59,7 +58,6 @@ pub(crate) struct Watch {
     pub(crate) waits: bool,
 }
 
-/// The reply to a request.
 #[derive(Debug)]
 pub(crate) enum Reply {
     /// The write was committed and applied, with this result.
@@ -71,12 +69,20 @@ pub(crate) enum Reply {
     /// The membership change was rejected: the address of this node is unknown.
     NoAddress(NodeId),
     /// The value of a key, and the revision of the state.
-    Value { found: Option<Stored>, revision: Revision },
+    Value {
+        found: Option<Stored>,
+        revision: Revision,
+    },
     /// Keys with their values, and the revision of the state.
-    Listing { listing: Listing, revision: Revision },
+    Listing {
+        listing: Listing,
+        revision: Revision,
+    },
     /// Changes, and the last applied index of this node.
-    Changes { batch: Batch, applied: Index },
-    /// The requested changes are compacted.
+    Changes {
+        batch: Batch,
+        applied: Index,
+    },
     Compacted(Compacted),
     /// Status, members, log or digests of this node.
     Report(Json),

@@ -44,7 +44,6 @@ impl<T: Send + 'static, R: Send + 'static> Worker<T, R> {
         Self { running: Some((queue, thread)), results }
     }
 
-    /// Queues a task.
     pub(crate) fn send(&self, task: T) {
         let (queue, _) = self.running.as_ref().expect("invariant: the queue lives as long as the handle");
         queue.send(task).expect("invariant: the thread ends only with the process or the queue");
@@ -88,7 +87,6 @@ pub(super) fn make_snapshots(folder: Folder, config: WalConfig) -> Worker<Snapsh
     Worker::spawn(EventLog(config.id), move |task: SnapshotTask, _| task.perform(&folder, config))
 }
 
-/// A task for the snapshot thread.
 pub(crate) enum SnapshotTask {
     /// Encode the state as of this index.
     Encode(Index, Machine),
@@ -96,7 +94,6 @@ pub(crate) enum SnapshotTask {
     Store(Store),
 }
 
-/// The result of a task.
 pub(crate) struct SnapshotResult {
     /// The input for the core.
     pub(crate) input: Input,

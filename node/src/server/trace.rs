@@ -37,7 +37,6 @@ use crate::raft::{
     Payload, Persist, ReadBasis, Response, RoleName, Round, Status, Term,
 };
 
-/// The trace file.
 pub(crate) struct Trace {
     file: File,
     /// Lines that are not written yet.
@@ -53,9 +52,6 @@ pub(crate) struct Trace {
 
 impl Trace {
     /// Appends to the file, which is created if missing.
-    ///
-    /// # Errors
-    /// If the file cannot be opened or written.
     pub(crate) fn begin(path: &Path, core: &Core, join: bool) -> io::Result<Self> {
         let file = OpenOptions::new().append(true).create(true).open(path)?;
         let (hard_state, status) = (core.hard_state(), core.status());

@@ -35,5 +35,4 @@ const MAX_FRAME_BYTES: usize = 4 << 20;
 const STALL_LIMIT: Duration = Duration::from_secs(1);
 /// The first pause after a failed connection; doubled up to [`MAX_BACKOFF`].
 const MIN_BACKOFF: Duration = Duration::from_millis(20);
-/// The longest pause between connection attempts.
 const MAX_BACKOFF: Duration = Duration::from_millis(100);

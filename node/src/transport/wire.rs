@@ -61,7 +61,6 @@ pub(super) fn handshake(hello: Hello) -> Vec<u8> {
     out
 }
 
-/// Decodes and checks a handshake.
 pub(super) fn read_handshake(bytes: [u8; HANDSHAKE_BYTES]) -> Result<Hello, WireError> {
     let mut input = Bytes::copy_from_slice(&bytes);
     if u32::read(&mut input)? != MAGIC {
@@ -77,7 +76,6 @@ pub(super) fn read_handshake(bytes: [u8; HANDSHAKE_BYTES]) -> Result<Hello, Wire
     Ok(Hello::read(&mut input)?)
 }
 
-/// Appends the frame of a message.
 pub(crate) fn put_frame(out: &mut Vec<u8>, message: &Message) {
     let start = out.len();
     out.put_bytes(0, FRAME_HEADER_BYTES);

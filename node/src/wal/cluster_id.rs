@@ -11,7 +11,6 @@ use crate::raft::NodeId;
 
 const FILE: &str = "CLUSTER";
 
-/// Identifies a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ClusterId(pub(crate) u64);
 
@@ -30,9 +29,6 @@ impl fmt::Display for ClusterId {
 }
 
 /// Whether the directory has a cluster id.
-///
-/// # Errors
-/// If the directory cannot be read.
 pub(super) fn is_member(folder: &Folder) -> Result<bool, WalError> {
     Ok(!folder.ending_with(FILE)?.is_empty())
 }
@@ -60,9 +56,6 @@ fn parse(stored: &str) -> Option<(ClusterId, BTreeSet<NodeId>)> {
 }
 
 /// Stores the cluster id durably. `founders` is empty unless this node is one of them.
-///
-/// # Errors
-/// If the disk fails.
 pub(crate) fn store(
     folder: &Folder,
     cluster: ClusterId,

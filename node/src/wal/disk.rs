@@ -34,7 +34,6 @@ pub(crate) trait Disk: Send + Sync {
     fn start(&self, work: Box<dyn FnOnce() + Send>) -> IsFinished;
 }
 
-/// An open file.
 pub(crate) trait DiskFile: Send {
     fn size(&self) -> io::Result<u64>;
     fn read_at(&self, bytes: &mut [u8], offset: u64) -> io::Result<()>;

@@ -15,14 +15,11 @@ use crate::raft::{Entry, HardState, Index, LogPosition, Persist};
 
 /// Frames start at multiples of this.
 pub(crate) const ALIGNMENT_BYTES: usize = 8;
-/// Size of the header.
 pub(crate) const FRAME_HEADER_BYTES: usize = 24;
 
-/// The header of a batch.
 pub(crate) struct FrameHeader {
     /// Size of the padded payload.
     pub(crate) length: usize,
-    /// Number of the batch.
     pub(crate) batch: u64,
     pub(crate) payload_crc: u32,
 }
@@ -55,7 +52,6 @@ pub(crate) fn find_batch(bytes: &[u8], mark: u32, from: usize, batch: u64) -> Op
         .find(|&offset| header_at(bytes, mark, offset).is_some_and(|header| header.batch >= batch))
 }
 
-/// One record.
 #[derive(Debug)]
 pub(crate) enum Record {
     /// The term and the vote from here on.
@@ -64,7 +60,6 @@ pub(crate) enum Record {
     Truncate(Index),
     /// The log is reset to begin after this entry.
     Begin(LogPosition),
-    /// The next entry.
     Entry(Entry),
 }
 

@@ -60,7 +60,6 @@ const NEXT: &str = "next";
 const UPCOMING: &str = "upcoming";
 const RECYCLED: &str = "recycled";
 
-/// The configuration of a log.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WalConfig {
     /// The node that the log belongs to.
@@ -68,7 +67,6 @@ pub(crate) struct WalConfig {
     pub(crate) sizes: SegmentSizes,
     /// Makes the marks of batches unpredictable: values of clients are in the same files.
     pub(crate) salt: u32,
-    /// The mutant to run.
     pub(crate) mutant: Option<crate::mutant::Mutant>,
 }
 

@@ -15,7 +15,6 @@ use crate::raft::{Entry, HardState, LogPosition, Persist, Snapshot, Term};
 pub(crate) struct Recovered {
     /// The last durable term and vote.
     pub(crate) hard_state: HardState,
-    /// The latest snapshot.
     pub(crate) snapshot: Option<Snapshot>,
     /// The durable entries after the snapshot, or from index 1; contiguous.
     pub(crate) entries: Vec<Entry>,
@@ -38,7 +37,6 @@ pub(super) struct Replay {
     pub(super) offset: usize,
     /// The batch before that offset; empty if there is none.
     pub(super) last_batch: Bytes,
-    /// Number of the next batch.
     pub(super) next_batch: u64,
     base: LogPosition,
     /// The term of the log at the last index of the snapshot, if it has that entry.

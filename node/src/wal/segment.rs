@@ -32,7 +32,6 @@ const OWNER_BYTES: usize = 8 + 4 + 8 + NODE_ID_BYTES + 4;
 /// The part above, number of the first batch, file size, mark, followed by the checksum of all of them.
 const CHECKED_BYTES: usize = OWNER_BYTES + 8 + 8 + 4 + 4;
 
-/// The sizes of segments.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SegmentSizes {
     /// The size of the first segment, small so that a new node starts fast. Each later one is larger by the
@@ -71,12 +70,10 @@ pub(super) fn path(folder: &Folder, sequence: u64) -> PathBuf {
     folder.path(&format!("{sequence:010}{SUFFIX}"))
 }
 
-/// An open segment.
 pub(super) struct Segment {
     pub(super) file: File,
     /// Segments count from 1 without gaps.
     pub(super) sequence: u64,
-    /// The number of its first batch.
     pub(super) first_batch: u64,
     /// The mark of its batches.
     pub(super) mark: u32,

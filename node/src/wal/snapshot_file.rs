@@ -19,9 +19,6 @@ const VERSION: u32 = 3;
 pub(super) const SUFFIX: &str = ".snapshot";
 
 /// Stores a snapshot durably and deletes older ones.
-///
-/// # Errors
-/// If the disk fails.
 pub(crate) fn save(folder: &Folder, config: WalConfig, snapshot: &Snapshot) -> Result<(), WalError> {
     if mutant!(config, E12)
         && let Some(before) = load(folder, config.id)?

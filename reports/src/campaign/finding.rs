@@ -12,7 +12,6 @@ use crate::text::{clip, joined, plural};
 const LISTED: &str = ". No order of the ";
 const NEW: &str = "new";
 
-/// What a finding is about.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Topic {
     /// Runs of one cell with this status and the same first anomaly.

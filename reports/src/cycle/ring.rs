@@ -65,7 +65,6 @@ pub(super) struct Ring {
     pub(super) places: Vec<Place>,
     pub(super) height: f64,
     pub(super) box_width: f64,
-    /// The maximum width of a label.
     pub(super) label_width: f64,
 }
 
@@ -164,7 +163,6 @@ impl Arrow {
         through(&self.points)
     }
 
-    /// The SVG path of the head.
     pub(super) fn head(&self) -> String {
         let [.., (from_x, from_y), (x, y)] = self.points[..] else { return String::new() };
         let sign = |length: f64| if length == 0.0 { 0.0 } else { length.signum() };

@@ -234,7 +234,6 @@ fn draw_name(svg: &mut Svg, row: &Row<'_>, y: f64, right: f64) {
     svg.text(right, y, Anchor::End, "label", &row.node);
 }
 
-/// The name of a process.
 pub(super) fn process_name(prefix: &str, process: Process) -> String {
     if process == Process::ASSUMED { "assumed".to_owned() } else { format!("{prefix}{process}") }
 }

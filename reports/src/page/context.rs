@@ -21,7 +21,6 @@ const STRIKING: u64 = 20;
 /// How long a value may be, in characters.
 const VALUE_CHARACTERS: usize = 400;
 
-/// A name and a value.
 pub(super) struct Fact {
     pub(super) name: String,
     pub(super) value: String,
