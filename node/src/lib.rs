@@ -27,7 +27,6 @@
 extern crate self as node;
 
 mod codec;
-mod error;
 mod events;
 #[cfg(test)]
 mod formats;
@@ -44,20 +43,36 @@ mod simulation;
 mod transport;
 mod wal;
 
-pub use self::error::NodeError;
 pub use self::mutant::{Detector, Mutant, control_ids, mutant_ids};
 pub use self::options::Options;
-pub use self::wal::WalError;
 
 use self::server::Listeners;
+
+/// An error that ends the node, with the next step for the operator.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct NodeError(String);
+
+impl From<wal::WalError> for NodeError {
+    fn from(error: wal::WalError) -> Self {
+        Self(error.to_string())
+    }
+}
+
+/// A snapshot is complete but cannot be decoded, usually because of another version.
+impl From<codec::DecodeError> for NodeError {
+    fn from(reason: codec::DecodeError) -> Self {
+        Self(format!("the snapshot cannot be read: it {reason}; use a matching server, or replace the node"))
+    }
+}
 
 /// Runs a node until it receives SIGTERM or SIGINT.
 ///
 /// # Errors
-/// If the node cannot start; see [`NodeError`]. A disk error at run time ends the process without returning.
+/// If the node cannot start. A disk error at run time ends the process without returning.
 pub fn run(options: Options) -> Result<(), NodeError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|source| NodeError::System { operation: "start the runtime", source })?;
+    let runtime = runtime.map_err(|error| NodeError(format!("cannot start the runtime: {error}")))?;
     runtime.block_on(async {
         let termination = server::termination()?;
         let listeners = Listeners::bind(options.client, options.peer).await?;

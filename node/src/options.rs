@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::error::NodeError;
+use crate::NodeError;
 use crate::mutant::{Mutant, mutant, mutant_ids};
 use crate::raft::{Config, Membership, Millis, NODE_ID_BYTES, NodeId};
 
@@ -63,13 +63,13 @@ impl Options {
         let id = node_id(&self.id)?;
         if !self.cluster.contains_key(&self.id) {
             let known = self.cluster.keys().cloned().collect::<Vec<_>>().join(", ");
-            return Err(NodeError::Options(format!(
+            return Err(NodeError(format!(
                 "node {id} is not in the cluster ({known}); add it to the list of nodes or correct its id"
             )));
         }
         let (heartbeat_ms, election_ms) = (millis(self.heartbeat), millis(self.election));
         if heartbeat_ms == 0 || election_ms < MIN_HEARTBEATS_PER_ELECTION * heartbeat_ms {
-            return Err(NodeError::Options(format!(
+            return Err(NodeError(format!(
                 "heartbeat of {heartbeat_ms} ms and election timeout of {election_ms} ms are incompatible; \
                  the election timeout must be at least three heartbeats"
             )));
@@ -91,7 +91,7 @@ impl Options {
 
 fn find_mutant(id: &str) -> Result<Mutant, NodeError> {
     let known: Vec<&str> = mutant_ids().iter().map(|(id, _)| *id).collect();
-    Mutant::parse(id).ok_or(NodeError::Options(match known[..] {
+    Mutant::parse(id).ok_or(NodeError(match known[..] {
         [] => format!("mutant {id} is not in this build; build with --features mutants"),
         _ => format!("unknown mutant {id}; this build has {}", known.join(", ")),
     }))
@@ -99,7 +99,7 @@ fn find_mutant(id: &str) -> Result<Mutant, NodeError> {
 
 fn node_id(name: &str) -> Result<NodeId, NodeError> {
     let advice = format!("use 1 to {NODE_ID_BYTES} letters, digits, '-', '_' and '.'");
-    NodeId::new(name).ok_or_else(|| NodeError::Options(format!("{name:?} is not a node id; {advice}")))
+    NodeId::new(name).ok_or_else(|| NodeError(format!("{name:?} is not a node id; {advice}")))
 }
 
 fn millis(duration: Duration) -> u64 {

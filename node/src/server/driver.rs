@@ -25,7 +25,7 @@ use super::metrics::{Counters, Metrics};
 use super::request::{Operation, Reply, Request, Watch};
 use super::threads::{self, SnapshotResult, SnapshotTask, Worker};
 use super::trace::Trace;
-use crate::error::NodeError;
+use crate::NodeError;
 use crate::events::EventLog;
 use crate::hash::random;
 use crate::identity::Identity;
@@ -125,7 +125,7 @@ impl Driver {
         }
         let (reported, started) = (core.status(), Instant::now());
         let trace = options.trace.as_ref().map(|path| Trace::begin(path, &core, options.join)).transpose();
-        let trace = trace.map_err(|source| NodeError::System { operation: "write the trace", source })?;
+        let trace = trace.map_err(|error| NodeError(format!("cannot write the trace: {error}")))?;
         let reported_vote = core.hard_state();
         log.info("started", json!({ "term": reported.term.0, "last_index": reported.last.index.0 }));
         Ok(Self {

@@ -27,7 +27,7 @@ use self::driver::{Driver, Inbox};
 pub(crate) use self::request::{HttpLoad, Operation, Reply, Request, Watch};
 #[cfg(test)]
 pub(crate) use self::threads::{SnapshotResult, SnapshotTask};
-use crate::error::NodeError;
+use crate::NodeError;
 use crate::http;
 use crate::options::Options;
 use crate::transport::Incoming;
@@ -64,7 +64,8 @@ impl Listeners {
 
 async fn bind(purpose: &'static str, address: SocketAddr) -> Result<(SocketAddr, TcpListener), NodeError> {
     let bound = TcpListener::bind(address).await.and_then(|listener| Ok((listener.local_addr()?, listener)));
-    bound.map_err(|source| NodeError::Bind { purpose, address, source })
+    let advice = "is the port in use by another process?";
+    bound.map_err(|error| NodeError(format!("cannot listen for {purpose} on {address}: {error}; {advice}")))
 }
 
 /// Completes when the process receives SIGTERM or SIGINT.
@@ -72,7 +73,7 @@ async fn bind(purpose: &'static str, address: SocketAddr) -> Result<(SocketAddr,
 /// # Errors
 /// If signal handlers cannot be installed.
 pub fn termination() -> Result<impl Future<Output = ()>, NodeError> {
-    let refused = |source| NodeError::System { operation: "handle signals", source };
+    let refused = |error| NodeError(format!("cannot handle signals: {error}"));
     let mut terminate = signal(SignalKind::terminate()).map_err(refused)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(refused)?;
     Ok(async move {

@@ -12,7 +12,7 @@ use std::time::Instant;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use super::metrics::Metrics;
-use crate::error::NodeError;
+use crate::NodeError;
 use crate::events::EventLog;
 use crate::machine::Machine;
 use crate::raft::{Index, Input, IoId, Persist, Store};

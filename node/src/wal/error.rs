@@ -8,43 +8,18 @@ use crate::raft::NodeId;
 
 /// Why the write-ahead log cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub enum WalError {
+pub(crate) enum WalError {
     /// An operation of the operating system failed.
     #[error("cannot {operation} {}: {source}; check the disk and the permissions", path.display())]
-    Io {
-        /// The failed operation.
-        operation: &'static str,
-        /// The file.
-        path: PathBuf,
-        /// The error of the system.
-        source: io::Error,
-    },
-    /// Another process uses the directory.
-    #[error("{} is locked by another process; stop it, or give this node another data directory", path.display())]
-    Locked {
-        /// The lock file.
-        path: PathBuf,
-    },
-    /// A file was written by another node, or by another version of this server.
+    Io { operation: &'static str, path: PathBuf, source: io::Error },
+    /// A file is in use by another process, or was written by another node or version of this server.
     #[error("{} {reason}", path.display())]
-    Foreign {
-        /// The file.
-        path: PathBuf,
-        /// Which of the two, and what to do.
-        reason: String,
-    },
+    Foreign { path: PathBuf, reason: String },
     /// Durable data is damaged or missing.
     #[error(
         "{} is corrupt at offset {offset}: {reason}; data that this node acknowledged may be lost", path.display()
     )]
-    Corrupt {
-        /// The segment.
-        path: PathBuf,
-        /// Where the damage begins.
-        offset: u64,
-        /// What is wrong there.
-        reason: String,
-    },
+    Corrupt { path: PathBuf, offset: u64, reason: String },
 }
 
 /// Adds the failed operation and the file to an error of the system, for messages such as "cannot open {path}".

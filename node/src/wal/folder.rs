@@ -76,9 +76,10 @@ impl Folder {
     /// Locks the directory against other processes.
     pub(crate) fn lock(&self) -> Result<Lock, WalError> {
         let path = self.path(LOCK_FILE);
+        let reason = "is locked by another process; stop it, or give this node another data directory";
         match self.disk.lock(&path) {
             Ok(lock) => Ok(lock),
-            Err(TryLockError::WouldBlock) => Err(WalError::Locked { path }),
+            Err(TryLockError::WouldBlock) => Err(WalError::Foreign { path, reason: reason.into() }),
             Err(TryLockError::Error(source)) => Err(cannot("lock", &path)(source)),
         }
     }

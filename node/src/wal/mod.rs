@@ -40,7 +40,7 @@ use std::sync::mpsc::{Receiver, channel};
 
 pub(crate) use self::cluster_id::ClusterId;
 pub(crate) use self::disk::RealDisk;
-pub use self::error::WalError;
+pub(crate) use self::error::WalError;
 pub(crate) use self::folder::Folder;
 pub(crate) use self::recovery::Recovered;
 pub(crate) use self::segment::SegmentSizes;
