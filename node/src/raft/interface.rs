@@ -86,11 +86,8 @@ impl Config {
 /// An event that the driver reports to the core.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// Time has passed; checks all timeouts.
-    Tick {
-        /// Randomizes the election timeouts that start before the next tick.
-        jitter: Jitter,
-    },
+    /// Time has passed; checks all timeouts. Election timeouts that start before the next tick get the jitter.
+    Tick(Jitter),
     /// A message arrived. Loss, delay, duplication and reordering are all allowed.
     Receive {
         /// The sender, as established by the connection.
@@ -101,31 +98,13 @@ pub enum Input {
     /// This write and all earlier ones are durable.
     Persisted(IoId),
     /// Append a command to the log.
-    Propose {
-        /// Identifies the request in the response.
-        request: RequestId,
-        /// The command.
-        command: Bytes,
-    },
+    Propose(RequestId, Bytes),
     /// A linearizable read.
-    Read {
-        /// Identifies the request in the response.
-        request: RequestId,
-    },
+    Read(RequestId),
     /// Change the members. Answered like a proposal, when the change is complete.
-    Change {
-        /// Identifies the request in the response.
-        request: RequestId,
-        /// The change.
-        change: Change,
-    },
-    /// Transfer the leadership.
-    Transfer {
-        /// Identifies the request in the response.
-        request: RequestId,
-        /// The new leader; by default the active voter whose log matches furthest.
-        to: Option<NodeId>,
-    },
+    Change(RequestId, Change),
+    /// Transfer the leadership; by default to the active voter whose log matches furthest.
+    Transfer(RequestId, Option<NodeId>),
     /// The encoded state machine, for a new snapshot.
     Snapshot {
         /// The last applied index of that state.

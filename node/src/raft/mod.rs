@@ -227,13 +227,13 @@ impl Core {
 
     fn handle(&mut self, input: Input) {
         match input {
-            Input::Tick { jitter } => self.tick(jitter),
+            Input::Tick(jitter) => self.tick(jitter),
             Input::Receive { from, message } => self.receive(from, message),
             Input::Persisted(io) => self.persisted(io),
-            Input::Propose { request, command } => self.propose(request, command),
-            Input::Read { request } => self.read(request),
-            Input::Change { request, change } => self.change(request, &change),
-            Input::Transfer { request, to } => self.transfer(request, to),
+            Input::Propose(request, command) => self.propose(request, command),
+            Input::Read(request) => self.read(request),
+            Input::Change(request, change) => self.change(request, &change),
+            Input::Transfer(request, to) => self.transfer(request, to),
             Input::Snapshot { applied, state } => self.snapshot(applied, state),
             Input::Stored(last) => self.stored(last),
         }

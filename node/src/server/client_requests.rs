@@ -42,14 +42,14 @@ impl Driver {
             Operation::Write(action) => return self.propose(action, reply),
             Operation::Read(query) => {
                 self.counters.reads += 1;
-                return self.submit(Some(query), reply, |request| Input::Read { request });
+                return self.submit(Some(query), reply, Input::Read);
             }
             Operation::Change(change) => match self.without_address(&change) {
                 Some(id) => Reply::NoAddress(id),
-                None => return self.submit(None, reply, |request| Input::Change { request, change }),
+                None => return self.submit(None, reply, |request| Input::Change(request, change)),
             },
             Operation::Transfer(to) => {
-                return self.submit(None, reply, |request| Input::Transfer { request, to });
+                return self.submit(None, reply, |request| Input::Transfer(request, to));
             }
             Operation::ReadLocal(query) => {
                 self.counters.local_reads += 1;
@@ -78,7 +78,7 @@ impl Driver {
         if let Some(applied) = self.machine.earlier_result(&command) {
             return drop(reply.send(Reply::Applied(applied)));
         }
-        self.submit(None, reply, |request| Input::Propose { request, command });
+        self.submit(None, reply, |request| Input::Propose(request, command));
     }
 
     /// Passes a request to the core. A read has a query; a write is answered with the result of its entry.

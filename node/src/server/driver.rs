@@ -218,7 +218,7 @@ impl Driver {
                 // The time before this node leads is counted by the previous leader.
                 self.log_time.counted = now;
             }
-            self.inputs.push(Input::Tick { jitter: jitter() });
+            self.inputs.push(Input::Tick(jitter()));
             self.expire_requests(now);
             self.notify_watchers(now);
         }

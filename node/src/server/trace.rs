@@ -250,10 +250,10 @@ mod tests {
             receive(three, 1, Body::Vote { last: at(0, 0), transferred: false }),
             receive(two, 1, Body::VoteReply { granted: true }),
             receive(two, 1, Body::AppendReply(AppendReply::Accepted { matched: Index(1) })),
-            Input::Read { request: RequestId(1) },
+            Input::Read(RequestId(1)),
             receive(three, 0, Body::HeartbeatReply { round: Round(9) }),
             receive(two, 1, Body::HeartbeatReply { round: Round(1) }),
-            Input::Propose { request: RequestId(2), command: "x".into() },
+            Input::Propose(RequestId(2), "x".into()),
             receive(two, 2, Body::Vote { last: at(1, 2), transferred: true }),
             receive(three, 2, Body::Append(Append { previous: at(1, 1), entries, commit: Index(2) })),
         ] {

@@ -153,7 +153,7 @@ impl Cluster {
         self.now.0 += TICK_MS;
         self.for_all(|cluster, node| {
             let jitter = cluster.rng.jitter();
-            cluster.step(node, Input::Tick { jitter });
+            cluster.step(node, Input::Tick(jitter));
         });
     }
 
@@ -185,7 +185,7 @@ impl Cluster {
     pub(super) fn step(&mut self, node: NodeId, input: Input) {
         let member = self.members.get_mut(&node).expect("a member");
         if member.paused || member.process.is_none() {
-            if member.paused && !matches!(input, Input::Tick { .. }) && member.inbox.len() < INBOX_INPUTS {
+            if member.paused && !matches!(input, Input::Tick(..)) && member.inbox.len() < INBOX_INPUTS {
                 member.inbox.push(input);
             }
             return;

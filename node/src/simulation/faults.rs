@@ -86,7 +86,7 @@ impl Cluster {
         // A paused leader may have such a request in its inbox, and does not know about the damage when it
         // resumes.
         let mut waiting = self.members.values().flat_map(|member| &member.inbox);
-        let is_ordered = waiting.any(|input| matches!(input, Input::Change { .. }));
+        let is_ordered = waiting.any(|input| matches!(input, Input::Change(..)));
         if votes && is_known && !is_ordered && self.members[&node].disk.flip_bit() {
             self.kill(node);
             self.member(node).may_be_damaged = true;
@@ -124,13 +124,13 @@ impl Cluster {
         }
         let request = self.new_request();
         let leader = self.some_leader(one);
-        self.step(leader, Input::Change { request, change });
+        self.step(leader, Input::Change(request, change));
     }
 
     fn transfer(&mut self) {
         let to = self.any_node();
         let (request, leader) = (self.new_request(), self.some_leader(to));
-        self.step(leader, Input::Transfer { request, to: Some(to) });
+        self.step(leader, Input::Transfer(request, Some(to)));
     }
 
     /// The nodes in the leader role; there may be several.
@@ -158,13 +158,13 @@ impl Cluster {
         {
             return self.clients.answered(request, applied, &self.oracle);
         }
-        self.step(node, Input::Propose { request, command });
+        self.step(node, Input::Propose(request, command));
     }
 
     pub(super) fn send_read(&mut self, node: NodeId) {
         let (request, answered) = (self.new_request(), self.coverage.reads);
         self.safety.reads.insert(request, self.safety.committed.len());
-        self.step(node, Input::Read { request });
+        self.step(node, Input::Read(request));
         self.coverage.leased_reads += self.coverage.reads - answered;
     }
 

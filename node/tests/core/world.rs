@@ -116,10 +116,10 @@ impl World {
         let request = RequestId(self.requests);
         self.safety.reads.insert(request, self.safety.committed.len());
         let input = match command {
-            "read" => Input::Read { request },
-            "propose" => Input::Propose { request, command: argument.into() },
-            "change" => Input::Change { request, change: describe::parse_change(&argument) },
-            "transfer" => Input::Transfer { request, to: Some(id(argument.parse().expect("a number"))) },
+            "read" => Input::Read(request),
+            "propose" => Input::Propose(request, argument.into()),
+            "change" => Input::Change(request, describe::parse_change(&argument)),
+            "transfer" => Input::Transfer(request, Some(id(argument.parse().expect("a number")))),
             _ => panic!("unknown command: {command}"),
         };
         self.step(node, input);
@@ -163,7 +163,7 @@ impl World {
     fn pass(&mut self, node: usize, duration_ms: usize) {
         for _ in 0..duration_ms / TICK_MS {
             self.member(node).now.0 += TICK_MS as u64;
-            self.step(node, Input::Tick { jitter: Jitter(node as u16 * JITTER_STEP) });
+            self.step(node, Input::Tick(Jitter(node as u16 * JITTER_STEP)));
         }
     }
 

@@ -16,7 +16,7 @@ use crate::host::{Host, id, number_of};
 use crate::safety::Safety;
 use crate::scope::{ELECTION, HEARTBEAT, Scope};
 
-const TICK: Input = Input::Tick { jitter: Jitter(0) };
+const TICK: Input = Input::Tick(Jitter(0));
 
 /// A message in the network.
 #[derive(Clone, Debug, PartialEq, Hash)]
@@ -80,13 +80,13 @@ impl Step {
                 self.world.clients = Hashed::new(self.world.clients.invoke(*client, operation.clone()));
                 let request = RequestId(*client as u64);
                 let input = match operation {
-                    Operation::Write(value) => Input::Propose { request, command: vec![*value].into() },
-                    Operation::Read => Input::Read { request },
+                    Operation::Write(value) => Input::Propose(request, vec![*value].into()),
+                    Operation::Read => Input::Read(request),
                 };
                 self.take(Millis(0), input);
             }
             Event::Change(change) => {
-                self.take(Millis(0), Input::Change { request: RequestId(0), change: parse_change(change) });
+                self.take(Millis(0), Input::Change(RequestId(0), parse_change(change)));
             }
             Event::Election if leads => self.take(Millis(2 * ELECTION.0), TICK),
             Event::Election if scope.pre_votes => self.take(Millis(0), TICK),
