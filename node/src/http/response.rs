@@ -65,7 +65,6 @@ impl SizeLimit {
 pub(super) fn reply(reply: Reply) -> HttpResponse {
     match reply {
         Reply::Applied(applied) => applied_response(applied),
-        Reply::Changed => json_response(StatusCode::OK, &json!({ "changed": true })),
         Reply::Core(response) => core_response(response),
         Reply::NoAddress(id) => {
             error(400, "no-address", &format!("the address of {id} is unknown; give it in the request"))

@@ -30,7 +30,7 @@ pub(crate) use self::keys::Listing;
 pub(crate) use self::outcome::{Applied, Effect, Outcome, StepResult, TransactionError};
 #[cfg(test)]
 pub(crate) use self::sessions::SESSION_TTL_MS;
-use self::sessions::{Admission, Sessions};
+use self::sessions::Sessions;
 pub(crate) use self::sessions::{MAX_AHEAD, SessionError, SessionWrite};
 pub(crate) use self::value::{Revision, Stored, Value};
 use crate::codec::{Codec, DecodeError, finish};
@@ -147,10 +147,7 @@ impl Machine {
         let Action::Write { in_session: Some(in_session), .. } = proposal.action else {
             return None;
         };
-        match self.sessions.clone().admit(in_session) {
-            Admission::Repeated(outcome) => Some(Applied::Written(outcome)),
-            Admission::New | Admission::Rejected(_) => None,
-        }
+        self.sessions.clone().admit(in_session).ok()?.map(Applied::Written)
     }
 
     /// Applies a repeated write as mutants D1, D2, D4 and D8 do; `None` if they behave correctly.
@@ -168,7 +165,7 @@ impl Machine {
             return self.sessions.highest_above(*in_session).map(Applied::Written);
         }
         let ignores_results = mutant!(self, D1) || mutant!(self, D4) || (mutant!(self, D2) && !is_own);
-        let is_repeated = matches!(self.sessions.clone().admit(*in_session), Admission::Repeated(_));
+        let is_repeated = matches!(self.sessions.clone().admit(*in_session), Ok(Some(_)));
         (ignores_results && is_repeated).then(|| Applied::Written(self.data.execute(position, command)))
     }
 
@@ -182,17 +179,15 @@ impl Machine {
             Action::Write { in_session: None, command } => {
                 Applied::Written(self.data.execute(position, &command))
             }
-            Action::Write { in_session: Some(in_session), command } => {
-                match self.sessions.admit(in_session) {
-                    Admission::New => {
-                        let outcome = self.data.execute(position, &command);
-                        self.sessions.record_result(in_session, outcome.clone());
-                        Applied::Written(outcome)
-                    }
-                    Admission::Repeated(outcome) => Applied::Written(outcome),
-                    Admission::Rejected(error) => Applied::Rejected(error),
+            Action::Write { in_session: Some(write), command } => match self.sessions.admit(write) {
+                Ok(None) => {
+                    let outcome = self.data.execute(position, &command);
+                    self.sessions.record_result(write, outcome.clone());
+                    Applied::Written(outcome)
                 }
-            }
+                Ok(Some(earlier)) => Applied::Written(earlier),
+                Err(error) => Applied::Rejected(error),
+            },
         }
     }
 }

@@ -62,17 +62,6 @@ pub(crate) enum SessionError {
     TooManyResults,
 }
 
-/// How to handle a write of a session.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Admission {
-    /// Apply it.
-    New,
-    /// It was applied before, with this result.
-    Repeated(Outcome),
-    /// Reject it.
-    Rejected(SessionError),
-}
-
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Session {
     last_used_ms: u64,
@@ -122,26 +111,24 @@ impl Sessions {
         Ok(index)
     }
 
-    /// Checks whether a write is new, repeated or invalid, and drops acknowledged results.
-    pub(crate) fn admit(&mut self, write: SessionWrite) -> Admission {
+    /// The result of a write that was applied before; `None` for a new one. Drops acknowledged results.
+    pub(crate) fn admit(&mut self, write: SessionWrite) -> Result<Option<Outcome>, SessionError> {
         let now_ms = self.now_ms;
         let alive = self.sessions.get_mut(&write.session).filter(|session| is_alive(session, now_ms));
         let Some(session) = alive else {
             self.close(write.session);
-            return Admission::Rejected(SessionError::Expired);
+            return Err(SessionError::Expired);
         };
         let session = Arc::make_mut(session);
         session.last_used_ms = now_ms;
         self.kept_bytes -= session.drop_acknowledged(write.answered);
         let is_full = session.kept_bytes >= MAX_SESSION_KEPT_BYTES || self.kept_bytes >= MAX_KEPT_BYTES;
         match session.outcomes.get(&write.sequence) {
-            _ if write.sequence <= session.answered => Admission::Rejected(SessionError::Acknowledged),
-            Some(outcome) => Admission::Repeated(outcome.clone()),
-            None if write.sequence - session.answered > MAX_AHEAD => {
-                Admission::Rejected(SessionError::TooFarAhead)
-            }
-            None if is_full => Admission::Rejected(SessionError::TooManyResults),
-            None => Admission::New,
+            _ if write.sequence <= session.answered => Err(SessionError::Acknowledged),
+            Some(outcome) => Ok(Some(outcome.clone())),
+            None if write.sequence - session.answered > MAX_AHEAD => Err(SessionError::TooFarAhead),
+            None if is_full => Err(SessionError::TooManyResults),
+            None => Ok(None),
         }
     }
 

@@ -140,8 +140,8 @@ pub struct Persist {
 pub struct Store {
     /// The snapshot.
     pub snapshot: Snapshot,
-    /// Whether it was received from a leader, so that it may replace the applied state.
-    pub is_received: bool,
+    /// The leader that sent it, so that it may replace the applied state; `None` if this node made it.
+    pub from: Option<NodeId>,
 }
 
 /// A committed entry, and the local request that waits for its result.

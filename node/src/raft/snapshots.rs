@@ -16,15 +16,8 @@ use crate::mutant::mutant;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Snapshots {
     pub(super) latest: Option<Snapshot>,
-    storing: Option<Storing>,
+    storing: Option<Store>,
     receiving: Option<Receiving>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Storing {
-    snapshot: Snapshot,
-    /// The leader that sent it; `None` if this node made it.
-    from: Option<NodeId>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -81,14 +74,14 @@ impl Core {
     }
 
     fn store(&mut self, snapshot: Snapshot, from: Option<NodeId>) {
-        self.outbox.effects.store = Some(Store { snapshot: snapshot.clone(), is_received: from.is_some() });
-        self.snapshots.storing = Some(Storing { snapshot, from });
+        self.outbox.effects.store = Some(Store { snapshot: snapshot.clone(), from });
+        self.snapshots.storing = Some(Store { snapshot, from });
     }
 
     /// A snapshot is durable: installs it if it is ahead of the state, and compacts the log.
     pub(super) fn stored(&mut self, last: LogPosition) {
         let storing = self.snapshots.storing.take();
-        let Some(Storing { snapshot, from }) = storing.filter(|storing| storing.snapshot.last == last) else {
+        let Some(Store { snapshot, from }) = storing.filter(|storing| storing.snapshot.last == last) else {
             unreachable!("invariant: only what was handed out is stored");
         };
         if last.index > self.commit || (mutant!(self.config, E5) && from.is_some()) {

@@ -305,9 +305,9 @@ impl Driver {
     fn apply(&mut self, committed: &Committed) {
         self.counters.applied_entries += 1;
         self.applied_bytes += committed.entry.payload.size_bytes();
-        let reply = self.machine.apply(committed).map_or(Reply::Changed, Reply::Applied);
+        let applied = self.machine.apply(committed);
         if let Some(waiter) = committed.request.and_then(|request| self.waiters.remove(&request)) {
-            waiter.reply(reply);
+            waiter.reply(applied.map_or_else(|| Reply::Report(json!({ "changed": true })), Reply::Applied));
         }
     }
 

@@ -62,8 +62,6 @@ pub(crate) struct Watch {
 pub(crate) enum Reply {
     /// The write was committed and applied, with this result.
     Applied(Applied),
-    /// The membership change is complete.
-    Changed,
     /// The core rejected the request, or completed it without an entry.
     Core(Response),
     /// The membership change was rejected: the address of this node is unknown.
@@ -84,7 +82,7 @@ pub(crate) enum Reply {
         applied: Index,
     },
     Compacted(Compacted),
-    /// Status, members, log or digests of this node.
+    /// Status, members, log or digests of this node, or the end of a membership change.
     Report(Json),
     /// The metrics of this node, for Prometheus.
     Metrics(String),

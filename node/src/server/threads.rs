@@ -112,8 +112,8 @@ impl SnapshotTask {
                 let input = Input::Snapshot { applied, state: view.encode() };
                 Ok(SnapshotResult { input, received: None })
             }
-            Self::Store(Store { snapshot, is_received }) => {
-                let received = is_received.then(|| Machine::decode(snapshot.state.clone())).transpose()?;
+            Self::Store(Store { snapshot, from }) => {
+                let received = from.map(|_| Machine::decode(snapshot.state.clone())).transpose()?;
                 snapshot_file::save(folder, config, &snapshot)?;
                 Ok(SnapshotResult { input: Input::Stored(snapshot.last), received })
             }

@@ -28,7 +28,7 @@ fn registered() -> Sessions {
 }
 
 fn perform(sessions: &mut Sessions, write: SessionWrite, outcome: Outcome) {
-    assert_eq!(sessions.admit(write), Admission::New);
+    assert_eq!(sessions.admit(write), Ok(None));
     sessions.record_result(write, outcome);
 }
 
@@ -37,8 +37,8 @@ fn repeated_write_gets_its_first_result() {
     let mut sessions = registered();
     perform(&mut sessions, write(2, 0), outcome(20));
     perform(&mut sessions, write(1, 0), outcome(21));
-    assert_eq!(sessions.admit(write(2, 0)), Admission::Repeated(outcome(20)));
-    assert_eq!(sessions.admit(write(1, 0)), Admission::Repeated(outcome(21)));
+    assert_eq!(sessions.admit(write(2, 0)), Ok(Some(outcome(20))));
+    assert_eq!(sessions.admit(write(1, 0)), Ok(Some(outcome(21))));
 }
 
 #[test]
@@ -46,27 +46,27 @@ fn acknowledged_write_is_not_applied_again() {
     let mut sessions = registered();
     perform(&mut sessions, write(1, 0), outcome(20));
     perform(&mut sessions, write(2, 1), outcome(22));
-    assert_eq!(sessions.admit(write(1, 0)), Admission::Rejected(SessionError::Acknowledged));
-    assert_eq!(sessions.admit(write(2, 0)), Admission::Repeated(outcome(22)));
+    assert_eq!(sessions.admit(write(1, 0)), Err(SessionError::Acknowledged));
+    assert_eq!(sessions.admit(write(2, 0)), Ok(Some(outcome(22))));
 }
 
 #[test]
 fn writes_of_unknown_and_expired_sessions_are_rejected() {
     let mut sessions = Sessions::default();
-    assert_eq!(sessions.admit(write(1, 0)), Admission::Rejected(SessionError::Expired));
+    assert_eq!(sessions.admit(write(1, 0)), Err(SessionError::Expired));
     let mut sessions = registered();
     sessions.advance_time(SESSION_TTL_MS);
     perform(&mut sessions, write(1, 0), outcome(20));
     sessions.advance_time(SESSION_TTL_MS + 1);
-    assert_eq!(sessions.admit(write(1, 0)), Admission::Rejected(SessionError::Expired));
+    assert_eq!(sessions.admit(write(1, 0)), Err(SessionError::Expired));
     assert_eq!(sessions, Sessions { now_ms: 2 * SESSION_TTL_MS + 1, ..Sessions::default() });
 }
 
 #[test]
 fn sessions_and_numbers_in_flight_are_bounded() {
     let mut sessions = registered();
-    assert_eq!(sessions.admit(write(MAX_AHEAD + 1, 0)), Admission::Rejected(SessionError::TooFarAhead));
-    assert_eq!(sessions.admit(write(MAX_AHEAD + 1, 1)), Admission::New);
+    assert_eq!(sessions.admit(write(MAX_AHEAD + 1, 0)), Err(SessionError::TooFarAhead));
+    assert_eq!(sessions.admit(write(MAX_AHEAD + 1, 1)), Ok(None));
     for index in 8..8 + MAX_SESSIONS as u64 - 1 {
         assert_eq!(sessions.register(index), Ok(index));
     }
@@ -83,24 +83,24 @@ fn new_session_replaces_the_one_that_was_idle_longest() {
         assert_eq!(sessions.register(index), Ok(index));
     }
     sessions.advance_time(MIN_IDLE_MS - 1);
-    assert_eq!(sessions.admit(write(1, 0)), Admission::New);
+    assert_eq!(sessions.admit(write(1, 0)), Ok(None));
     assert_eq!(sessions.register(99_998), Err(SessionError::TooManySessions));
     sessions.advance_time(1);
     assert_eq!(sessions.register(99_999), Ok(99_999));
     assert_eq!(sessions.count(), MAX_SESSIONS);
-    assert_eq!(sessions.admit(write(2, 0)), Admission::New);
+    assert_eq!(sessions.admit(write(2, 0)), Ok(None));
     let of = |session| SessionWrite { session, sequence: 1, answered: 0 };
-    assert_eq!(sessions.admit(of(8)), Admission::Rejected(SessionError::Expired));
-    assert_eq!(sessions.admit(of(9)), Admission::New);
+    assert_eq!(sessions.admit(of(8)), Err(SessionError::Expired));
+    assert_eq!(sessions.admit(of(9)), Ok(None));
 }
 
 #[test]
 fn kept_results_are_bounded_until_they_are_acknowledged() {
     let mut sessions = registered();
     perform(&mut sessions, write(1, 0), large_outcome());
-    assert_eq!(sessions.admit(write(2, 0)), Admission::Rejected(SessionError::TooManyResults));
-    assert_eq!(sessions.admit(write(1, 0)), Admission::Repeated(large_outcome()));
-    assert_eq!(sessions.admit(write(2, 1)), Admission::New);
+    assert_eq!(sessions.admit(write(2, 0)), Err(SessionError::TooManyResults));
+    assert_eq!(sessions.admit(write(1, 0)), Ok(Some(large_outcome())));
+    assert_eq!(sessions.admit(write(2, 1)), Ok(None));
     assert_eq!(sessions.kept_bytes, 0);
 
     let enough = MAX_KEPT_BYTES / MAX_SESSION_KEPT_BYTES;
@@ -109,21 +109,21 @@ fn kept_results_are_bounded_until_they_are_acknowledged() {
         let write = SessionWrite { session, sequence: 1, answered: 0 };
         perform(&mut sessions, write, large_outcome());
     }
-    assert_eq!(sessions.admit(write(2, 1)), Admission::Rejected(SessionError::TooManyResults));
+    assert_eq!(sessions.admit(write(2, 1)), Err(SessionError::TooManyResults));
     // One client continues, the others do not return.
     sessions.advance_time(SESSION_TTL_MS);
-    assert_eq!(sessions.admit(write(2, 1)), Admission::Rejected(SessionError::TooManyResults));
+    assert_eq!(sessions.admit(write(2, 1)), Err(SessionError::TooManyResults));
     sessions.advance_time(EXPIRY_PERIOD_MS);
-    assert_eq!(sessions.admit(write(2, 1)), Admission::New);
+    assert_eq!(sessions.admit(write(2, 1)), Ok(None));
     assert_eq!((sessions.count(), sessions.kept_bytes), (1, 0));
 }
 
 #[test]
 fn extreme_numbers_are_rejected_without_overflow() {
     let mut sessions = registered();
-    assert_eq!(sessions.admit(write(u64::MAX, 0)), Admission::Rejected(SessionError::TooFarAhead));
-    assert_eq!(sessions.admit(write(1, u64::MAX)), Admission::Rejected(SessionError::Acknowledged));
-    assert_eq!(sessions.admit(write(u64::MAX, 0)), Admission::Rejected(SessionError::Acknowledged));
+    assert_eq!(sessions.admit(write(u64::MAX, 0)), Err(SessionError::TooFarAhead));
+    assert_eq!(sessions.admit(write(1, u64::MAX)), Err(SessionError::Acknowledged));
+    assert_eq!(sessions.admit(write(u64::MAX, 0)), Err(SessionError::Acknowledged));
 }
 
 #[test]
