@@ -2,9 +2,9 @@
 
 use std::fmt::Display;
 use std::io::Write;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use crate::raft::NodeId;
 
@@ -33,16 +33,10 @@ impl EventLog {
     }
 
     fn line(&self, level: &str, event: &str, fields: Value) {
-        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let mut line = Map::new();
-        line.insert("ts_ms".to_owned(), json!(since_epoch.as_millis() as u64));
-        line.insert("node".to_owned(), json!(self.0.as_str()));
-        line.insert("level".to_owned(), json!(level));
-        line.insert("event".to_owned(), json!(event));
-        if let Value::Object(fields) = fields {
-            line.extend(fields);
-        }
-        let text = format!("{}\n", Value::Object(line));
+        let ts_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+        let mut line = json!({ "ts_ms": ts_ms, "node": self.0.as_str(), "level": level, "event": event });
+        fields.as_object().into_iter().flatten().for_each(|(name, value)| line[name] = value.clone());
+        let text = format!("{line}\n");
         // A closed standard error must not stop the node.
         let _ = std::io::stderr().write_all(text.as_bytes());
     }

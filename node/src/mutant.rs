@@ -72,10 +72,7 @@ macro_rules! catalogue {
 
             /// The mutant with this catalogue id.
             pub fn parse(id: &str) -> Option<Self> {
-                match id {
-                    $(stringify!($id) => Some(Self::$id),)*
-                    _ => None,
-                }
+                IDS.iter().position(|(known, _)| *known == id).map(|at| Self::ALL[at])
             }
         }
     };

@@ -46,16 +46,14 @@ impl Data {
     }
 
     pub(super) fn is_as_expected(&self, key: &[u8], expected: &Expected) -> bool {
+        let stored = || self.keys.get(key);
         match expected {
             Expected::Anything => true,
-            Expected::Absent => self.keys.get(key).is_none(),
-            Expected::Value(value) => self
-                .keys
-                .get(key)
-                .is_some_and(|stored| matches!(&stored.value, Value::Raw(raw) if raw == value)),
-            Expected::Revision(revision) => {
-                self.keys.get(key).is_some_and(|stored| stored.modified == *revision)
+            Expected::Absent => stored().is_none(),
+            Expected::Value(value) => {
+                matches!(stored(), Some(Stored { value: Value::Raw(raw), .. }) if raw == value)
             }
+            Expected::Revision(revision) => stored().is_some_and(|stored| stored.modified == *revision),
         }
     }
 

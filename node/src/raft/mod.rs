@@ -273,14 +273,10 @@ impl Core {
             }
             return;
         }
-        self.receive_in_term(from, message.body);
-    }
-
-    fn receive_in_term(&mut self, from: NodeId, body: Body) {
         if let Some(progress) = self.role.progress(from) {
             progress.last_contact = self.now;
         }
-        match body {
+        match message.body {
             Body::PreVote { last } => self.on_pre_vote(from, last),
             Body::PreVoteReply { granted } => self.on_pre_vote_reply(from, granted),
             Body::Vote { last, transferred } => self.on_vote(from, last, transferred),

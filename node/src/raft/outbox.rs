@@ -118,10 +118,7 @@ impl Outbox {
 
 impl Held {
     fn supersedes(&self, earlier: &Held) -> bool {
-        match (self.acknowledged(), earlier.acknowledged()) {
-            (Some(later), Some(earlier_index)) => self.to == earlier.to && later >= earlier_index,
-            _ => false,
-        }
+        self.to == earlier.to && earlier.acknowledged().is_some_and(|old| self.acknowledged() >= Some(old))
     }
 
     fn acknowledged(&self) -> Option<Index> {

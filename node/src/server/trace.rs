@@ -165,12 +165,8 @@ impl Trace {
 
     fn write(&mut self, persist: &Persist) {
         let mut line = format!(r#""write","io":{}"#, persist.io.sequence);
-        if let Some(base) = persist.reset_after {
-            line.push_str(&format!(r#","base":{}"#, position(base)));
-        }
-        if let Some(from) = persist.truncate_from {
-            line.push_str(&format!(r#","from":{}"#, from.0));
-        }
+        line.extend(persist.reset_after.map(|base| format!(r#","base":{}"#, position(base))));
+        line.extend(persist.truncate_from.map(|from| format!(r#","from":{}"#, from.0)));
         if !persist.entries.is_empty() {
             line.push_str(&format!(r#","entries":{}"#, listing(&persist.entries)));
         }
