@@ -8,10 +8,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::command::{Command, Expected, Step, Transaction};
+use super::command::{
+    Command, Effect, Expected, Outcome, Step, StepResult, Transacted, Transaction, TransactionError,
+};
 use super::history::{Change, ChangeKind, History};
 use super::keys::Keys;
-use super::outcome::{Effect, Outcome, StepResult, Transacted, TransactionError};
 use super::value::{List, Revision, Stored, Value};
 use crate::codec::{Codec, DecodeError};
 use crate::raft::LogPosition;

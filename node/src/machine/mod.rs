@@ -1,6 +1,6 @@
 //! The replicated state machine: keys with values and lists, and client sessions.
 //!
-//! * `command` has the commands, `outcome` their results.
+//! * `command` has the commands and their results.
 //! * `data` is the key-value data: `value` is one value, `keys` the ordered map, `history` the recent
 //!   changes.
 //! * `sessions` applies repeated writes only once.
@@ -16,18 +16,19 @@ mod command;
 mod data;
 mod history;
 mod keys;
-mod outcome;
 mod sessions;
 mod value;
 
 use bytes::Bytes;
 
-pub(crate) use self::command::{Action, Command, Expected, Guard, Proposal, Step, Transaction};
+pub(crate) use self::command::{
+    Action, Applied, Command, Effect, Expected, Guard, Outcome, Proposal, Step, StepResult, Transaction,
+    TransactionError,
+};
 use self::data::Data;
 pub(crate) use self::data::{MAX_TRANSACTION_READ_BYTES, MAX_VALUE_BYTES};
 pub(crate) use self::history::{Batch, Change, ChangeKind, Compacted, Selection};
 pub(crate) use self::keys::Listing;
-pub(crate) use self::outcome::{Applied, Effect, Outcome, StepResult, TransactionError};
 #[cfg(test)]
 pub(crate) use self::sessions::SESSION_TTL_MS;
 use self::sessions::Sessions;

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use bytes::{BufMut, Bytes};
 
-use super::outcome::Outcome;
+use super::command::Outcome;
 use crate::codec::{Codec, DecodeError, codec};
 
 /// The time after which an idle session expires, in log time.

@@ -2,8 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::plan::PlannedRun;
-use super::result::RunResult;
+use super::plan::{PlannedRun, RunResult};
 
 /// Options that make no difference: the seed, and the place of a build.
 const IGNORED: [&str; 3] = ["--seed=", "--binary=", "--upgrade-to="];

@@ -3,7 +3,7 @@
 //! [`Summary::of`] is a pure function of the plan and the results: their order, repeated results and the place of the run
 //! directories make no difference. A planned run without a result is *not run*, and never counts as passed.
 //!
-//! Start reading at `plan` and `result` (the input), then `summary` and `finding`, then `page/campaign.rs`.
+//! Start reading at `plan` (the input), then `summary` and `finding`, then `page/campaign.rs`.
 
 mod annotations;
 mod build;
@@ -12,14 +12,12 @@ mod junit;
 mod markdown;
 mod past;
 mod plan;
-mod result;
 pub(crate) mod summary;
 
 pub use annotations::annotations;
 pub use build::{Build, Change};
 pub use past::{CampaignLink, Failure, Gone, Past, REMEMBERED_DAYS, Started};
-pub use plan::{Cell, Earlier, Known, Night, PlanHeader, PlannedRun, SCHEMA};
-pub use result::{Figures, RunResult};
+pub use plan::{Cell, Earlier, Figures, Known, Night, PlanHeader, PlannedRun, RunResult, SCHEMA};
 pub use summary::{Row, Status, Summary};
 
 use self::finding::{Topic, findings};

@@ -6,8 +6,7 @@ use checker::RunOutcome;
 use serde::{Deserialize, Serialize};
 
 use super::build::{Build, Change};
-use super::plan::{Known, Night, PlanHeader, PlannedRun, SCHEMA};
-use super::result::RunResult;
+use super::plan::{Known, Night, PlanHeader, PlannedRun, RunResult, SCHEMA};
 
 /// How many campaigns the trend has.
 const NIGHTS: usize = 30;

@@ -1,7 +1,7 @@
 //! Tests of repeated writes, expiry and limits of sessions.
 
 use super::*;
-use crate::machine::outcome::{Effect, StepResult, Transacted};
+use crate::machine::command::{Effect, StepResult, Transacted};
 use crate::machine::value::Revision;
 use crate::raft::{Index, LogPosition, Term};
 
