@@ -340,8 +340,8 @@ impl Codec for Membership {
     fn read(input: &mut Bytes) -> Result<Self, DecodeError> {
         let mut ids = || Ok::<BTreeSet<_>, DecodeError>(Vec::read(input)?.into_iter().collect());
         let (voters, outgoing, learners) = (ids()?, ids()?, ids()?);
-        let addresses = Vec::read(input)?.into_iter().collect();
-        let members = Self { voters, outgoing, learners, addresses };
+        let mut members = Self { voters, outgoing, learners, ..Self::default() };
+        members.addresses.extend(Vec::<(NodeId, SocketAddr)>::read(input)?);
         Some(members).filter(Self::is_consistent).ok_or(DecodeError::InvalidMembership)
     }
 

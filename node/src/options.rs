@@ -52,7 +52,7 @@ const MIN_HEARTBEATS_PER_ELECTION: u64 = 3;
 
 impl Options {
     /// The other nodes and their peer addresses.
-    pub(crate) fn peers(&self) -> Result<BTreeMap<NodeId, SocketAddr>, NodeError> {
+    pub(crate) fn peers(&self) -> Result<Vec<(NodeId, SocketAddr)>, NodeError> {
         let others = self.cluster.iter().filter(|(name, _)| **name != self.id);
         others.map(|(name, &address)| Ok((node_id(name)?, address))).collect()
     }

@@ -1,6 +1,6 @@
 //! Parses the JSON bodies of requests: transactions, membership changes and leadership transfers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
@@ -99,8 +99,8 @@ fn content(encoded: &str) -> Result<Bytes, Rejection> {
 #[serde(deny_unknown_fields, default)]
 struct ChangeBody {
     add: BTreeMap<String, Option<SocketAddr>>,
-    promote: BTreeSet<String>,
-    remove: BTreeSet<String>,
+    promote: Vec<String>,
+    remove: Vec<String>,
 }
 
 #[derive(Deserialize, Default)]
@@ -112,13 +112,12 @@ struct TransferBody {
 /// Parses the body of `POST /members`.
 pub(super) fn change(body: &[u8]) -> Result<Operation, Rejection> {
     let parsed: ChangeBody = parse_optional(body)?;
-    let ids = |names: BTreeSet<String>| names.iter().map(|name| node_id(name)).collect::<Result<_, _>>();
-    let add = parsed.add.into_iter().map(|(name, address)| Ok((node_id(&name)?, address)));
-    Ok(Operation::Change(Change {
-        add: add.collect::<Result<_, Rejection>>()?,
-        promote: ids(parsed.promote)?,
-        remove: ids(parsed.remove)?,
-    }))
+    let ids = |names: Vec<String>| names.iter().map(|name| node_id(name)).collect::<Result<_, _>>();
+    let mut add = BTreeMap::new();
+    for (name, address) in parsed.add {
+        add.insert(node_id(&name)?, address);
+    }
+    Ok(Operation::Change(Change { add, promote: ids(parsed.promote)?, remove: ids(parsed.remove)? }))
 }
 
 /// Parses the body of `POST /leader`.

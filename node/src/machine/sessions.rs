@@ -179,10 +179,10 @@ impl Sessions {
     }
 
     pub(crate) fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let (now_ms, count) = (u64::read(input)?, u64::read(input)?);
-        // Collecting stops at the end of the input, so a wrong count cannot reserve memory.
-        let sessions = (0..count).map(|_| Ok((u64::read(input)?, Arc::new(Session::decode(input)?))));
-        let sessions: BTreeMap<u64, Arc<Session>> = sessions.collect::<Result<_, DecodeError>>()?;
+        let (now_ms, mut sessions) = (u64::read(input)?, BTreeMap::new());
+        for _ in 0..u64::read(input)? {
+            sessions.insert(u64::read(input)?, Arc::new(Session::decode(input)?));
+        }
         let kept_bytes = sessions.values().map(|session| session.kept_bytes).sum();
         Ok(Self { now_ms, sessions, kept_bytes })
     }
@@ -211,9 +211,10 @@ impl Session {
     }
 
     fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let (last_used_ms, answered, count) = (u64::read(input)?, u64::read(input)?, u64::read(input)?);
-        let outcomes = (0..count).map(|_| Codec::read(input));
-        let outcomes: BTreeMap<u64, Outcome> = outcomes.collect::<Result<_, _>>()?;
+        let (last_used_ms, answered, mut outcomes) = (u64::read(input)?, u64::read(input)?, BTreeMap::new());
+        for _ in 0..u64::read(input)? {
+            outcomes.insert(u64::read(input)?, Outcome::read(input)?);
+        }
         let kept_bytes = outcomes.values().map(Outcome::size_bytes).sum();
         Ok(Self { last_used_ms, answered, outcomes, kept_bytes })
     }

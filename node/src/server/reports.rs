@@ -1,7 +1,5 @@
 //! The bodies of status and debug responses.
 
-use std::collections::BTreeMap;
-
 use serde_json::{Value as Json, json};
 
 use super::driver::Driver;
@@ -40,15 +38,15 @@ impl Driver {
     /// The body of `GET /members`.
     pub(super) fn members_report(&self) -> Json {
         let (log, commit) = (self.core.log(), self.core.status().commit);
-        let members = log.members();
-        let addresses = members.addresses.iter().map(|(id, address)| (id.to_string(), *address));
+        let (members, mut addresses) = (log.members(), json!({}));
+        members.addresses.iter().for_each(|(id, address)| addresses[id.as_str()] = json!(address));
         json!({
             "voters": names(&members.voters),
             // The old voters in a joint configuration, else empty.
             "outgoing": names(&members.outgoing),
             "learners": names(&members.learners),
             // Only of members that were added at run time.
-            "addresses": addresses.collect::<BTreeMap<_, _>>(),
+            "addresses": addresses,
             // The entry that set these members; 0 for the founders.
             "index": log.members_since().0,
             "committed": log.members_since() <= commit,

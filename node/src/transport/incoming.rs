@@ -4,7 +4,7 @@
 //! reconnects while the network holds the old connections open. A peer that sends faster than this node can
 //! process is slowed down by TCP.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 
 use bytes::BytesMut;
@@ -35,7 +35,7 @@ pub(crate) struct Incoming {
     identity: Identity,
     messages: mpsc::Sender<Input>,
     log_throttle: Throttle,
-    foreign_peers: BTreeSet<(NodeId, ClusterId)>,
+    foreign_peers: Vec<(NodeId, ClusterId)>,
     handshakes: JoinSet<Result<(NodeId, TcpStream), WireError>>,
     readers: JoinSet<Result<(), WireError>>,
     current: BTreeMap<NodeId, AbortHandle>,
@@ -49,7 +49,7 @@ impl Incoming {
             identity,
             messages,
             log_throttle: Throttle::default(),
-            foreign_peers: BTreeSet::new(),
+            foreign_peers: Vec::new(),
             handshakes: JoinSet::new(),
             readers: JoinSet::new(),
             current: BTreeMap::new(),
@@ -96,7 +96,8 @@ impl Incoming {
 
     /// Logs a peer of another cluster once, although it reconnects all the time.
     fn log_foreign_peer(&mut self, from: NodeId, cluster: ClusterId) {
-        if self.foreign_peers.len() < MAX_FOREIGN_PEERS && self.foreign_peers.insert((from, cluster)) {
+        if self.foreign_peers.len() < MAX_FOREIGN_PEERS && !self.foreign_peers.contains(&(from, cluster)) {
+            self.foreign_peers.push((from, cluster));
             let reason = WireError::OtherCluster(from, cluster).to_string();
             let own = self.identity.get().map(|own| own.to_string());
             self.identity.log().warn("peer-of-another-cluster", json!({ "reason": reason, "cluster": own }));

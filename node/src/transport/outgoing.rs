@@ -33,10 +33,10 @@ pub(crate) struct Peers {
 impl Peers {
     /// Connects to the `known` peers of the options, and to the other members of the recovered log: an
     /// address in the options is newer. Those may differ from node to node, for example if they are proxies.
-    pub(crate) fn new(identity: Identity, known: BTreeMap<NodeId, SocketAddr>, members: &Membership) -> Self {
+    pub(crate) fn new(identity: Identity, known: Vec<(NodeId, SocketAddr)>, members: &Membership) -> Self {
         let logged_addresses = members.addresses.clone();
         let mut peers = Self { identity, senders: BTreeMap::new(), logged_addresses, tasks: JoinSet::new() };
-        for (&id, &address) in known.iter().chain(&members.addresses) {
+        for (id, address) in known.into_iter().chain(members.addresses.clone()) {
             if !peers.knows(id) {
                 peers.add(id, address);
             }
