@@ -3,7 +3,7 @@
 use history::{FaultPhase, Nanos, NodeId, RunEvent};
 
 use crate::partition::partition_shape;
-use crate::plots::FAULT_STYLES;
+use crate::svg::paint::FAULTS;
 use crate::text::joined;
 
 /// A fault of the schedule and its events.
@@ -114,7 +114,7 @@ pub(crate) fn collect(events: &[RunEvent], end: Nanos) -> Vec<Fault> {
         let from = fault.steps(FaultPhase::Injected).next().filter(|_| !is_skipped).map(|(time, _)| time);
         fault.healed = fault.steps(FaultPhase::Healed).last().map(|(time, _)| time);
         fault.window = from.map(|from| (from, fault.healed.unwrap_or(end).max(from)));
-        fault.style = kinds.binary_search(&fault.kind).unwrap_or_default() % FAULT_STYLES;
+        fault.style = kinds.binary_search(&fault.kind).unwrap_or_default() % FAULTS.len();
     }
     faults
 }

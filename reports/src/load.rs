@@ -41,7 +41,8 @@ pub(crate) struct Origin {
     pub(crate) target_file: Option<String>,
     /// The time in which the system notices a failed leader.
     pub(crate) election_timeout_ms: Option<u64>,
-    promise: Value,
+    /// A [`Promise`]. Anything else is ignored.
+    pub(crate) promise: Value,
 }
 
 /// The promise of the system that the run tested, as its description states it.
@@ -57,7 +58,6 @@ pub(crate) struct Promise {
 pub(crate) struct Run {
     /// `run.json`.
     pub(crate) info: RunInfo,
-    pub(crate) promise: Option<Promise>,
     pub(crate) origin: Origin,
     /// `verdict.json`.
     pub(crate) verdict: Verdict,
@@ -84,8 +84,7 @@ impl Run {
         dir: &RunPaths,
         history: Option<(History, Option<Truncation>)>,
     ) -> Result<Self, ReportError> {
-        let (info, mut origin): (RunInfo, Origin) = (read_json(&dir.run())?, read_json(&dir.run())?);
-        let promise = serde_json::from_value(origin.promise.take()).ok();
+        let (info, origin): (RunInfo, Origin) = (read_json(&dir.run())?, read_json(&dir.run())?);
         let verdict: Verdict = read_json(&dir.verdict())?;
         let messages = spread::read(dir, &verdict);
         let (path, mut problems) = (dir.history(), Vec::new());
@@ -102,20 +101,7 @@ impl Run {
         let logs = logs::read_all(dir, wall_origin_ms.unwrap_or(info.started_wall_ms), &mut problems);
         let end = axis_end(&history, &events);
         let (faults, load) = (faults::collect(&events, end), load_window(&history, &events, end));
-        Ok(Self {
-            info,
-            promise,
-            origin,
-            verdict,
-            history,
-            events,
-            faults,
-            logs,
-            messages,
-            problems,
-            end,
-            load,
-        })
+        Ok(Self { info, origin, verdict, history, events, faults, logs, messages, problems, end, load })
     }
 
     /// The operation with this invocation index.

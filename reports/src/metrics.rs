@@ -27,7 +27,7 @@ pub(crate) struct Metrics {
     run_s: f64,
     load_start_s: f64,
     load_end_s: f64,
-    operations: Counts,
+    pub(crate) operations: Counts,
     final_operations: u64,
     /// Operations per second during the load, without the final phase.
     pub(crate) ok_per_s: f64,
@@ -103,7 +103,7 @@ pub(crate) struct Availability {
 pub(crate) struct FaultRow {
     pub(crate) fault: u32,
     pub(crate) kind: String,
-    pub(crate) nodes: Vec<String>,
+    pub(crate) nodes: Vec<NodeId>,
     pub(crate) injected_s: Option<f64>,
     pub(crate) healed_s: Option<f64>,
     /// From the verified heal to the first completion of an acknowledged write.
@@ -216,7 +216,7 @@ fn thousandths(x: f64) -> f64 {
 }
 
 /// Milliseconds, rounded to microseconds.
-pub(crate) fn ms(nanos: Nanos) -> f64 {
+fn ms(nanos: Nanos) -> f64 {
     thousandths(nanos.as_millis_f64())
 }
 
@@ -274,7 +274,7 @@ fn fault_row(run: &Run, samples: &Samples, intervals: &[(Nanos, Nanos)], fault: 
     FaultRow {
         fault: fault.id,
         kind: fault.kind.clone(),
-        nodes: fault.nodes.iter().map(|node| node.0.clone()).collect(),
+        nodes: fault.nodes.clone(),
         injected_s: fault.window.map(|_| seconds(from)),
         healed_s: fault.healed.map(seconds),
         recovery_ms: fault.healed.and_then(|healed| Some(ms(recovered(run, samples, healed)? - healed))),

@@ -48,7 +48,7 @@ struct Page<'a> {
     outcome: &'static str,
     title: String,
     reason: String,
-    promise: Option<&'a Promise>,
+    promise: Option<Promise>,
     expectation: Option<Expectation>,
     facts: Vec<Fact>,
     /// The heading of `repro`.
@@ -147,7 +147,7 @@ pub(crate) fn of_run(
     let mut page = Page::new(verdict, anomaly::of_run(run), why::of_run(run, &errors));
     page.title =
         format!("{}: {} × {}, seed {}", page.outcome, verdict.target, verdict.workload, verdict.seed);
-    page.promise = run.promise.as_ref();
+    page.promise = serde_json::from_value(run.origin.promise.clone()).ok();
     page.expectation = expect::compare(&run.info.expect, verdict);
     page.facts = context::facts(run, metrics);
     page.problems = &run.problems;

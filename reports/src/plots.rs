@@ -22,8 +22,6 @@ const LEFT: f64 = 124.0;
 const RIGHT: f64 = 14.0;
 /// The minimum width of a bar, in CSS pixels.
 const MIN_BAR: f64 = 2.0;
-/// The number of different colours and patterns for kinds of faults.
-pub(crate) const FAULT_STYLES: usize = 8;
 /// With more faults than this, shaded areas would cover all of a plot, so only the timeline shows them.
 const MAX_SHADED: usize = 60;
 /// The start of the system, before the load, is left out if it takes more than this share of the time axis.

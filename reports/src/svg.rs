@@ -2,7 +2,7 @@
 //!
 //! Every element has presentation attributes ([`mod@paint`]), because some CI servers block the style sheet of a page.
 
-mod paint;
+pub(crate) mod paint;
 
 use std::fmt::Write as _;
 

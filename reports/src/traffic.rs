@@ -3,12 +3,12 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use history::{Nanos, Operation, Outcome, RunEvent};
+use history::{Operation, Outcome, RunEvent};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::load::Run;
-use crate::metrics::{ms, nearest_rank};
+use crate::metrics::Quantiles;
 use crate::text::grouped;
 
 /// The nodes of the challenges with limits.
@@ -40,16 +40,14 @@ impl Traffic {
         });
         let (between_nodes, with_services) = counted?;
         let operations = run.history.operations.len().max(1);
-        let mut times = broadcast_times(run.history.operations.iter().collect());
-        times.sort_unstable();
-        let quantile = |p| (!times.is_empty()).then(|| ms(Nanos(nearest_rank(&times, p))));
+        let times = Quantiles::of(broadcast_times(run.history.operations.iter().collect()));
         Some(Self {
             nodes: run.info.nodes.len(),
             between_nodes,
             with_services,
             per_operation: ((between_nodes + with_services) as f64 / operations as f64 * 10.0).round() / 10.0,
-            broadcast_median_ms: quantile(0.5),
-            broadcast_max_ms: quantile(1.0),
+            broadcast_median_ms: times.map(|times| times.p50_ms),
+            broadcast_max_ms: times.map(|times| times.max_ms),
         })
     }
 
@@ -91,6 +89,7 @@ fn broadcast_times(mut operations: Vec<Operation>) -> Vec<u64> {
 
 #[cfg(test)]
 mod tests {
+    use history::Nanos;
     use serde_json::json;
 
     use super::*;

@@ -43,7 +43,6 @@ impl Fact {
 /// The facts at the top of the page.
 pub(super) fn facts(run: &Run, metrics: &Metrics) -> Vec<Fact> {
     let info = &run.info;
-    let counts = Counts::of(&run.history);
     let mut facts = vec![Fact::new("Target", versioned(&info.target, &info.target_version))];
     facts.extend(info.mutant.as_ref().map(|mutant| Fact::new("Mutant", mutant)));
     facts.extend(about::facts(&run.origin.about, run.origin.campaign.as_ref()));
@@ -53,7 +52,7 @@ pub(super) fn facts(run: &Run, metrics: &Metrics) -> Vec<Fact> {
         Fact::new("Nemesis", nemesis_words(&info.nemesis)),
         Fact::new("Seed", info.seed.to_string()),
         Fact::new("Nodes", info.nodes.iter().map(|node| node.0.as_str()).collect::<Vec<_>>().join(", ")),
-        Fact::new("Operations", operations(run, counts)),
+        Fact::new("Operations", operations(run, metrics.operations)),
         Fact::new("Load", load(run, metrics)),
         Fact::new("Started", wall(info.started_wall_ms)),
     ]);

@@ -12,13 +12,12 @@ use plotters::coord::types::RangedCoordf64;
 use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 
-use super::{
-    Bars, Drawing, Drawn, FAULT_STYLES, Frame, LEFT, RIGHT, WIDTH, guarded, is_shaded, seconds_label,
-};
+use super::{Bars, Drawing, Drawn, Frame, LEFT, RIGHT, WIDTH, guarded, is_shaded, seconds_label};
 use crate::events::leaders;
 use crate::faults::{active, fault_name};
 use crate::load::Run;
 use crate::series::{self, Buckets, Point};
+use crate::svg::paint::FAULTS;
 use crate::svg::{escape, text_width};
 use crate::text::{grouped, printable, shortened, span};
 
@@ -34,16 +33,6 @@ const STALL: RGBColor = RGBColor(0x99, 0x99, 0x99);
 const OK: RGBColor = RGBColor(0x6d, 0xb6, 0xfe);
 const INFO: RGBColor = RGBColor(0xff, 0xaa, 0x26);
 const FAIL: RGBColor = RGBColor(0xfe, 0xb5, 0xda);
-const FAULT_COLOURS: [RGBColor; FAULT_STYLES] = [
-    RGBColor(0x82, 0x50, 0xdf),
-    RGBColor(0x0e, 0x8a, 0x8a),
-    RGBColor(0x6b, 0x7d, 0x1a),
-    RGBColor(0x8d, 0x5b, 0x3a),
-    RGBColor(0x42, 0x54, 0xc5),
-    RGBColor(0x2e, 0x8b, 0x57),
-    RGBColor(0x5a, 0x71, 0x84),
-    RGBColor(0xa0, 0x52, 0x2d),
-];
 /// The quantiles as in the legend. The style sheet adds a dash pattern to each colour.
 const QUANTILES: [(RGBColor, &str, f64); 4] = [
     (RGBColor(0x1f, 0x6f, 0xb4), "median", 330.0),
@@ -253,7 +242,10 @@ fn shade<Y: Ranged<ValueType = f64>>(area: &Area<'_, Y>, frame: &Frame, run: &Ru
     let mut bars: HashMap<&str, Bars> = HashMap::new();
     let mut faults = active(&run.faults, Nanos(0), run.end);
     faults.retain(|(fault, window)| bars.entry(&fault.kind).or_default().shows(frame.extent(*window)));
-    faults.iter().try_for_each(|(fault, window)| band(*window, FAULT_COLOURS[fault.style].mix(0.15)))?;
+    for (fault, window) in &faults {
+        let [_, red, green, blue] = u32::from_str_radix(&FAULTS[fault.style].0[1..], 16)?.to_be_bytes();
+        band(*window, RGBAColor(red, green, blue, 0.15))?;
+    }
     let mut bars = Bars::default();
     for time_s in leaders(&run.events).filter_map(|(time, node, _)| node.map(|_| time.as_secs_f64())) {
         if (frame.start_s..frame.end_s).contains(&time_s) && bars.shows((frame.x(time_s), frame.x(time_s))) {

@@ -2,7 +2,7 @@
 //! Jenkins. They are the colours of the light theme. Every rule of the style sheet overrides them.
 
 /// The colours of faults: outline and area.
-const FAULTS: [(&str, &str); 8] = [
+pub(crate) const FAULTS: [(&str, &str); 8] = [
     ("#8250df", "#e9e0fa"),
     ("#0e8a8a", "#d3eaea"),
     ("#6b7d1a", "#e4e8d3"),
