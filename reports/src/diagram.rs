@@ -17,6 +17,7 @@ use history::{Nanos, Operation, Outcome, RunEvent};
 use self::axis::Axis;
 use self::scene::{Bar, Names, Scene, process_name};
 use crate::faults::Fault;
+use crate::lists::sort_by_key;
 
 /// The widths of drawings for screens and paper, and for phones, in CSS pixels.
 pub(crate) const WIDE: f64 = 1000.0;
@@ -87,7 +88,7 @@ pub(crate) fn draw(
     operations: &[Operation],
 ) -> Option<Diagram> {
     let mut drawn: Vec<&Operation> = operations.iter().take(MAX_OPERATIONS).collect();
-    drawn.sort_by_key(|operation| (operation.call, operation.index));
+    sort_by_key(&mut drawn, |operation| (operation.call, operation.index));
     drawn.dedup_by_key(|operation| operation.index);
     let recorded = drawn.iter().filter(|operation| !operation.is_assumed());
     let ends = recorded.flat_map(|operation| [Some(operation.call), operation.effective_end()]);

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 use checker::{RunOutcome, Verdict};
 use history::{History, Operation, Outcome, RunPaths, read_history};
 
+use crate::lists::{sort_by, sort_by_key};
 use crate::text::{grouped, more, plural, prefixed, shortened, wrapped};
 
 /// The part of a text that is compared and shown, in characters.
@@ -83,7 +84,7 @@ impl Errors {
         let unsuccessful: u64 = groups.values().map(|group| group.count).sum();
         let mut rows: Vec<ErrorRow> =
             groups.iter().map(|(shape, group)| group.row(shape, unsuccessful)).collect();
-        rows.sort_by(|a, b| b.count.cmp(&a.count).then_with(|| a.text.cmp(&b.text)));
+        sort_by(&mut rows, &|a, b| b.count.cmp(&a.count).then_with(|| a.text.cmp(&b.text)));
         Self { operations: operations.len() as u64, unsuccessful, rows }
     }
 
@@ -135,7 +136,7 @@ impl Group {
 /// `read 1,020, write 17`, the most frequent names first.
 fn tally(names: &BTreeMap<String, u64>) -> String {
     let mut names: Vec<(&str, u64)> = names.iter().map(|(name, count)| (name.as_str(), *count)).collect();
-    names.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+    sort_by_key(&mut names, |(_, count)| std::cmp::Reverse(*count));
     let others: u64 = names.iter().skip(MAX_NAMES).map(|(_, count)| count).sum();
     names.truncate(MAX_NAMES);
     names.extend((others > 0).then_some(("others", others)));

@@ -2,6 +2,7 @@
 
 use history::{FaultPhase, Nanos, NodeId, RunEvent};
 
+use crate::lists::distinct;
 use crate::partition::partition_shape;
 use crate::svg::paint::FAULTS;
 use crate::text::joined;
@@ -127,10 +128,7 @@ pub(crate) fn active(faults: &[Fault], first: Nanos, last: Nanos) -> Vec<(&Fault
 
 /// The kinds in alphabetical order. The position of a kind determines its colour and pattern in all drawings of a report.
 pub(crate) fn kinds(faults: &[Fault]) -> Vec<String> {
-    let mut kinds: Vec<String> = faults.iter().map(|fault| fault.kind.clone()).collect();
-    kinds.sort();
-    kinds.dedup();
-    kinds
+    distinct(faults.iter().map(|fault| fault.kind.clone()))
 }
 
 /// An event of a fault that kills n2.

@@ -18,6 +18,7 @@ mod evidence;
 mod expect;
 mod faults;
 mod junit;
+mod lists;
 mod load;
 mod load_rate;
 mod logs;

@@ -14,6 +14,7 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use serde_json::Value;
 
+use crate::lists::{distinct, sort_by_key};
 use crate::text::{clip, unquoted};
 
 /// How much is read from the end of each log.
@@ -72,9 +73,7 @@ pub(crate) fn read_all(dir: &RunPaths, wall_origin_ms: u64, problems: &mut Vec<S
 /// The sorted names in a directory; none if it cannot be read.
 pub(crate) fn names(dir: &Path) -> Vec<String> {
     let Ok(entries) = fs::read_dir(dir) else { return Vec::new() };
-    let mut names: Vec<String> = entries.flatten().filter_map(|e| e.file_name().into_string().ok()).collect();
-    names.sort();
-    names
+    distinct(entries.flatten().filter_map(|entry| entry.file_name().into_string().ok()))
 }
 
 /// The end of a file as text.
@@ -176,10 +175,10 @@ pub(crate) fn near(
     let distance = |(_, line): &NearLine<'_>| line.time.abs_diff(from).min(line.time.abs_diff(to));
     let all = logs.iter().flat_map(|log| log.timed.iter().map(|line| (log.node.as_str(), line)));
     let mut lines: Vec<_> = all.filter(|line| distance(line) <= u128::from(radius.0)).collect();
-    lines.sort_by_key(distance);
+    sort_by_key(&mut lines, distance);
     let omitted = lines.len().saturating_sub(limit);
     lines.truncate(limit);
-    lines.sort_by_key(|(node, line)| (line.time, *node));
+    sort_by_key(&mut lines, |(node, line)| (line.time, *node));
     (lines, omitted)
 }
 

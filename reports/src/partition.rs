@@ -1,5 +1,6 @@
 //! Describes a partition by its groups, `n1 n3 | n2 n4 n5`, or by the nodes that cannot receive from others.
 
+use crate::lists::distinct;
 use crate::text::joined;
 
 /// Precedes the list of blocked links in the details of a fault.
@@ -37,30 +38,23 @@ fn shape(cut: &Cut<'_>) -> String {
     joined(&[&nodes, &one_way(&of_clients)], ", ")
 }
 
-/// Distinct items in ascending order.
-fn sorted<T: Ord>(mut items: Vec<T>) -> Vec<T> {
-    items.sort_unstable();
-    items.dedup();
-    items
-}
-
 /// The groups without connection to each other; `None` when the blocked links do not separate groups. A node without blocked
 /// links belongs to no group.
 fn groups(cut: &Cut<'_>) -> Option<String> {
-    let nodes = sorted(cut.iter().flat_map(|(from, to)| [*from, *to]).collect());
+    let nodes = distinct(cut.iter().flat_map(|(from, to)| [*from, *to]));
     // If there are groups, the group of a node consists of the nodes from which it receives.
     let group_of =
         |node| nodes.iter().copied().filter(move |from| *from == node || !cut.contains(&(from, node)));
-    let groups: Vec<Vec<&str>> = sorted(nodes.iter().map(|node| group_of(*node).collect()).collect());
+    let groups: Vec<Vec<&str>> = distinct(nodes.iter().map(|node| group_of(*node).collect()));
     let is_split = groups.iter().map(Vec::len).sum::<usize>() == nodes.len() && groups.len() > 1;
     is_split.then(|| groups.iter().map(|group| group.join(" ")).collect::<Vec<_>>().join(" | "))
 }
 
 /// `n1 cannot receive from n2 n3`. Receivers with the same blocked senders are combined.
 fn one_way(cut: &Cut<'_>) -> String {
-    let receivers = sorted(cut.iter().map(|(_, to)| *to).collect());
-    let senders = |to: &str| sorted(cut.iter().filter(|link| link.1 == to).map(|link| link.0).collect());
-    let parts = sorted(receivers.iter().map(|to| senders(to)).collect()).into_iter().map(|from| {
+    let receivers = distinct(cut.iter().map(|(_, to)| *to));
+    let senders = |to: &str| distinct(cut.iter().filter(|link| link.1 == to).map(|link| link.0));
+    let parts = distinct(receivers.iter().map(|to| senders(to))).into_iter().map(|from| {
         let to: Vec<&str> = receivers.iter().copied().filter(|to| senders(to) == from).collect();
         format!("{} cannot receive from {}", to.join(" "), from.join(" "))
     });

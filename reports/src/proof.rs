@@ -11,6 +11,7 @@ use history::{EventReader, Format, History, Operation, Outcome, Process, ReadErr
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 
+use crate::lists::distinct;
 use crate::op::describe;
 use crate::surroundings::{self, Surroundings};
 use crate::text::{shortened, stamp};
@@ -140,11 +141,7 @@ struct SerializedOperation<'a> {
 /// The distinct indices of the operations of the first anomalies.
 fn indices(verdict: &Verdict) -> Vec<u64> {
     let first = verdict.anomalies.iter().take(MAX_ANOMALIES);
-    let mut indices: Vec<u64> =
-        first.flat_map(|anomaly| anomaly.operations.iter().take(MAX_OPERATIONS).copied()).collect();
-    indices.sort_unstable();
-    indices.dedup();
-    indices
+    distinct(first.flat_map(|anomaly| anomaly.operations.iter().take(MAX_OPERATIONS).copied()))
 }
 
 fn lines(file: Option<&Path>, invocation: u64, completion: Option<u64>) -> String {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use history::{Nanos, Outcome};
 
+use crate::lists::sort_by_key;
 use crate::load::{Run, latency, rank};
 use crate::metrics::nearest_rank;
 
@@ -41,7 +42,7 @@ pub(crate) fn scatter(run: &Run) -> (Vec<Point>, usize) {
         points = sample(&all, run.end, columns);
         columns = columns * 4 / 5;
     }
-    points.sort_by_key(|p| (p.time, p.latency, rank(p.outcome)));
+    sort_by_key(&mut points, |p| (p.time, p.latency, rank(p.outcome)));
     points.truncate(MAX_POINTS);
     (points, all.len())
 }

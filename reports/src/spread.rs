@@ -11,6 +11,7 @@ use serde_json::{Number, Value};
 
 use crate::diagram::Diagram;
 use crate::faults::{self, Fault};
+use crate::lists::distinct;
 use crate::load::Run;
 use crate::svg::{Anchor, Svg, through};
 use crate::text::shortened;
@@ -80,9 +81,7 @@ pub(crate) fn draw(run: &Run, id: &str, anomaly: &Anomaly) -> Option<Diagram> {
     let subject = subject(anomaly)?;
     let (_, messages) = run.messages.iter().find(|(value, found)| value == subject && !found.is_empty())?;
     let senders = messages.iter().map(|sent| sent.message.src.as_str());
-    let mut names: Vec<&str> = senders.filter(|name| is_client(name)).collect();
-    names.sort_unstable();
-    names.dedup();
+    let mut names = distinct(senders.filter(|name| is_client(name)));
     let is_shown =
         |node: &&NodeId| run.info.nodes.len() <= 9 || messages.iter().any(|sent| is_end(sent, node));
     names.extend(run.info.nodes.iter().filter(is_shown).map(|node| node.0.as_str()));

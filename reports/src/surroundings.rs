@@ -3,6 +3,8 @@
 use checker::Anomaly;
 use history::{NameId, Nanos, Operation, Operations, Outcome, ValueId};
 
+use crate::lists::distinct;
+
 /// How many operations are shown around an anomaly.
 const MAX_OPERATIONS: usize = 300;
 /// How many are shown even if the proof spans fewer.
@@ -35,9 +37,7 @@ pub(crate) fn of_all<'a>(
 
 /// The operations nearest to the contradiction: those from the first to the last one of the proof, and more if these are few.
 fn of(history: &Operations, anomaly: &Anomaly) -> Surroundings {
-    let mut proof: Vec<usize> =
-        anomaly.operations.iter().filter_map(|index| history.position_of(*index)).collect();
-    proof.sort_unstable();
+    let proof = distinct(anomaly.operations.iter().filter_map(|index| history.position_of(*index)));
     let named = anomaly.contradiction.and_then(|index| history.position_of(index));
     let Some((&first, &last)) = proof.first().zip(proof.last()) else { return Surroundings::default() };
     let centre = named.unwrap_or(last);
@@ -55,10 +55,9 @@ fn of(history: &Operations, anomaly: &Anomaly) -> Surroundings {
         (before, after) = (before.min(at), after.max(at));
         found.extend(object.has(history, at).then_some(at));
     }
-    found.sort_unstable();
     let is_pending = |at: &usize| history.outcome(*at) == Outcome::Info && object.has(history, *at);
     Surroundings {
-        operations: found.into_iter().map(|at| history.get(at)).collect(),
+        operations: distinct(found).into_iter().map(|at| history.get(at)).collect(),
         pending: (0..before).filter(is_pending).count(),
     }
 }

@@ -6,6 +6,7 @@ use checker::run_health::NOT_STARTED;
 use super::past::{Failure, UNEXPECTED_PASS};
 use super::summary::{by_cell, group_by};
 use super::{Build, Cell, Gone, Row, RunResult, Status, Summary};
+use crate::lists::sort_by_key;
 use crate::text::{clip, joined, plural};
 
 /// How the last sentence about a violation begins. It refers to operations that only the report of the run lists.
@@ -60,10 +61,10 @@ pub(crate) fn findings(summary: &Summary) -> Vec<Finding<'_>> {
             found.extend(kinds.into_values().map(|rows| Finding::of_runs(summary, rows, all.len())));
         }
     }
-    found.sort_by_key(|finding| (finding.topic, !finding.is_new(), finding.rows[0].planned.run));
+    sort_by_key(&mut found, |finding| (finding.topic, !finding.is_new(), finding.rows[0].planned.run));
 
     let mut gone = plan.past.gone(plan.commit(), &summary.runs);
-    gone.sort_by_key(|(_, gone, _)| *gone);
+    sort_by_key(&mut gone, |(_, gone, _)| *gone);
     for (failure, gone, sentence) in gone {
         let all = &cells[failure.cell.as_str()];
         let cell = &all[0].planned.cell;

@@ -4,6 +4,8 @@ use std::collections::HashMap;
 
 use history::{Nanos, Process};
 
+use crate::lists::{distinct, sort_by_key};
+
 /// The minimum width of an interval on a distorted axis, if there is enough room.
 const MIN_INTERVAL: f64 = 26.0;
 /// The minimum width of all intervals on a linear axis.
@@ -20,9 +22,8 @@ pub(super) struct Axis {
 
 impl Axis {
     /// An axis between two positions, for at least one timestamp. It is distorted if intervals would be invisible otherwise.
-    pub(super) fn between(left: f64, right: f64, mut times: Vec<Nanos>) -> Self {
-        times.sort_unstable();
-        times.dedup();
+    pub(super) fn between(left: f64, right: f64, times: Vec<Nanos>) -> Self {
+        let times = distinct(times);
         let width = right - left;
         // Line numbers instead of timestamps have an order, but no distances.
         let length =
@@ -51,7 +52,7 @@ impl Axis {
             changes.push((*call, *process, None));
             changes.extend(end.map(|end| (end, *process, Some(*width))));
         }
-        changes.sort_by_key(|(time, ..)| *time);
+        sort_by_key(&mut changes, |(time, ..)| *time);
         let mut free_from: HashMap<Process, f64> = HashMap::new();
         let (mut times, mut x) = (Vec::new(), Vec::new());
         for now in changes.chunk_by(|one, other| one.0 == other.0) {

@@ -12,6 +12,7 @@ use super::{Page, SENTENCE_CHARACTERS, about};
 use crate::campaign::finding::{self, Finding, Topic, findings};
 use crate::campaign::summary::group_by;
 use crate::campaign::{Gone, Known, Row, Status, Summary, headline, last_pass};
+use crate::lists::sort_by;
 use crate::manual;
 use crate::text::{self, clip, grouped, joined, plural, prefixed, printable, span, versioned, wall};
 
@@ -205,7 +206,7 @@ fn detection(summary: &Summary) -> Vec<(&str, [String; 4])> {
     });
     let rows = kinds.into_iter().filter(|(kind, _)| !kind.is_empty()).filter_map(|(kind, rows)| {
         let mut times: Vec<f64> = rows.iter().filter_map(|row| row.result.as_ref()?.detected_s).collect();
-        times.sort_by(f64::total_cmp);
+        sort_by(&mut times, &f64::total_cmp);
         let last = times.len().checked_sub(1)?;
         let median = f64::midpoint(times[last / 2], times[times.len() / 2]);
         Some((kind, [grouped(times.len() as u64), seconds(times[0]), seconds(median), seconds(times[last])]))
@@ -219,7 +220,7 @@ type Extremes<'a> = (&'static str, &'static str, Vec<(&'a Row, String)>);
 /// The slowest runs, and the passed ones with the fewest operations.
 fn extremes<'a>(summary: &'a Summary) -> [Extremes<'a>; 2] {
     let least = |mut runs: Vec<(&'a Row, f64)>, shown: fn(f64) -> String| {
-        runs.sort_by(|(_, one), (_, other)| one.total_cmp(other));
+        sort_by(&mut runs, &|(_, one), (_, other)| one.total_cmp(other));
         runs.into_iter().take(MAX_EXTREMES).map(|(row, figure)| (row, shown(figure))).collect()
     };
     let times = summary.results().map(|(row, result)| (row, -result.seconds)).collect();
@@ -243,7 +244,7 @@ fn environment(summary: &Summary) -> Vec<Fact> {
         let digest = result.build_digest.as_ref().unwrap_or(&result.target_digest);
         builds.push((&row.planned.cell.target, &result.target_version, digest));
     }
-    builds.sort_unstable();
+    sort_by(&mut builds, &Ord::cmp);
     for runs in builds.chunk_by(PartialEq::eq).take(MAX_ENTRIES) {
         let (target, version, digest) = runs[0];
         let build = format!("SHA-256 {digest:.DIGITS$}, {}", plural(runs.len(), "run"));

@@ -5,6 +5,7 @@
 use history::{Nanos, NodeId, Operation, RunEvent};
 
 use crate::faults::active;
+use crate::lists::{distinct, sort_by_key};
 use crate::load::Run;
 use crate::text::{clip, span};
 
@@ -26,9 +27,7 @@ pub(super) struct Focus {
 impl Focus {
     /// The operation that contradicts the others, with the nodes of all of them.
     pub(super) fn on(decisive: &Operation, operations: &[Operation]) -> Self {
-        let mut nodes: Vec<_> = operations.iter().filter_map(|operation| operation.node.clone()).collect();
-        nodes.sort_unstable();
-        nodes.dedup();
+        let nodes = distinct(operations.iter().filter_map(|operation| operation.node.clone()));
         let to = decisive.ret.unwrap_or(decisive.call).max(decisive.call);
         Self { from: decisive.call, to, nodes, operation: Some(clip(&decisive.f, 20)) }
     }
@@ -83,9 +82,9 @@ pub(super) fn events(run: &Run, focus: &Focus) -> Vec<Event> {
         near.extend(describe(event, focus).map(|text| instant(event.time(), text)));
     }
     near.retain(|event| event.time <= focus.to && focus.from - event.nearest <= RADIUS);
-    near.sort_by_key(|event| focus.from - event.nearest);
+    sort_by_key(&mut near, |event| focus.from - event.nearest);
     near.truncate(MAX_EVENTS);
-    near.sort_by_key(|event| event.time);
+    sort_by_key(&mut near, |event| event.time);
     near
 }
 

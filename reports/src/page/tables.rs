@@ -10,6 +10,7 @@ use history::{FaultPhase, Nanos, RunEvent};
 
 use crate::events::{describe, incident};
 use crate::faults::Fault;
+use crate::lists::sort_by_key;
 use crate::load::{Run, is_inside};
 use crate::metrics::{FaultRow, Metrics, Quantiles};
 use crate::partition::fault_words;
@@ -74,7 +75,9 @@ pub(super) fn has_limits(verdict: &Verdict) -> bool {
 pub(super) fn worst<'a>(run: &'a Run, metrics: &'a Metrics) -> Rows<(&'a Fault, &'a FaultRow)> {
     let all = run.faults.iter().zip(&metrics.faults);
     let mut rows: Vec<_> = all.filter(|(fault, _)| fault.window.is_some()).collect();
-    rows.sort_by_key(|(_, row)| Reverse((row.longest_without_ok_write_ms.unwrap_or_default() * 1e3) as u64));
+    sort_by_key(&mut rows, |(_, row)| {
+        Reverse((row.longest_without_ok_write_ms.unwrap_or_default() * 1e3) as u64)
+    });
     let hidden = rows.drain(WORST.min(rows.len())..).count();
     (rows, hidden)
 }

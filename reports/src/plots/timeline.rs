@@ -9,6 +9,7 @@ use history::{Nanos, NodeId, RunEvent};
 use crate::events::{incident, leaders};
 use crate::evidence::decisive;
 use crate::faults::{self, fault_name};
+use crate::lists::sort_by_key;
 use crate::load::Run;
 use crate::metrics::Metrics;
 use crate::plots::{Bars, Drawing, Frame, LEFT, MIN_BAR, RIGHT, WIDTH, guarded, seconds_label};
@@ -234,8 +235,9 @@ fn phases(svg: &mut Svg, frame: &Frame, run: &Run, height: f64) {
         _ => None,
     };
     let mut phases: Vec<(f64, String)> = run.events.iter().filter_map(phase).take(MAX_MARKS).collect();
-    phases
-        .sort_by_key(|(_, name)| ["load", "heal", "final-reads"].iter().position(|n| n == name).unwrap_or(9));
+    sort_by_key(&mut phases, |(_, name)| {
+        ["load", "heal", "final-reads"].iter().position(|n| n == name).unwrap_or(9)
+    });
     let mut taken: Vec<(f64, f64)> = Vec::new();
     for (x, name) in phases {
         svg.line(x, TOP - 6.0, x, height - BOTTOM, "phase");
