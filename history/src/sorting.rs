@@ -18,7 +18,12 @@ fn sort(numbered: &mut [(u64, u32)]) {
 
 /// As `sort_by_key`, but slower. For lists whose sorting is no noticeable part of a check.
 pub fn sort_by_key<T, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) {
-    let mut sources = order(items.len(), &|one, other| key(&items[one]).cmp(&key(&items[other])));
+    sort_by(items, &|one, other| key(one).cmp(&key(other)));
+}
+
+/// The same for `sort_by`.
+pub fn sort_by<T>(items: &mut [T], compare: &impl Fn(&T, &T) -> Ordering) {
+    let mut sources = order(items.len(), &|one, other| compare(&items[one], &items[other]));
     // The items of each cycle of the permutation move on by one place.
     for first in 0..items.len() {
         let mut at = first;
@@ -28,6 +33,14 @@ pub fn sort_by_key<T, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) {
         }
         sources[at] = at;
     }
+}
+
+/// The distinct items in ascending order.
+pub fn distinct<T: Ord>(items: impl IntoIterator<Item = T>) -> Vec<T> {
+    let mut items = Vec::from_iter(items);
+    sort_by(&mut items, &T::cmp);
+    items.dedup();
+    items
 }
 
 /// The `most` places of a list that have the smallest keys, ascending. Of equal ones the first are chosen.

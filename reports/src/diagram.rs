@@ -12,12 +12,12 @@ pub(crate) mod range;
 mod scene;
 
 use checker::Anomaly;
+use history::sorting::sort_by_key;
 use history::{Nanos, Operation, Outcome, RunEvent};
 
 use self::axis::Axis;
 use self::scene::{Bar, Names, Scene, process_name};
 use crate::faults::Fault;
-use crate::lists::sort_by_key;
 
 /// The widths of drawings for screens and paper, and for phones, in CSS pixels.
 pub(crate) const WIDE: f64 = 1000.0;

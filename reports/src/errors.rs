@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, HashMap};
 
 use checker::{RunOutcome, Verdict};
+use history::sorting::{sort_by, sort_by_key};
 use history::{History, Operation, Outcome, RunPaths, read_history};
 
-use crate::lists::{sort_by, sort_by_key};
 use crate::text::{grouped, more, plural, prefixed, shortened, wrapped};
 
 /// The part of a text that is compared and shown, in characters.

@@ -1,8 +1,8 @@
 //! Groups the events of `nemesis.jsonl` by fault.
 
+use history::sorting::distinct;
 use history::{FaultPhase, Nanos, NodeId, RunEvent};
 
-use crate::lists::distinct;
 use crate::partition::partition_shape;
 use crate::svg::paint::FAULTS;
 use crate::text::joined;

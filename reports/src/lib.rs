@@ -18,7 +18,6 @@ mod evidence;
 mod expect;
 mod faults;
 mod junit;
-mod lists;
 mod load;
 mod load_rate;
 mod logs;

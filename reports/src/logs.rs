@@ -8,13 +8,13 @@ use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
 
+use history::sorting::{distinct, sort_by_key};
 use history::{Nanos, RunPaths};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use serde_json::Value;
 
-use crate::lists::{distinct, sort_by_key};
 use crate::text::{clip, unquoted};
 
 /// How much is read from the end of each log.

@@ -1,6 +1,7 @@
 //! Describes a partition by its groups, `n1 n3 | n2 n4 n5`, or by the nodes that cannot receive from others.
 
-use crate::lists::distinct;
+use history::sorting::distinct;
+
 use crate::text::joined;
 
 /// Precedes the list of blocked links in the details of a fault.

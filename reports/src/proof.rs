@@ -7,11 +7,11 @@ use std::path::Path;
 
 use checker::{Anomaly, Verdict};
 use history::import::locate;
+use history::sorting::distinct;
 use history::{EventReader, Format, History, Operation, Outcome, Process, ReadError, RunPaths};
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 
-use crate::lists::distinct;
 use crate::op::describe;
 use crate::surroundings::{self, Surroundings};
 use crate::text::{shortened, stamp};

@@ -3,9 +3,9 @@
 use std::cmp::{Reverse, min_by_key};
 use std::collections::BTreeMap;
 
+use history::sorting::sort_by_key;
 use history::{Nanos, Outcome};
 
-use crate::lists::sort_by_key;
 use crate::load::{Run, latency, rank};
 use crate::metrics::nearest_rank;
 

@@ -6,12 +6,12 @@ use std::io::BufReader;
 
 use checker::{Anomaly, Verdict};
 use history::message::Envelope;
+use history::sorting::distinct;
 use history::{Message, NodeId, RunPaths, read_messages};
 use serde_json::{Number, Value};
 
 use crate::diagram::Diagram;
 use crate::faults::{self, Fault};
-use crate::lists::distinct;
 use crate::load::Run;
 use crate::svg::{Anchor, Svg, through};
 use crate::text::shortened;

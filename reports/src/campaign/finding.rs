@@ -2,11 +2,11 @@
 
 use checker::RunOutcome;
 use checker::run_health::NOT_STARTED;
+use history::sorting::sort_by_key;
 
 use super::past::{Failure, UNEXPECTED_PASS};
 use super::summary::{by_cell, group_by};
 use super::{Build, Cell, Gone, Row, RunResult, Status, Summary};
-use crate::lists::sort_by_key;
 use crate::text::{clip, joined, plural};
 
 /// How the last sentence about a violation begins. It refers to operations that only the report of the run lists.

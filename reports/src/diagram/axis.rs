@@ -2,9 +2,8 @@
 
 use std::collections::HashMap;
 
+use history::sorting::{distinct, sort_by_key};
 use history::{Nanos, Process};
-
-use crate::lists::{distinct, sort_by_key};
 
 /// The minimum width of an interval on a distorted axis, if there is enough room.
 const MIN_INTERVAL: f64 = 26.0;

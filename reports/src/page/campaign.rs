@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 
 use askama::Template;
 use checker::run_health::NOT_STARTED;
+use history::sorting::sort_by;
 
 use super::context::Fact;
 use super::{Page, SENTENCE_CHARACTERS, about};
 use crate::campaign::finding::{self, Finding, Topic, findings};
 use crate::campaign::summary::group_by;
 use crate::campaign::{Gone, Known, Row, Status, Summary, headline, last_pass};
-use crate::lists::sort_by;
 use crate::manual;
 use crate::text::{self, clip, grouped, joined, plural, prefixed, printable, span, versioned, wall};
 

@@ -2,10 +2,10 @@
 //!
 //! They are not called causes, because a run does not show which of them was one.
 
+use history::sorting::{distinct, sort_by_key};
 use history::{Nanos, NodeId, Operation, RunEvent};
 
 use crate::faults::active;
-use crate::lists::{distinct, sort_by_key};
 use crate::load::Run;
 use crate::text::{clip, span};
 

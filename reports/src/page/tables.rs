@@ -6,11 +6,11 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use checker::{CheckOutcome, Counts, FaultTally, Verdict};
+use history::sorting::sort_by_key;
 use history::{FaultPhase, Nanos, RunEvent};
 
 use crate::events::{describe, incident};
 use crate::faults::Fault;
-use crate::lists::sort_by_key;
 use crate::load::{Run, is_inside};
 use crate::metrics::{FaultRow, Metrics, Quantiles};
 use crate::partition::fault_words;

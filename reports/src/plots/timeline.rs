@@ -4,12 +4,12 @@
 //! section. Another row shows when the lost writes had been acknowledged.
 
 use checker::{Affected, Anomaly};
+use history::sorting::sort_by_key;
 use history::{Nanos, NodeId, RunEvent};
 
 use crate::events::{incident, leaders};
 use crate::evidence::decisive;
 use crate::faults::{self, fault_name};
-use crate::lists::sort_by_key;
 use crate::load::Run;
 use crate::metrics::Metrics;
 use crate::plots::{Bars, Drawing, Frame, LEFT, MIN_BAR, RIGHT, WIDTH, guarded, seconds_label};

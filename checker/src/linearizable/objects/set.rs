@@ -15,7 +15,7 @@ use super::{any_of, function, specified_by, unknown_function};
 use crate::CheckError;
 use crate::meter::Poller;
 use crate::model::{Set, SetOp, SetRet};
-use crate::sorting::{only_in, sort_by_key};
+use crate::sorting::only_in;
 use crate::text::show_value;
 
 type SetCall = Call<SetOp, SetRet>;
@@ -155,7 +155,7 @@ fn decide_growing(calls: &[SetCall]) -> Option<Shortcut<SetOp, SetRet>> {
             _ => {}
         }
     }
-    sort_by_key(&mut reads, |(call, list)| (list.len(), call.position));
+    reads.sort_by_key(|(call, list)| (list.len(), call.position));
     // For every element the number of the smallest read that contains it.
     let mut first_reads: FxHashMap<ValueId, usize> = FxHashMap::default();
     let mut links = Vec::with_capacity(calls.len());

@@ -5,7 +5,6 @@ use std::fmt::Write as _;
 use crate::campaign::finding::share;
 use crate::campaign::summary::group_by;
 use crate::campaign::{Cell, Night, Row, Status, Summary};
-use crate::lists::sort_by_key;
 use crate::svg::escape;
 
 /// With more workloads than fit side by side, every target has a table of its own.
@@ -61,7 +60,7 @@ fn matrix<'a>(mut rows: Vec<&'a Row>) -> Matrix<'a> {
     let by_workload = |rows: &[&'a Row]| group_by(rows.iter().copied(), |row| &row.planned.cell.workload);
     let workloads: Vec<&str> = by_workload(&rows).into_keys().collect();
     let line = |row: &&'a Row| (&row.planned.cell.target, row.planned.cell.nodes, row.planned.cell.faults());
-    sort_by_key(&mut rows, line);
+    rows.sort_by_cached_key(line);
     let lines = rows.chunk_by(|one, other| line(one) == line(other)).map(|rows| {
         let cells = by_workload(rows);
         (&rows[0].planned.cell, workloads.iter().map(|name| field(cells.get(name)?)).collect())
