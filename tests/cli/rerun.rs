@@ -10,6 +10,7 @@ fn attempts_before_one_that_cannot_start_are_reported() {
     dir.save("server", EXITS);
     dir.save("other", &["#!/bin/sh", &format!("rm '{}'", dir.join("other").display()), "exit 3"]);
     dir.run(5, "run --nodes 1 --time-limit 1s --binary ./server");
+    assert_has(&dir.run(2, "rerun store/latest --shrink"), &["needs a run with a violation"]);
     let text = dir.run(2, "rerun store/latest --times 3 --binary ./other");
     assert_has(&text, &["1 of 1 reproduced"]);
     assert_has(&stderr(&text), &["check --binary"]);

@@ -107,3 +107,14 @@ fn settled_page_is_corrupted_and_repaired_unless_it_was_written_since() {
         assert_eq!(stored(), b"saved");
     }
 }
+
+#[test]
+fn hole_that_was_not_saved_is_lost_with_the_power() {
+    let (_directory, disk) = disk();
+    assert_eq!(cut_files(&disk.inodes, None).unwrap().to_string(), "there was no unsaved data");
+    disk.allocate(&disk.inode("a/old"), 1, 2, libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_KEEP_SIZE)
+        .unwrap();
+    assert_eq!(disk.text("a/old"), "a\0\0ld");
+    cut_files(&disk.inodes, None).unwrap();
+    assert_eq!(disk.text("a/old"), "a/old");
+}

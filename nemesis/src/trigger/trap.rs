@@ -308,6 +308,7 @@ mod tests {
             let caught = Caught { trigger, number: 1, since, lasted, place, was_in_time, writes, early };
             assert_eq!(caught.acknowledged().len(), acknowledged, "{effect:?}");
             assert_eq!(caught.effect(Some("own".to_owned())).as_deref(), effect);
+            assert_eq!(caught.sentence("kill").ends_with("was not active by then"), !was_in_time);
         }
     }
 }

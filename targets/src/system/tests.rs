@@ -54,6 +54,22 @@ fn launch() -> Launch {
 }
 
 #[test]
+fn every_second_raft_node_makes_snapshots_early() {
+    let raft = crate::find("raft").unwrap();
+    let args = |n| raft.command(&Launch { node: NodeId::numbered(n), ..launch() }).args;
+    assert_eq!([1, 2, 3].map(|n| args(n).contains(&"--snapshot-entries".into())), [true, false, true]);
+}
+
+#[test]
+fn system_with_queues_needs_nothing_to_emulate_them() {
+    let queues = "enqueue = { send = 'POST /{key}', body = '{value}' }\n\
+                  dequeue = { send = 'DELETE /{key}', value = 'body' }";
+    let lacks = |text: &str| read(text).1.unwrap().lacks(&*workloads::find("queue").unwrap());
+    assert_ne!(lacks(FILE), []);
+    assert_eq!(lacks(&format!("{FILE}{queues}")), []);
+}
+
+#[test]
 fn node_gets_its_own_values() {
     let (dir, system) = read(FILE);
     let command = system.unwrap().command(&launch());
