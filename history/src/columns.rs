@@ -324,4 +324,17 @@ mod tests {
         let many: Operations = (0..10_000).map(plain).collect();
         assert_eq!(many.bytes() - few.bytes(), (9_990 * BYTES_PER_OPERATION) as u64);
     }
+
+    #[test]
+    fn scaling_and_widening_neither_add_nor_remove_completions() {
+        let spans = [(1, Some(2)), (1, None), (5, Some(u64::MAX / 2))];
+        let of_span =
+            |(call, ret): (u64, Option<u64>)| Operation { call: Nanos(call), ret: ret.map(Nanos), ..row(1) };
+        let mut operations: Operations = spans.into_iter().map(of_span).collect();
+        operations.scale(10);
+        operations.widen(Nanos(15));
+        let spans = Vec::from_iter(operations.iter().map(|row| (row.call.0, row.ret.map(|ret| ret.0))));
+        assert_eq!(spans, [(0, Some(35)), (0, None), (35, Some(u64::MAX - 1))]);
+        assert_eq!(operations.get(0).intended, Nanos(10));
+    }
 }

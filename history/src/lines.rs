@@ -125,3 +125,40 @@ impl Lines {
 pub(crate) fn too_long() -> String {
     format!("line is longer than {LINE_LIMIT_BYTES} bytes")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::input::from_parts;
+
+    /// The lines of an input that returns these parts, and then fails if there is an error.
+    fn lines(parts: &'static [&[u8]], error: Option<io::ErrorKind>) -> Lines {
+        let mut parts = parts.iter().map(|part| Ok(part.to_vec())).chain(error.map(|kind| Err(kind.into())));
+        Lines::new(from_parts(move || parts.next().transpose()))
+    }
+
+    #[test]
+    fn line_that_spans_two_batches_keeps_its_text_and_number() {
+        let (mut lines, mut buffer) = (lines(&[b"a\nb\nc", b"d\ne\n"], None), Vec::new());
+        for expected in [(1, "a\nb\n"), (3, "cd\ne\n")] {
+            assert!(lines.advance(1, |_| false).unwrap());
+            let range = lines.take(&mut buffer);
+            assert_eq!((lines.line, str::from_utf8(&buffer[range]).unwrap()), expected);
+        }
+        assert!(!lines.advance(1, |_| false).unwrap());
+    }
+
+    #[test]
+    fn complete_lines_are_returned_before_the_error_of_the_input() {
+        let mut lines = lines(&[b"a\nb\nc"], Some(io::ErrorKind::BrokenPipe));
+        assert!(lines.advance(1000, |_| true).unwrap());
+        assert_eq!(lines.bytes(), b"a\nb\n");
+        assert!(matches!(lines.advance(1000, |_| true), Err(Stop::Io(_))));
+    }
+
+    #[test]
+    fn incomplete_character_is_a_truncation_only_without_a_line_break() {
+        assert!(matches!(lines(&[b"\xc3"], None).next(|_| true), Err(Stop::Truncated(1, _))));
+        assert!(matches!(lines(&[b"\xc3\n"], None).next(|_| true), Err(Stop::Invalid(1, _))));
+    }
+}

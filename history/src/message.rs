@@ -44,3 +44,16 @@ pub fn read_messages(input: impl BufRead, has: impl Fn(&str) -> bool) -> io::Res
     }
     Ok(messages)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reading_ends_at_the_first_damaged_line_that_is_wanted() {
+        let line = |sent| format!(r#"{{"sent":{sent},"message":{{"src":"n1","dest":"n2","body":0}}}}"#);
+        let text = [line(1), "{".into(), line(2), "{\"n1".into(), line(3)].join("\n");
+        let messages = read_messages(text.as_bytes(), |line| line.contains("n1")).unwrap();
+        assert_eq!(Vec::from_iter(messages.iter().map(|message| message.sent.0)), [1, 2]);
+    }
+}

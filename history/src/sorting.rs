@@ -93,4 +93,16 @@ mod tests {
         sort_by_number(&mut places, |place| numbers[place as usize]);
         assert_eq!(places, [3, 4, 1, 2, 0]);
     }
+
+    #[test]
+    fn range_within_another_does_not_shorten_it() {
+        let mut ranges = vec![(11, 12), (2, 3), (1, 8), (8, 9)];
+        merge_ranges(&mut ranges, |end, start| start <= end);
+        assert_eq!(ranges, [(1, 9), (11, 12)]);
+    }
+
+    #[test]
+    fn best_places_are_ascending_and_the_first_of_equal_ones() {
+        assert_eq!(best_places(5, 3, |place| [4, 9, 4, 4, 1][place]), [0, 2, 4]);
+    }
 }

@@ -435,4 +435,19 @@ mod tests {
         assert_eq!(value("{\"Value\":\"aaaaaaaaaaaaaaaaaaa\"}"), "aaaaaaaaaaaaaaaaaaa");
         assert_eq!(value("{}"), "");
     }
+
+    #[test]
+    fn only_a_lost_response_may_lack_its_time() {
+        let end = |ret: i64, response: Value| {
+            let request = json!({"Type": "compact", "Compact": {"Revision": 4}});
+            let operation =
+                json!({"ClientId": 1, "Input": request, "Call": 5, "Output": response, "Return": ret});
+            events(&serde_json::from_value(operation).unwrap()).map(|[_, completion]| completion.time.0)
+        };
+        for ret in [-1, 0] {
+            assert_eq!(end(ret, json!({"Error": "timeout"})), Ok(5));
+            assert!(end(ret, json!({})).is_err());
+            assert!(end(ret, json!({"Error": "timeout", "ClientError": "compacted"})).is_err());
+        }
+    }
 }

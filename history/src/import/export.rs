@@ -207,3 +207,37 @@ fn write_string(output: &mut impl Write, before: &str, text: &str) -> io::Result
     output.write_all(&text.as_bytes()[start..])?;
     output.write_all(b"\"")
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn completion_is_marked_if_the_import_would_change_its_result() {
+        for (f, result, expected) in [
+            ("cas", json!(true), (EventKind::Ok, json!([1, 2]), None)),
+            ("cas", json!(false), (EventKind::Fail, json!([1, 2]), Some("mismatch"))),
+            ("cas", json!(null), (EventKind::Ok, json!([1, 2]), Some("repeated"))),
+            ("write", json!([1, 2]), (EventKind::Ok, json!([1, 2]), Some("observed"))),
+            ("write", json!(7), (EventKind::Ok, json!(7), None)),
+            ("read", json!(null), (EventKind::Ok, json!(null), None)),
+        ] {
+            let mut event = Event { kind: EventKind::Ok, f: f.into(), value: result, ..Event::default() };
+            let mark = as_jepsen(Some(json!([1, 2])), &mut event);
+            assert_eq!((event.kind, event.value, mark), expected, "{f}");
+        }
+    }
+
+    #[test]
+    fn event_may_be_late_only_within_the_window() {
+        let at = |time| Event { time: Nanos(time), process: Process(time as u32), ..Event::default() };
+        let mut writer = EdnWriter::new(io::sink());
+        for time in [5, 3] {
+            writer.append(at(time)).unwrap();
+        }
+        writer.write_all_but(1).unwrap();
+        assert!(writer.append(at(3)).is_ok() && writer.append(at(2)).is_err());
+    }
+}

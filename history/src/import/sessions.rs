@@ -243,3 +243,59 @@ fn step(listed: ListedStep) -> Result<Step, String> {
     };
     Ok(Step { is_write, key, value })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The completions as `line session type steps`, or the error.
+    fn completions(format: Format, text: &'static str) -> Result<Vec<String>, String> {
+        let read = read(format, text, Box::new(text.as_bytes())).map_err(|stop| format!("{stop:?}"))?;
+        let completions = read.events.filter(|(_, event)| event.kind != EventKind::Invoke);
+        let shown =
+            |((_, line), Event { process, kind, value, .. })| format!("{line} {process} {kind:?} {value}");
+        Ok(completions.map(shown).collect())
+    }
+
+    #[test]
+    fn transaction_of_plume_is_identified_by_session_and_number() {
+        let text = "w(1,0,-1,0)\nw(1,5,0,7)\nr(1,0,1,7)\n\nr(2,6,0,7)\n";
+        let expected = [r#"2 0 Ok [["w",1,5],["r",2,6]]"#, r#"3 1 Ok [["r",1,null]]"#];
+        assert_eq!(completions(Format::Plume, text).unwrap(), expected);
+    }
+
+    #[test]
+    fn aborted_transaction_of_dbcop_has_no_results() {
+        let text = "// [z:=9]\n[x:=1 y==2]! [x==?]\n---\n[y==2]";
+        let expected = [
+            r#"2 0 Fail [["w","x",1],["r","y",null]]"#,
+            r#"2 0 Ok [["r","x",null]]"#,
+            r#"4 1 Ok [["r","y",2]]"#,
+        ];
+        assert_eq!(completions(Format::Dbcop, text).unwrap(), expected);
+    }
+
+    #[test]
+    fn events_in_the_json_of_dbcop_have_two_forms() {
+        let text = r#"{"data": [[{"events": [{"Write": {"variable": 0, "version": 1}}], "committed": false}],
+        [{"events": [["r", 0, 1], ["w", 0, 2]], "committed": true}]]}"#;
+        let expected = [r#"1 0 Fail [["w",0,1]]"#, r#"1 1 Ok [["r",0,1],["w",0,2]]"#];
+        assert_eq!(completions(Format::Dbcop, text).unwrap(), expected);
+    }
+
+    #[test]
+    fn invalid_and_truncated_sessions_are_errors() {
+        for (format, text, reason) in [
+            (Format::Plume, "w(1,5,-1,0)\n", "session -1 is not a number"),
+            (Format::Plume, "w(1,5,0)\n", "expected `r("),
+            (Format::Plume, "w(1,5,0,0)\nr(1,", "may have read the missing ones"),
+            (Format::Dbcop, "[x:=1]\n[x==", "may have read the missing ones"),
+            (Format::Dbcop, "[x:=?]\n", "`x:=?` is none of"),
+            (Format::Dbcop, "[:=1]\n", "`:=1` is none of"),
+            (Format::Dbcop, r#"[[{"events": [["a", 0, 1]], "committed": true}]]"#, "neither r nor w"),
+        ] {
+            let error = completions(format, text).unwrap_err();
+            assert!(error.starts_with("Invalid") && error.contains(reason), "{text}: {error}");
+        }
+    }
+}

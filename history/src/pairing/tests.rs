@@ -1,5 +1,7 @@
 //! Well-formed and malformed sequences of events.
 
+use serde_json::json;
+
 use super::*;
 use crate::EventKind::{Fail, Info, Invoke, Ok};
 
@@ -83,4 +85,25 @@ fn operation_without_invocation_and_argument_is_rejected() {
     let unknown = Event { value: Value::Null, ..event(0, Info, 1) };
     assert_eq!(pairing.push(unknown), Err(PairError::UnknownArgument(Process(1), "write".into())));
     assert!(pairing.operations().is_empty());
+}
+
+#[test]
+fn operation_of_unknown_outcome_keeps_only_offsets() {
+    for (f, kind, value, is_kept) in [
+        ("send", Info, json!(4), true),
+        ("send", Fail, json!(4), false),
+        ("send", Info, json!(["3", 9]), false),
+        ("txn", Info, json!([4, null]), true),
+        ("txn", Info, json!([null]), false),
+        ("txn", Info, json!([4, []]), false),
+        ("read", Info, json!(4), false),
+    ] {
+        let events = [event(0, Invoke, 1), event(1, kind, 1)].map(|event| Event {
+            f: f.into(),
+            value: value.clone(),
+            ..event
+        });
+        let output = push_all(&events).unwrap().operations.get(0).output;
+        assert_eq!(!output.is_null(), is_kept, "{f} {kind:?} {value}");
+    }
 }

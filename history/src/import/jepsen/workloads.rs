@@ -309,4 +309,19 @@ mod tests {
         }
         assert_eq!(alone(Invoke, "debug-topic-partitions", json!([1])), None);
     }
+
+    #[test]
+    fn polls_are_final_while_their_consumer_has_sought_to_the_beginning() {
+        let mut workloads = Workloads::default();
+        let mut is_final = |process, f: &str, is_final| {
+            let value = if f == "poll" { json!([["poll"]]) } else { json!([3]) };
+            let mut event =
+                Event { process: Process(process), f: f.into(), value, is_final, ..Event::default() };
+            workloads.translate(&mut event) && event.is_final
+        };
+        is_final(0, "assign", true);
+        assert!(is_final(0, "poll", false) && !is_final(1, "poll", false));
+        is_final(0, "assign", false);
+        assert!(!is_final(0, "poll", false));
+    }
 }

@@ -62,3 +62,32 @@ fn known_values(operations: &Operations) -> FxHashSet<(NameId, ValueId)> {
     }
     known
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::import::CasResult::{Matched, New, Old};
+    use crate::import::initial::tests::history;
+
+    #[test]
+    fn meaning_is_possible_only_if_the_result_can_have_it() {
+        for (argument, result, chosen, expected, doubts) in [
+            ([0, 1], 1, None, json!(true), &[Matched, Old, New][..]),
+            ([0, 1], 1, Some(Old), json!(false), &[Matched, Old, New]),
+            // The register cannot still have the expected value.
+            ([2, 3], 2, Some(New), json!(true), &[]),
+            ([2, 3], 3, Some(New), json!(true), &[Old, New]),
+            // Both meanings lead to the same history.
+            ([2, 3], 4, None, json!(false), &[]),
+            // Only another key has this value.
+            ([2, 3], 5, None, json!(5), &[]),
+        ] {
+            let rows = json!([["cas", argument, result], ["read", null, 4], ["write", 5, null, "other"]]);
+            let mut operations = history(&rows).operations;
+            assert_eq!(interpret(&mut operations, chosen), doubts, "{rows}");
+            assert_eq!(operations.get(0).output, expected, "{rows}");
+        }
+    }
+}

@@ -58,3 +58,30 @@ impl Clients {
         number
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn new_process_does_not_take_the_number_of_a_later_client() {
+        let mut clients = Clients::default();
+        clients.reserve("100");
+        assert_eq!(clients.process("0"), 0);
+        clients.retire("0");
+        assert_eq!([clients.process("0"), clients.process("100")], [101, 100]);
+        assert_eq!(clients.process("101"), 102, "its own number is taken");
+    }
+
+    #[test]
+    fn first_client_determines_whether_names_are_clients() {
+        let processes = |names: [&str; 4]| {
+            let mut clients = Clients::default();
+            Value::from(names.map(|name| clients.process(name)))
+        };
+        assert_eq!(processes(["nemesis", "3", "logger", "3"]), json!(["nemesis", 3, "logger", 3]));
+        assert_eq!(processes(["nemesis", "alice", "0", "alice"]), json!(["nemesis", 0, 1, 0]));
+    }
+}

@@ -313,3 +313,52 @@ fn nanos(cell: &str, unit: u64) -> Option<u64> {
     let nanos = u128::from(whole.parse::<u64>().ok()?) * u128::from(unit) + below;
     u64::try_from(nanos).ok()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn named(names: &str) -> Result<Columns, String> {
+        Columns::named(&Vec::from_iter(names.split(',').map(str::to_owned)), &[])
+    }
+
+    #[test]
+    fn only_the_usual_name_takes_precedence_over_a_synonym() {
+        assert_eq!(named("thread,process,type,f,,note").unwrap().unused, ["thread", "note"]);
+        for names in ["client,thread,type,f", "process,Process,type,f"] {
+            assert!(named(names).is_err_and(|error| error.contains("the same meaning")), "{names}");
+        }
+    }
+
+    #[test]
+    fn error_names_the_missing_column() {
+        for (names, missing) in [
+            ("type,f", "process"),
+            ("client,op", "type"),
+            ("client,op,end", "start"),
+            ("client,op,start", "end"),
+        ] {
+            assert!(
+                named(names).is_err_and(|error| error.contains(&format!("the names {missing},"))),
+                "{names}"
+            );
+        }
+    }
+
+    #[test]
+    fn times_have_the_unit_of_their_column() {
+        for (names, times, expected) in [
+            ("Start time (ms),latency_us", ["1.5", "2"], Ok((1_500_000, Some(1_502_000)))),
+            ("start,end", ["1", "1,25"], Ok((1_000_000_000, Some(1_250_000_000)))),
+            ("start,end", ["1.0", "2.00"], Ok((1, Some(2)))),
+            ("start_s,end", ["0.0000000019", "NaN"], Ok((1, None))),
+            ("start,end", ["2", "1"], Err("the operation ends before it starts")),
+            ("start,end", ["", "1"], Err("the operation has no start")),
+        ] {
+            let mut columns = named(&format!("{names},client,op")).unwrap();
+            let cells = columns.of_row(times.map(|time| Cell::Text(time.into())).into());
+            columns.learn(&cells);
+            assert_eq!(columns.span(&cells), expected.map_err(String::from), "{names} {times:?}");
+        }
+    }
+}
