@@ -376,16 +376,11 @@ impl Detector {
 struct Ends([Option<(u64, Process)>; 2]);
 
 impl Ends {
+    /// A completion can replace that of its own process, or else the earlier one.
     fn add(&mut self, time: u64, process: Process) {
-        let [latest, other] = &mut self.0;
-        if latest.is_none_or(|(end, owner)| owner != process && time >= end) {
-            *other = *latest;
-            *latest = Some((time, process));
-        } else if latest.is_some_and(|(_, owner)| owner == process) {
-            *latest = latest.map(|(end, owner)| (end.max(time), owner));
-        } else if other.is_none_or(|(end, _)| time >= end) {
-            *other = Some((time, process));
-        }
+        let own = self.0.iter().position(|end| end.is_some_and(|(_, owner)| owner == process));
+        let at = own.unwrap_or(usize::from(self.0[1] < self.0[0]));
+        self.0[at] = self.0[at].max(Some((time, process)));
     }
 
     /// Whether another process has a completion at `time` or later.

@@ -120,3 +120,15 @@ fn operations_ordered_only_by_lines_are_counted() {
         [(5, 0, Invoke), (5, 0, Ok), (5, 0, Invoke), (6, 0, Ok), (6, 1, Invoke), (7, 1, Ok), (8, 0, Invoke)];
     assert_eq!(placed(Order::Lines, &lines).1.ties(), 1, "operations of the same process do not count");
 }
+
+proptest::proptest! {
+    #[test]
+    fn two_completions_stand_for_all(all in proptest::collection::vec((0..6_u64, 0..4_u32), 0..10)) {
+        let mut ends = Ends::default();
+        all.iter().for_each(|(time, process)| ends.add(*time, Process(*process)));
+        for (time, process) in (0..6).flat_map(|time| (0..4).map(move |process| (time, process))) {
+            let expected = all.iter().any(|(end, owner)| *owner != process && time <= *end);
+            proptest::prop_assert_eq!(ends.is_reached(time, Process(process)), expected);
+        }
+    }
+}
