@@ -17,6 +17,8 @@
 
 mod incoming;
 mod outgoing;
+#[cfg(test)]
+mod tests;
 mod wire;
 
 pub(crate) use self::incoming::Incoming;

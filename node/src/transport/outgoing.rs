@@ -142,14 +142,13 @@ impl Peer {
                     return "shutting down";
                 },
             }
-            for message in batch.drain(..) {
+            let mut messages = batch.drain(..).peekable();
+            while let Some(message) = messages.next() {
                 put_frame(&mut buffer, &message);
-                if buffer.len() >= MAX_WRITE_BYTES && !flush(&mut writer, &mut buffer).await {
+                let is_due = messages.peek().is_none() || buffer.len() >= MAX_WRITE_BYTES;
+                if is_due && !flush(&mut writer, &mut buffer).await {
                     return "no progress";
                 }
-            }
-            if !flush(&mut writer, &mut buffer).await {
-                return "no progress";
             }
         }
     }
@@ -190,4 +189,34 @@ async fn flush(writer: &mut (impl AsyncWriteExt + Unpin), buffer: &mut Vec<u8>) 
     }
     buffer.clear();
     true
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::transport::tests::{id, identity, in_time, listen, message};
+
+    /// A part of the batch may have been sent, so further bytes would not begin at a frame.
+    #[tokio::test]
+    async fn failed_write_ends_the_connection() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let ((_listener, address), (sender, queue)) = (listen().await, mpsc::channel(1));
+        let (identity, log_throttle) = (identity(&directory), Throttle::default());
+        let mut peer = Peer { identity, peer: id("n2"), address, queue, log_throttle, other_cluster: None };
+        let mut stream = peer.dial(ClusterId(7)).await.expect("a connection");
+        // Writes fail from here on, and reads still wait.
+        stream.shutdown().await.expect("an open connection");
+        sender.try_send(message(1)).expect("room in the queue");
+        drop(sender);
+        assert_eq!(in_time(peer.serve(stream)).await, "no progress");
+    }
+
+    #[tokio::test]
+    async fn flush_continues_after_partial_writes() {
+        let (mut writer, mut reader) = tokio::io::duplex(3);
+        let (mut buffer, mut received) = (b"abcdefgh".to_vec(), [0; 8]);
+        let both = async { tokio::join!(flush(&mut writer, &mut buffer), reader.read_exact(&mut received)) };
+        assert!(in_time(both).await.0);
+        assert_eq!((&received, buffer.len()), (b"abcdefgh", 0));
+    }
 }
