@@ -1,23 +1,14 @@
 //! Percent-encoding of bytes, for URLs and JSON strings.
 
 use bytes::Bytes;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 
 use super::response::{Rejection, bad_request};
 
 /// Encodes every byte except for the unreserved characters of RFC 3986 as `%` and two hexadecimal digits.
 pub(super) fn encode(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 16] = b"0123456789ABCDEF";
-    let mut encoded = String::with_capacity(bytes.len());
-    for &byte in bytes {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => encoded.push(byte.into()),
-            _ => {
-                let digits = [byte >> 4, byte & 15].map(|digit| char::from(DIGITS[usize::from(digit)]));
-                encoded.extend(['%'].into_iter().chain(digits));
-            }
-        }
-    }
-    encoded
+    const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    percent_encode(bytes, ENCODED).collect()
 }
 
 /// Decodes `%` and two hexadecimal digits to a byte and keeps all other characters. Rejects the request if a
@@ -43,7 +34,7 @@ mod tests {
         let decode = |text: &str| decode("it", text).ok();
         let all: Bytes = (0..=255).collect();
         assert_eq!(decode(&encode(&all)), Some(all));
-        assert_eq!(encode(b"a b/\xff~"), "a%20b%2F%FF~");
+        assert_eq!(encode(b"a b/\xff-._~"), "a%20b%2F%FF-._~");
         assert_eq!([decode("%"), decode("%4"), decode("%4g")], [None, None, None]);
     }
 }
