@@ -41,8 +41,6 @@ pub(super) struct Reads {
     rounds: VecDeque<ReadRound>,
     /// The latest round that was sent.
     pub(super) latest: Round,
-    /// The number of reads in `rounds`.
-    in_rounds: usize,
     /// When unconfirmed rounds were sent, oldest first; each may start a lease.
     sent: VecDeque<(Round, Millis)>,
     /// When the latest confirmed round was sent.
@@ -88,7 +86,8 @@ impl Core {
         if mutant!(self.config, C1) {
             return self.outbox.respond(request, Response::ReadReady);
         }
-        if leadership.reads.waiting.len() + leadership.reads.in_rounds >= self.config.limits.pending_reads {
+        let in_rounds: usize = leadership.reads.rounds.iter().map(|round| round.requests.len()).sum();
+        if leadership.reads.waiting.len() + in_rounds >= self.config.limits.pending_reads {
             return self.outbox.respond(request, Response::Overloaded);
         }
         leadership.reads.waiting.push(request);
@@ -114,7 +113,6 @@ impl Core {
         }
         reads.begin_round(self.now);
         let requests = std::mem::take(&mut reads.waiting);
-        reads.in_rounds += requests.len();
         reads.rounds.push_back(ReadRound { round: reads.latest, index: self.commit, requests });
         self.send_heartbeats();
         // A single voter is a majority on its own and receives no replies.
@@ -141,7 +139,6 @@ impl Core {
         while let Some(round) = reads.rounds.pop_front_if(|round| round.round <= confirmed) {
             let is_applied = round.index <= self.applied || mutant!(self.config, C5);
             assert!(is_applied, "invariant: committed entries are applied before reads");
-            reads.in_rounds -= round.requests.len();
             self.outbox.answer_reads(Some(round.round), round.index, &round.requests);
         }
     }
