@@ -26,6 +26,9 @@ impl Limit {
     }
 }
 
+/// The overhead of the allocator per block.
+pub(crate) const ALLOCATION_BYTES: usize = 16;
+
 /// The speed of freeing memory. Many small allocations of a search take 0.2 s per gigabyte.
 const FREED_BYTES_PER_NS: u64 = 5;
 
@@ -128,6 +131,12 @@ impl Meter {
     /// Fails when `search_bytes` in addition to all other memory would exceed the budget.
     pub(crate) fn check_memory(&mut self, search_bytes: u64) -> Result<(), Limit> {
         self.take(self.base_bytes.saturating_add(search_bytes))
+    }
+
+    /// Checks the time, and then the memory.
+    pub(crate) fn check(&mut self, search_bytes: u64) -> Result<(), Limit> {
+        self.check_time()?;
+        self.check_memory(search_bytes)
     }
 
     /// Sets the memory of this meter, if the sum of all meters stays within the limit.

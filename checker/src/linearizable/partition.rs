@@ -10,6 +10,7 @@ use super::calls::completion;
 use super::numbers::{Numbered, NumberedCall};
 use super::time_slices::TimeSlice;
 use crate::CheckError;
+use crate::meter::ALLOCATION_BYTES;
 
 /// The operations on one key, or on one part of it.
 #[derive(Debug)]
@@ -44,9 +45,6 @@ impl Partition {
 
 /// An upper estimate of the memory of a call, also before it has a number.
 const CALL_BYTES: usize = 72;
-
-/// The overhead of the allocator per block.
-const ALLOCATION_BYTES: usize = 16;
 
 /// The part of a partition that is known to have no legal order.
 pub(crate) enum IllegalPart {

@@ -225,9 +225,7 @@ impl<'a, B: Bits> Search<'a, B> {
             return Err(Limit::Steps);
         }
         self.count_steps();
-        self.spent.meter.check_time()?;
-        let held = self.projected_bytes();
-        self.spent.meter.check_memory(held)
+        self.spent.meter.check(self.projected_bytes())
     }
 
     /// Reports the steps since the last report to the meter.

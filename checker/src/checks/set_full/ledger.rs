@@ -133,10 +133,9 @@ impl<'a> Ledger<'a> {
 
     /// Checks the limits, with additional memory beside the ledger.
     pub(super) fn check(&self, more_bytes: usize, meter: &mut Meter) -> Result<(), Limit> {
-        meter.check_time()?;
         let per_element = size_of::<Element>() + 2 * size_of::<(ValueId, usize)>();
         let elements = self.elements.values.capacity().max(self.elements.values.len() + ELEMENTS_PER_CHECK);
-        meter.check_memory((elements * per_element + more_bytes) as u64)
+        meter.check((elements * per_element + more_bytes) as u64)
     }
 }
 

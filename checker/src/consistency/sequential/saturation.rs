@@ -95,8 +95,7 @@ impl Saturation {
         accesses.keys.iter().for_each(|key| saturation.add_known(key, accesses.is_versioned));
         relations.iter().for_each(|(one, other, reason)| saturation.add(*one, *other, *reason));
         loop {
-            meter.check_time()?;
-            meter.check_memory(bytes + saturation.bytes_of_edges())?;
+            meter.check(bytes + saturation.bytes_of_edges())?;
             let before = saturation.added;
             if !saturation.propagate(meter)? || accesses.is_versioned {
                 break;

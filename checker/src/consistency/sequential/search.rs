@@ -12,7 +12,7 @@ use super::saturation::Saturation;
 use crate::Anomaly;
 use crate::linearizable::bits::{Bits, WORD_BITS, slots};
 use crate::linearizable::numbers::{Kind, State, Transitions};
-use crate::meter::{Limit, Meter};
+use crate::meter::{ALLOCATION_BYTES, Limit, Meter};
 
 /// Searches for an order that explains every result, with at most so many steps; explains how far it came if there is none.
 pub(super) fn search(
@@ -202,13 +202,9 @@ impl<'a> Search<'a> {
     }
 
     fn check_limits(&self, meter: &mut Meter) -> Result<(), Limit> {
-        meter.check_time()?;
         let states = self.transitions.projected_bytes(MAX_STRIDE);
         let frames = self.frames.len() * (size_of::<Frame>() + 8 * self.prefix.done.len() + ALLOCATION_BYTES);
         let changes = self.changes.capacity() * size_of::<Change>();
-        meter.check_memory(states + (self.dead_ends.bytes() + frames + changes) as u64)
+        meter.check(states + (self.dead_ends.bytes() + frames + changes) as u64)
     }
 }
-
-/// The overhead of the allocator per block.
-const ALLOCATION_BYTES: usize = 16;

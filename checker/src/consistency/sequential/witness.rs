@@ -125,8 +125,7 @@ impl<'a> Search<'a> {
             let extended = self.with_certain(&prefixes[at]).into_iter();
             next.extend(extended.filter(|prefix| known.insert(&prefix.node())));
             at += 1;
-            meter.check_time()?;
-            meter.check_memory(self.bytes_of(prefixes.len() + next.len()))?;
+            meter.check(self.bytes_of(prefixes.len() + next.len()))?;
         }
         meter.count_steps(prefixes.len() as u64);
         next.extend(prefixes.into_iter().filter(|prefix| prefix.certain == self.certain));

@@ -97,8 +97,7 @@ impl Order {
     fn check(&self, meter: &mut Meter) -> Result<(), Limit> {
         let numbers = self.starts.capacity() + 3 * self.components.capacity();
         let edges = self.edges.capacity() * size_of::<Edge>();
-        meter.check_time()?;
-        meter.check_memory(self.claims.bytes() + (edges + numbers * size_of::<u32>()) as u64)
+        meter.check(self.claims.bytes() + (edges + numbers * size_of::<u32>()) as u64)
     }
 
     fn add(&mut self, from: Node, to: Node) {

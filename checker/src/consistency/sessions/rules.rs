@@ -83,11 +83,6 @@ impl Claims {
         }
     }
 
-    fn check(&self, meter: &mut Meter) -> Result<(), Limit> {
-        meter.check_time()?;
-        meter.check_memory(self.bytes())
-    }
-
     /// Claims that no read of a session is older than the session's own earlier reads, or acknowledged writes.
     fn add_own(&mut self, trace: &Trace, of_reads: bool, meter: &mut Meter) -> Result<(), Limit> {
         let mut accesses = 0_usize;
@@ -106,7 +101,7 @@ impl Claims {
                 }
                 accesses += 1;
                 if accesses.is_multiple_of(STRIDE) {
-                    self.check(meter)?;
+                    meter.check(self.bytes())?;
                 }
             }
         }
@@ -134,7 +129,7 @@ impl Claims {
                 }
                 self.links.push(Link { write, position, index, before });
             }
-            self.check(meter)?;
+            meter.check(self.bytes())?;
         }
         let mut visits = 0;
         for (session, accesses) in (0..).zip(&trace.sessions) {
@@ -148,7 +143,7 @@ impl Claims {
                 }
                 if visits >= STRIDE {
                     visits = 0;
-                    self.check(meter)?;
+                    meter.check(self.bytes())?;
                 }
             }
         }

@@ -205,8 +205,7 @@ fn for_keys(
         accesses += log.accesses[key].len();
         if accesses >= ACCESSES_PER_CHECK || key == last {
             accesses = 0;
-            meter.check_time()?;
-            meter.check_memory(bytes)?;
+            meter.check(bytes)?;
         }
     }
     Ok(())
