@@ -94,14 +94,14 @@ pub(crate) fn call_of<O: Object>(
     operations: &Operations,
     at: usize,
 ) -> Result<Option<CallOf<O>>, CheckError> {
-    let step = object.translate(operations, at)?;
+    let (op, ret) = object.translate(operations, at)?;
     let end = completion(operations, at)?;
     let matters = match operations.outcome(at) {
         Outcome::Ok => true,
-        Outcome::Info => object.effect(&step.op, step.ret.as_ref()) != Effect::Pure,
+        Outcome::Info => object.effect(&op, ret.as_ref()) != Effect::Pure,
         Outcome::Fail => false,
     };
-    Ok(matters.then(|| Call::new(at as u32, step.op, step.ret, operations.call(at), end)))
+    Ok(matters.then(|| Call::new(at as u32, op, ret, operations.call(at), end)))
 }
 
 /// The calls of operations that are known to be the object's.

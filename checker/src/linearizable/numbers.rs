@@ -8,7 +8,7 @@ use std::cell::{Cell, RefCell};
 use history::{NameId, Operations, ValueId};
 
 use super::calls::{Call, call_of, calls_of};
-use super::object::{CallOf, Case, Contrast, Object, Removal, Shortcut};
+use super::object::{CallOf, Case, Contrast, Object, Removal, Shortcut, Step};
 use super::pieces;
 use super::shrink::Core;
 use crate::CheckError;
@@ -131,9 +131,6 @@ pub(crate) trait Numbered {
 /// The number of calls up to which it is worth to try the order of their returns first.
 const FEW: usize = 1000;
 
-/// A call without its times: equal ones have the same number.
-type Content<O> = (<O as Object>::Op, Option<<O as Object>::Ret>);
-
 /// The calls that certainly take effect, in the order in which they returned.
 pub(crate) fn as_returned<P, R>(calls: &[Call<P, R>]) -> impl Iterator<Item = &Call<P, R>> {
     // With pairs, one sorting routine serves all objects.
@@ -146,7 +143,7 @@ pub(crate) fn as_returned<P, R>(calls: &[Call<P, R>]) -> impl Iterator<Item = &C
 /// The numbers of an object's states and calls.
 pub(crate) struct Numbers<'a, O: Object> {
     object: &'a O,
-    kinds: RefCell<Table<Content<O>>>,
+    kinds: RefCell<Table<Step<O>>>,
     states: RefCell<Table<O::State>>,
     /// The heap memory of the largest state, in bytes.
     largest: Cell<usize>,

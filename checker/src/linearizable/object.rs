@@ -62,7 +62,7 @@ pub(crate) trait Object: Sync {
     fn translate(&self, operations: &Operations, at: usize) -> Result<Step<Self>, CheckError> {
         let (op, is_ok) = (self.op(operations, at)?, operations.outcome(at) == Outcome::Ok);
         let ret = is_ok.then(|| self.ret(&op, operations.output(at), operations.values())).transpose();
-        Ok(Step { op, ret: ret.map_err(|expected| malformed_output(operations, at, expected))? })
+        Ok((op, ret.map_err(|expected| malformed_output(operations, at, expected))?))
     }
 
     /// The key of the object that an operation concerns, and its part if it has independent parts.
@@ -192,11 +192,8 @@ impl<P: Clone, R: Clone> Shortcut<P, R> {
     }
 }
 
-/// The input and output of an operation; `ret` is `None` when the output is unknown.
-pub(crate) struct Step<O: Object + ?Sized> {
-    pub op: O::Op,
-    pub ret: Option<O::Ret>,
-}
+/// The input and output of an operation; the output is `None` when it is unknown.
+pub(crate) type Step<O> = (<O as Object>::Op, Option<<O as Object>::Ret>);
 
 /// A violation to be explained.
 pub(crate) struct Case<'a, O: Object + ?Sized> {

@@ -23,8 +23,8 @@ use crate::model::collection::Kind;
 pub(crate) fn object(spec: Spec, operations: &Operations) -> Option<Box<dyn AnyObject + '_>> {
     let collection = |kind| Box::new(collection::CollectionObject::new(operations, kind));
     Some(match spec {
-        Spec::Register => Box::new(register::RegisterObject::new(operations)),
-        Spec::VersionedRegister => Box::new(versioned::VersionedObject::new(operations)),
+        Spec::Register => Box::new(register::RegisterObject(operations)),
+        Spec::VersionedRegister => Box::new(versioned::VersionedObject(operations)),
         Spec::Kv => Box::new(kv::KvObject::new(operations)),
         Spec::Set => Box::new(set::SetObject::new(operations)),
         Spec::Counter => Box::new(counter::CounterObject),

@@ -105,8 +105,8 @@ impl Stream {
     /// limit, not its time.
     pub fn new(spec: Spec, budget: &Budget) -> Option<Self> {
         let keys: Box<dyn Judge + Send> = match spec {
-            Spec::Register => Box::new(Keys::new(RegisterObject::new(&EMPTY))),
-            Spec::VersionedRegister => Box::new(Keys::new(VersionedObject::new(&EMPTY))),
+            Spec::Register => Box::new(Keys::new(RegisterObject(&EMPTY))),
+            Spec::VersionedRegister => Box::new(Keys::new(VersionedObject(&EMPTY))),
             Spec::Kv => Box::new(Keys::new(PlainKv)),
             Spec::Counter => Box::new(Keys::new(CounterObject)),
             Spec::Mutex => Box::new(Keys::new(MutexObject)),

@@ -5,9 +5,7 @@ use rustc_hash::FxHashMap;
 
 use crate::CheckError;
 use crate::linearizable::completion;
-use crate::linearizable::object::{
-    Object, Step, function, malformed_input, malformed_output, unknown_function,
-};
+use crate::linearizable::object::{Object, function, malformed_input, malformed_output, unknown_function};
 use crate::linearizable::objects::versioned::VersionedObject;
 use crate::model::{VersionedOp, VersionedRet};
 
@@ -275,8 +273,7 @@ pub(crate) fn access_names(
 }
 
 fn versioned_access(operations: &Operations, at: usize) -> Result<AccessNames, CheckError> {
-    let Step { op, ret } = VersionedObject::new(operations).translate(operations, at)?;
-    Ok(match (op, ret) {
+    Ok(match VersionedObject(operations).translate(operations, at)? {
         (VersionedOp::Cas { expected, .. }, Some(VersionedRet::Written(version))) => {
             AccessNames { read: Some(expected), write: Some(version) }
         }

@@ -93,7 +93,7 @@ impl<'a> KvObject<'a> {
         }
         let functions = FUNCTIONS.map(|name| operations.names().find(name));
         let texts = Texts::new(values, &is_observed);
-        Self { values, texts, functions, register: RegisterObject::new(operations) }
+        Self { values, texts, functions, register: RegisterObject(operations) }
     }
 
     fn append(&self, state: Text, suffix: ValueId) -> Text {

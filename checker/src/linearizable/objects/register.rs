@@ -22,17 +22,11 @@ type Found = Shortcut<RegisterOp, RegisterRet>;
 
 /// A register per key. A read of an unwritten or deleted register returns `null`, which can be expected but not written.
 #[derive(Debug)]
-pub(crate) struct RegisterObject<'a> {
-    values: &'a Values,
-}
+pub(crate) struct RegisterObject<'a>(pub &'a Operations);
 
-impl<'a> RegisterObject<'a> {
-    pub(crate) fn new(operations: &'a Operations) -> Self {
-        Self { values: operations.values() }
-    }
-
+impl RegisterObject<'_> {
     pub(super) fn show(&self, value: ValueId) -> String {
-        show_value(self.values, value)
+        show_value(self.0.values(), value)
     }
 }
 

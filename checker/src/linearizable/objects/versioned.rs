@@ -27,22 +27,16 @@ type Found = Shortcut<VersionedOp, VersionedRet>;
 
 /// A versioned register per key.
 #[derive(Debug)]
-pub(crate) struct VersionedObject<'a> {
-    operations: &'a Operations,
-}
+pub(crate) struct VersionedObject<'a>(pub &'a Operations);
 
-impl<'a> VersionedObject<'a> {
-    pub(crate) fn new(operations: &'a Operations) -> Self {
-        Self { operations }
-    }
-
+impl VersionedObject<'_> {
     /// The input of a call in the history: a proof may have relaxed a compare-and-set to a write.
     fn recorded(&self, call: &VersionedCall) -> VersionedOp {
-        self.op(self.operations, call.position as usize).unwrap_or(call.op)
+        self.op(self.0, call.position as usize).unwrap_or(call.op)
     }
 
     fn show(&self, value: ValueId) -> String {
-        show_value(self.operations.values(), value)
+        show_value(self.0.values(), value)
     }
 }
 

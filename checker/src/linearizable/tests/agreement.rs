@@ -23,15 +23,15 @@ use crate::{Budget, CheckOutcome, Spec};
 /// Asks stateright's tester, with one thread per operation.
 pub(super) fn stateright(history: &Rows) -> bool {
     let operations = &history.history().operations;
-    let object = RegisterObject::new(operations);
+    let object = RegisterObject(operations);
     let mut events = Vec::new();
     for (at, operation) in history.operations.iter().enumerate() {
-        let step = object.translate(operations, at).unwrap();
-        if operation.outcome == Outcome::Fail || step.op == RegisterOp::Read && step.ret.is_none() {
+        let (op, ret) = object.translate(operations, at).unwrap();
+        if operation.outcome == Outcome::Fail || op == RegisterOp::Read && ret.is_none() {
             continue;
         }
-        events.push((operation.call, false, at, step.op, None));
-        events.extend(operation.effective_end().map(|end| (end, true, at, step.op, step.ret)));
+        events.push((operation.call, false, at, op, None));
+        events.extend(operation.effective_end().map(|end| (end, true, at, op, ret)));
     }
     events.sort_by_key(|(time, is_return, at, _, _)| (*time, *is_return, *at));
     let mut tester = LinearizabilityTester::new(Register::default());
@@ -63,7 +63,7 @@ pub(super) fn searched(spec: Spec, history: &Rows) -> [bool; 2] {
 /// The results of zones, where they apply, and of the search.
 fn zones_and_search(history: &Rows) -> Vec<(Option<Shortcut<Kind, ()>>, bool)> {
     let operations = &history.history().operations;
-    let object = RegisterObject::new(operations);
+    let object = RegisterObject(operations);
     let (object, mut meter) = (Numbers::new(&object), Meter::start(&Budget::default()));
     let partitions = split(&object, operations).unwrap();
     let both = partitions.iter().map(|partition| {
@@ -77,7 +77,7 @@ fn zones_and_search(history: &Rows) -> Vec<(Option<Shortcut<Kind, ()>>, bool)> {
 
 pub(super) fn is_legal_in_pieces(history: &Rows, size: usize) -> bool {
     let (operations, meter) = (&history.history().operations, Meter::start(&Budget::default()));
-    let (object, all) = (RegisterObject::new(operations), Vec::from_iter(0..operations.len() as u32));
+    let (object, all) = (RegisterObject(operations), Vec::from_iter(0..operations.len() as u32));
     let chunks = all.chunks(size).map(|chunk| calls_of(&object, operations, chunk));
     pieces::are_legal(&object, chunks, &mut Poller::new(&meter))
 }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::linearizable::calls::{Call, calls_of};
 use crate::linearizable::numbers::{Kind as CallKind, Numbered, NumberedCall, Numbers, State};
-use crate::linearizable::object::{Object, Removal, Shortcut, Step};
+use crate::linearizable::object::{Object, Removal, Shortcut};
 use crate::linearizable::objects::append_list::AppendListObject;
 use crate::linearizable::objects::collection::CollectionObject;
 use crate::linearizable::objects::counter::CounterObject;
@@ -57,7 +57,7 @@ fn test<O: Object>(object: &O, operations: &Operations, seen: &mut Seen) -> Test
     let kind = |op, ret| numbers.calls(vec![Call::new(0, op, ret, Nanos(0), None)])[0].op;
     let mut hints = Hints { object: &numbers, seen };
     let of_part = |at: usize| {
-        let Step { op, ret } = object.translate(operations, at).unwrap();
+        let (op, ret) = object.translate(operations, at).unwrap();
         (object.part(operations, at).1, kind(op, ret))
     };
     hints.parts_are_independent(&Vec::from_iter((0..operations.len()).map(of_part)))?;
@@ -246,8 +246,8 @@ impl Hints<'_> {
 
 fn test_model(spec: Spec, operations: &Operations, seen: &mut Seen) -> Tested {
     match spec {
-        Spec::Register => test(&RegisterObject::new(operations), operations, seen),
-        Spec::VersionedRegister => test(&VersionedObject::new(operations), operations, seen),
+        Spec::Register => test(&RegisterObject(operations), operations, seen),
+        Spec::VersionedRegister => test(&VersionedObject(operations), operations, seen),
         Spec::Kv => {
             test(&PlainKv, operations, seen)?;
             test(&KvObject::new(operations), operations, seen)

@@ -41,15 +41,15 @@ fn exhaustive(spec: Spec, rows: &Rows) -> bool {
 /// Checks registers of one key with stateright, one thread per process.
 fn stateright(rows: &Rows) -> bool {
     let operations = &rows.history().operations;
-    let object = RegisterObject::new(operations);
+    let object = RegisterObject(operations);
     let mut tester = SequentialConsistencyTester::new(Register::default());
     for (at, operation) in rows.operations.iter().enumerate() {
-        let step = object.translate(operations, at).unwrap();
-        match step.ret {
+        let (op, ret) = object.translate(operations, at).unwrap();
+        match ret {
             _ if operation.outcome == Outcome::Fail => {}
-            None if step.op == RegisterOp::Read => {}
-            None => _ = tester.on_invoke(operation.process.0, step.op).unwrap(),
-            Some(ret) => _ = tester.on_invret(operation.process.0, step.op, ret).unwrap(),
+            None if op == RegisterOp::Read => {}
+            None => _ = tester.on_invoke(operation.process.0, op).unwrap(),
+            Some(ret) => _ = tester.on_invret(operation.process.0, op, ret).unwrap(),
         }
     }
     tester.is_consistent()
