@@ -57,6 +57,7 @@ use crate::linearizable::numbers::{Table, as_returned};
 use crate::linearizable::object::{CallOf, Case, Contrast, Object, Removal, Shape};
 use crate::meter::{Limit, Meter};
 use crate::model::Effect;
+use crate::sorting::distinct;
 use crate::text::show_value;
 use crate::{Budget, CheckError, Finding};
 
@@ -359,9 +360,7 @@ impl<M: CustomModel> Object for CustomObject<'_, M> {
 
     fn show_states(&self, states: &[StateSet]) -> String {
         let known = self.known();
-        let mut all: Vec<u32> = states.iter().flatten().copied().collect();
-        all.sort_unstable();
-        all.dedup();
+        let all = distinct(states.iter().flatten().copied());
         let mut shown: Vec<String> = all.iter().map(|at| self.model.show(known.states.get(*at))).collect();
         // The numbers depend on which thread asked first.
         shown.sort_unstable();

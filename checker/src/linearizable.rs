@@ -30,7 +30,7 @@ use history::{History, Operations, Outcome};
 use crate::meter::{Limit, Meter};
 use crate::sorting::sort_by_key;
 use crate::spec::Spec;
-use crate::text::{count, grouped};
+use crate::text::{count, grouped, notes};
 use crate::total_queue::{never_removed, unchecked_note};
 use crate::transactions::{self, Isolation};
 use crate::{Anomaly, Budget, CheckError, CheckOutcome, Finding};
@@ -104,7 +104,7 @@ const SEARCH_PERCENT: u32 = 90;
 /// What to do when the time was too short for some keys. A check repeats what an earlier one decided, and no more.
 const ADVICE: &str = "; a longer --check-time-limit spends the additional time on the undecided keys";
 
-const NOTHING_COMPLETED: &str = "no operation completed, so there is nothing to check";
+pub(crate) const NOTHING_COMPLETED: &str = "no operation completed, so there is nothing to check";
 
 /// The maximum number of violated keys in a finding.
 const MAX_ANOMALIES: usize = 5;
@@ -131,8 +131,7 @@ pub(crate) fn check(
     let nothing_completed = (0..operations.len()).all(|at| operations.outcome(at) != Outcome::Ok);
     let doubt = undecided_note(operations, &partitions, &results, budget)
         .or_else(|| nothing_completed.then(|| NOTHING_COMPLETED.to_owned()));
-    let note = shown.into_iter().chain(doubt).reduce(|shown, doubt| format!("{shown}; {doubt}"));
-    Ok(Finding::new(NAME, operations.len() as u64, anomalies, note).measured_by(&meter))
+    Ok(Finding::new(NAME, operations.len() as u64, anomalies, notes([shown, doubt])).measured_by(&meter))
 }
 
 /// The memory of the partitions and their results, in bytes.

@@ -5,6 +5,8 @@ pub(crate) use history::text::{capitalized, count, grouped};
 use history::{Nanos, Operation, Operations, ValueId, Values};
 use serde_json::Value;
 
+use crate::sorting::distinct;
+
 /// Formats the operations of a history, given by position.
 #[derive(Clone, Copy)]
 pub(crate) struct Text<'a> {
@@ -73,9 +75,7 @@ pub(crate) struct Precision {
 
 impl Precision {
     pub(crate) fn of(times: impl IntoIterator<Item = Nanos>) -> Self {
-        let mut times: Vec<Nanos> = times.into_iter().filter(|time| time.line().is_none()).collect();
-        times.sort_unstable();
-        times.dedup();
+        let times = distinct(times.into_iter().filter(|time| time.line().is_none()));
         let with = |decimals| Self { unit: 10_u64.pow(MAX_DECIMALS - decimals), decimals: decimals as usize };
         let differ = |precision: &Self| {
             times.windows(2).all(|pair| precision.rounded(pair[0]) != precision.rounded(pair[1]))

@@ -20,6 +20,7 @@
 
 use history::{History, Operations, Outcome};
 
+use crate::linearizable::NOTHING_COMPLETED;
 use crate::linearizable::objects::object;
 use crate::meter::{Limit, Meter};
 use crate::transactions::{self, Isolation};
@@ -69,7 +70,7 @@ pub fn sequential(spec: Spec, history: &History, budget: &Budget) -> Result<Find
     }
     let problem = Problem::read(&*object, operations)?;
     let finding = match (!is_empty).then(|| judge(spec, &problem, budget, &mut meter)) {
-        None => finding(Vec::new(), Some("no operation completed, so there is nothing to check".to_owned())),
+        None => finding(Vec::new(), Some(NOTHING_COMPLETED.to_owned())),
         Some(Ok(anomaly)) => {
             meter.progress().settle(operations.len(), anomaly.is_some());
             finding(Vec::from_iter(anomaly), None)

@@ -4,6 +4,7 @@ use super::problem::{Item, Prefix, Problem};
 use super::saturation::{Edge, Node, Reason, Saturation};
 use crate::Anomaly;
 use crate::meter::Meter;
+use crate::sorting::distinct;
 use crate::text::{count, joined, number, who};
 
 /// The kind of the anomalies.
@@ -88,10 +89,7 @@ fn anomaly(problem: &Problem<'_>, proof: &str, items: Vec<&Item>, details: Vec<S
     let key = items.first().map(|item| item.key);
     let key = key.filter(|key| items.iter().all(|item| item.key == *key));
     let key = key.and_then(|key| problem.operations.names().get(problem.keys[key as usize]));
-    let mut indices: Vec<u64> =
-        items.iter().map(|item| problem.operations.index(item.call.position as usize)).collect();
-    indices.sort_unstable();
-    indices.dedup();
+    let indices = distinct(items.iter().map(|item| problem.operations.index(item.call.position as usize)));
     let definition = Some(DEFINITION.to_owned());
     Anomaly { details, definition, ..Anomaly::new(KIND, key, &format!("{DAMAGE}: {proof}."), indices) }
 }

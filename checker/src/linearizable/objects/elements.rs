@@ -4,6 +4,7 @@ use history::{Operations, ValueId, Values};
 
 use super::super::object::{CallOf, Contrast, Object, Shortcut, ShortcutOf};
 use crate::Observation;
+use crate::sorting::distinct;
 use crate::text::{count, show_value};
 
 /// The maximum number of elements that are shown.
@@ -35,10 +36,8 @@ pub(super) trait Elements: Object {
 
     /// Of reads whose other elements do not matter, the elements that they have and lack.
     fn shown_in_part(operations: &Operations, calls: &[CallOf<Self>]) -> Vec<Observation> {
-        let mut all: Vec<ValueId> = calls.iter().filter_map(Self::element).collect();
-        all.extend(calls.iter().filter_map(Self::read).flatten());
-        all.sort_unstable();
-        all.dedup();
+        let returned = calls.iter().filter_map(Self::read).flatten().copied();
+        let all = distinct(calls.iter().filter_map(Self::element).chain(returned));
         let show = |element: &ValueId| show_value(operations.values(), *element);
         let observation = |call: &CallOf<Self>| {
             let (at, read) = (call.position as usize, Self::read(call)?);

@@ -15,7 +15,7 @@ use crate::CheckError;
 use crate::meter::Poller;
 use crate::model::versioned::Version;
 use crate::model::{VersionedOp, VersionedRegister, VersionedRet};
-use crate::sorting::sort_by_key;
+use crate::sorting::{distinct, sort_by_key};
 use crate::text::show_value;
 
 mod mismatches;
@@ -269,9 +269,7 @@ fn decide(calls: &[VersionedCall]) -> Option<Found> {
 /// --seed 3` is undecided after 9 s of it (without optimization).
 fn with_guesses(calls: &[VersionedCall]) -> Option<Vec<VersionedCall>> {
     let mut known: BTreeSet<u64> = calls.iter().filter_map(new_version).chain([0]).collect();
-    let mut orphans = Vec::from_iter(calls.iter().filter_map(replaced).filter(|old| !known.contains(old)));
-    orphans.sort_unstable();
-    orphans.dedup();
+    let orphans = distinct(calls.iter().filter_map(replaced).filter(|old| !known.contains(old)));
     let mut guessed = calls.to_vec();
     let is_free = |call: &VersionedCall| written(call).is_some() && call.ret.is_none();
     let mut free: Vec<usize> = (0..calls.len()).filter(|at| is_free(&calls[*at])).collect();
