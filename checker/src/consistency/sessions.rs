@@ -41,7 +41,7 @@ use crate::{Budget, CheckError, CheckOutcome, Finding, Spec, sequential};
 
 use explain::Explainer;
 use order::Order;
-use trace::Trace;
+use trace::{Trace, is_versioned};
 
 mod explain;
 mod order;
@@ -123,7 +123,7 @@ impl Guarantee {
 /// # Errors
 /// When an operation is not one of a register.
 pub fn session_guarantees(history: &History, budget: &Budget) -> Result<Vec<Finding>, CheckError> {
-    let trace = Trace::read(history)?;
+    let trace = Trace::read(history, is_versioned(history))?;
     // Every guarantee gets an equal share of the time.
     let share = Budget { time: budget.time / Guarantee::ALL.len() as u32, ..budget.clone() };
     Ok(Guarantee::ALL.map(|guarantee| examine(history, &trace, guarantee, &share)).into())
@@ -138,7 +138,7 @@ pub fn session_guarantee(
     history: &History,
     budget: &Budget,
 ) -> Result<Finding, CheckError> {
-    Ok(examine(history, &Trace::read(history)?, guarantee, budget))
+    Ok(examine(history, &Trace::read(history, is_versioned(history))?, guarantee, budget))
 }
 
 /// Checks session guarantees as levels that are weaker than sequential consistency: a history with that has them, also
@@ -152,7 +152,7 @@ pub(crate) fn claimed_guarantees(
     history: &History,
     budget: &Budget,
 ) -> Result<Vec<Finding>, CheckError> {
-    let trace = Trace::read_as(history, spec == Spec::VersionedRegister)?;
+    let trace = Trace::read(history, spec == Spec::VersionedRegister)?;
     let share = Budget { time: budget.time / 100 * (100 - IMPLIED_PERCENT), ..budget.clone() };
     let share = Budget { time: share.time / guarantees.len() as u32, ..share };
     let examine = |guarantee: &Guarantee| examine(history, &trace, *guarantee, &share);

@@ -58,12 +58,8 @@ pub(super) struct Trace {
 }
 
 impl Trace {
-    pub(super) fn read(history: &History) -> Result<Self, CheckError> {
-        Self::read_as(history, is_versioned(history))
-    }
-
     /// Reads a history whose results are known to contain versions, or not.
-    pub(super) fn read_as(history: &History, is_versioned: bool) -> Result<Self, CheckError> {
+    pub(super) fn read(history: &History, is_versioned: bool) -> Result<Self, CheckError> {
         let operations = &history.operations;
         let trace = Self { is_versioned, ..Self::default() };
         let (keys, names, processes) = Default::default();
@@ -214,7 +210,7 @@ impl Write {
 }
 
 /// Whether results contain versions, according to the header, or else to the first acknowledged write or read.
-fn is_versioned(history: &History) -> bool {
+pub(super) fn is_versioned(history: &History) -> bool {
     let operations = &history.operations;
     match history.header.as_ref().map(|header| header.workload.as_str()) {
         Some("versioned-register") => return true,
