@@ -5,8 +5,7 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::registers::{Mix, check, long, mix, play, stale_read};
-use crate::oracle::explains;
-use crate::plain::steps;
+use crate::oracle::{explains, steps};
 use crate::rows::Rows;
 use crate::simulation::{Random, cases, corrupt, script};
 use crate::{Anomaly, CheckOutcome, Spec};

@@ -1,11 +1,10 @@
-//! Compares locks and semaphores that belong to their clients with an exhaustive search over [`crate::plain::permits`].
+//! Compares locks and semaphores that belong to their clients with an exhaustive search over [`crate::oracle::permits`].
 
 use history::{Nanos, NodeId, Operation, Outcome};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use crate::oracle::explains;
-use crate::plain::permits;
+use crate::oracle::{explains, permits};
 use crate::rows::{Rows, operation};
 use crate::simulation::cases;
 use crate::{Budget, CheckOutcome, OwnedLock};
