@@ -136,17 +136,13 @@ fn data_was_damaged(events: &[RunEvent]) -> bool {
     )
 }
 
-/// Checks a history, together with the other files of its run directory if there is one.
-pub(crate) fn file(path: &Path, reading: &Reading, budget: &Budget) -> anyhow::Result<CheckReport> {
-    let beside = RunPaths::containing(path).filter(|p| path.is_dir() || same_file(path, &p.history()));
-    if let Some(paths) = beside.as_ref().filter(|_| reading.says_nothing()) {
-        return run_as(paths, reading.consistency, budget, &[]).map(|(checked, _)| checked);
+/// Checks several histories as one, or a single one together with the other files of its run directory if there is one.
+pub(crate) fn files(paths: &[PathBuf], reading: &Reading, budget: &Budget) -> anyhow::Result<CheckReport> {
+    if let [path] = paths
+        && let Some(run) = run_of(path).filter(|_| reading.says_nothing())
+    {
+        return run_as(&run, reading.consistency, budget, &[]).map(|(checked, _)| checked);
     }
-    alternatives::judge(&[history_of(path)], reading, budget)
-}
-
-/// Checks several histories as one.
-pub(crate) fn merged(paths: &[PathBuf], reading: &Reading, budget: &Budget) -> anyhow::Result<CheckReport> {
     let paths: Vec<PathBuf> = paths.iter().map(|path| history_of(path)).collect();
     alternatives::judge(&paths, reading, budget)
 }
@@ -157,7 +153,8 @@ pub(crate) fn history_of(path: &Path) -> PathBuf {
     run.map_or_else(|| path.to_owned(), |run| run.history())
 }
 
-/// Whether two paths lead to one file.
-pub(crate) fn same_file(a: &Path, b: &Path) -> bool {
-    matches!((a.canonicalize(), b.canonicalize()), (Ok(a), Ok(b)) if a == b)
+/// The run whose directory or history this is.
+pub(crate) fn run_of(path: &Path) -> Option<RunPaths> {
+    let (run, file) = (RunPaths::containing(path)?, path.canonicalize().ok()?);
+    (path.is_dir() || run.history().canonicalize().is_ok_and(|history| history == file)).then_some(run)
 }

@@ -147,9 +147,8 @@ fn show(checked: &CheckReport, as_json: bool) -> anyhow::Result<u8> {
 }
 
 fn check(files: &[PathBuf], reading: &Reading, budget: &Budget) -> anyhow::Result<CheckReport> {
-    check_progress::with_progress(&Progress::new(), budget.clone(), |budget| match files {
-        [file] => judge::file(file, reading, budget),
-        files => judge::merged(files, reading, budget),
+    check_progress::with_progress(&Progress::new(), budget.clone(), |budget| {
+        judge::files(files, reading, budget)
     })
 }
 
@@ -209,7 +208,7 @@ pub(super) fn tell_remarks(checked: &CheckReport) {
 fn follow(file: &Path, args: &Args) -> anyhow::Result<u8> {
     let (reading, budget) = (&args.reading, &args.budget());
     let path = growing_history(file).map_err(usage)?;
-    let full_check = || judge::file(&store::history_by_now(&path), reading, budget);
+    let full_check = || judge::files(&[store::history_by_now(&path)], reading, budget);
     let model = |header: Option<&Header>| judge::model_to_follow(&path, reading, header);
     let follow = Follow { path: &path, model: &model, budget, full_check: &full_check };
     // Kept until the end, because the final check of the file can take long, too.

@@ -47,7 +47,7 @@ pub(super) struct Args {
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     args.check.choose_threads();
     let path = args.check.only_file()?;
-    match RunPaths::containing(path).filter(|run| path.is_dir() || judge::same_file(path, &run.history())) {
+    match judge::run_of(path) {
         Some(run) if args.check.says_nothing() && args.out.is_none() => of_run(&run),
         Some(run) if path.is_dir() => Err(usage(format!(
             "the report of a run checks the consistency model of the run, and is {}; for another one, pass its history, {}",

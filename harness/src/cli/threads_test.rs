@@ -8,7 +8,7 @@ use checker::simulation::{Database, SimulatedModel, Simulation};
 use history::{Nanos, threads};
 
 use super::generate;
-use crate::judge::{Reading, file};
+use crate::judge::{Reading, files};
 
 /// The number of histories, unless `SHAKEDOWN_CASES` sets another one.
 const CASES: u64 = 130;
@@ -45,7 +45,7 @@ fn text(seed: u64, random: &mut impl FnMut(usize) -> usize) -> Vec<u8> {
 /// What `shakedown check` prints, without measurements.
 fn printed(path: &Path, threads: usize) -> String {
     threads::choose(NonZeroUsize::new(threads).unwrap());
-    let mut checked = match file(path, &Reading::default(), &Budget::default()) {
+    let mut checked = match files(&[path.to_owned()], &Reading::default(), &Budget::default()) {
         Ok(checked) => checked,
         Err(error) => return format!("{error:#}"),
     };

@@ -25,11 +25,6 @@ pub(super) fn of(input: &Input, reading: &Reading) -> Vec<Question> {
     let mut questions = Vec::new();
     for reader in &input.readers {
         let doubts = reader.doubts();
-        let with = |choose: &dyn Fn(&mut Reading)| {
-            let mut other = reading.clone();
-            choose(&mut other);
-            other
-        };
         if let Found::Joined { line, is_near_zero: false } = reader.found()
             && reading.order.is_none()
             && input.readers.len() == 1
@@ -40,7 +35,7 @@ pub(super) fn of(input: &Input, reading: &Reading) -> Vec<Question> {
                     ("if another log starts there".into(), "--order times"),
                     ("if the clock was set back".into(), "--order lines"),
                 ],
-                other: with(&|other| other.order = Some(Order::Lines)),
+                other: Reading { order: Some(Order::Lines), ..reading.clone() },
                 settled_by: None,
             });
         }
@@ -55,7 +50,7 @@ pub(super) fn of(input: &Input, reading: &Reading) -> Vec<Question> {
                     (format!("if {they} may have happened"), "--unsuccessful info"),
                     (format!("if {they} certainly failed"), "--unsuccessful fail"),
                 ],
-                other: with(&|other| other.unsuccessful = Some(Unsuccessful::Fail)),
+                other: Reading { unsuccessful: Some(Unsuccessful::Fail), ..reading.clone() },
                 settled_by: Some(RunOutcome::Violation),
             });
         }
@@ -65,7 +60,7 @@ pub(super) fn of(input: &Input, reading: &Reading) -> Vec<Question> {
             questions.extend(rest.iter().map(|second| Question {
                 what: "the results of compare-and-sets".to_owned(),
                 cases: [*first, *second].map(meaning),
-                other: with(&|other| other.cas_result = Some(*second)),
+                other: Reading { cas_result: Some(*second), ..reading.clone() },
                 settled_by: None,
             }));
         }
@@ -76,7 +71,7 @@ pub(super) fn of(input: &Input, reading: &Reading) -> Vec<Question> {
                     ("if it is complete".into(), "end the file with a line break"),
                     ("if digits are missing".into(), "record the file again"),
                 ],
-                other: with(&|other| other.is_cut = true),
+                other: Reading { is_cut: true, ..reading.clone() },
                 settled_by: Some(RunOutcome::Valid),
             });
         }
