@@ -10,7 +10,6 @@ pub(crate) mod binary;
 pub(crate) mod build_digest;
 mod faults;
 mod named;
-mod names;
 mod options;
 pub(crate) mod own_workload;
 mod schedule;
@@ -37,9 +36,8 @@ use crate::exit::usage;
 use crate::store::{Record, read_json};
 use crate::{digest, spelling};
 pub(crate) use applicable::SHARED_SET;
-pub(crate) use faults::{events, guardian};
+pub(crate) use faults::{events, guardian, parse_nemeses, separated};
 pub(crate) use named::{Named, is_path, target_of_file};
-pub(crate) use names::{parse_nemeses, separated};
 pub(crate) use options::{Limits, Options};
 pub(crate) use schedule::Missing;
 
@@ -86,7 +84,7 @@ pub(crate) struct Plan {
     /// In a record only its name: [`Self::of_run`] finds it among those of the target.
     #[serde(skip_deserializing, default = "Named::register")]
     pub(crate) workload: Named<dyn Workload>,
-    #[serde(skip_deserializing, serialize_with = "names::serialize")]
+    #[serde(skip_deserializing, serialize_with = "faults::serialize")]
     pub(crate) nemesis: Vec<Nemesis>,
     #[serde(skip_deserializing)]
     pub(crate) nodes: usize,
@@ -283,7 +281,7 @@ impl Plan {
     /// The command that repeats the run.
     pub(crate) fn repro(&self) -> String {
         let mut nemesis =
-            if self.nemesis.is_empty() { "none".to_owned() } else { names::joined(&self.nemesis) };
+            if self.nemesis.is_empty() { "none".to_owned() } else { faults::joined(&self.nemesis) };
         if let Some(system) = self.target.system() {
             // Another machine has the description at another place.
             nemesis = nemesis.replace(&format!(":{}/", system.here.display()), &format!(":{HERE}/"));

@@ -341,7 +341,7 @@ pub(crate) mod tests {
     use nemesis::Kind;
 
     use super::*;
-    use crate::plan::{Missing, names};
+    use crate::plan::Missing;
 
     /// Writes the description of a system with these keys to a folder.
     pub(crate) fn description(folder: &Path, keys: &str) -> PathBuf {
@@ -457,14 +457,14 @@ pub(crate) mod tests {
             ("etcd --nodes=1", "kill,pause,power@acked"),
             ("postgres --nodes=1", "kill,pause,power@acked"),
         ] {
-            assert_eq!(names::joined(&plan_of(arguments).unwrap().nemesis), nemesis, "{arguments}");
+            assert_eq!(faults::joined(&plan_of(arguments).unwrap().nemesis), nemesis, "{arguments}");
         }
     }
 
     #[test]
     fn all_faults_are_those_that_the_target_survives() {
         let all = |line: &str| {
-            names::joined(&plan_of(&format!("{line} --nemesis all --time-limit 3m")).unwrap().nemesis)
+            faults::joined(&plan_of(&format!("{line} --nemesis all --time-limit 3m")).unwrap().nemesis)
         };
         let has = |faults: &str, name: &str| faults.split(',').any(|fault| fault == name);
         let (raft, late) = (all("raft"), "scenario:late-acknowledgements");

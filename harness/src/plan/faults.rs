@@ -2,15 +2,16 @@
 
 use std::process::Command;
 
-use anyhow::Context;
+use anyhow::{Context, anyhow};
 use nemesis::schedule::Timing;
-use nemesis::{Event, Kind, Nemesis};
+use nemesis::{Event, Kind, Nemesis, UnknownNemesis};
+use serde::Serializer;
 use targets::system::System;
 use targets::{Peering, Target};
 
-use super::{HERE, Net, Plan, applicable, parse_nemeses, separated};
+use super::{HERE, Net, Plan, applicable};
 use crate::exit::{self, usage};
-use crate::files;
+use crate::{files, spelling};
 
 /// A power failure when a write is acknowledged. Systems that survive power failures survive it too.
 const AT_PROMISE: &str = "power@acked";
@@ -20,6 +21,37 @@ const LATE_ACKNOWLEDGEMENTS: &str = "scenario:late-acknowledgements";
 const LONG_LOAD_UNITS: u32 = 300;
 /// The same for the compositions with `idle` and `black-hole` beside the other default faults.
 const USUAL_LOAD_UNITS: u32 = 50;
+
+/// The names of a list that was separated by commas, perhaps with blanks beside them.
+pub(crate) fn separated(list: &[String]) -> Vec<String> {
+    list.iter().map(|name| name.trim().to_owned()).filter(|name| !name.is_empty()).collect()
+}
+
+pub(crate) fn parse_nemeses(names: &[String]) -> anyhow::Result<Vec<Nemesis>> {
+    let parse = |name: &String| {
+        name.parse().map_err(|error| match error {
+            UnknownNemesis::Kind(name) if name == "none" => {
+                anyhow!("`none` means no faults and stands alone")
+            }
+            UnknownNemesis::Kind(name) => {
+                let kind = name.split([':', '@']).next().unwrap_or_default();
+                anyhow!(spelling::unknown("nemesis", kind, &Kind::ALL.map(Kind::name), Some("nemeses")))
+            }
+            error => anyhow!("{error} (see `shakedown list nemeses`)"),
+        })
+    };
+    names.iter().map(parse).collect()
+}
+
+/// The names of faults, separated by commas.
+pub(super) fn joined(nemeses: &[Nemesis]) -> String {
+    nemeses.iter().map(Nemesis::to_string).collect::<Vec<_>>().join(",")
+}
+
+/// Faults as a list of names.
+pub(super) fn serialize<S: Serializer>(nemeses: &[Nemesis], to: S) -> Result<S::Ok, S::Error> {
+    to.collect_seq(nemeses.iter().map(Nemesis::to_string))
+}
 
 /// The faults that were named one by one.
 pub(super) fn named(typed: &[String], target: &dyn Target) -> anyhow::Result<Vec<Nemesis>> {
@@ -164,7 +196,7 @@ pub(super) fn leave_out_impossible(plan: &mut Plan) -> anyhow::Result<()> {
     }
     let Some(reason) = no_disks()? else { return Ok(()) };
     let (kept, left_out): (Vec<Nemesis>, Vec<Nemesis>) = plan.nemesis.iter().cloned().partition(is_possible);
-    let message = format!("{}: it needs simulated disks: {reason}", super::names::joined(&left_out));
+    let message = format!("{}: it needs simulated disks: {reason}", joined(&left_out));
     if kept.is_empty() {
         return Err(exit::with(exit::INFRASTRUCTURE, format!("--nemesis {message}")));
     }

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use history::ScheduledFault;
 use nemesis::Nemesis;
-use nemesis::scenario::Scripts;
+use nemesis::scenario::{SHIPPED, Scripts, UnknownScenario};
 use nemesis::schedule::{Quorum, Setting};
 
-use super::names::{joined, no_scenario};
+use super::faults::joined;
 use super::{NODE_LIMIT, Net, Plan};
 use crate::exit::usage;
+use crate::spelling;
 
 /// The schedules that are tried before a fault is reported as impossible.
 const SEEDS_TRIED: u64 = 20;
@@ -109,4 +110,11 @@ impl Plan {
         let added = added.into_iter().map(|fault| ScheduledFault { at: fault.at + elapsed.into(), ..fault });
         Ok(self.schedule.iter().cloned().chain(added).collect())
     }
+}
+
+fn no_scenario(error: UnknownScenario) -> anyhow::Error {
+    let UnknownScenario::Unreadable { name, error } = error else { return usage(error) };
+    let shipped: Vec<&str> = SHIPPED.iter().map(|scenario| scenario.name).collect();
+    let instead = spelling::instead(&name, &shipped, Some("nemeses"));
+    usage(format!("--nemesis scenario:{name}: no such scenario and no such file ({error}); {instead}"))
 }
