@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::OnceLock;
 
-use anyhow::Context;
+use anyhow::bail;
 
 /// The Raft server that the program contains.
 #[derive(Clone, Copy, Debug)]
@@ -65,16 +65,12 @@ pub struct Node {
     pub mutant: Option<String>,
 }
 
-fn member(text: &str) -> Result<(String, SocketAddr), String> {
+/// Parses `ID=ADDR`.
+pub(crate) fn member(text: &str) -> Result<(String, SocketAddr), String> {
     let (id, address) =
         text.split_once('=').ok_or_else(|| format!("`{text}` is not of the form n1=127.0.0.1:7001"))?;
     let address = address.parse().map_err(|_| format!("`{address}` is no address such as 127.0.0.1:7001"))?;
     Ok((id.to_owned(), address))
-}
-
-pub(crate) fn run(node: Node) -> anyhow::Result<()> {
-    let server = SERVER.get().context("this program contains no server")?;
-    (server.run)(node)
 }
 
 /// Sets the server of `shakedown node`.
@@ -82,12 +78,8 @@ pub(crate) fn contain(server: Server) {
     SERVER.set(server).expect("`main` is called once");
 }
 
-/// The ids and titles of the mutants in this build.
-pub(crate) fn mutants() -> &'static [(&'static str, &'static str)] {
-    SERVER.get().map_or(&[], |server| server.mutants)
-}
-
-/// The ids of the mutants that are safe, and must pass.
-pub(crate) fn controls() -> &'static [&'static str] {
-    SERVER.get().map_or(&[], |server| server.controls)
+/// The server that the program contains. Unit tests have none.
+pub(crate) fn contained() -> Server {
+    let none = Server { run: |_| bail!("this program contains no server"), mutants: &[], controls: &[] };
+    SERVER.get().copied().unwrap_or(none)
 }

@@ -35,6 +35,6 @@ fn serve(node: Node) -> anyhow::Result<u8> {
     if let Some(twice) = names.windows(2).find(|pair| pair[0] == pair[1]) {
         return Err(usage(format!("--cluster names {} twice", twice[0])));
     }
-    server::run(node)?;
+    (server::contained().run)(node)?;
     Ok(exit::VALID)
 }

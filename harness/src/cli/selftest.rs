@@ -122,15 +122,14 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
 
 /// The unmodified server and the selected mutants.
 fn select(args: &Args) -> anyhow::Result<Vec<Variant>> {
-    let known = server::mutants();
+    let known: Vec<&str> = server::contained().mutants.iter().map(|(id, _)| *id).collect();
     if known.is_empty() {
         return Err(usage(
             "this build has no mutants; use `cargo run --release --features mutants -- selftest`",
         ));
     }
-    if let Some(unknown) = args.only.iter().find(|id| !known.iter().any(|(known, _)| known == id)) {
-        let names: Vec<&str> = known.iter().map(|(id, _)| *id).collect();
-        return Err(usage(format!("--only {unknown}: known are {}", names.join(", "))));
+    if let Some(unknown) = args.only.iter().find(|id| !known.contains(&id.as_str())) {
+        return Err(usage(format!("--only {unknown}: known are {}", known.join(", "))));
     }
     parse_nemeses(&separated(&args.nemesis)).map_err(usage)?;
     let is_chosen = |id: &str| args.only.is_empty() || args.only.iter().any(|only| only == id);
@@ -139,10 +138,10 @@ fn select(args: &Args) -> anyhow::Result<Vec<Variant>> {
 
 /// The unmodified server and all mutants.
 fn all_variants() -> Vec<Variant> {
-    let variant =
-        |&(id, title)| Variant { mutant: Some(id), title, is_safe: server::controls().contains(&id) };
+    let server = server::contained();
+    let variant = |&(id, title)| Variant { mutant: Some(id), title, is_safe: server.controls.contains(&id) };
     let unmodified = Variant { mutant: None, title: "the unmodified server", is_safe: true };
-    std::iter::once(unmodified).chain(server::mutants().iter().map(variant)).collect()
+    std::iter::once(unmodified).chain(server.mutants.iter().map(variant)).collect()
 }
 
 /// The run of a variant with a seed.

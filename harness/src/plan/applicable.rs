@@ -121,7 +121,7 @@ fn target_options(plan: &Plan) -> anyhow::Result<()> {
     ensure!(has_reads, "--read-consistency {reads}: the target `{target}` has no such reads");
     let Some(id) = plan.options.mutant.as_deref() else { return Ok(()) };
     ensure!(plan.target.executable() == Executable::This, "--mutant: only the target `raft` has mutants");
-    let known: Vec<&str> = server::mutants().iter().map(|(id, _)| *id).collect();
+    let known: Vec<&str> = server::contained().mutants.iter().map(|(id, _)| *id).collect();
     let command = format!("cargo run --release --features mutants -- run --mutant {id}");
     ensure!(!known.is_empty(), "--mutant {id}: this build has no mutants; use `{command}`");
     ensure!(known.contains(&id), "--mutant: {}", spelling::unknown("mutant", id, &known, None));

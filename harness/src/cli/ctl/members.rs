@@ -8,6 +8,7 @@ use targets::http::cause;
 
 use super::nodes::{Nodes, accepted, reason};
 use crate::exit::{self, usage};
+use crate::server;
 
 /// The lists of members in the answer of the server, and what one of each is called.
 const KINDS: [(&str, &str); 3] =
@@ -24,11 +25,10 @@ pub(super) struct NewMember {
 }
 
 pub(super) fn new_member(text: &str) -> Result<NewMember, String> {
-    let Some((id, address)) = text.split_once('=') else {
+    if !text.contains('=') {
         return Ok(NewMember { id: text.to_owned(), address: None });
-    };
-    let parsed = address.parse().map_err(|_| format!("`{address}` is no address such as 127.0.0.1:7004"))?;
-    Ok(NewMember { id: id.to_owned(), address: Some(parsed) })
+    }
+    server::member(text).map(|(id, address)| NewMember { id, address: Some(address) })
 }
 
 pub(super) fn status(nodes: &Nodes, json: bool) -> anyhow::Result<u8> {
