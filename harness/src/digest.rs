@@ -26,19 +26,19 @@ pub(crate) fn of_file(path: &Path) -> anyhow::Result<String> {
             hash.update(&chunk[..read]);
         }
     }
-    Ok(hex(&hash.finalize()))
+    Ok(hex(hash))
 }
 
-/// The SHA-256 of several texts.
-pub(crate) fn of_texts<'a>(texts: impl IntoIterator<Item = &'a str>) -> Vec<u8> {
+/// The SHA-256 of several texts, in hexadecimal digits.
+pub(crate) fn of_texts<'a>(texts: impl IntoIterator<Item = &'a str>) -> String {
     let mut hash = Sha256::new();
     for text in texts {
         hash.update(text);
         hash.update([0]);
     }
-    hash.finalize().to_vec()
+    hex(hash)
 }
 
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+fn hex(hash: Sha256) -> String {
+    hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -274,7 +274,7 @@ impl Plan {
         let mut planned = Self { extend_ms: 0, expect: Expect::Valid.into(), ..self.clone() };
         planned.schedule.retain(|fault| fault.at < Nanos::from(self.time_limit()));
         let planned = serde_json::to_value(&planned).context("cannot serialize the plan")?.to_string();
-        let digest = digest::hex(&digest::of_texts([&[&*planned], digests].concat()));
+        let digest = digest::of_texts([&[&*planned], digests].concat());
         Ok(format!("{}-{}-{}", self.target.name(), self.workload.name(), &digest[..ID_DIGITS]))
     }
 

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use checker::{Expect, RunOutcome, Verdict, run_health};
+use history::sorting::distinct;
 use history::{RunPaths, read_history};
 use reports::campaign::{Cell, Figures, PlannedRun, Row, RunResult, Status};
 use serde_json::Value;
@@ -58,9 +59,7 @@ fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<R
     let (build_digest, info) = (record.get("build_digest").ok()?, record.info);
     let metrics: Value = read_json(&paths.metrics()).unwrap_or_default();
     let code = exit::expected(&expect.parse().unwrap_or(Expect::Valid), &verdict).0;
-    let mut kinds: Vec<String> = verdict.anomalies.iter().map(|anomaly| anomaly.kind.clone()).collect();
-    kinds.sort();
-    kinds.dedup();
+    let kinds = distinct(verdict.anomalies.iter().map(|anomaly| anomaly.kind.clone()));
     let read = if kinds.is_empty() { None } else { read_history(&paths.history()).ok() };
     let detected_s = read.and_then(|(history, _)| run::first_anomaly(&history, paths, &verdict));
     let (kind, title) = shown_failure(paths, &verdict).unzip();

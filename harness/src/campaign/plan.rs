@@ -60,7 +60,7 @@ impl CampaignPlan {
         let estimated_ms: u64 = runs.iter().map(|run| run.time_limit_ms + OVERHEAD_MS).sum();
         let header = PlanHeader {
             schema: SCHEMA,
-            id: digest::hex(&id)[..ID_DIGITS].to_owned(),
+            id: id[..ID_DIGITS].to_owned(),
             suite_version: env!("CARGO_PKG_VERSION").to_owned(),
             runs: u32::try_from(runs.len()).unwrap_or(u32::MAX),
             estimated_s: estimated_ms / 1000,
@@ -74,7 +74,7 @@ impl CampaignPlan {
     /// The digest of everything else.
     fn digest(&self) -> String {
         let header = PlanHeader { digest: String::new(), ..self.header.clone() };
-        digest::hex(&digest::of_texts([Self { header, runs: self.runs.clone() }.text().as_str()]))
+        digest::of_texts([Self { header, runs: self.runs.clone() }.text().as_str()])
     }
 
     /// The text of `plan.jsonl`.
@@ -162,7 +162,7 @@ fn described(inputs: &Inputs) -> String {
 
 /// A number that is short enough to be typed.
 fn number(parts: &[&str]) -> u64 {
-    digest::of_texts(parts.iter().copied())[..4].iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
+    u64::from_str_radix(&digest::of_texts(parts.iter().copied())[..8], 16).expect("invariant: digits")
 }
 
 /// The day in UTC.

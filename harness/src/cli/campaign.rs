@@ -4,6 +4,7 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use history::sorting::distinct;
 use jiff::civil::Date;
 use reports::campaign::{PlanHeader, Summary};
 
@@ -265,8 +266,9 @@ fn inputs(what: &PlanOptions) -> anyhow::Result<Inputs> {
     }
     let date = what.date.unwrap_or_else(today);
     let day = date.strftime("%Y%m%d").to_string().parse().expect("invariant: a date has digits");
+    let targets = distinct(cells.all.iter().map(|cell| cell.cell.target.as_str()));
     let header = PlanHeader {
-        campaign: what.name.clone().or(campaign.name).unwrap_or_else(|| name(&cells)),
+        campaign: what.name.clone().or(campaign.name).unwrap_or_else(|| targets.join("+")),
         date,
         seed: what.seed.unwrap_or(day),
         builds: cells.builds,
@@ -276,14 +278,6 @@ fn inputs(what: &PlanOptions) -> anyhow::Result<Inputs> {
         ..PlanHeader::default()
     };
     Ok(Inputs { header, cells: cells.all, earlier: Vec::new() })
-}
-
-/// The names of the targets.
-fn name(cells: &Cells) -> String {
-    let mut names: Vec<&str> = cells.all.iter().map(|cell| cell.cell.target.as_str()).collect();
-    names.sort();
-    names.dedup();
-    names.join("+")
 }
 
 /// The plan with what the campaign before has found.

@@ -1,8 +1,7 @@
 //! `shakedown list`: the names that the command line accepts.
 
-use std::collections::BTreeSet;
-
 use checker::{Claim, Spec};
+use history::sorting::distinct;
 use nemesis::scenario::SHIPPED;
 use nemesis::{Event, Kind};
 use targets::Target;
@@ -136,7 +135,7 @@ fn supported(target: &dyn Target) -> Rows {
 /// The functions that the client of a described system has to offer for a workload.
 fn needed_functions(workload: &dyn Workload, missing: &[Feature]) -> String {
     let quoted = |features: &[Feature]| {
-        let names: BTreeSet<&str> = features.iter().flat_map(|feature| Functions::of(*feature)).collect();
+        let names = distinct(features.iter().flat_map(|feature| Functions::of(*feature)));
         names.into_iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")
     };
     let compares_replicas = workload.requirements(0.0).replicas;

@@ -51,7 +51,7 @@ pub(crate) fn of_target(target: &dyn Target) -> anyhow::Result<Option<String>> {
     // In the order of their digests, because paths differ between machines.
     let contents: BTreeSet<String> = named.digests.into_values().collect();
     let all = contents.iter().map(String::as_str).chain([described.as_str()]);
-    Ok(Some(digest::hex(&digest::of_texts(all))))
+    Ok(Some(digest::of_texts(all)))
 }
 
 /// The files that a command names.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use history::text::count;
 use history::{FaultPhase, NodeId, RunEvent};
 use indicatif::{ProgressBar, ProgressStyle};
 use parking_lot::Mutex;
@@ -115,7 +116,7 @@ fn fault_label(kind: &str, nodes: &[NodeId], detail: &str) -> String {
 fn counted(counts: &LiveCounts) -> String {
     let get = |counter: &std::sync::atomic::AtomicU64| counter.load(Ordering::Relaxed);
     let [ok, fail, info, faults] = [&counts.ok, &counts.fail, &counts.info, &counts.faults].map(get);
-    format!("{ok} ok  {fail} fail  {info} info  {faults} fault{}", if faults == 1 { "" } else { "s" })
+    format!("{ok} ok  {fail} fail  {info} info  {}", count(faults as usize, "fault"))
 }
 
 /// Whether and why the load ends early.

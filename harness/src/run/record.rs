@@ -49,7 +49,7 @@ pub(super) async fn begin(
         "target_version": version.as_deref().map_or("unknown", shown_version),
         "target_binary": binaries.tested().display().to_string(),
         "target_digest": target_digest,
-        "build_digest": build.map(|build| digest::hex(&build)),
+        "build_digest": build,
         "suite_digest": suite_digest,
         "upgrade": binaries.upgrade.as_deref().map(upgrade),
         "repro": repro(plan, &place),

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD_NO_PAD;
+use history::sorting::distinct;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -136,12 +137,8 @@ impl Patterns {
     fn of(secrets: &[&str]) -> Self {
         let lines = secrets.iter().flat_map(|secret| secret.lines());
         let lines = lines.filter(|line| line.chars().count() >= LEAST_CHARS);
-        let mut all: Vec<Vec<char>> = lines
-            .flat_map(|line| std::iter::once(line.to_owned()).chain(in_base64(line)))
-            .map(|text| text.chars().collect())
-            .collect();
-        all.sort();
-        all.dedup();
+        let texts = lines.flat_map(|line| std::iter::once(line.to_owned()).chain(in_base64(line)));
+        let all: Vec<Vec<char>> = distinct(texts.map(|text| text.chars().collect()));
         let mut first = [false; 256];
         for pattern in &all {
             first[usize::from(first_byte(pattern))] = true;

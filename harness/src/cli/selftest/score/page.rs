@@ -1,10 +1,9 @@
 //! The page about the detection rate, docs/detection.md.
 
-use std::collections::BTreeSet;
-
 use checker::RunOutcome;
 use checker::raft_trace::SITUATIONS;
 use clap::ValueEnum;
+use history::sorting::distinct;
 use sha2::{Digest, Sha256};
 
 use super::{DIRECTED, Effort, Score, Scored};
@@ -99,8 +98,7 @@ impl Score {
 
     /// For each complete seed, how many mutants were detected.
     fn per_seed(&self, effort: Effort, mutants: &[&str], is: fn(&Scored) -> bool) -> Vec<usize> {
-        let seeds: BTreeSet<u64> =
-            self.runs.iter().filter(|run| run.effort == effort).map(|run| run.seed).collect();
+        let seeds = distinct(self.runs.iter().filter(|run| run.effort == effort).map(|run| run.seed));
         let of = |seed: u64| move |run: &&Scored| run.seed == seed;
         let is_whole = |seed: &u64| {
             mutants.iter().all(|mutant| self.with(effort, Some(mutant)).any(|run| run.seed == *seed))
@@ -124,13 +122,12 @@ impl Score {
                 if all == 0 { "-".to_owned() } else { format!("{found} of {all}") }
             };
             let runs = || self.of(variant.mutant);
-            let checks: BTreeSet<&str> = runs().flat_map(|run| &run.checks).map(String::as_str).collect();
+            let checks = distinct(runs().flat_map(|run| &run.checks).map(String::as_str)).join(", ");
             let times = runs().filter_map(|run| run.seconds).map(f64::round);
-            let (title, checks) = (variant.title, Vec::from_iter(checks).join(", "));
             let shares =
                 [Effort::Default, Effort::Random, Effort::Mix, Effort::Directed].map(share).join(" | ");
             let time = median(times).map_or("-".to_owned(), |seconds| format!("{seconds} s"));
-            *text += &format!("| {mutant} | {title} | {shares} | {checks} | {time} |\n");
+            *text += &format!("| {mutant} | {} | {shares} | {checks} | {time} |\n", variant.title);
         }
         let ids = variants.iter().filter(|variant| !variant.is_safe).filter_map(|variant| variant.mutant);
         let missed: Vec<&str> = ids.filter(|mutant| !self.has_detected(Some(mutant))).collect();
@@ -165,7 +162,7 @@ impl Score {
         let undecided = self.runs.iter().filter(|run| run.outcome == RunOutcome::Unknown).count();
         let broken = self.runs.iter().filter(|run| run.outcome == RunOutcome::Infrastructure).count();
         let of_machine = |name: &str| self.environment.get(name).cloned().unwrap_or_default();
-        let commits: BTreeSet<&str> = self.runs.iter().map(|run| run.commit.as_str()).collect();
+        let commits = distinct(self.runs.iter().map(|run| run.commit.as_str()));
         *text += &format!(
             "\n## Method\n\n```\ncargo run --release --features mutants -- selftest --score bench/detection.json --page \
              docs/detection.md --effort default,random,mix,directed --seeds 10\n```\n\nThis writes the page, and makes only the runs that \
@@ -175,7 +172,7 @@ impl Score {
             self.runs.len(),
             of_machine("processors"),
             of_machine("processor"),
-            commits.into_iter().collect::<Vec<_>>().join(", ")
+            commits.join(", ")
         );
     }
 }
