@@ -82,17 +82,11 @@ impl<T: FnMut(&Plan) -> anyhow::Result<Probe>> Search<T> {
         if self.over || candidate == self.plan {
             return Ok(false);
         }
-        match (self.probe)(&candidate)? {
-            Probe::Violates(seen) => {
-                (self.plan, self.seen) = (candidate, seen);
-                Ok(true)
-            }
-            Probe::Holds => Ok(false),
-            Probe::Over => {
-                self.over = true;
-                Ok(false)
-            }
-        }
+        let probe = (self.probe)(&candidate)?;
+        self.over = probe == Probe::Over;
+        let Probe::Violates(seen) = probe else { return Ok(false) };
+        (self.plan, self.seen) = (candidate, seen);
+        Ok(true)
     }
 
     /// Ends the load soon after the anomaly, and then tries shorter loads.

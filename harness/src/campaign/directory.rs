@@ -11,7 +11,7 @@ use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, bail};
+use anyhow::{Context, ensure};
 use parking_lot::Mutex;
 use reports::campaign::{PlannedRun, RunResult};
 
@@ -49,12 +49,10 @@ impl Directory {
             OpenOptions::new().create(true).read(true).append(true).open(&results).with_context(cannot)?;
         match file.try_lock() {
             Ok(()) => {}
-            Err(TryLockError::WouldBlock) if waits => {
+            Err(TryLockError::WouldBlock) => {
+                ensure!(waits, "another process runs this campaign in {}", path.display());
                 eprintln!("{:>12} for another process that runs {}", "Waiting", path.display());
                 file.lock().with_context(cannot)?;
-            }
-            Err(TryLockError::WouldBlock) => {
-                bail!("another process runs this campaign in {}", path.display())
             }
             Err(TryLockError::Error(error)) => return Err(error).with_context(cannot),
         }

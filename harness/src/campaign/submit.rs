@@ -58,13 +58,9 @@ impl Job {
     fn check_shards(&self, folder: &Path) -> anyhow::Result<()> {
         let earlier = fs::read_to_string(folder.join("array.sh")).unwrap_or_default();
         let earlier = earlier.lines().find_map(|line| line.strip_prefix(ARRAY));
-        match earlier.filter(|shards| *shards != self.shards.to_string()) {
-            None => Ok(()),
-            Some(shards) => Err(usage(format!(
-                "{} was submitted with --shards {shards}; use that number, or another directory with --out",
-                folder.display()
-            ))),
-        }
+        let Some(shards) = earlier.filter(|shards| *shards != self.shards.to_string()) else { return Ok(()) };
+        let advice = "use that number, or another directory with --out";
+        Err(usage(format!("{} was submitted with --shards {shards}; {advice}", folder.display())))
     }
 
     /// The script of the array. `sbatch` reads its options from the comments.

@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, bail};
 use history::{NodeId, RunEvent, RunPaths};
 use nemesis::guardian::{Account, NodeSignal, OpenExecutable, SpawnCommand};
 use nemesis::links::{Latency, Messaging};
@@ -170,16 +170,13 @@ impl RunCluster {
             let command = self.target.command(launch);
             command.files.iter().try_for_each(|(name, text)| files::write(&directory.join(name), text))?;
             let command = SpawnCommand {
-                executable,
-                arguments: self.arguments(command.args),
                 environment: self.environment(command.env),
                 stdout: directory.join("stdout.log"),
                 stderr: directory.join("stderr.log"),
                 directory,
                 account: self.target.properties().refuses_root.then_some(Account::Disguised),
-                clock: None,
-                is_outlived: false,
                 is_piped: self.links.are_routed(),
+                ..SpawnCommand::new(executable, self.arguments(command.args))
             };
             let clock = command.directory.join("clock");
             self.processes.add(node.clone(), command);
@@ -228,13 +225,13 @@ impl RunCluster {
         for (area, node, clock) in &clocks {
             while !clock.is_seen(*area) {
                 if Instant::now() > deadline {
-                    return Err(anyhow!(
+                    bail!(
                         "the nemesis cannot change the {area} of {node}, which has not read it within {} s: its program calls the \
                          kernel directly, or never reads the time, or is started by a program that is not a launch script; \
                          {}",
                         CLOCK_LIMIT.as_secs(),
                         self.log_end(node)
-                    ));
+                    );
                 }
                 // An idle node may not read the time without a request.
                 self.leadership().await;
@@ -284,7 +281,7 @@ impl RunCluster {
     /// An error with the end of the log, if a node has ended or its program has made a mistake.
     pub(crate) fn all_alive(&self) -> anyhow::Result<()> {
         if let Some(mistake) = self.links.first_mistake() {
-            return Err(anyhow!("node {mistake}"));
+            bail!("node {mistake}");
         }
         let Some(node) = self.nodes.iter().find(|node| !self.processes.is_running(node)) else {
             return Ok(());
