@@ -233,6 +233,11 @@ pub(crate) mod tests {
     }
 
     #[test]
+    fn seed_is_the_beginning_of_the_sha_256_of_its_parts() {
+        assert_eq!(number(&["1", "raft/set/kill/3", "seed", "0"]), 0x93ff_8db7);
+    }
+
+    #[test]
     fn changed_plan_is_rejected() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("plan.jsonl");
