@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use nemesis::scenario::SHIPPED;
 use nemesis::{Kind, Nemesis};
 use reports::campaign::Cell;
@@ -73,9 +73,7 @@ impl Cells {
 
     fn add(&mut self, campaign: &Campaign, block: &Block) -> anyhow::Result<()> {
         let (seeds, weight) = (block.seeds.or(campaign.seeds).unwrap_or(1), block.weight.unwrap_or(1));
-        if seeds == 0 || weight == 0 {
-            return Err(usage("`seeds` and `weight` must be at least 1"));
-        }
+        ensure!(seeds > 0 && weight > 0, usage("`seeds` and `weight` must be at least 1"));
         let mut tried: Vec<(Names, Option<String>)> = Vec::new();
         for (names, arguments) in combinations(campaign, block)? {
             let reason = match PlannedCell::of(block.label.as_deref(), arguments) {
@@ -93,9 +91,7 @@ impl Cells {
             let is_possible = |axis: usize| {
                 tried.iter().any(|(other, reason)| reason.is_none() && other[axis] == names[axis])
             };
-            if !(0..names.len()).all(is_possible) {
-                return Err(usage(reason));
-            }
+            ensure!((0..names.len()).all(is_possible), usage(reason));
             self.left_out.push(format!("{}: {reason}", names.join(" ").trim_end()));
         }
         Ok(())

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 use std::path::PathBuf;
 
-use anyhow::Context;
+use anyhow::{Context, anyhow, ensure};
 use checker::simulation::{
     Database, SimulatedModel, Simulation, Summary, THINK_TIME_LIMIT, UNIT_NS, simulate_paced,
 };
@@ -56,8 +56,8 @@ fn isolation_help() -> String {
 }
 
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
-    let simulation = simulation(args)?;
-    let think_time = think_time(args.think)?;
+    let simulation = simulation(args).map_err(usage)?;
+    let think_time = think_time(args.think).map_err(usage)?;
     let written = output::write(&args.out, Existing::Replaced, |output| {
         write_to(output, &simulation, think_time).with_context(|| cannot_write(&args.out))
     })?;
@@ -79,13 +79,10 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
 }
 
 fn simulation(args: &Args) -> anyhow::Result<Simulation> {
-    let default = Simulation::new(args.model);
-    if args.values.is_some() && args.model.default_values().is_none() {
-        return Err(usage(format!("--values: `{}` has no such option", args.model)));
-    }
-    if args.isolation.is_some() && !args.model.has_transactions() {
-        return Err(usage(format!("--isolation: `{}` has no transactions", args.model)));
-    }
+    let (model, default) = (args.model, Simulation::new(args.model));
+    let (has_values, has_transactions) = (model.default_values().is_some(), model.has_transactions());
+    ensure!(args.values.is_none() || has_values, "--values: `{model}` has no such option");
+    ensure!(args.isolation.is_none() || has_transactions, "--isolation: `{model}` has no transactions");
     let simulation = Simulation {
         operations: args.operations,
         concurrency: args.concurrency,
@@ -97,15 +94,13 @@ fn simulation(args: &Args) -> anyhow::Result<Simulation> {
         seed: args.seed,
         ..default
     };
-    simulation.check().map_err(|error| usage(format!("--{error}")))?;
+    simulation.check().map_err(|error| anyhow!("--{error}"))?;
     Ok(simulation)
 }
 
 fn think_time(durations: f64) -> anyhow::Result<Nanos> {
     let most = THINK_TIME_LIMIT.0 / UNIT_NS;
-    if !(0.0..=most as f64).contains(&durations) {
-        return Err(usage(format!("--think {durations}: must be between 0 and {most}")));
-    }
+    ensure!((0.0..=most as f64).contains(&durations), "--think {durations}: must be between 0 and {most}");
     Ok(Nanos((durations * UNIT_NS as f64) as u64))
 }
 

@@ -5,7 +5,7 @@
 use std::io::{self, IsTerminal};
 use std::process::Command;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use targets::search::find_in_path;
 use targets::system::{Missing, System};
 use targets::{Executable, Target};
@@ -130,9 +130,7 @@ pub(super) fn missing(target: &dyn Target) -> Option<Missing> {
 
 /// Asks whether to run the lines.
 fn ask() -> anyhow::Result<bool> {
-    if !io::stdin().is_terminal() {
-        return Err(usage("nothing was run: without a terminal the command needs --yes"));
-    }
+    ensure!(io::stdin().is_terminal(), usage("nothing was run: without a terminal the command needs --yes"));
     eprint!("{:>12} [Y/n] ", "run?");
     let mut answer = String::new();
     let is_answered = io::stdin().read_line(&mut answer).context("cannot read the answer")? > 0;

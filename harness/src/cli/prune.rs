@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
+use anyhow::ensure;
 use history::text;
 
 use super::usage;
@@ -30,9 +31,7 @@ pub(super) struct Args {
 }
 
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
-    if !args.directory.is_dir() {
-        return Err(usage(format!("{} is not a directory", args.directory.display())));
-    }
+    ensure!(args.directory.is_dir(), usage(format!("{} is not a directory", args.directory.display())));
     let runs = retention::runs(&args.directory);
     print("stored:", &runs);
     let limits = Limits { age: args.older_than, count: args.keep, bytes: args.max_size };

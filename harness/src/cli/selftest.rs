@@ -14,6 +14,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use anyhow::{bail, ensure};
 use jiff::Timestamp;
 
 use self::score::Effort;
@@ -92,7 +93,7 @@ const MIXES: [(&str, &str); 6] = [
 ];
 
 pub(super) fn main(args: Args) -> anyhow::Result<u8> {
-    let variants = select(&args)?;
+    let variants = select(&args).map_err(usage)?;
     if variants.len() == 1 {
         println!("{:>12} no mutant was selected", "nothing:");
         return Ok(exit::NOTHING_SELECTED);
@@ -123,15 +124,12 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
 /// The unmodified server and the selected mutants.
 fn select(args: &Args) -> anyhow::Result<Vec<Variant>> {
     let known: Vec<&str> = server::contained().mutants.iter().map(|(id, _)| *id).collect();
-    if known.is_empty() {
-        return Err(usage(
-            "this build has no mutants; use `cargo run --release --features mutants -- selftest`",
-        ));
-    }
+    let command = "cargo run --release --features mutants -- selftest";
+    ensure!(!known.is_empty(), "this build has no mutants; use `{command}`");
     if let Some(unknown) = args.only.iter().find(|id| !known.contains(&id.as_str())) {
-        return Err(usage(format!("--only {unknown}: known are {}", known.join(", "))));
+        bail!("--only {unknown}: known are {}", known.join(", "));
     }
-    parse_nemeses(&separated(&args.nemesis)).map_err(usage)?;
+    parse_nemeses(&separated(&args.nemesis))?;
     let is_chosen = |id: &str| args.only.is_empty() || args.only.iter().any(|only| only == id);
     Ok(all_variants().into_iter().filter(|variant| variant.mutant.is_none_or(is_chosen)).collect())
 }

@@ -6,7 +6,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use checker::Expect;
 use clap::Parser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
@@ -224,9 +224,7 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
             "--rate {rate}: must be between 0 and {RATE_LIMIT} operations per second"
         )));
     }
-    if args.time_limit.is_zero() {
-        return Err(usage("--time-limit: must be at least 1ms"));
-    }
+    ensure!(!args.time_limit.is_zero(), usage("--time-limit: must be at least 1ms"));
     // Unless the user says how available the system has to be, this workload checks what the target promises.
     let promised = || Limits(Promised::Limits(args.target.availability())).into();
     let promised = (workload.name() == Availability.name()).then(promised);
@@ -287,9 +285,10 @@ pub(crate) fn network(target: &dyn Target) -> anyhow::Result<Option<Named<Net>>>
 }
 
 fn milliseconds(option: &str, time: Duration) -> anyhow::Result<u64> {
-    if time > TIME_LIMIT {
-        return Err(usage(format!("{option}: must be at most {} h", TIME_LIMIT.as_secs() / 3600)));
-    }
+    ensure!(
+        time <= TIME_LIMIT,
+        usage(format!("{option}: must be at most {} h", TIME_LIMIT.as_secs() / 3600))
+    );
     Ok(u64::try_from(time.as_millis()).expect("invariant: within the limit"))
 }
 
