@@ -231,15 +231,24 @@ impl DiskFilesystem {
 
     /// Saves a file or a directory, and answers after the simulated duration.
     fn save(&self, number: INodeNo, data_only: bool, reply: ReplyEmpty) {
-        let inode = match self.inodes.get(number.0) {
-            Ok(inode) => inode,
-            Err(error) => return reply.error(error.into()),
-        };
+        match self.begin_save(number, data_only) {
+            Ok(finish) => _ = thread::spawn(move || done(reply, finish())),
+            Err(error) => reply.error(error.into()),
+        }
+    }
+
+    /// Begins an fsync; the returned function waits for its end.
+    fn begin_save(
+        &self,
+        number: INodeNo,
+        data_only: bool,
+    ) -> io::Result<impl FnOnce() -> io::Result<()> + use<>> {
+        let inode = self.inodes.get(number.0)?;
         let sync = inode.image().begin_sync();
         let mark = self.inodes.journal.as_ref().map(Journal::mark);
         let (written_at, end) = (self.failures.written_at(), Instant::now() + self.failures.delay());
         let (failures, inodes) = (Arc::clone(&self.failures), Arc::clone(&self.inodes));
-        let finish = move || {
+        Ok(move || {
             failures.syncs();
             if !failures.wait(end) {
                 return Err(Errno::IO.into());
@@ -256,8 +265,7 @@ impl DiskFilesystem {
                 journal.save(stat.st_ino, mark, data_only);
             }
             Ok(())
-        };
-        thread::spawn(move || done(reply, finish()));
+        })
     }
 
     fn list(&self, directory: &Inode) -> io::Result<Vec<DirEntry>> {

@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::*;
-use crate::disk::{Corruption, Failure, Form, cut_files};
+use crate::disk::{Corruption, Failure, Form, Pace, cut_files};
 use crate::links::FaultId;
 use crate::rng::SeededRng;
 
@@ -65,6 +65,25 @@ fn change_is_saved_by_a_later_fsync_of_what_it_concerns() {
                 assert_eq!([disk.text("a/old"), disk.text("b/new")], expected, "{call} of {path}");
             }
         }
+    }
+}
+
+#[test]
+fn fsync_fails_and_saves_nothing_if_the_power_fails_before_its_end() {
+    for (at_begin, at_end, expected, left) in [
+        (Pace::Usual, Pace::Hurried, Ok(()), "A/NEW"),
+        (Pace::Usual, Pace::Powerless, Err(Some(libc::EIO)), "a/old"),
+        (Pace::Powerless, Pace::Powerless, Err(Some(libc::EIO)), "a/old"),
+    ] {
+        let (_directory, disk) = disk();
+        let file = disk.number("a/old");
+        disk.write_file(file, 0, b"A/NEW", true).unwrap();
+        disk.failures.set_pace(at_begin);
+        let finish = disk.begin_save(file, false).unwrap();
+        disk.failures.set_pace(at_end);
+        assert_eq!(finish().map_err(|error| error.raw_os_error()), expected, "{at_begin:?}, {at_end:?}");
+        cut_files(&disk.inodes, None).unwrap();
+        assert_eq!(disk.text("a/old"), left, "{at_begin:?}, {at_end:?}");
     }
 }
 
