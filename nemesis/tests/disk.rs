@@ -1,8 +1,5 @@
 //! Simulated disks: they behave like a normal file system, and a power failure loses only unsaved data.
 
-#[path = "common/cluster.rs"]
-mod cluster;
-#[path = "common/mod.rs"]
 mod common;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,10 +9,15 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use cluster::{TestHost, guardian_command, has_role, own_program};
+use common::cluster::{ROLE, TestHost, guardian_command, has_disks, has_role, own_program, role_command};
 use common::{eventually, n, within};
-use nemesis::guardian::{ExitStatus, SpawnCommand};
+use nemesis::guardian::ExitStatus;
 use nemesis::{Disk, Promises, doctor};
+
+/// What the writer writes to a file.
+fn lines(name: &str) -> String {
+    (0..2000).map(|i| format!("{name} {i}\n")).collect()
+}
 
 /// The process of a node: writes files in several ways, reports that, and waits.
 #[test]
@@ -23,8 +25,7 @@ fn writer_process() {
     if !has_role("writer") {
         return;
     }
-    let directory = Path::new("data");
-    let lines = |name: &str| -> String { (0..2000).map(|i| format!("{name} {i}\n")).collect() };
+    let directory = Path::new("n1.data");
     let open = || fs::OpenOptions::new().create(true).truncate(true).write(true).clone();
     let mut saved = open().open(directory.join("saved")).unwrap();
     for line in lines("saved").lines() {
@@ -52,40 +53,18 @@ struct Scene {
 
 impl Scene {
     /// `None`, with a message, when this machine does not support simulated disks.
-    async fn new() -> Option<Self> {
-        if let Err(reason) = doctor::disks(guardian_command()).await {
-            println!("SKIPPED: no simulated disks here: {reason}");
+    async fn with_shell(promises: Promises, script: &str) -> Option<Self> {
+        if !has_disks().await {
             return None;
         }
         let host = TestHost::new();
-        let (mount_point, backing) = (host.directory.path().join("data"), host.directory.path().join("disk"));
-        fs::create_dir(&mount_point).unwrap();
-        fs::create_dir(&backing).unwrap();
-        Some(Self { host, mount_point, backing })
-    }
-
-    fn add_disk(&self, promises: Promises) {
-        let disk = Disk::new(self.mount_point.clone(), self.backing.clone(), promises);
-        self.host.processes.set_disk(&n(1), disk);
+        host.add_shell(&n(1), &format!("set -e; cd n1.data; {script}")).await.unwrap();
+        Some(Self { mount_point: host.path("n1.data"), backing: host.add_disk(&n(1), promises), host })
     }
 
     async fn with_writer() -> Option<Self> {
-        let scene = Self::new().await?;
-        let arguments = ["writer", "writer_process", "--exact", "--nocapture"];
-        scene
-            .host
-            .add_with(&n(1), &own_program(), &arguments, &[(cluster::ROLE, "writer".into())])
-            .await
-            .unwrap();
-        scene.add_disk(Promises::Ordered);
-        Some(scene)
-    }
-
-    async fn with_shell(promises: Promises, script: &str) -> Option<Self> {
-        let scene = Self::new().await?;
-        let script = format!("set -e; cd {}; {script}", scene.mount_point.display());
-        scene.host.add_shell(&n(1), &script).await.unwrap();
-        scene.add_disk(promises);
+        let scene = Self::with_shell(Promises::Ordered, "").await?;
+        scene.host.processes.add(n(1), scene.host.role(&n(1), &own_program(), "writer").await);
         Some(scene)
     }
 
@@ -120,7 +99,6 @@ impl Scene {
 #[tokio::test]
 async fn power_failure_loses_only_unsynced_data() {
     let Some(scene) = Scene::with_writer().await else { return };
-    let whole = |name: &str| -> String { (0..2000).map(|i| format!("{name} {i}\n")).collect() };
     // ext4 promises to write a file before it replaces another.
     fs::write(scene.backing.join("replaced"), "old").unwrap();
     let mut left = BTreeSet::new();
@@ -128,15 +106,15 @@ async fn power_failure_loses_only_unsynced_data() {
         scene.start_until("written").await;
         let loss = scene.fail_power(seed).await;
         for name in ["saved", "dsync", "replaced"] {
-            assert_eq!(scene.read(name), whole(name), "{name}, seed {seed}");
+            assert_eq!(scene.read(name), lines(name), "{name}, seed {seed}");
         }
         let unsaved = scene.read("unsaved");
-        assert_eq!(loss.is_none(), unsaved == whole("unsaved"), "{loss}");
+        assert_eq!(loss.is_none(), unsaved == lines("unsaved"), "{loss}");
         left.insert(unsaved);
     }
     assert!(left.contains(""), "sometimes nothing was written");
     assert!(
-        left.iter().any(|left| left.contains("unsaved 9\n") && *left != whole("unsaved")),
+        left.iter().any(|left| left.contains("unsaved 9\n") && *left != lines("unsaved")),
         "sometimes a part was"
     );
 }
@@ -148,10 +126,8 @@ async fn disk_saves_again_after_a_power_failure() {
     scene.start_until("written").await;
     scene.fail_power(1).await;
     let script = format!("echo probe > {0}; sync {0}", scene.mount_point.join("probe").display());
-    let processes = &scene.host.processes;
-    let shell = processes.open("/bin/sh".as_ref()).await.unwrap();
-    let command = SpawnCommand::new(shell, ["sh", "-c", &script].map(str::to_owned).to_vec());
-    let ended = processes.execute(&n(2), command, common::LIMIT).await.unwrap();
+    let command = scene.host.command(&n(2), "/bin/sh", &["sh", "-c", &script]).await.unwrap();
+    let ended = scene.host.processes.execute(&n(2), command, common::LIMIT).await.unwrap();
     assert_eq!(ended, Some(ExitStatus::Code(0)));
 }
 
@@ -278,15 +254,17 @@ fn is_mounted(path: &Path) -> bool {
     fs::read_to_string("/proc/self/mountinfo").unwrap().contains(&name)
 }
 
-/// An ordinary user whose disk is mounted by the helper; `None`, with a message, for all other users.
-async fn with_helper(script: &str) -> Option<Scene> {
+/// A running node whose disk the helper has mounted; `None`, with a message, unless an ordinary user can do that.
+async fn with_helper() -> Option<Scene> {
     if rustix::process::geteuid().is_root() || !Path::new("/usr/bin/fusermount3").exists() {
         println!("SKIPPED: fusermount3 is for ordinary users, where it is installed");
         return None;
     }
-    let scene = Scene::with_shell(Promises::Ordered, script).await?;
+    let scene = Scene::with_shell(Promises::Ordered, HELPED).await?;
     let disk = Disk::new(scene.mount_point.clone(), scene.backing.clone(), Promises::Ordered);
     scene.host.processes.set_disk(&n(1), disk.mounted_by_helper());
+    scene.start_until("ready").await;
+    assert!(is_mounted(&scene.mount_point));
     Some(scene)
 }
 
@@ -294,9 +272,7 @@ const HELPED: &str = "[ -e saved ] || { echo saved > saved; sync saved; echo at 
 
 #[tokio::test]
 async fn disk_that_the_helper_mounted_loses_power_and_is_unmounted_at_the_end() {
-    let Some(scene) = with_helper(HELPED).await else { return };
-    scene.start_until("ready").await;
-    assert!(is_mounted(&scene.mount_point));
+    let Some(scene) = with_helper().await else { return };
     let loss = scene.fail_power(1).await;
     assert_eq!(loss.pages + loss.kept, 1, "{loss}");
     scene.start_until("ready").await;
@@ -307,39 +283,32 @@ async fn disk_that_the_helper_mounted_loses_power_and_is_unmounted_at_the_end() 
 
 #[tokio::test]
 async fn disk_that_the_helper_mounted_is_unmounted_when_the_guardian_is_killed() {
-    let Some(scene) = with_helper(HELPED).await else { return };
-    scene.start_until("ready").await;
-    let guardian = nemesis::procfs::identity(scene.host.processes.guardian().pid()).unwrap();
-    assert!(guardian.signal(rustix::process::Signal::KILL));
+    let Some(mut scene) = with_helper().await else { return };
+    scene.host.kill_guardian().await;
     eventually("it is not mounted", || !is_mounted(&scene.mount_point)).await;
 }
 
 /// The process of an orchestrator: starts a node on a disk that the helper mounted, reports its path, and waits to be
 /// killed.
-#[test]
-fn orchestrator_process() {
-    if !has_role("orchestrator") {
-        return;
-    }
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let Some(scene) = with_helper(HELPED).await else { return };
-        scene.start_until("ready").await;
-        assert!(is_mounted(&scene.mount_point));
+#[tokio::test(flavor = "multi_thread")]
+async fn orchestrator_process() {
+    if has_role("orchestrator")
+        && let Some(scene) = with_helper().await
+    {
         println!("\nmounted at {}", scene.mount_point.display());
-        std::future::pending::<()>().await;
-    });
+        std::future::pending().await
+    }
 }
 
 /// Kills an orchestrator and inherits its guardian. It needs a process of its own: the guardians of other tests would
 /// treat the inherited one as an orphan when they exit, and kill it before it has unmounted anything.
-#[test]
-fn heir_process() {
+#[tokio::test]
+async fn heir_process() {
     if !has_role("heir") {
         return;
     }
     rustix::process::set_child_subreaper(Some(rustix::process::getpid())).unwrap();
-    let mut command = cluster::role_command("orchestrator_process", "orchestrator");
+    let mut command = role_command("orchestrator");
     let mut orchestrator = command.stdout(std::process::Stdio::piped()).spawn().unwrap();
     let lines = BufReader::new(orchestrator.stdout.take().unwrap()).lines();
     let place =
@@ -349,25 +318,22 @@ fn heir_process() {
     };
     orchestrator.kill().unwrap();
     orchestrator.wait().unwrap();
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(eventually("it is not mounted", || !is_mounted(&place)));
+    eventually("it is not mounted", || !is_mounted(&place)).await;
     fs::remove_dir_all(place.parent().unwrap()).unwrap();
 }
 
 #[test]
 fn disk_that_the_helper_mounted_is_unmounted_when_the_orchestrator_is_killed() {
-    let heir = cluster::role_command("heir_process", "heir").output().unwrap();
+    let heir = role_command("heir").output().unwrap();
     assert!(heir.status.success(), "{}", String::from_utf8_lossy(&heir.stderr));
 }
 
 /// Prints how disks are mounted in this environment.
-#[test]
-fn doctor_process() {
-    if !has_role("doctor") {
-        return;
+#[tokio::test(flavor = "multi_thread")]
+async fn doctor_process() {
+    if has_role("doctor") {
+        println!("\ndisks: {:?}", doctor::disks(guardian_command()).await);
     }
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    println!("\ndisks: {:?}", runtime.block_on(doctor::disks(guardian_command())));
 }
 
 /// The kernel refuses user namespaces below a changed root, so an ordinary user there has none. The bind mount for this
@@ -378,7 +344,7 @@ const WITHOUT_NAMESPACES: &str = "mount --rbind / \"$0/root\" && \
 #[tokio::test]
 async fn helper_mounts_where_namespaces_are_forbidden() {
     let is_root = rustix::process::geteuid().is_root();
-    if !is_root || !Path::new("/usr/bin/fusermount3").exists() || Scene::new().await.is_none() {
+    if !is_root || !Path::new("/usr/bin/fusermount3").exists() || !has_disks().await {
         return println!("SKIPPED: it takes root to forbid namespaces, and fusermount3 to do without");
     }
     let device = fs::metadata("/dev/fuse").unwrap().permissions();
@@ -393,7 +359,7 @@ async fn helper_mounts_where_namespaces_are_forbidden() {
     fs::set_permissions(path.join("test"), fs::Permissions::from_mode(0o755)).unwrap();
     let arguments = ["--mount", "--propagation", "private", "sh", "-c", WITHOUT_NAMESPACES];
     let mut command = Command::new("unshare");
-    command.args(arguments).arg(path).env(cluster::ROLE, "doctor").env("TMPDIR", path);
+    command.args(arguments).arg(path).env(ROLE, "doctor").env("TMPDIR", path);
     let output = command.output().unwrap();
     let said = String::from_utf8_lossy(&output.stdout);
     assert!(said.contains("mounted a disk by fusermount3"), "{output:?}");

@@ -1,10 +1,8 @@
 //! The doctor on the machine that runs the tests, which supports all mechanisms.
 
-#[path = "common/cluster.rs"]
-mod cluster;
 mod common;
 
-use cluster::guardian_command;
+use common::cluster::{guardian_behind, guardian_command};
 use common::within;
 use nemesis::Kind;
 use nemesis::doctor::{Probe, examine};
@@ -40,11 +38,7 @@ fn confined_guardian() -> Option<std::process::Command> {
         println!("skipped: no user namespaces here");
         return None;
     }
-    let guardian = guardian_command();
-    let mut command = confined();
-    command.arg(guardian.get_program());
-    command.envs(guardian.get_envs().filter_map(|(name, value)| Some((name, value?))));
-    Some(command)
+    Some(guardian_behind(confined()))
 }
 
 #[tokio::test]

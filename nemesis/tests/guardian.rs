@@ -1,23 +1,20 @@
 //! The guardian with real processes: what it starts and reports, and that no process survives it.
 
-#[path = "common/cluster.rs"]
-mod cluster;
 mod common;
 
 use std::error::Error;
 use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 use std::time::Duration;
 
-use cluster::{MARK, TestHost, has_role, role_command};
-use common::{eventually, n, within};
+use common::cluster::{MARK, TestHost, has_role, role_command};
+use common::{eventually, n};
 use futures_util::FutureExt;
 use history::RunEvent;
 use nemesis::guardian::{ExitStatus, Guardian, Mounter, SpawnCommand};
-use nemesis::procfs::{self, Identity, TaskCount};
+use nemesis::procfs::{self, Identity};
 use rustix::process::Signal;
 use tokio::sync::mpsc;
 
@@ -47,7 +44,7 @@ async fn start_and_crash_are_recorded_in_order() {
     let started = host.next_event(|_| true).await;
     assert!(matches!(started, RunEvent::Started { generation: 0, pid, .. } if pid == identity.pid));
     assert_eq!(host.exit().await, ("exit status 3".to_owned(), false));
-    assert_eq!(fs::read_to_string(host.log(&n(1))).unwrap(), "out\n");
+    assert_eq!(host.output(&n(1)), "out\n");
 }
 
 #[tokio::test]
@@ -74,7 +71,7 @@ async fn exit_of_a_node_ends_its_process_tree() {
     let children = "env -i prlimit --locks=9: sleep 7711 & (env -i setsid sleep 7712 &) ; \
                     (prlimit --locks=9: setsid sleep 7713 &)";
     host.add_shell(&n(1), &format!("{children} ; read line < fifo; kill -9 $$")).await.unwrap();
-    let fifo = host.directory.path().join("fifo");
+    let fifo = host.path("fifo");
     assert!(std::process::Command::new("mkfifo").arg(&fifo).status().unwrap().success());
     host.processes.launch(&n(1)).await.unwrap();
     grown(&host, 4, 3).await;
@@ -89,7 +86,7 @@ async fn pause_stops_all_tasks_of_the_tree_until_resume() {
     let host = TestHost::new();
     host.start_shell(&n(1), MESSY).await;
     grown(&host, 3, 3).await;
-    let count = || TaskCount::of(&host.processes.tree(&n(1)));
+    let count = || host.tasks(&n(1));
     assert_eq!(host.processes.pause(&n(1)).await.unwrap(), 3);
     eventually("all tasks are stopped", || count().all_stopped() && count().stopped == 3).await;
     assert_eq!(host.processes.resume(&n(1)).await.unwrap(), 3);
@@ -103,8 +100,7 @@ async fn pause_stops_concurrently_forked_children() {
     host.start_shell(&n(1), "while :; do (while :; do :; done) & kill -9 $!; wait; done").await;
     for _ in 0..500 {
         host.processes.pause(&n(1)).await.unwrap();
-        eventually("all tasks are stopped", || TaskCount::of(&host.processes.tree(&n(1))).all_stopped())
-            .await;
+        eventually("all tasks are stopped", || host.tasks(&n(1)).all_stopped()).await;
         host.processes.resume(&n(1)).await.unwrap();
     }
 }
@@ -117,9 +113,9 @@ async fn failed_start_is_an_error_with_the_reason() {
     let unspeakable = host.processes.open(OsStr::from_bytes(b"/caf\xe9/server").as_ref()).await.unwrap_err();
     assert!(unspeakable.to_string().contains("UTF-8"), "{unspeakable}");
 
-    let data = host.directory.path().join("not-a-program");
+    let data = host.path("not-a-program");
     fs::write(&data, "data").unwrap();
-    host.add(&n(1), data.to_str().unwrap(), &["x"]).await.unwrap();
+    host.processes.add(n(1), host.command(&n(1), data.to_str().unwrap(), &["x"]).await.unwrap());
     let refused = host.processes.launch(&n(1)).await.unwrap_err();
     assert!(refused.to_string().contains("cannot execute the program"), "{refused}");
 
@@ -131,19 +127,12 @@ async fn failed_start_is_an_error_with_the_reason() {
 #[tokio::test]
 async fn replaced_script_does_not_change_a_restarted_node() {
     let mut host = TestHost::new();
-    let script = host.directory.path().join("server.sh");
-    let install = |text: &str| {
-        let fresh = script.with_extension("new");
-        fs::write(&fresh, text).unwrap();
-        fs::set_permissions(&fresh, fs::Permissions::from_mode(0o755)).unwrap();
-        fs::rename(&fresh, &script).unwrap();
-    };
-    install("#!/bin/sh\necho old $1\n");
-    host.add(&n(1), script.to_str().unwrap(), &["server", "argument"]).await.unwrap();
-    install("#!/bin/sh\necho new $1\n");
+    let script = host.script("server.sh", "echo old $1");
+    host.processes.add(n(1), host.command(&n(1), &script, &["server", "argument"]).await.unwrap());
+    fs::rename(host.script("server.new", "echo new $1"), script).unwrap();
     host.processes.launch(&n(1)).await.unwrap();
     host.exit().await;
-    assert_eq!(fs::read_to_string(host.log(&n(1))).unwrap(), "old argument\n");
+    assert_eq!(host.output(&n(1)), "old argument\n");
 }
 
 #[tokio::test]
@@ -152,7 +141,7 @@ async fn node_inherits_no_environment_or_descriptors() {
     let script = "ls /proc/self/fd | wc -l; readlink /proc/self/fd/0; grep -E 'Sig(Blk|Ign)' /proc/self/status; env | grep -v ^_= | sort | sed 's/=.*//' | grep -v PWD";
     host.start_shell(&n(1), script).await;
     host.exit().await;
-    let log = fs::read_to_string(host.log(&n(1))).unwrap();
+    let log = host.output(&n(1));
     let lines: Vec<&str> = log.lines().collect();
     // `ls` adds the directory that it reads.
     assert_eq!(lines[..2], ["4", "/dev/null"], "{log}");
@@ -178,14 +167,11 @@ async fn shutdown_ends_paused_nodes_as_expected_exits() {
 
 /// An orchestrator that repeatedly starts, pauses and kills nodes with many processes. Its parent, a test, kills it or
 /// its guardian.
-#[test]
-fn orchestrator_process() {
-    if has_role("orchestrator") {
-        tokio::runtime::Runtime::new().unwrap().block_on(orchestrate());
+#[tokio::test(flavor = "multi_thread")]
+async fn orchestrator_process() {
+    if !has_role("orchestrator") {
+        return;
     }
-}
-
-async fn orchestrate() {
     let mut host = TestHost::new();
     let mut events = std::mem::replace(&mut host.events, mpsc::channel(1).1);
     // This fails when the guardian is killed, which may happen in any step.
@@ -231,7 +217,7 @@ fn moments() -> impl Iterator<Item = Duration> {
 }
 
 fn start_orchestrator(mark: &str, report: &std::path::Path) -> std::process::Child {
-    let mut command = role_command("orchestrator_process", "orchestrator");
+    let mut command = role_command("orchestrator");
     command.env(MARK, mark).env(REPORT, report).stdout(Stdio::null());
     command.spawn().unwrap()
 }
@@ -277,9 +263,7 @@ async fn other_guardians_survive_the_end_of_one() {
     let mut dying = TestHost::new();
     let other = TestHost::new();
     let survivor = other.start_shell(&n(1), MESSY).await;
-    let guardian = procfs::identity(dying.processes.guardian().pid()).unwrap();
-    assert!(guardian.signal(Signal::KILL));
-    within(dying.next_event(|event| matches!(event, RunEvent::Infrastructure { .. }))).await;
+    dying.kill_guardian().await;
     eventually("the loss is known", || dying.processes.guardian_died()).await;
     assert!(survivor.exists());
     assert_eq!(other.processes.identity(&n(1)), Some(survivor));
@@ -311,8 +295,7 @@ for request in sys.stdin.buffer:
 #[tokio::test]
 async fn command_with_unused_pipes_reads_the_end_of_its_input() {
     let host = TestHost::new();
-    let cat = host.processes.open("/bin/cat".as_ref()).await.unwrap();
-    let command = SpawnCommand { is_piped: true, ..SpawnCommand::new(cat, vec!["cat".into()]) };
+    let command = SpawnCommand { is_piped: true, ..host.command(&n(1), "/bin/cat", &["cat"]).await.unwrap() };
     let status = host.processes.execute(&n(1), command, common::LIMIT).await.unwrap();
     assert_eq!(status, Some(ExitStatus::Code(0)));
 }

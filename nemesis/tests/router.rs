@@ -1,16 +1,12 @@
 //! The router: programs exchange lines over their standard input and output, and it applies the rules of their links.
 
-#[path = "common/cluster.rs"]
-mod cluster;
-#[path = "common/mod.rs"]
 mod common;
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use cluster::TestHost;
+use common::cluster::TestHost;
 use common::{eventually, n, within};
 use history::RunEvent;
 use nemesis::guardian::SpawnCommand;
@@ -62,20 +58,13 @@ impl Scene {
             latency: Latency::default(),
             services,
             greeting: None,
-            journal: host.directory.path().join("messages.jsonl"),
+            journal: host.path("messages.jsonl"),
         };
         let links = Links::routed(&host.processes, &nodes, messaging, host.sink.clone()).unwrap();
-        let executable = host.processes.open("/bin/sh".as_ref()).await.unwrap();
         let mut ports = Vec::new();
         for node in &nodes {
-            let words = ["sh", "-c", program, "program", &node.0].map(str::to_owned).to_vec();
-            let command = SpawnCommand {
-                environment: vec![("PATH".to_owned(), std::env::var("PATH").unwrap())],
-                stderr: host.log(node),
-                is_piped: true,
-                ..SpawnCommand::new(executable, words)
-            };
-            host.processes.add(node.clone(), command);
+            let command = host.command(node, "/bin/sh", &["sh", "-c", program, "program", &node.0]).await;
+            host.processes.add(node.clone(), SpawnCommand { is_piped: true, ..command.unwrap() });
             let port = free_port();
             links.listen_messages(port, node).await.unwrap();
             ports.push(port);
@@ -110,7 +99,7 @@ impl Scene {
     }
 
     fn has_heard(&self, node: usize, word: &str) -> bool {
-        fs::read_to_string(self.host.log(&n(node))).unwrap_or_default().contains(word)
+        self.host.output(&n(node)).contains(word)
     }
 
     async fn hears(&self, node: usize, word: &str) {
@@ -158,8 +147,7 @@ async fn probes_show_the_rules_of_a_link() {
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_node_refuses_clients_and_is_greeted_again() {
     let scene = Scene::new().await;
-    let process = scene.host.processes.kill(&n(2)).await.unwrap();
-    scene.host.processes.ended(&n(2), process).await.unwrap();
+    scene.host.kill(&n(2)).await;
     eventually("the end is noticed", || scene.links.has_started(&n(2)) == Some(false)).await;
     assert_eq!(scene.say(2, "{}").await["body"]["code"], 1);
     scene.send("n2", "early").await;

@@ -1,21 +1,18 @@
 //! The switch: nodes in separate network namespaces are connected only by it, and it applies the rules to their
 //! packets.
 
-#[path = "common/cluster.rs"]
-mod cluster;
-#[path = "common/mod.rs"]
 mod common;
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::process::Stdio;
 use std::time::Duration;
 
-use cluster::{ROLE, TestHost, guardian_command, has_role, role_command};
+use common::cluster::{TestHost, has_disks, has_role, has_switch, role_command, serve_peers};
 use common::{eventually, n, within};
 use nemesis::links::{ANY_PORT, FaultId, Noise, Rate, Rule, SeriesProbe};
-use nemesis::{Disk, Endpoint, Link, Links, Promises, doctor};
+use nemesis::{Endpoint, Link, Links, Promises};
 use tokio::io::AsyncReadExt;
 
 const FAULT: FaultId = FaultId(0);
@@ -33,14 +30,8 @@ const DELAY: Duration = Duration::from_millis(200);
 /// blocks, and of damaged ones.
 #[test]
 fn talker_process() {
-    if !has_role("talker") {
-        return;
-    }
-    let address = |name: &str| std::env::var(name).unwrap().parse::<SocketAddr>().unwrap();
-    let peer = address("PEER");
-    std::thread::spawn(move || talk(peer));
-    for stream in TcpListener::bind(address("LISTEN")).unwrap().incoming().flatten() {
-        std::thread::spawn(move || hear(stream));
+    if has_role("talker") {
+        serve_peers(talk, hear);
     }
 }
 
@@ -86,14 +77,13 @@ struct Scene {
 impl Scene {
     /// `None`, with a message, when this machine does not support a switch.
     async fn new() -> Option<Self> {
-        if let Err(reason) = doctor::switch(guardian_command()).await {
-            println!("SKIPPED: no network namespaces here: {reason}");
+        if !has_switch().await {
             return None;
         }
         let host = TestHost::new();
         let links = Links::switched(&host.processes, &[n(1), n(2)], 7).await.unwrap();
         for i in [1, 2] {
-            add_talker(&host, &links, i).await;
+            host.add_peer(&n(i), "talker", address(&links, i), &[address(&links, 3 - i)]).await;
         }
         Some(Self { host, links })
     }
@@ -108,12 +98,8 @@ impl Scene {
         Some(scene)
     }
 
-    fn log(&self, i: usize) -> String {
-        fs::read_to_string(self.host.log(&n(i))).unwrap_or_default()
-    }
-
     fn blocks(&self, i: usize) -> usize {
-        self.log(i).matches("block\n").count()
+        self.host.output(&n(i)).matches("block\n").count()
     }
 
     /// Waits until both nodes have received more.
@@ -124,12 +110,8 @@ impl Scene {
     }
 }
 
-async fn add_talker(host: &TestHost, links: &Links, i: usize) {
-    let at = |i: usize| SocketAddr::from((links.address(&n(i)).unwrap(), PORT)).to_string();
-    let own = std::env::current_exe().unwrap();
-    let arguments = ["talker", "talker_process", "--exact", "--nocapture"];
-    let variables = [(ROLE, "talker".to_owned()), ("LISTEN", at(i)), ("PEER", at(3 - i))];
-    host.add_with(&n(i), own.to_str().unwrap(), &arguments, &variables).await.unwrap();
+fn address(links: &Links, node: usize) -> SocketAddr {
+    (links.address(&n(node)).unwrap(), PORT).into()
 }
 
 fn forth() -> Link {
@@ -167,7 +149,7 @@ fn interfaces(pid: &str) -> Vec<String> {
 #[tokio::test]
 async fn clients_and_harness_reach_a_node_from_loopback() {
     let Some(scene) = Scene::talking().await else { return };
-    let node = SocketAddr::from((scene.links.address(&n(1)).unwrap(), PORT));
+    let node = address(&scene.links, 1);
     let client = scene.links.listen_clients(ANY_PORT, &n(1), node).await.unwrap();
     let past = scene.links.listen_past(ANY_PORT, node).await.unwrap();
     let greeting = async |address: SocketAddr| {
@@ -190,7 +172,7 @@ async fn whether_a_node_listens_costs_little_processor_time() {
     const LOOKS: u32 = 100;
     const MOST: Duration = Duration::from_millis(1);
     let Some(scene) = Scene::new().await else { return };
-    let is_listening = |i| scene.links.is_listening((scene.links.address(&n(i)).unwrap(), PORT).into());
+    let is_listening = |i| scene.links.is_listening(address(&scene.links, i));
     scene.host.processes.launch(&n(1)).await.unwrap();
     eventually("n1 listens", || is_listening(1)).await;
     let before = processor_time();
@@ -262,22 +244,19 @@ async fn corrupted_packets_are_dropped_by_the_kernel() {
     scene.links.lift(FAULT);
     scene.talks_on().await;
     for i in [1, 2] {
-        assert!(!scene.log(i).contains("damaged"), "{}", scene.log(i));
+        let log = scene.host.output(&n(i));
+        assert!(!log.contains("damaged"), "{log}");
     }
 }
 
 #[tokio::test]
 async fn disks_work_with_a_switch() {
-    if let Err(reason) = doctor::disks(guardian_command()).await {
-        return println!("SKIPPED: no simulated disks here: {reason}");
+    if !has_disks().await {
+        return;
     }
     let Some(scene) = Scene::new().await else { return };
-    let directory = scene.host.directory.path();
-    let (data, backing) = (directory.join("data"), directory.join("disk"));
-    fs::create_dir(&data).unwrap();
-    fs::create_dir(&backing).unwrap();
-    scene.host.add_shell(&n(3), "echo inside > data/file; cat /proc/net/dev; sleep 3600").await.unwrap();
-    scene.host.processes.set_disk(&n(3), Disk::new(data, backing.clone(), Promises::Ordered));
+    scene.host.add_shell(&n(3), "echo inside > n3.data/file; cat /proc/net/dev; sleep 3600").await.unwrap();
+    let backing = scene.host.add_disk(&n(3), Promises::Ordered);
     for i in 1..=3 {
         scene.host.processes.launch(&n(i)).await.unwrap();
     }
@@ -287,17 +266,14 @@ async fn disks_work_with_a_switch() {
 }
 
 /// An orchestrator with a node at a switch. Its parent, a test, kills it.
-#[test]
-fn orchestrator_process() {
+#[tokio::test(flavor = "multi_thread")]
+async fn orchestrator_process() {
     if has_role("orchestrator") {
-        tokio::runtime::Runtime::new().unwrap().block_on(async {
-            let host = TestHost::new();
-            let _links = Links::switched(&host.processes, &[n(1)], 0).await.unwrap();
-            host.add_shell(&n(1), "sleep 7711 & (setsid sleep 7712 &) ; exec sleep 7713").await.unwrap();
-            let identity = host.processes.launch(&n(1)).await.unwrap();
-            fs::write(std::env::var("REPORT").unwrap(), identity.pid.to_string()).unwrap();
-            std::future::pending::<()>().await
-        });
+        let host = TestHost::new();
+        let _links = Links::switched(&host.processes, &[n(1)], 0).await.unwrap();
+        let identity = host.start_shell(&n(1), "sleep 7711 & (setsid sleep 7712 &) ; exec sleep 7713").await;
+        fs::write(std::env::var("REPORT").unwrap(), identity.pid.to_string()).unwrap();
+        std::future::pending().await
     }
 }
 
@@ -322,12 +298,12 @@ fn anybody_is_in(namespaces: &[String]) -> bool {
 
 #[tokio::test]
 async fn killed_orchestrator_leaves_no_namespace() {
-    if let Err(reason) = doctor::switch(guardian_command()).await {
-        return println!("SKIPPED: no network namespaces here: {reason}");
+    if !has_switch().await {
+        return;
     }
     let directory = tempfile::tempdir().unwrap();
     let report = directory.path().join("report");
-    let mut command = role_command("orchestrator_process", "orchestrator");
+    let mut command = role_command("orchestrator");
     let mut orchestrator = command.env("REPORT", &report).stdout(Stdio::null()).spawn().unwrap();
     eventually("the node runs", || report.exists() && !fs::read_to_string(&report).unwrap().is_empty()).await;
     let node = fs::read_to_string(&report).unwrap();

@@ -31,7 +31,7 @@ pub(crate) async fn command(processes: &Processes, role: &str, argument: &str) -
 /// Executes a command, and returns what it has printed.
 pub(crate) async fn output(processes: &Processes, node: &NodeId, command: SpawnCommand) -> Result<String> {
     let log = tempfile::NamedTempFile::new()?;
-    let command = SpawnCommand { stdout: log.path().into(), stderr: log.path().into(), ..command };
+    let command = command.logged_to(log.path());
     match (processes.execute(node, command, LIMIT).await?, std::fs::read_to_string(&log)?) {
         (Some(status), printed) if status.is_orderly() => Ok(printed),
         (status, printed) => Err(format!("the measuring process ended with {status:?}: {printed}").into()),

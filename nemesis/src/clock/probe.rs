@@ -89,9 +89,8 @@ pub(crate) async fn send(
     let pause = if skew.period_ns == 0 { PAUSE.as_nanos() } else { skew.period_ns.unsigned_abs().into() };
     let mut command = processes.guardian_again().await?;
     command.environment.push((VARIABLE.to_owned(), format!("{} {pause}", area.name())));
-    (command.stdout, command.stderr) = (output.clone(), output.clone());
     command.clock = Some(ClockFile { path: clock.path.clone(), reader: Reader::Probe });
-    let status = processes.execute(name, command, LIMIT).await?;
+    let status = processes.execute(name, command.logged_to(&output), LIMIT).await?;
     let printed = std::fs::read_to_string(&output).unwrap_or_default();
     // The recorded event or the error has its output.
     let _ = std::fs::remove_file(&output);

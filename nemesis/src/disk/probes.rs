@@ -39,12 +39,10 @@ pub(crate) async fn send(
     let executable = executable.map_err(|source| FaultError::NotVerified(source.to_string()))?;
     let command = SpawnCommand {
         environment: vec![("PATH".to_owned(), std::env::var("PATH").unwrap_or_default())],
-        stdout: output.clone(),
-        stderr: output.clone(),
         ..SpawnCommand::new(executable, ["sh", "-c", script, &file].map(str::to_owned).to_vec())
     };
     let (begin, was_slow) = (Instant::now(), disk.failures.is_slow());
-    let status = processes.execute(&name, command, EVIDENCE_LIMIT).await?;
+    let status = processes.execute(&name, command.logged_to(&output), EVIDENCE_LIMIT).await?;
     let took = begin.elapsed();
     let printed = std::fs::read_to_string(&output).unwrap_or_default();
     // The recorded event has the output.

@@ -93,13 +93,11 @@ impl Command {
         let command = SpawnCommand {
             environment: self.environment(cluster),
             directory,
-            stdout: output.clone(),
-            stderr: output.clone(),
             is_outlived: true,
             ..SpawnCommand::new(executable, arguments)
         };
         let name = NodeId(format!("{}-{step}", self.name));
-        let status = processes.execute(&name, command, LIMIT).await?;
+        let status = processes.execute(&name, command.logged_to(&output), LIMIT).await?;
         let printed = last_lines(&output);
         match status {
             Some(ExitStatus::Code(0)) => Ok(printed),

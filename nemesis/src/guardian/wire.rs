@@ -12,7 +12,7 @@ use std::mem::MaybeUninit;
 use std::net::Ipv4Addr;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use history::NodeId;
 use rustix::net::{
@@ -80,6 +80,12 @@ impl SpawnCommand {
     pub fn new(executable: OpenExecutable, arguments: Vec<String>) -> Self {
         let [directory, stdout, stderr] = ["/", "/dev/null", "/dev/null"].map(PathBuf::from);
         Self { executable, arguments, directory, stdout, stderr, ..Self::default() }
+    }
+
+    /// Appends both standard output and standard error to one file.
+    #[must_use]
+    pub fn logged_to(self, log: &Path) -> Self {
+        Self { stdout: log.to_owned(), stderr: log.to_owned(), ..self }
     }
 }
 

@@ -1,7 +1,5 @@
 //! Simulated clocks, as programs in several languages see them.
 
-#[path = "../common/cluster.rs"]
-mod cluster;
 #[path = "../common/mod.rs"]
 mod common;
 mod programs;
@@ -15,16 +13,13 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use cluster::{ROLE, TestHost, guardian_command, has_role, own_program};
+use common::cluster::{ROLE, TestHost, guardian_behind, guardian_command, has_role, own_program};
 use common::{eventually, holds, n};
 use nemesis::guardian::{Account, SpawnCommand};
-use nemesis::procfs::TaskCount;
 use nemesis::{Area, Movement, NodeClock};
 use reader::Round;
 
 const SECOND: i64 = 1_000_000_000;
-/// The arguments of a reader.
-const READER: [&str; 4] = ["x", "reader_process", "--exact", "--nocapture"];
 /// A file that stops a reader while it exists.
 const QUIET: &str = "quiet";
 const DAY: i64 = 86_400 * SECOND;
@@ -41,6 +36,10 @@ fn reader_process() {
     if has_role("reader") {
         reader::read_for_ever();
     }
+}
+
+#[test]
+fn watcher_process() {
     if has_role("watcher") {
         reader::watch_two_offsets([0, JUMP]);
     }
@@ -53,23 +52,26 @@ struct Watched {
 }
 
 impl Watched {
-    /// Starts a program with simulated clocks.
-    async fn start(host: TestHost, program: &str, arguments: &[&str], role: &str) -> Self {
-        let variables = [(ROLE, role.to_owned())];
-        host.add_with(&n(1), program, arguments, &variables).await.unwrap();
-        let clock = host.processes.give_clock(&n(1), &host.directory.path().join("clock")).unwrap();
-        let watched = Self { host, clock };
-        watched.host.processes.launch(&n(1)).await.unwrap();
-        watched
+    /// Starts a command with simulated clocks.
+    async fn start(command: SpawnCommand, host: TestHost) -> Self {
+        host.processes.add(n(1), command);
+        let clock = host.processes.give_clock(&n(1), &host.path("clock")).unwrap();
+        host.processes.launch(&n(1)).await.unwrap();
+        Self { host, clock }
     }
 
-    async fn reader() -> Self {
-        Self::start(TestHost::new(), &own_program(), &READER, "reader").await
+    async fn program(host: TestHost, program: &str) -> Self {
+        Self::start(host.command(&n(1), program, &["clock"]).await.unwrap(), host).await
     }
 
-    /// A shell script, which may start a reader.
+    async fn role(role: &str) -> Self {
+        let host = TestHost::new();
+        Self::start(host.role(&n(1), &own_program(), role).await, host).await
+    }
+
     async fn shell(script: &str) -> Self {
-        Self::start(TestHost::new(), "/bin/sh", &["sh", "-c", script], "reader").await
+        let host = TestHost::new();
+        Self::start(host.command(&n(1), "/bin/sh", &["sh", "-c", script]).await.unwrap(), host).await
     }
 
     /// The readings must agree with the wall clock before and after a change.
@@ -140,7 +142,7 @@ fn now() -> i64 {
 
 #[tokio::test]
 async fn every_clock_function_returns_the_configured_time() {
-    let watched = Watched::reader().await;
+    let watched = Watched::role("reader").await;
     for area in [Area::Wall, Area::Monotonic] {
         watched.reads(area).await;
         for movement in [
@@ -164,7 +166,7 @@ async fn every_clock_function_returns_the_configured_time() {
 
 #[tokio::test]
 async fn strobe_shows_both_times() {
-    let watched = Watched::reader().await;
+    let watched = Watched::role("reader").await;
     let period = Duration::from_millis(20);
     let skew = watched.clock.change(Area::Wall, Movement::Strobe(DAY, period));
     let mut sides = [false; 2];
@@ -179,7 +181,7 @@ async fn strobe_shows_both_times() {
 /// jump. A mixture of the base of one drift and the rate of another would be wrong by half an hour.
 #[tokio::test]
 async fn clock_changes_are_atomic() {
-    let watched = Watched::start(TestHost::new(), &own_program(), &READER, "watcher").await;
+    let watched = Watched::role("watcher").await;
     eventually("it reads", || watched.log().contains("batch")).await;
     let clock = watched.clock.clone();
     let flips = tokio::task::spawn_blocking(move || {
@@ -203,8 +205,7 @@ async fn processes_of_c_have_the_clock_of_their_node() {
     for options in [&["-O1"][..], &["-O1", "-static"]] {
         let host = TestHost::new();
         let Some(program) = programs::c(host.directory.path(), options) else { return };
-        let watched = Watched::start(host, program.to_str().unwrap(), &["clock"], "").await;
-        watched.is_moved().await;
+        Watched::program(host, program.to_str().unwrap()).await.is_moved().await;
     }
 }
 
@@ -212,7 +213,7 @@ async fn processes_of_c_have_the_clock_of_their_node() {
 async fn static_go_program_has_the_clock_of_its_node() {
     let host = TestHost::new();
     let Some(program) = programs::go(host.directory.path()) else { return };
-    Watched::start(host, program.to_str().unwrap(), &["clock"], "").await.is_moved().await;
+    Watched::program(host, program.to_str().unwrap()).await.is_moved().await;
 }
 
 #[tokio::test]
@@ -222,18 +223,18 @@ async fn java_behind_a_launch_script_has_the_clock_of_its_node() {
     let script =
         format!("cd $(dirname $0)\nOPTIONS=$(echo -Xint | cat)\nexec java $OPTIONS {}", source.display());
     let script = host.script("launch.sh", &script);
-    Watched::start(host, &script, &["launch.sh"], "").await.is_moved().await;
+    Watched::program(host, &script).await.is_moved().await;
 }
 
-/// The command by which a shell becomes a reader.
+/// The commands by which a shell becomes a reader.
 fn reader_command() -> String {
-    format!("{} reader_process --exact --nocapture", own_program())
+    format!("export {ROLE}=reader; exec {} reader_process --exact --nocapture", own_program())
 }
 
 #[tokio::test]
 async fn launch_scripts_are_followed_to_the_server() {
     let host = TestHost::new();
-    let inner = host.script("inner.sh", &format!("date; exec {}", reader_command()));
+    let inner = host.script("inner.sh", &format!("date; {}", reader_command()));
     for launch in [
         format!("exec {inner}"),
         format!("exec env -u NOTHING nice setsid --wait {inner}"),
@@ -259,10 +260,10 @@ async fn script_without_a_server_is_a_normal_node() {
 
 #[tokio::test]
 async fn process_tree_with_a_traced_shell_can_be_paused() {
-    let launch = format!("sleep 7711 & {} & wait", reader_command());
+    let launch = format!("sleep 7711 & ({}) & wait", reader_command());
     let watched = Watched::shell(&launch).await;
     let processes = watched.host.processes.clone();
-    let count = || TaskCount::of(&processes.tree(&n(1)));
+    let count = || watched.host.tasks(&n(1));
     watched.reads(Area::Wall).await;
     for _ in 0..20 {
         processes.pause(&n(1)).await.unwrap();
@@ -280,7 +281,7 @@ async fn process_tree_with_a_traced_shell_can_be_paused() {
 
 #[tokio::test]
 async fn restarted_node_has_the_same_clock() {
-    let watched = Watched::reader().await;
+    let watched = Watched::role("reader").await;
     watched.follows(Movement::Jump(-DAY)).await;
     watched.host.kill(&n(1)).await;
     fs::remove_file(watched.host.log(&n(1))).unwrap();
@@ -293,7 +294,7 @@ async fn restarted_node_has_the_same_clock() {
 /// The readings of the previous process do not count for a new one.
 #[tokio::test]
 async fn restarted_node_must_read_its_clock_again() {
-    let watched = Watched::reader().await;
+    let watched = Watched::role("reader").await;
     watched.reads(Area::Wall).await;
     watched.host.kill(&n(1)).await;
     fs::write(watched.host.directory.path().join(QUIET), "").unwrap();
@@ -315,8 +316,8 @@ async fn node_without_a_simulated_clock_keeps_the_vdso() {
 #[tokio::test]
 async fn unusable_clock_file_is_a_start_error() {
     let host = TestHost::new();
-    host.add(&n(1), &own_program(), &["x"]).await.unwrap();
-    let path = host.directory.path().join("clock");
+    host.processes.add(n(1), host.command(&n(1), &own_program(), &["x"]).await.unwrap());
+    let path = host.path("clock");
     host.processes.give_clock(&n(1), &path).unwrap();
     fs::remove_file(&path).unwrap();
     let refused = host.processes.launch(&n(1)).await.unwrap_err().to_string();
@@ -325,6 +326,13 @@ async fn unusable_clock_file_is_a_start_error() {
     let refused = host.processes.launch(&n(1)).await.unwrap_err().to_string();
     assert!(refused.contains("clock: Is a directory"), "{refused}");
     assert_eq!(host.processes.identity(&n(1)), None);
+}
+
+/// A reader that other accounts can execute, in a directory with this mode.
+async fn public_reader(host: &TestHost, mode: u32) -> SpawnCommand {
+    fs::set_permissions(&host.directory, fs::Permissions::from_mode(mode)).unwrap();
+    fs::copy(own_program(), host.path("reader")).unwrap();
+    host.role(&n(1), host.path("reader").to_str().unwrap(), "reader").await
 }
 
 /// The account `nobody`.
@@ -336,18 +344,11 @@ async fn clocks_work_without_privileges() {
         eprintln!("skipped: only root can give up its privileges, with setpriv");
         return;
     };
-    let own = guardian_command();
     let mut command = Command::new(setpriv);
     command.args(["--reuid=65534", "--regid=65534", "--clear-groups", "--inh-caps=-all"]);
-    command.arg(own.get_program()).args(own.get_args());
-    command.envs(own.get_envs().filter_map(|(name, value)| Some((name, value?))));
-    let host = TestHost::with(command);
-    fs::set_permissions(host.directory.path(), fs::Permissions::from_mode(0o777)).unwrap();
-    let program = host.directory.path().join("reader");
-    fs::copy(std::env::current_exe().unwrap(), &program).unwrap();
-    let variables = [(ROLE, "reader".to_owned())];
-    host.add_with(&n(1), program.to_str().unwrap(), &READER, &variables).await.unwrap();
-    let path = host.directory.path().join("clock");
+    let host = TestHost::with(guardian_behind(command));
+    host.processes.add(n(1), public_reader(&host, 0o777).await);
+    let path = host.path("clock");
     let clock = host.processes.give_clock(&n(1), &path).unwrap();
     chown(&path, Some(UNPRIVILEGED), Some(UNPRIVILEGED)).unwrap();
     let watched = Watched { host, clock };
@@ -362,25 +363,12 @@ async fn clocks_work_without_privileges() {
 
 #[tokio::test]
 async fn node_that_refuses_root_can_have_a_wrong_clock() {
-    if !nemesis::doctor::examine(&cluster::guardian_command).await.iter().any(|probe| probe.hides_root()) {
+    if !nemesis::doctor::examine(&guardian_command).await.iter().any(|probe| probe.hides_root()) {
         eprintln!("skipped: no user namespaces here");
         return;
     }
     let host = TestHost::new();
-    fs::set_permissions(host.directory.path(), fs::Permissions::from_mode(0o755)).unwrap();
-    let program = host.directory.path().join("reader");
-    fs::copy(std::env::current_exe().unwrap(), &program).unwrap();
-    let executable = host.processes.open(&program).await.unwrap();
-    let command = SpawnCommand {
-        environment: vec![(ROLE.to_owned(), "reader".to_owned())],
-        stdout: host.log(&n(1)),
-        stderr: host.log(&n(1)),
-        account: Some(Account::Disguised),
-        ..SpawnCommand::new(executable, READER.map(str::to_owned).to_vec())
-    };
-    host.processes.add(n(1), command);
-    let clock = host.processes.give_clock(&n(1), &host.directory.path().join("clock")).unwrap();
-    host.processes.launch(&n(1)).await.unwrap();
-    let watched = Watched { host, clock };
+    let command = SpawnCommand { account: Some(Account::Disguised), ..public_reader(&host, 0o755).await };
+    let watched = Watched::start(command, host).await;
     watched.follows(Movement::Jump(DAY)).await;
 }

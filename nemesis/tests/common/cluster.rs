@@ -1,8 +1,8 @@
 //! Real processes with a real guardian, which is this test binary in another role.
 
-#![allow(dead_code, reason = "every test binary uses its own part")]
 #![allow(unsafe_code, reason = "a guardian begins before the test harness starts threads")]
 
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Command;
@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use history::{Clock, NodeId, RunEvent};
 use nemesis::guardian::{GuardianError, SpawnCommand, serve};
-use nemesis::procfs::Identity;
-use nemesis::{EventSink, Processes};
+use nemesis::procfs::{Identity, TaskCount, identity};
+use nemesis::{Disk, EventSink, Processes, Promises, doctor};
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 
@@ -26,17 +26,38 @@ pub(crate) fn own_program() -> String {
     std::env::current_exe().unwrap().display().to_string()
 }
 
-/// Runs one test of this binary in another role.
-pub(crate) fn role_command(test: &str, role: &str) -> Command {
-    let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args([test, "--exact", "--nocapture"]).env(ROLE, role);
+/// The arguments by which this binary runs the test of a role; the first is the name of the program.
+pub(crate) fn role_arguments(role: &str) -> Vec<String> {
+    [role, &format!("{role}_process"), "--exact", "--nocapture"].map(str::to_owned).to_vec()
+}
+
+/// Runs this binary in another role.
+pub(crate) fn role_command(role: &str) -> Command {
+    let mut command = Command::new(own_program());
+    command.args(&role_arguments(role)[1..]).env(ROLE, role);
     command
 }
 
 pub(crate) fn guardian_command() -> Command {
-    let mut command = Command::new(std::env::current_exe().unwrap());
-    command.env(ROLE, GUARDIAN);
-    command
+    role_command(GUARDIAN)
+}
+
+/// A guardian that is started by another program.
+pub(crate) fn guardian_behind(mut launcher: Command) -> Command {
+    launcher.arg(own_program()).env(ROLE, GUARDIAN);
+    launcher
+}
+
+/// Whether this machine supports simulated disks; prints a message if not.
+pub(crate) async fn has_disks() -> bool {
+    let tried = doctor::disks(guardian_command()).await;
+    tried.inspect_err(|reason| println!("SKIPPED: no simulated disks here: {reason}")).is_ok()
+}
+
+/// Whether this machine supports a switch; prints a message if not.
+pub(crate) async fn has_switch() -> bool {
+    let tried = doctor::switch(guardian_command()).await;
+    tried.inspect_err(|reason| println!("SKIPPED: no network namespaces here: {reason}")).is_ok()
 }
 
 /// A guardian must not have a second thread, and the test harness starts one before the first test.
@@ -55,6 +76,17 @@ static AT_THE_BEGINNING: extern "C" fn() = {
 
 pub(crate) fn has_role(role: &str) -> bool {
     std::env::var(ROLE).is_ok_and(|given| given == role)
+}
+
+/// The process of a node from [`TestHost::add_peer`]: each peer and each accepted connection has a thread.
+pub(crate) fn serve_peers(talk: fn(SocketAddr), hear: fn(TcpStream)) {
+    for peer in std::env::var("PEERS").unwrap().split_terminator(',') {
+        let peer = peer.parse().unwrap();
+        std::thread::spawn(move || talk(peer));
+    }
+    for stream in TcpListener::bind(std::env::var("LISTEN").unwrap()).unwrap().incoming().flatten() {
+        std::thread::spawn(move || hear(stream));
+    }
 }
 
 /// A guardian, a directory for logs, and the recorded events.
@@ -88,8 +120,13 @@ impl TestHost {
         }
     }
 
+    /// A path in its directory.
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
     pub(crate) fn log(&self, node: &NodeId) -> PathBuf {
-        self.directory.path().join(format!("{node}.log"))
+        self.path(&format!("{node}.log"))
     }
 
     /// What a node has printed so far.
@@ -99,7 +136,7 @@ impl TestHost {
 
     /// Writes an executable shell script; returns its path.
     pub(crate) fn script(&self, name: &str, text: &str) -> String {
-        let file = self.directory.path().join(name);
+        let file = self.path(name);
         std::fs::write(&file, format!("#!/bin/sh\n{text}\n")).unwrap();
         std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o755)).unwrap();
         file.display().to_string()
@@ -110,40 +147,59 @@ impl TestHost {
         self.processes.ended(node, self.processes.kill(node).await.unwrap()).await.unwrap();
     }
 
-    /// Adds a node with a program and its arguments; the first argument is the name of the program.
-    pub(crate) async fn add(
-        &self,
-        node: &NodeId,
-        program: &str,
-        arguments: &[&str],
-    ) -> Result<(), GuardianError> {
-        self.add_with(node, program, arguments, &[]).await
+    /// Kills the guardian, and waits until its loss is recorded.
+    pub(crate) async fn kill_guardian(&mut self) {
+        assert!(identity(self.processes.guardian().pid()).unwrap().signal(rustix::process::Signal::KILL));
+        self.next_event(|event| matches!(event, RunEvent::Infrastructure { .. })).await;
     }
 
-    /// The same with additional environment variables.
-    pub(crate) async fn add_with(
+    pub(crate) fn tasks(&self, node: &NodeId) -> TaskCount {
+        TaskCount::of(&self.processes.tree(node))
+    }
+
+    /// The command of a node, in the directory and with its log; the first argument is the name of the program.
+    pub(crate) async fn command(
         &self,
         node: &NodeId,
         program: &str,
         arguments: &[&str],
-        variables: &[(&str, String)],
-    ) -> Result<(), GuardianError> {
-        let given = variables.iter().map(|(name, value)| ((*name).to_owned(), value.clone()));
+    ) -> Result<SpawnCommand, GuardianError> {
         let executable = self.processes.open(program.as_ref()).await?;
-        let command = SpawnCommand {
-            environment: inherited_environment().into_iter().chain(given).collect(),
+        Ok(SpawnCommand {
+            environment: inherited_environment(),
             directory: self.directory.path().to_owned(),
-            stdout: self.log(node),
-            stderr: self.log(node),
             ..SpawnCommand::new(executable, arguments.iter().map(ToString::to_string).collect())
-        };
+                .logged_to(&self.log(node))
+        })
+    }
+
+    /// The command of a node that is this binary, or a copy of it, in another role.
+    pub(crate) async fn role(&self, node: &NodeId, program: &str, role: &str) -> SpawnCommand {
+        let mut command = self.command(node, program, &[]).await.unwrap();
+        command.environment.push((ROLE.to_owned(), role.to_owned()));
+        SpawnCommand { arguments: role_arguments(role), ..command }
+    }
+
+    /// Adds a node in a role that listens at an address and connects to its peers.
+    pub(crate) async fn add_peer(&self, node: &NodeId, role: &str, listen: SocketAddr, peers: &[SocketAddr]) {
+        let peers = peers.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
+        let mut command = self.role(node, &own_program(), role).await;
+        command.environment.extend([("LISTEN".to_owned(), listen.to_string()), ("PEERS".to_owned(), peers)]);
         self.processes.add(node.clone(), command);
-        Ok(())
+    }
+
+    /// Puts the directory `NODE.data` on a simulated disk; returns the directory with its files.
+    pub(crate) fn add_disk(&self, node: &NodeId, promises: Promises) -> PathBuf {
+        let [data, backing] = ["data", "disk"].map(|name| self.path(&format!("{node}.{name}")));
+        [&data, &backing].into_iter().try_for_each(std::fs::create_dir_all).unwrap();
+        self.processes.set_disk(node, Disk::new(data, backing.clone(), promises));
+        backing
     }
 
     /// Adds a node that is a shell script.
     pub(crate) async fn add_shell(&self, node: &NodeId, script: &str) -> Result<(), GuardianError> {
-        self.add(node, "/bin/sh", &["sh", "-c", script]).await
+        self.processes.add(node.clone(), self.command(node, "/bin/sh", &["sh", "-c", script]).await?);
+        Ok(())
     }
 
     /// Adds a node that is a shell script, and starts it.
@@ -162,7 +218,7 @@ impl TestHost {
 
     /// The next relevant event.
     pub(crate) async fn next_event(&mut self, wanted: impl Fn(&RunEvent) -> bool) -> RunEvent {
-        crate::common::within(async {
+        super::within(async {
             while !self.received[self.read..].iter().any(&wanted) {
                 self.received.push(self.events.recv().await.expect("the sink is open"));
             }

@@ -2,6 +2,8 @@
 
 #![allow(dead_code, reason = "every test binary uses its own part")]
 
+pub(crate) mod cluster;
+
 use std::time::Duration;
 
 use history::NodeId;

@@ -139,7 +139,7 @@ async fn data_is_restored_when_a_node_cannot_start_with_the_damage() {
     scene.end(handle).await;
     let healed = scene.phase(0, Healed).await;
     assert!(healed.starts_with("its data was restored; "), "{healed}");
-    let file = std::fs::metadata(scene.directory.join("1.disk/file")).unwrap();
+    let file = std::fs::metadata(scene.directory.join("n1.disk/file")).unwrap();
     assert!(file.len() >= kept / RECORD_BYTES as u64 * RECORD_BYTES as u64);
 }
 

@@ -1,8 +1,6 @@
 //! Faults of three real processes that send bytes to each other through attributed links.
 
 mod clocks;
-#[path = "../common/cluster.rs"]
-mod cluster;
 #[path = "../common/mod.rs"]
 mod common;
 mod custom;
@@ -20,10 +18,10 @@ mod scene;
 mod triggers;
 
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant, SystemTime};
 
-use cluster::has_role;
+use common::cluster::{has_role, serve_peers};
 use common::{n, within};
 use history::FaultPhase::*;
 use history::RunEvent;
@@ -54,19 +52,10 @@ fn node_process() {
         eprintln!("{last_words}");
         std::process::exit(7);
     }
-    std::thread::spawn(|| disks::write(&(variable(NODE_VARIABLE) + ".data")));
-    std::thread::spawn(|| members::end_when_removed(&(variable(NODE_VARIABLE) + ".farewell")));
-    for peer in variable("PEERS").split(',').filter(|peer| !peer.is_empty()) {
-        let peer: SocketAddr = peer.parse().unwrap();
-        std::thread::spawn(move || beat(peer));
-    }
-    for stream in TcpListener::bind(variable("LISTEN")).unwrap().incoming().flatten() {
-        std::thread::spawn(move || listen(stream));
-    }
-}
-
-fn variable(name: &str) -> String {
-    std::env::var(name).unwrap()
+    let [data, farewell] = [".data", ".farewell"].map(|end| std::env::var(NODE_VARIABLE).unwrap() + end);
+    std::thread::spawn(move || disks::write(&data));
+    std::thread::spawn(move || members::end_when_removed(&farewell));
+    serve_peers(beat, listen);
 }
 
 fn beat(peer: SocketAddr) {
@@ -314,9 +303,7 @@ async fn last_heal_waits_for_all_nodes_at_the_same_time() {
 async fn lost_guardian_is_not_reported_as_a_node_failure() {
     let mut scene = Scene::new().await;
     let (handle, _) = scene.begin(Kind::Kill, "leader").await;
-    let guardian = nemesis::procfs::identity(scene.processes.guardian().pid()).unwrap();
-    assert!(guardian.signal(rustix::process::Signal::KILL));
-    scene.host.next_event(|event| matches!(event, RunEvent::Infrastructure { .. })).await;
+    scene.host.kill_guardian().await;
     scene.stop.send_replace(true);
     assert_eq!(within(handle).await.unwrap().unhealed.len(), NODES);
     for event in scene.host.unread() {

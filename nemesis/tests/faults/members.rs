@@ -199,7 +199,7 @@ async fn wiped_node_restarts_with_empty_data() {
 #[tokio::test]
 async fn wipe_empties_a_simulated_disk() {
     let Some(mut scene) = Scene::with_disks().await else { return };
-    let backing = scene.directory.join("1.disk");
+    let backing = scene.directory.join("n1.disk");
     let written = || std::fs::metadata(backing.join("file")).map_or(0, |metadata| metadata.len());
     eventually("it has written something", || written() > 1000).await;
     let (handle, _) = scene.begin(Kind::Wipe, "leader").await;

@@ -8,7 +8,7 @@ use history::RunEvent;
 use nemesis::Kind;
 use nemesis::procfs::{Image, identity};
 
-use crate::cluster::{TestHost, own_program};
+use crate::common::cluster::{TestHost, own_program};
 use crate::common::{eventually, n, within};
 use crate::scene::*;
 

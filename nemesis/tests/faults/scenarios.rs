@@ -2,7 +2,6 @@
 
 use history::FaultPhase;
 use history::FaultPhase::*;
-use nemesis::procfs::TaskCount;
 use nemesis::{Endpoint, Kind, Link, NodeStatus};
 
 use crate::common::{eventually, n, within};
@@ -80,15 +79,15 @@ async fn every_step_has_its_effect() {
     let handle = scene.run(&[scenario(script, FOR_EVER)]);
     scene.phase(0, Verified).await;
     let (processes, links) = (scene.processes.clone(), scene.links.clone());
-    let tasks = |i| TaskCount::of(&processes.tree(&n(i)));
-    eventually("the others stand still", || tasks(2).all_stopped() && tasks(3).all_stopped()).await;
+    eventually("the others stand still", || scene.tasks(2).all_stopped() && scene.tasks(3).all_stopped())
+        .await;
     eventually("the leader is gone", || processes.identity(&n(1)).is_none()).await;
     for (from, to, held) in [(1, 2, true), (1, 3, true), (2, 1, false), (2, 3, false)] {
         assert_eq!(links.rule(&Link::new(n(from), n(to))).held, held, "n{from} to n{to}");
     }
     assert!(!links.rule(&Link::new(Endpoint::Clients, n(1))).held);
     scene.end(handle).await;
-    assert!((1..=NODES).all(|i| processes.is_active(&n(i)) && tasks(i).none_stopped()));
+    assert!((1..=NODES).all(|i| processes.is_active(&n(i)) && scene.tasks(i).none_stopped()));
     scene.flows().await;
 }
 

@@ -24,7 +24,7 @@ use nemesis::{
 use tokio::io::AsyncWriteExt;
 use tokio::sync::watch;
 
-use crate::cluster::{ROLE, TestHost, guardian_command, own_program};
+use crate::common::cluster::{TestHost, has_disks, has_switch, role_arguments};
 use crate::common::{LIMIT, holds, n, within};
 use crate::preconditions::Change;
 use crate::{MESSAGE, PREAMBLE, READ};
@@ -209,7 +209,7 @@ impl Cluster for FakeCluster {
     fn arguments_to_join(&self, _node: &NodeId, members: &BTreeSet<NodeId>) -> Vec<String> {
         // The process treats them as names of tests, and has none with these names.
         let members = members.iter().map(|member| format!("joins-{member}"));
-        NODE_ARGUMENTS.iter().map(|argument| (*argument).to_owned()).chain(members).collect()
+        role_arguments("node").into_iter().chain(members).collect()
     }
 
     fn data(&self, node: &NodeId) -> PathBuf {
@@ -319,17 +319,12 @@ impl Scene {
 
     /// The same with simulated disks; `None`, with a message, when this machine does not support them.
     pub(crate) async fn with_disks() -> Option<Self> {
-        if let Err(reason) = nemesis::doctor::disks(guardian_command()).await {
-            println!("SKIPPED: no simulated disks here: {reason}");
+        if !has_disks().await {
             return None;
         }
         let scene = Self::not_started().await;
         for i in 1..=NODES {
-            let (data, backing) =
-                (scene.cluster.data(&n(i)), scene.host.directory.path().join(format!("{i}.disk")));
-            std::fs::create_dir(&backing).unwrap();
-            let disk = nemesis::Disk::new(data, backing, nemesis::Promises::Ordered);
-            scene.cluster.processes.set_disk(&n(i), disk);
+            scene.host.add_disk(&n(i), nemesis::Promises::Ordered);
         }
         Some(scene.start().await)
     }
@@ -343,8 +338,7 @@ impl Scene {
 
     /// The same with a switch; `None`, with a message, when this machine does not support it.
     pub(crate) async fn switched() -> Option<Self> {
-        if let Err(reason) = nemesis::doctor::switch(guardian_command()).await {
-            println!("SKIPPED: no network namespaces here: {reason}");
+        if !has_switch().await {
             return None;
         }
         let host = TestHost::new();
@@ -486,15 +480,10 @@ impl Scene {
 
 impl TestHost {
     pub(crate) async fn add_beating(&self, node: &NodeId, listen: SocketAddr, peers: &[SocketAddr]) {
-        let peers = peers.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
-        std::fs::create_dir_all(self.directory.path().join(format!("{node}.data"))).unwrap();
-        let variables = [(ROLE, "node".to_owned()), ("LISTEN", listen.to_string()), ("PEERS", peers)];
-        self.add_with(node, &own_program(), &NODE_ARGUMENTS, &variables).await.unwrap();
+        std::fs::create_dir_all(self.path(&format!("{node}.data"))).unwrap();
+        self.add_peer(node, "node", listen, peers).await;
     }
 }
-
-/// The arguments of a node.
-pub(crate) const NODE_ARGUMENTS: [&str; 4] = ["node", "node_process", "--exact", "--nocapture"];
 
 /// The log message of a node whose older version refuses the downgrade.
 pub(crate) const REFUSAL: &str = "older than its data";
