@@ -18,8 +18,8 @@ async fn run(scene: &mut Scene, steps: [&str; 3], timeout: Duration) -> Vec<RunE
     };
     let ([start, heal, check], directory) = (steps.map(shell), scene.directory.clone());
     scene.system().custom = Some(CustomFault { start, heal, check, directory, timeout });
-    let (outcome, events) = scene.run_whole(&[at_once("custom:restart", "leader")]).await;
-    assert_eq!(outcome.unhealed, [""; 0]);
+    let (summary, events) = scene.run_whole(&[at_once("custom:restart", "leader")]).await;
+    assert_eq!(summary.unhealed, [""; 0]);
     events
 }
 

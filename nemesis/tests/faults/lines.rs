@@ -34,7 +34,7 @@ async fn node_is_killed_at_the_matching_line_and_restarted() {
     let ended = format!("ended: n2 (pid {}) by signal 9 at the line \"elected in term 7\"", before.pid);
     assert_eq!(evidence, ended);
     lines.iter().for_each(tokio::task::JoinHandle::abort);
-    assert_eq!(scene.end(handle).await.kinds[&Kind::Kill].healed, 1);
+    assert_eq!(count(&scene.end(handle).await, Kind::Kill, Healed), 1);
     assert_eq!(first_failure(scene.host.all_events()), None);
     assert!(scene.processes.is_active(&n(2)));
     assert_ne!(scene.processes.identity(&n(2)), Some(before));
@@ -90,8 +90,7 @@ async fn kill_at_a_line_can_be_repeated_on_the_same_node() {
     let line = chatter(&scene, 3, "now");
     scene.phase(0, Verified).await;
     line.abort();
-    scene.end(handle).await;
-    let events = scene.host.all_events();
-    let again = resolved(&planned, events, events[0].time());
+    let events = scene.end(handle).await;
+    let again = resolved(&planned, &events, events[0].time());
     assert_eq!((again[0].kind.as_str(), again[0].selector.as_str()), ("kill:now", "nodes n3"));
 }

@@ -14,11 +14,11 @@ use crate::scene::*;
 async fn bytes_in_a_black_hole_never_arrive() {
     let mut scene = Scene::new().await;
     let lost = |scene: &Scene| -> u64 {
-        let stats = scene.cluster.links.stats();
+        let stats = scene.links.stats();
         stats.values().map(|stats| stats.bytes_in - stats.bytes_out).sum()
     };
     scene.run_one(at_once(Kind::BlackHole, "isolate-leader")).await;
-    let resets: u64 = scene.cluster.links.stats().values().map(|stats| stats.resets).sum();
+    let resets: u64 = scene.links.stats().values().map(|stats| stats.resets).sum();
     assert!(resets >= 2, "{resets} connections were reset");
     // Two peers and the leader itself send a byte every five milliseconds.
     eventually("what is lost does not come back", || lost(&scene) >= 20).await;
@@ -29,10 +29,10 @@ async fn bytes_in_a_black_hole_never_arrive() {
 #[tokio::test]
 async fn request_to_an_idle_cluster_waits_and_no_answer_is_expected() {
     let mut scene = Scene::new().await;
-    let links = scene.cluster.links.clone();
-    let node = links.listen_clients(ANY_PORT, &n(1), scene.cluster.upstreams[&n(1)]).await.unwrap();
+    let links = scene.links.clone();
+    let node = links.listen_clients(ANY_PORT, &n(1), scene.upstreams[&n(1)]).await.unwrap();
     let mut client = tokio::net::TcpStream::connect(node).await.unwrap();
-    let run = scene.run(&[fault(Duration::ZERO, FOR_EVER, Kind::Idle, "clients-all")]);
+    let run = scene.run(&[for_ever(Kind::Idle, "clients-all")]);
     let injected = scene.host.next_event(|event| matches!(event, RunEvent::Fault { .. })).await;
     assert!(matches!(injected, RunEvent::Fault { leaves_quorum: Some(false), .. }), "{injected:?}");
     scene.phase(0, FaultPhase::Verified).await;
@@ -43,7 +43,7 @@ async fn request_to_an_idle_cluster_waits_and_no_answer_is_expected() {
         stats.bytes_held + stats.waited > 0
     })
     .await;
-    assert_eq!(scene.end(run).await.kinds[&Kind::Idle].effective, 1);
+    assert_eq!(count(&scene.end(run).await, Kind::Idle, FaultPhase::Effect), 1);
     within(client.read_exact(&mut [0])).await.unwrap();
 }
 
@@ -57,20 +57,20 @@ async fn links_open_when_the_last_overlapping_partition_heals() {
     let handle = scene.run(&faults);
     let healed = scene.phase(1, FaultPhase::Healed).await;
     assert_eq!(healed, "0 probes passed; 4 links are still held by other faults");
-    assert!(scene.cluster.links.rule(&Link::new(n(1), n(2))).held);
+    assert!(scene.links.rule(&Link::new(n(1), n(2))).held);
     assert!(within(handle).await.unwrap().unhealed.is_empty());
-    assert_eq!(scene.cluster.links.rule(&Link::new(n(1), n(2))), Rule::default());
+    assert_eq!(scene.links.rule(&Link::new(n(1), n(2))), Rule::default());
 }
 
 #[tokio::test]
 async fn connection_that_avoids_the_links_is_found() {
     let mut scene = Scene::not_started().await;
-    let direct = [scene.cluster.upstreams[&n(2)]];
-    scene.host.add_beating(&n(1), scene.cluster.upstreams[&n(1)], &direct).await;
+    let direct = [scene.upstreams[&n(2)]];
+    scene.host.add_beating(&n(1), scene.upstreams[&n(1)], &direct).await;
     for i in [1, 2] {
-        scene.cluster.processes.launch(&n(i)).await.unwrap();
+        scene.processes.launch(&n(i)).await.unwrap();
     }
-    eventually("the bypass is found", || !scene.cluster.links.audit().unwrap().is_empty()).await;
+    eventually("the bypass is found", || !scene.links.audit().unwrap().is_empty()).await;
     let (_, events) = scene.run_whole(&[]).await;
     let found = |event: &RunEvent| matches!(event, RunEvent::Bypass { detail, .. } if detail.contains("n1"));
     assert!(events.iter().any(found), "{events:#?}");
@@ -79,12 +79,10 @@ async fn connection_that_avoids_the_links_is_found() {
 #[tokio::test]
 async fn unattributed_connection_is_refused_and_reported() {
     let scene = Scene::new().await;
-    let links = &scene.cluster.links;
+    let links = &scene.links;
     let open = async |unattributed| {
-        let proxy = links
-            .listen_attributed(ANY_PORT, &n(1), scene.cluster.upstreams[&n(1)], unattributed)
-            .await
-            .unwrap();
+        let proxy =
+            links.listen_attributed(ANY_PORT, &n(1), scene.upstreams[&n(1)], unattributed).await.unwrap();
         tokio::net::TcpStream::connect(proxy).await.unwrap()
     };
     let mut refused = open(Unattributed::IsRefused).await;
@@ -104,8 +102,8 @@ async fn unattributed_connection_is_refused_and_reported() {
 async fn cut_between_two_nodes_holds_their_bytes_only() {
     let scene = Scene::new().await;
     let cut = Link::new(n(1), n(2));
-    scene.cluster.links.impose(FaultId(0), &cut, Rule::HOLD);
-    let held = |link: &Link| scene.cluster.links.stats()[link].bytes_held;
+    scene.links.impose(FaultId(0), &cut, Rule::HOLD);
+    let held = |link: &Link| scene.links.stats()[link].bytes_held;
     eventually("bytes wait", || held(&cut) > 0).await;
-    assert!(scene.cluster.links.stats().iter().all(|(link, stats)| *link == cut || stats.bytes_held == 0));
+    assert!(scene.links.stats().iter().all(|(link, stats)| *link == cut || stats.bytes_held == 0));
 }

@@ -210,9 +210,9 @@ async fn stopping_the_run_heals_and_skips_the_rest() {
         fault(FOR_EVER, FOR_EVER, Kind::Kill, "all"),
     ]);
     scene.phase(1, Verified).await;
-    let summary = scene.end(handle).await;
+    let events = scene.end(handle).await;
     scene.reports(2, Skipped, "the load was over").await;
-    assert_eq!((summary.kinds[&Kind::Pause].healed, summary.kinds[&Kind::Partition].healed), (1, 1));
+    assert_eq!([Kind::Pause, Kind::Partition].map(|kind| count(&events, kind, Healed)), [1, 1]);
     assert!((1..=NODES).all(|i| scene.tasks(i).none_stopped()));
 }
 

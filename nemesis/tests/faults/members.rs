@@ -104,8 +104,7 @@ async fn member_is_back_when_it_and_a_majority_list_all_members() {
         assert!(!scene.processes.votes(&n(1)));
         scene.system().lonely = lonely;
         scene.system().change_limit = Some(BEAT);
-        scene.end(handle).await;
-        assert_eq!(phases(scene.host.all_events(), 0).last(), Some(&phase), "{detail}");
+        assert_eq!(phases(&scene.end(handle).await, 0).last(), Some(&phase), "{detail}");
         scene.reports(0, phase, detail).await;
         assert!(scene.processes.votes(&n(1)));
     }

@@ -36,8 +36,7 @@ async fn faults_that_overlap_in_any_order_leave_a_whole_cluster() {
         let faults = plan(&nemeses, seed, 20, timing);
         let handle = scene.run(&faults);
         tokio::time::sleep(faults[FAULTS].at.into()).await;
-        scene.end(handle).await;
-        assert_eq!(first_failure(scene.host.all_events()), None, "{seed}: {nemeses:?}");
+        assert_eq!(first_failure(&scene.end(handle).await), None, "{seed}: {nemeses:?}");
         scene.flows().await;
     }
 }

@@ -1,7 +1,5 @@
 //! Faults of nodes with a switch.
 
-use std::time::Duration;
-
 use history::FaultPhase;
 use nemesis::Kind;
 
@@ -18,7 +16,7 @@ async fn packet_faults_are_applied_verified_and_healed() {
         ("mixture links n1→n2 n2→n3", "came twice"),
     ] {
         let Some(mut scene) = Scene::switched().await else { return };
-        let events = scene.run_one(fault(Duration::ZERO, A_LONG_WHILE, Kind::Packet, selector)).await;
+        let events = scene.run_one(for_long(Kind::Packet, selector)).await;
         let evidence = &details(&events, FaultPhase::Verified)[0];
         assert!(
             evidence.contains(shown) && !evidence.contains(&format!(" 0 {shown}")),
@@ -37,16 +35,15 @@ async fn link_and_process_faults_work_with_a_switch() {
         (Kind::Pause, "leader"),
     ] {
         let Some(mut scene) = Scene::switched().await else { return };
-        scene.run_one(fault(Duration::ZERO, A_LONG_WHILE, kind, selector)).await;
+        scene.run_one(for_long(kind, selector)).await;
     }
 }
 
 #[tokio::test]
 async fn killed_node_restarts_with_a_switch() {
     let Some(mut scene) = Scene::switched().await else { return };
-    let faults =
-        [fault(Duration::ZERO, A_LONG_WHILE, Kind::Packet, "loss all"), at_once(Kind::Kill, "leader")];
-    let (summary, events) = scene.run_whole(&faults).await;
+    let faults = [for_long(Kind::Packet, "loss all"), at_once(Kind::Kill, "leader")];
+    let (_, events) = scene.run_whole(&faults).await;
     assert_eq!(first_failure(&events), None, "{events:#?}");
-    assert_eq!((summary.kinds[&Kind::Kill].healed, summary.kinds[&Kind::Packet].healed), (1, 1));
+    assert_eq!([Kind::Kill, Kind::Packet].map(|kind| count(&events, kind, FaultPhase::Healed)), [1, 1]);
 }

@@ -104,8 +104,7 @@ async fn upgraded_nodes_run_the_new_executable_until_the_heal() {
 async fn node_keeps_the_new_version_when_the_downgrade_is_refused() {
     let (mut scene, run, other) = upgraded().await;
     std::fs::write(scene.directory.join("poison"), format!("fatal: {REFUSAL} by 1")).unwrap();
-    scene.end(run).await;
-    assert_eq!(first_failure(scene.host.all_events()), None);
+    assert_eq!(first_failure(&scene.end(run).await), None);
     assert!(all_execute(&scene, other));
     for i in 1..=NODES {
         let log = scene.host.log(&n(i));

@@ -161,6 +161,6 @@ async fn change_of_leader_is_no_effect_of_a_scenario() {
     scene.phase(0, Verified).await;
     scene.system().leader = Some(n(2));
     scene.phase(0, Skipped).await;
-    let tally = &scene.end(handle).await.kinds[&Kind::Scenario];
-    assert_eq!((tally.effective, tally.healed), (0, 1));
+    let events = scene.end(handle).await;
+    assert_eq!([Effect, Healed].map(|phase| count(&events, Kind::Scenario, phase)), [0, 1]);
 }

@@ -268,26 +268,6 @@ impl Cluster for FakeCluster {
     }
 }
 
-/// How often the faults of one kind have recorded an effect, and a heal.
-pub(crate) struct Tally {
-    pub(crate) effective: usize,
-    pub(crate) healed: usize,
-}
-
-/// The end of a run.
-pub(crate) struct Outcome {
-    pub(crate) kinds: BTreeMap<Kind, Tally>,
-    pub(crate) unhealed: Vec<String>,
-}
-
-impl Outcome {
-    fn of(summary: Summary, events: &[RunEvent]) -> Self {
-        let tally =
-            |kind| Tally { effective: count(events, kind, Effect), healed: count(events, kind, Healed) };
-        Self { kinds: Kind::ALL.map(|kind| (kind, tally(kind))).into(), unhealed: summary.unhealed }
-    }
-}
-
 pub(crate) type Run = tokio::task::JoinHandle<Summary>;
 
 pub(crate) struct Scene {
@@ -311,7 +291,7 @@ impl Scene {
 
     async fn start(self) -> Self {
         for i in 1..=NODES {
-            self.cluster.processes.launch(&n(i)).await.unwrap();
+            self.processes.launch(&n(i)).await.unwrap();
         }
         self.flows().await;
         self
@@ -332,7 +312,7 @@ impl Scene {
     /// A system without changes of members.
     pub(crate) async fn without_membership() -> Self {
         let scene = Self::new().await;
-        scene.cluster.system().members = None;
+        scene.system().members = None;
         scene
     }
 
@@ -426,16 +406,15 @@ impl Scene {
     }
 
     /// Runs faults to their end; returns the summary and all recorded events.
-    pub(crate) async fn run_whole(&mut self, faults: &[ScheduledFault]) -> (Outcome, Vec<RunEvent>) {
+    pub(crate) async fn run_whole(&mut self, faults: &[ScheduledFault]) -> (Summary, Vec<RunEvent>) {
         let summary = within(self.run(faults)).await.unwrap();
-        let events = self.host.unread();
-        (Outcome::of(summary, &events), events)
+        (summary, self.host.unread())
     }
 
     /// Runs faults of which none may fail, and that must leave a whole cluster; returns all recorded events.
     pub(crate) async fn run_well(&mut self, faults: &[ScheduledFault]) -> Vec<RunEvent> {
-        let (outcome, events) = self.run_whole(faults).await;
-        assert_eq!((first_failure(&events), outcome.unhealed), (None, Vec::new()), "{faults:?}: {events:#?}");
+        let (summary, events) = self.run_whole(faults).await;
+        assert_eq!((first_failure(&events), summary.unhealed), (None, Vec::new()), "{faults:?}: {events:#?}");
         self.flows().await;
         events
     }
@@ -453,13 +432,12 @@ impl Scene {
         (run, self.phase(0, Verified).await)
     }
 
-    /// Stops a run, after which the cluster must be whole.
-    pub(crate) async fn end(&mut self, run: Run) -> Outcome {
+    /// Stops a run, after which the cluster must be whole; returns all recorded events.
+    pub(crate) async fn end(&mut self, run: Run) -> Vec<RunEvent> {
         self.stop.send_replace(true);
-        let summary = within(run).await.unwrap();
-        assert_eq!(summary.unhealed, [""; 0]);
+        assert_eq!(within(run).await.unwrap().unhealed, [""; 0]);
         self.stop.send_replace(false);
-        Outcome::of(summary, self.host.all_events())
+        self.host.all_events().to_vec()
     }
 
     /// Waits until a fault reaches a phase; returns its detail.
