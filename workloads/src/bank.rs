@@ -95,3 +95,26 @@ fn transfer(update: &Update, balances: &[Option<i64>]) -> Decision {
     let write = |place: usize, value| Step::Write { key: update.reads[place].clone(), value };
     Decision::Change(vec![write(0, from - amount), write(1, to + amount)], Value::Null)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Completion;
+    use crate::memory::{Store, perform};
+
+    #[test]
+    fn account_can_be_emptied_but_not_overdrawn_nor_opened_again() {
+        let (mut store, opening) = (Store::default(), Bank.opening_templates().remove(0));
+        let pay = |amount: i64| {
+            let (argument, reads) = (json!(["a0", "a1", amount]), vec![account(0), account(1)]);
+            Template::from(Update { function: "transfer", key: None, argument, reads, decide: transfer })
+        };
+        perform(&mut store, &opening);
+        assert_eq!(perform(&mut store, &pay(FIRST_BALANCE + 1)), Completion::Ok(json!(false)));
+        assert_eq!(perform(&mut store, &pay(FIRST_BALANCE)), Completion::Ok(Value::Null));
+        // An opening with an unknown outcome is repeated.
+        perform(&mut store, &opening);
+        let Completion::Ok(balances) = perform(&mut store, &read()) else { panic!("the read failed") };
+        assert_eq!(json!([balances[0], balances[1]]), json!([["a0", 0], ["a1", 2 * FIRST_BALANCE]]));
+    }
+}

@@ -76,3 +76,27 @@ fn release_if_held(update: &Update, found: &[Option<i64>]) -> Decision {
 fn hold(update: &Update, holder: i64) -> Step {
     Step::Write { key: update.object().to_owned(), value: holder }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Completion;
+    use crate::memory::{Store, perform};
+
+    #[test]
+    fn only_the_holder_releases_a_lock_and_refusals_use_no_token() {
+        let (mut store, key) = (Store::default(), || "m0".to_owned());
+        let not_held = Completion::Fail("not held: it was not acquired".into());
+        for (template, expected) in [
+            (release(key(), 1), not_held.clone()),
+            (acquire(key(), 1), Completion::Ok(json!(1))),
+            (release(key(), 2), not_held.clone()),
+            (acquire(key(), 2), Completion::Ok(json!(false))),
+            (release(key(), 1), Completion::Ok(Value::Null)),
+            (release(key(), 1), not_held),
+            (acquire(key(), 2), Completion::Ok(json!(2))),
+        ] {
+            assert_eq!(perform(&mut store, &template), expected, "{template:?}");
+        }
+    }
+}

@@ -307,4 +307,14 @@ mod tests {
         let send = Action::Send(message("a", 7));
         assert_eq!(send.observed(&json!([["append", "a", 7], ["r", "a", [5]]])), Value::Null);
     }
+
+    #[test]
+    fn failed_poll_keeps_the_offsets_and_ends_the_repetition() {
+        let mut consumer = Consumer::default();
+        consumer.learn("txn", &Completion::Ok(json!([[["a", 4, 7]], 0])));
+        assert!(consumer.may_have_more);
+        consumer.learn("poll", &Completion::Fail("timeout".into()));
+        assert!(!consumer.may_have_more);
+        assert_eq!(Vec::from_iter(consumer.resolve(poll()).positions().values().copied()), [5, 0]);
+    }
 }

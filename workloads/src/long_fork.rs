@@ -74,3 +74,26 @@ fn read(group: u64) -> Template {
     };
     Update { function: "read", key: None, argument: json!(elements), reads, decide }.into()
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::Invocation;
+
+    #[test]
+    fn no_element_is_inserted_twice_with_any_number_of_workers() {
+        for workers in 1..=8 {
+            let mut inserted = BTreeSet::new();
+            for (worker, i) in (0..workers).flat_map(|worker| (0..20).map(move |i| (worker, i))) {
+                if let Template::Known(Invocation::Update(update)) = template(1, worker, workers, i)
+                    && update.function == "insert"
+                {
+                    assert!(inserted.insert(update.number()), "{update:?} with {workers} workers");
+                }
+            }
+            assert_eq!(inserted.len(), 10 * workers as usize);
+        }
+    }
+}

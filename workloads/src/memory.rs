@@ -296,6 +296,11 @@ pub(crate) fn request(template: Template) -> Request {
     request
 }
 
+/// The outcome of an operation of a worker that has observed nothing.
+pub(crate) fn perform(store: &mut Store, template: &Template) -> Completion {
+    now(Observed::default().resolve(template).unwrap().perform(store))
+}
+
 /// The first requests of each of ten workers, in turns.
 pub(crate) fn requests(workload: &dyn Workload, each: u64) -> impl Iterator<Item = Request> {
     (0..each).flat_map(move |i| (0..10).map(move |worker| request(workload.template(1, worker, 10, i))))

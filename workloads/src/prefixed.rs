@@ -98,4 +98,17 @@ mod tests {
             assert_eq!(now(client.invoke(&request)), Completion::Ok(answer), "{request:?}");
         }
     }
+
+    /// A key without the prefix would change data of others.
+    #[test]
+    fn every_key_of_a_users_function_gets_the_prefix() {
+        let client = Prefixed::new(Box::new(Echo), "run-".to_owned());
+        let own = |key: Option<&str>| Request::Own {
+            function: "sell",
+            key: key.map(str::to_owned),
+            value: json!("k1"),
+        };
+        assert_eq!(client.sent(&own(Some("k1"))), own(Some("run-k1")));
+        assert_eq!(client.sent(&own(None)), own(None));
+    }
 }

@@ -372,4 +372,24 @@ mod tests {
         latest.remove(&last);
         assert_eq!(latest.get(&last), None);
     }
+
+    #[test]
+    fn only_what_changed_or_read_a_register_changes_the_expected_value() {
+        let key = || String::from("k");
+        let mut observed = Observed::default();
+        for (request, result, expected) in [
+            (Request::Create { key: key(), value: 1 }, json!(false), None),
+            (Request::Create { key: key(), value: 2 }, json!(true), Some(2)),
+            (Request::Cas { key: key(), expected: 2, new: 3 }, json!(false), Some(2)),
+            (Request::Cas { key: key(), expected: 2, new: 4 }, json!(true), Some(4)),
+            (Request::Write { key: "other".into(), value: 5 }, Value::Null, Some(4)),
+            (Request::Delete { key: key() }, Value::Null, None),
+            (Request::Write { key: key(), value: 6 }, Value::Null, Some(6)),
+            (Request::Read { key: key() }, Value::Null, None),
+        ] {
+            observed.learn(&Invocation::Request(request.clone()), &Completion::Ok(result));
+            let next = observed.resolve(&Template::CasFromLastObserved { key: key(), new: 9 }).unwrap();
+            assert_eq!(next.argument(), json!([expected, 9]), "after {request:?}");
+        }
+    }
 }

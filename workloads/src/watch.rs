@@ -83,3 +83,21 @@ fn final_templates(used: u64) -> Vec<Template> {
         })
         .collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::memory::request;
+
+    /// A write without an answer would end their connections.
+    #[test]
+    fn exactly_the_workers_with_open_watches_never_write() {
+        for worker in 0..6 {
+            let templates = || (0..100).map(|i| template(1, worker, 6, i));
+            let keeps_watching =
+                templates().any(|template| matches!(template, Template::KeepWatching { .. }));
+            let only_reads = templates().all(|template| request(template).is_read());
+            assert_eq!((keeps_watching, only_reads), (worker >= 4, worker >= 4), "worker {worker}");
+        }
+    }
+}
