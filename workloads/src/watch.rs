@@ -11,8 +11,9 @@
 
 use checker::watch;
 
-use crate::generator::{mix, reserve, unique};
+use crate::generator::{mix, unique};
 use crate::keys::{Distribution, Keys};
+use crate::workload::only_reads;
 use crate::{Feature, Properties, Request, Rng, Simple, Template};
 
 const KEYS: Keys = Keys { prefix: "w", busy: 4, templates_each: 60, distribution: Distribution::Uniform };
@@ -54,7 +55,7 @@ pub(crate) const WATCH: Simple = Simple {
 };
 
 fn template(seed: u64, worker: u32, workers: u32, i: u64) -> Template {
-    if reserve(worker, workers, 3) == 2 {
+    if only_reads(worker, workers) {
         return match i % FUTURE_EVERY {
             1 => Request::TakeChanges { key: FUTURE_KEY.to_owned(), after: FUTURE }.into(),
             _ => Template::KeepWatching { key: LASTING_KEY.to_owned() },
@@ -96,8 +97,8 @@ mod tests {
             let templates = || (0..100).map(|i| template(1, worker, 6, i));
             let keeps_watching =
                 templates().any(|template| matches!(template, Template::KeepWatching { .. }));
-            let only_reads = templates().all(|template| request(template).is_read());
-            assert_eq!((keeps_watching, only_reads), (worker >= 4, worker >= 4), "worker {worker}");
+            let never_writes = templates().all(|template| request(template).is_read());
+            assert_eq!((keeps_watching, never_writes), (worker >= 4, worker >= 4), "worker {worker}");
         }
     }
 }
