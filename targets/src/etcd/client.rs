@@ -89,7 +89,7 @@ impl EtcdClient {
                 range["revision"] = revision.as_str().into();
             }
             let answer = http::exchange(self.post("kv/range", &range)).await?;
-            let (page, unreadable) = (answer.json::<Page<E>>()?, || unreadable(&answer.body));
+            let (page, unreadable) = (answer.json::<Response<E>>()?, || unreadable(&answer.body));
             // Responses have the latest revision in their header, whatever the request says.
             let revision = revision.get_or_insert(page.header.revision);
             let mut last = None;
@@ -188,10 +188,13 @@ fn transaction(guards: &[Guard], steps: &[Step], serializable: bool) -> Value {
 /// A response of the gateway. A missing `kvs` is empty, and a missing `succeeded` is false. The header is required: it
 /// distinguishes a response of etcd from any other JSON object.
 #[derive(Deserialize)]
-struct Response {
+struct Response<E = KeyValue> {
     header: Header,
+    #[serde(default = "Vec::new")]
+    kvs: Vec<E>,
+    /// Whether the range has further keys.
     #[serde(default)]
-    kvs: Vec<KeyValue>,
+    more: bool,
     /// The number of deleted keys, unless it is zero.
     deleted: Option<String>,
     #[serde(default)]
@@ -205,17 +208,6 @@ impl Response {
     fn revision(&self) -> Option<i64> {
         self.header.revision.parse().ok()
     }
-}
-
-/// A part of a range.
-#[derive(Deserialize)]
-struct Page<E> {
-    header: Header,
-    #[serde(default = "Vec::new")]
-    kvs: Vec<E>,
-    /// Whether the range has further keys.
-    #[serde(default)]
-    more: bool,
 }
 
 #[derive(Deserialize)]
