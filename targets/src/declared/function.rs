@@ -72,38 +72,33 @@ impl Function {
     /// The function that answers a request, and the values of its placeholders; `None` for requests that no function answers.
     /// `texts` makes the values of registers texts of different lengths.
     pub(super) fn of(request: &Request, texts: bool) -> Option<(Self, Vec<(&'static str, String)>)> {
-        let mut arguments = Vec::with_capacity(4);
-        arguments.extend(request.key().map(|key| ("key", key.to_owned())));
         let register = |value: &i64| if texts { sized::text(*value) } else { value.to_string() };
-        match request {
-            Request::Read { .. } | Request::Delete { .. } | Request::ReadAll | Request::Dequeue { .. } => {}
-            Request::Write { value, .. } | Request::Create { value, .. } => {
-                arguments.push(("value", register(value)));
-            }
+        let (function, mut arguments) = match request {
+            Request::Read { .. } => (Self::Read, vec![]),
+            Request::Write { value, .. } => (Self::Write, vec![("value", register(value))]),
             Request::Cas { expected, new, .. } => {
-                arguments.extend([("expected", register(expected)), ("new", register(new))]);
+                (Self::Cas, vec![("expected", register(expected)), ("new", register(new))])
             }
-            Request::Add { element: value } | Request::Enqueue { value, .. } => {
-                arguments.push(("value", value.to_string()));
-            }
-            Request::Grant { seconds, .. } | Request::Renew { seconds, .. } => {
-                arguments.push(("seconds", seconds.to_string()));
-            }
-            Request::Own { value, .. } => {
+            Request::Delete { .. } => (Self::Delete, vec![]),
+            Request::Create { value, .. } => (Self::Create, vec![("value", register(value))]),
+            Request::Add { element } => (Self::Add, vec![("value", element.to_string())]),
+            Request::ReadAll => (Self::Elements, vec![]),
+            Request::Enqueue { value, .. } => (Self::Enqueue, vec![("value", value.to_string())]),
+            Request::Dequeue { .. } => (Self::Dequeue, vec![]),
+            Request::Grant { seconds, .. } => (Self::Grant, vec![("seconds", seconds.to_string())]),
+            Request::Renew { seconds, .. } => (Self::Renew, vec![("seconds", seconds.to_string())]),
+            Request::Own { function, value, .. } => {
                 let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-                arguments.push(("value", text(value)));
+                let mut arguments = vec![("value", text(value))];
                 // A pair is also the argument of a compare-and-set.
                 if let Some([expected, new]) = value.as_array().map(Vec::as_slice) {
                     arguments.extend([("expected", text(expected)), ("new", text(new))]);
                 }
+                (Self::named(function), arguments)
             }
             _ => return None,
-        }
-        let function = match request {
-            Request::Create { .. } => Self::Create,
-            Request::ReadAll => Self::Elements,
-            _ => Self::named(request.function()),
         };
+        arguments.extend(request.key().map(|key| ("key", key.to_owned())));
         Some((function, arguments))
     }
 

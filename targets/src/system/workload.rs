@@ -25,8 +25,7 @@ impl System {
 
     /// The one with that name.
     pub fn own_workload(&self, name: &str) -> Option<Definition> {
-        let (_, workload) = self.description.workload.iter().find(|(known, _)| known.get_ref() == name)?;
-        Some(self.definition(name, workload))
+        self.own_workloads().into_iter().find(|workload| workload.name == name)
     }
 
     /// Names of files stay relative to the folder of the description, because a run keeps a copy of them.
