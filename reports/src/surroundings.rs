@@ -71,12 +71,7 @@ enum Object {
 
 impl Object {
     fn of(history: &Operations, anomaly: &Anomaly, proof: &[usize]) -> Self {
-        let mut functions = Vec::new();
-        for function in proof.iter().map(|at| history.function(*at)) {
-            if !functions.contains(&function) {
-                functions.push(function);
-            }
-        }
+        let functions = distinct(proof.iter().map(|at| history.function(*at)));
         let is_transaction = |function: &NameId| history.names().get(*function) == Some("txn");
         if !functions.iter().any(is_transaction) {
             return Self::Key(history.key(proof[0]), functions);
