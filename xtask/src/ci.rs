@@ -48,15 +48,15 @@ fn runs(root: &Path, meanwhile: impl FnOnce() -> anyhow::Result<()> + Send) -> a
 
 fn lints(root: &Path) -> anyhow::Result<()> {
     step("programs in Python", || examples::check_python(root))?;
-    step("load generator of the benchmarks", node::test_generator)?;
+    if checker::go_version().is_some() {
+        step("Go program of the benchmarks", || checker::test_go(root))?;
+        step("examples in Go", || examples::check_go(root))?;
+    } else {
+        println!("== skipped: the programs in Go, because there is no Go on this machine");
+    }
+    step("load generator of the benchmarks", node::lint_generator)?;
     // Without `--release`: they lock the directory of their profile, and builds of the tests would wait for it.
     step("clippy", || cargo("clippy --workspace --all-targets --features mutants -- -D warnings"))?;
     step("clippy without mutants", || cargo("clippy --workspace --all-targets -- -D warnings"))?;
-    step("documentation", || cargo("doc --workspace --no-deps --document-private-items"))?;
-    if checker::go_version().is_none() {
-        println!("== skipped: the programs in Go, because there is no Go on this machine");
-        return Ok(());
-    }
-    step("Go program of the benchmarks", || checker::test_go(root))?;
-    step("examples in Go", || examples::check_go(root))
+    step("documentation", || cargo("doc --workspace --no-deps --document-private-items"))
 }

@@ -1,8 +1,8 @@
-//! What takes longer than continuous integration may: the tests without mutants and without privileges, a million random histories for
-//! each comparison of a checker with an oracle, larger scopes of the model checker, all acceptance runs, runs of servers without a
-//! bug, documented bugs of released servers, a campaign on Slurm, every scenario, and then pairs of a workload and a fault on our
-//! Raft server until the time is used up. The seed draws their order, and is the day unless it is given, so every night has other
-//! pairs.
+//! What takes longer than continuous integration may: the tests without mutants and without privileges, those of the load
+//! generator, a million random histories for each comparison of a checker with an oracle, larger scopes of the model checker, all
+//! acceptance runs, all systems, runs of servers without a bug, documented bugs of released servers, a campaign on Slurm, every
+//! scenario, and then pairs of a workload and a fault on our Raft server until the time is used up. The seed draws their order,
+//! and is the day unless it is given, so every night has other pairs.
 
 use std::path::Path;
 use std::process::Command;
@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::ensure;
 
 use crate::command_line::minutes;
-use crate::{acceptance, bugs, campaigns, cargo, slurm, step, systems, unprivileged};
+use crate::{acceptance, bench, bugs, campaigns, cargo, slurm, step, systems, unprivileged};
 
 /// How many random histories each comparison has.
 const HISTORIES: &str = "1000000";
@@ -37,6 +37,7 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     println!("== budget {} min, --seed {seed}", budget.as_secs() / 60);
     step("tests of a build without mutants", || cargo("test --workspace --release"))?;
     step("tests without privileges", unprivileged::run)?;
+    step("load generator of the benchmarks", bench::node::test_generator)?;
     step("checkers and oracles", || compare_checkers(root, seed))?;
     step("larger scopes of the model checker", || {
         cargo("test --workspace --release --test model -- --ignored")

@@ -24,9 +24,8 @@ const DEFAULT: &str = "default";
 const TWIN: &str = "twin.toml";
 /// Servers of Maven are a hundred megabytes.
 const INSTALL_LIMIT: Duration = Duration::from_secs(900);
-/// What continuous integration runs: the cheapest systems, each with one known-bad setting.
-const SAMPLE: [&str; 4] =
-    ["redis-sentinel/default", "redis-sentinel/isolated-master", "nats/default", "nats/direct-reads"];
+/// What continuous integration runs: a system that need not be compiled, also with a known-bad setting.
+const SAMPLE: [&str; 2] = ["redis-sentinel/default", "redis-sentinel/isolated-master"];
 
 /// Which systems, and how often.
 #[derive(Debug, clap::Args)]

@@ -233,10 +233,14 @@ impl Drop for Process {
     }
 }
 
-/// Lints and tests the load generator.
-pub(crate) fn test_generator() -> anyhow::Result<()> {
+/// Lints the load generator.
+pub(crate) fn lint_generator() -> anyhow::Result<()> {
     cargo(&format!("fmt --check {MANIFEST}"))?;
-    cargo(&format!("clippy {MANIFEST} {TARGET} --all-targets -- -D warnings"))?;
+    cargo(&format!("clippy {MANIFEST} {TARGET} --all-targets -- -D warnings"))
+}
+
+/// Tests the load generator, which takes longer to compile than to lint.
+pub(crate) fn test_generator() -> anyhow::Result<()> {
     cargo(&format!("test {MANIFEST} {TARGET} --quiet"))
 }
 

@@ -22,9 +22,9 @@ use rustix::process::{Signal, set_parent_process_death_signal, setsid};
 use super::report::Report;
 use super::work_folder;
 use crate::command_line::minutes;
-pub(crate) use cluster::test_generator;
 pub(super) use cluster::{Cluster, Program, SHAKEDOWN, build_generator};
 use cluster::{ETCD, KEYS, VALUE_BYTES};
+pub(crate) use cluster::{lint_generator, test_generator};
 use rounds::Bench;
 
 /// The word after which this program measures, in a session of its own.
