@@ -42,8 +42,7 @@ impl Row {
     }
 }
 
-/// Runs a campaign with further arguments, and keeps it in a folder. Runs that a budget left out are accepted; with `is_strict` all
-/// others must have passed, else they may also have covered too little.
+/// Runs a campaign with further arguments, and keeps it in a folder. Its runs must be acceptable to [`judge`].
 pub(crate) fn run(
     shakedown: &Path,
     (name, is_strict): (&str, bool),
@@ -51,11 +50,19 @@ pub(crate) fn run(
     folder: &Path,
 ) -> anyhow::Result<Vec<Row>> {
     let rows = rows(shakedown, Path::new(&format!("xtask/campaigns/{name}.toml")), more, folder)?;
+    judge(&rows, is_strict).with_context(|| format!("the campaign {name} in {}", folder.display()))?;
+    Ok(rows)
+}
+
+/// Runs that a budget left out are accepted; with `is_strict` all others must have passed, else they may also have covered too
+/// little.
+fn judge(rows: &[Row], is_strict: bool) -> anyhow::Result<()> {
     let is_accepted =
         |row: &Row| row.has_passed() || row.status == "not-run" || row.status == "unknown" && !is_strict;
-    ensure!(rows.iter().any(Row::has_passed), "no run of the campaign {name} passed");
-    ensure!(rows.iter().all(is_accepted), "the campaign {name} failed; see {}", folder.display());
-    Ok(rows)
+    let wrong: Vec<&str> = rows.iter().filter(|row| !is_accepted(row)).map(|row| &*row.cell).collect();
+    ensure!(wrong.is_empty(), "otherwise than expected: {}", wrong.join(", "));
+    ensure!(rows.iter().any(Row::has_passed), "no run passed");
+    Ok(())
 }
 
 /// Runs the campaign with this `campaign.toml` below `work`, in place of the last one there.
@@ -82,4 +89,31 @@ fn rows(shakedown: &Path, file: &Path, more: &[&str], folder: &Path) -> anyhow::
 /// The planned runs of the campaign in a folder.
 pub(crate) fn summary(folder: &Path) -> anyhow::Result<Vec<Row>> {
     Ok(crate::read_json::<Summary>(&folder.join("summary.json"))?.runs)
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    pub(crate) fn row(cell: &str, status: &str) -> Row {
+        Row { run: 1, cell: cell.to_owned(), seed: 1, status: status.to_owned(), result: None }
+    }
+
+    #[test]
+    fn campaign_needs_a_passed_run_and_no_failed_one() {
+        for (statuses, strict, lenient) in [
+            (&["passed", "not-run"][..], "", ""),
+            (&["passed", "unknown"], "otherwise than expected: unknown", ""),
+            (&["passed", "failed"], "otherwise than expected: failed", "otherwise than expected: failed"),
+            (&["not-run", "unknown"], "otherwise than expected: unknown", "no run passed"),
+            (&[], "no run passed", "no run passed"),
+        ] {
+            let rows = Vec::from_iter(statuses.iter().map(|status| row(status, status)));
+            let error = |is_strict| judge(&rows, is_strict).err().map(|error| error.to_string());
+            assert_eq!(
+                [true, false].map(|is_strict| error(is_strict).unwrap_or_default()),
+                [strict, lenient]
+            );
+        }
+    }
 }

@@ -179,3 +179,37 @@ fn day() -> u64 {
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("invariant: xtask is a folder of the workspace")
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Barrier;
+
+    use super::*;
+
+    #[test]
+    fn every_job_is_done_once() {
+        let done = Mutex::new(Vec::new());
+        let work = |job| {
+            done.lock().unwrap().push(job);
+            Ok(())
+        };
+        in_parallel(0..100, work).unwrap();
+        let mut done = done.into_inner().unwrap();
+        done.sort_unstable();
+        assert_eq!(done, Vec::from_iter(0..100));
+    }
+
+    #[test]
+    fn failure_on_either_thread_is_the_result() {
+        let caller = thread::current().id();
+        for fails_in_caller in [true, false] {
+            let both_have_a_job = Barrier::new(2);
+            let work = |_| {
+                both_have_a_job.wait();
+                ensure!((thread::current().id() == caller) != fails_in_caller, "the job failed");
+                Ok(())
+            };
+            assert_eq!(in_parallel(0..2, work).unwrap_err().to_string(), "the job failed");
+        }
+    }
+}

@@ -231,3 +231,36 @@ fn results(root: &Path) -> anyhow::Result<All> {
     let file = root.join(RESULTS);
     if file.exists() { crate::read_json(&file) } else { Ok(All::new()) }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::campaigns::Ended;
+    use crate::campaigns::tests::row;
+
+    #[test]
+    fn results_add_up_until_the_server_has_another_version() {
+        let root = tempfile::tempdir().unwrap();
+        fs::create_dir(root.path().join("bench")).unwrap();
+        let system = System { name: "kv".to_owned(), ..toml::from_str("").unwrap() };
+        let after = |seed, status, outcome: &str, version: &str| {
+            let (outcome, target_version) = (outcome.to_owned(), version.to_owned());
+            let result = Some(Ended { outcome, target_version, reason: String::new(), directory: None });
+            let rows = [Row { seed, result, ..row("kv.default/set", status) }];
+            record(root.path(), &[(&system, DEFAULT)], &rows).unwrap();
+            let Results { version, outcomes, .. } = &results(root.path()).unwrap()["kv"][DEFAULT];
+            format!("{version} {outcomes:?}")
+        };
+        assert_eq!(after(1, "passed", "valid", "1.0"), r#"1.0 {1: "valid"}"#);
+        assert_eq!(after(1, "error", "infrastructure", "2.0"), r#"1.0 {1: "valid"}"#);
+        assert_eq!(after(2, "failed", "violation", "unknown"), r#"1.0 {1: "valid", 2: "other violation"}"#);
+        assert_eq!(after(3, "passed", "violation", "2.0"), r#"2.0 {3: "violation"}"#);
+    }
+
+    #[test]
+    fn every_run_of_a_system_must_pass() {
+        assert!(passed(&[row("a", "passed")]).is_ok());
+        let error = passed(&[row("a", "passed"), row("b", "unknown"), row("c", "not-run")]).unwrap_err();
+        assert_eq!(error.to_string(), "otherwise than expected: b, c");
+    }
+}

@@ -133,4 +133,27 @@ mod tests {
             "[package]\nname = 1\n[dependencies]\nserde = \"1\"\ntokio.workspace = true\n\n[lints]\nx = 1\n";
         assert_eq!(dependencies(manifest).unwrap(), ["serde", "tokio"]);
     }
+
+    #[test]
+    fn only_the_command_line_may_name_itself_and_the_liar() {
+        let complaints =
+            |file: &str, name: &str| source(Path::new(file), &format!("//! Doc.\nuse {name};\n"));
+        let outside = "harness/src/plan.rs: only the command line may use harness/src/cli";
+        assert_eq!(complaints("harness/src/plan.rs", "crate::cli::run"), [outside]);
+        assert!(complaints("harness/src/cli/rerun.rs", "crate::cli::run").is_empty());
+        let other = "harness/src/cli/run.rs: only harness/src/cli/liar.rs may name the crate liar";
+        assert_eq!(complaints("harness/src/cli/run.rs", "liar::Injection"), [other]);
+        assert!(complaints("harness/src/cli/liar.rs", "liar::Injection").is_empty());
+    }
+
+    #[test]
+    fn dependency_on_a_higher_layer_or_on_a_runtime_is_seen() {
+        let root = tempfile::tempdir().unwrap();
+        let manifest = "[dependencies]\nharness = '1'\nhistory = '1'\nserde = '1'\ntokio = '1'\n";
+        std::fs::create_dir(root.path().join("checker")).unwrap();
+        std::fs::write(root.path().join("checker/Cargo.toml"), manifest).unwrap();
+        let higher = "checker may not depend on harness (see the layers in ARCHITECTURE.md)";
+        let complaints = layer(root.path(), "checker", &["history"]).unwrap();
+        assert_eq!(complaints, [higher, "checker may not use tokio"]);
+    }
 }
