@@ -280,6 +280,13 @@ mod tests {
     }
 
     #[test]
+    fn stale_read_leaves_writes_alone() {
+        let mut store = always(Anomaly::StaleRead);
+        store.execute(&append("1"));
+        assert_eq!(stored(&mut store), Value::List(vec!["1".into()]));
+    }
+
+    #[test]
     fn effect_of_a_write_contradicts_its_reply() {
         let list = |elements: &[&str]| Value::List(elements.iter().map(|&e| e.to_owned()).collect());
         for (anomaly, at_first, later) in [

@@ -137,3 +137,11 @@ fn hole_that_was_not_saved_is_lost_with_the_power() {
     cut_files(&disk.inodes, None).unwrap();
     assert_eq!(disk.text("a/old"), "a/old");
 }
+
+/// Inodes are known by their numbers, which another file system uses too.
+#[test]
+fn mount_below_the_backing_directory_is_refused() {
+    let inodes = Inodes::open("/".as_ref(), None).unwrap();
+    let error = inodes.look_up(&inodes.get(ROOT).unwrap(), "proc".as_ref()).unwrap_err();
+    assert_eq!(error.kind(), io::ErrorKind::CrossesDevices);
+}

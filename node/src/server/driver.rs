@@ -351,3 +351,64 @@ impl Driver {
 fn jitter() -> Jitter {
     Jitter(random() as u16)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::machine::{Action, Command, Expected};
+
+    impl Driver {
+        fn ask(&mut self, operation: Operation) -> oneshot::Receiver<Reply> {
+            let (reply, replied) = oneshot::channel();
+            self.admit(Request { operation, reply });
+            replied
+        }
+
+        /// Steps until everything is durable, without a tick.
+        async fn settle(&mut self) {
+            loop {
+                let effects = self.step();
+                let writes = effects.persist.is_some();
+                self.perform(effects);
+                if !writes {
+                    return;
+                }
+                self.inputs.push(Input::Persisted(self.wal.results.recv().await.expect("a durable write")));
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn watcher_gets_a_change_without_waiting_for_a_tick() {
+        let (directory, any) = (tempfile::tempdir().expect("a directory"), ([127, 0, 0, 1], 0).into());
+        let options = Options {
+            id: "n1".to_owned(),
+            data: directory.path().to_owned(),
+            client: any,
+            peer: any,
+            cluster: [("n1".to_owned(), any)].into(),
+            cluster_token: String::new(),
+            join: false,
+            snapshot_entries: 1000,
+            heartbeat: TICK,
+            election: 10 * TICK,
+            trace: None,
+            lease_reads: false,
+            mutant: None,
+        };
+        let listeners = Listeners::bind(any, any).await.expect("free ports");
+        let mut driver = Driver::open(&options, &listeners).expect("an empty directory");
+        while driver.core.status().role != RoleName::Leader {
+            sleep_until(driver.next_tick).await;
+            driver.tick();
+            driver.settle().await;
+        }
+        let watch = Watch { selection: Selection::Key("k".into()), next: None, waits: true };
+        let mut watched = driver.ask(Operation::Watch(watch));
+        let command = Command::Put { key: "k".into(), expected: Expected::Anything, value: "v".into() };
+        let _written = driver.ask(Operation::Write(Action::Write { in_session: None, command }));
+        driver.settle().await;
+        let reply = watched.try_recv();
+        assert!(matches!(&reply, Ok(Reply::Changes { batch, .. }) if batch.changes.len() == 1), "{reply:?}");
+    }
+}

@@ -1,13 +1,14 @@
 //! The client and the administration of the Raft server, with a mock leader and a mock follower.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::Receiver;
 
 use history::NodeId;
 use serde_json::json;
 use targets::raft::Raft;
 use targets::{Leadership, Peer, Target};
-use workloads::Request;
 use workloads::request::Copies;
+use workloads::{Completion, Request};
 
 use crate::servers::{answer, serve};
 use crate::{eventually, options, outcome, read, write};
@@ -40,6 +41,25 @@ async fn members_are_accepted_only_from_a_node_that_is_up_to_date() {
     }
     let lagging = membership.members(&nodes[2], &nodes).await;
     assert_eq!(lagging.unwrap_err(), "it has applied 6 of 7 committed entries".into());
+}
+
+#[tokio::test]
+async fn client_reads_members_only_after_their_change_is_committed() {
+    let status = json!({"role": "leader", "leader": "n1", "term": 3, "applied": 7, "commit": 7, "last_index": 8, "damaged": false});
+    let asked = AtomicU64::new(0);
+    let (address, _requests) = serve(move |request| {
+        if !request.starts_with("GET /members") {
+            return answer(200, &status);
+        }
+        let index = asked.fetch_add(1, Ordering::Relaxed);
+        let committed = index == 2;
+        answer(
+            200,
+            json!({"voters": ["n1"], "outgoing": [], "learners": [], "index": index, "committed": committed}),
+        )
+    });
+    let completion = Raft.client(&options(&[address], true)).invoke(&Request::Members).await;
+    assert_eq!(completion, Completion::Ok(json!([2, ["n1"]])));
 }
 
 #[tokio::test]
