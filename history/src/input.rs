@@ -20,7 +20,7 @@ const PART_BYTES: usize = 64 << 10;
 const PARTS: usize = 8;
 /// The maximum length of a byte order mark.
 const MARK_BYTES: u64 = 4;
-/// How much is read at a time of UTF-16, and of a growing file.
+/// How much UTF-16 is converted at a time.
 const CHUNK_BYTES: usize = 16 << 10;
 
 /// The first bytes of a gzip file.
@@ -169,27 +169,34 @@ pub(crate) fn open_growing(
     wait: impl FnMut() -> bool + 'static,
 ) -> Result<Box<dyn BufRead>, ReadError> {
     let open = || {
-        let mut input = growing(File::open(path)?, wait);
+        let growing = GrowingFile { file: File::open(path)?, wait: Box::new(wait), is_over: false };
+        let mut input = BufReader::new(growing);
         if input.fill_buf()?.starts_with(&GZIP_MAGIC) {
             return Err(invalid("the file is compressed and therefore complete; check it without --follow"));
         }
-        utf8(input)
+        utf8(Box::new(input))
     };
     open().map_err(|error| Stop::of_read(1, error).in_file(path))
 }
 
-/// The content of a file to which another process appends.
-fn growing(mut file: File, mut wait: impl FnMut() -> bool + 'static) -> Box<dyn BufRead> {
-    let (mut chunk, mut is_over) = (vec![0; CHUNK_BYTES], false);
-    from_parts(move || {
-        let read = file.read(&mut chunk)?;
-        let is_end = read == 0 && is_over;
-        if read == 0 && !is_over {
-            // Data that was appended before `wait` returned is in the next part.
-            is_over = !wait();
+/// A file to which another process appends.
+struct GrowingFile {
+    file: File,
+    wait: Box<dyn FnMut() -> bool>,
+    is_over: bool,
+}
+
+impl Read for GrowingFile {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        loop {
+            let read = self.file.read(buffer)?;
+            if read > 0 || self.is_over {
+                return Ok(read);
+            }
+            // Data that was appended before `wait` returned is read in the next iteration.
+            self.is_over = !(self.wait)();
         }
-        Ok((!is_end).then(|| chunk[..read].to_vec()))
-    })
+    }
 }
 
 /// Replaces the reason of an invalid line if the gzip file is damaged. Its checksum is at the end of the file, so changed lines
