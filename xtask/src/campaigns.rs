@@ -59,9 +59,15 @@ pub(crate) fn run(
 fn judge(rows: &[Row], is_strict: bool) -> anyhow::Result<()> {
     let is_accepted =
         |row: &Row| row.has_passed() || row.status == "not-run" || row.status == "unknown" && !is_strict;
+    require(rows, is_accepted)?;
+    ensure!(rows.iter().any(Row::has_passed), "no run passed");
+    Ok(())
+}
+
+/// An error with the cells of all runs that are not accepted.
+pub(crate) fn require(rows: &[Row], is_accepted: impl Fn(&Row) -> bool) -> anyhow::Result<()> {
     let wrong: Vec<&str> = rows.iter().filter(|row| !is_accepted(row)).map(|row| &*row.cell).collect();
     ensure!(wrong.is_empty(), "otherwise than expected: {}", wrong.join(", "));
-    ensure!(rows.iter().any(Row::has_passed), "no run passed");
     Ok(())
 }
 

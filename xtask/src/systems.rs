@@ -198,9 +198,7 @@ fn carry_out(
 }
 
 fn passed(rows: &[Row]) -> anyhow::Result<()> {
-    let wrong: Vec<&str> = rows.iter().filter(|row| !row.has_passed()).map(|row| &*row.cell).collect();
-    ensure!(wrong.is_empty(), "otherwise than expected: {}", wrong.join(", "));
-    Ok(())
+    campaigns::require(rows, Row::has_passed)
 }
 
 /// Adds runs to the results. Those of another version are replaced.
