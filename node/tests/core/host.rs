@@ -1,9 +1,9 @@
 //! A simulated node: the protocol core on a model of stable storage. Every step is checked for safety.
 //!
-//! Written scenarios, the model checker and the simulation all run their nodes with it. They differ in how
-//! they choose the next input: from a file, in every possible way, or at random.
+//! Tests of rules, written scenarios, the model checker and the simulation all run their nodes with it. They
+//! differ in how they choose the next input: one by one, from a file, in every possible way, or at random.
 
-#![allow(dead_code, reason = "each of the three uses a part of it")]
+#![allow(dead_code, reason = "each of them uses a part of it")]
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
