@@ -272,8 +272,8 @@ impl Run<'_> {
             (!plan.seed.is_multiple_of(LONG_OUTAGE_EVERY)).then(|| self.recorder.counts.served.clone());
         let rules = runner::Rules { quorum: plan.fault_timing().quorum, served };
         tokio::spawn(async move {
-            let first =
-                runner::run(&plan.schedule, cluster.clone(), sink.clone(), is_over.clone(), rules.clone());
+            let whole = runner::Part { schedule: &plan.schedule, ..Default::default() };
+            let first = runner::run(whole, cluster.clone(), sink.clone(), is_over.clone(), rules.clone());
             let unhealed = first.await.unhealed;
             let missing = extended.wait_for(Option::is_some).await.map(|missing| missing.clone());
             // The load was not extended.
@@ -281,7 +281,7 @@ impl Run<'_> {
             let elapsed = begin.elapsed();
             let mut schedule = plan.extended_schedule(elapsed, &missing)?;
             let rest = runner::Part { schedule: &schedule, done: plan.schedule.len(), elapsed };
-            let second = runner::run_rest(rest, cluster, sink, is_over, rules).await;
+            let second = runner::run(rest, cluster, sink, is_over, rules).await;
             schedule.truncate(second.begun);
             Ok((schedule, [unhealed, second.unhealed].concat()))
         })
@@ -295,8 +295,8 @@ impl Run<'_> {
         schedule.push(fault);
         let part = runner::Part { schedule, done, elapsed };
         let (_never, stopped) = watch::channel(false);
-        let rules = self.plan.fault_timing().quorum.into();
-        runner::run_rest(part, self.cluster.clone(), self.sink.clone(), stopped, rules).await.unhealed
+        let rules = runner::Rules { quorum: self.plan.fault_timing().quorum, served: None };
+        runner::run(part, self.cluster.clone(), self.sink.clone(), stopped, rules).await.unhealed
     }
 
     /// Records the actual load time and faults.

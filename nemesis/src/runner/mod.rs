@@ -43,12 +43,6 @@ pub struct Rules {
     pub served: Option<Served>,
 }
 
-impl From<Quorum> for Rules {
-    fn from(quorum: Quorum) -> Self {
-        Self { quorum, served: None }
-    }
-}
-
 /// The time at which a client was last served. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub struct Served(Arc<AtomicU64>);
@@ -69,20 +63,8 @@ pub struct Summary {
     pub begun: usize,
 }
 
-/// Executes `schedule`, whose times count from this call, until it is over or `stop` becomes true. Then heals
-/// everything and verifies that. Faults that the rules forbid at the moment of their injection are skipped.
-pub fn run(
-    schedule: &[ScheduledFault],
-    cluster: Arc<dyn Cluster>,
-    sink: EventSink,
-    stop: watch::Receiver<bool>,
-    rules: Rules,
-) -> Answer<'_, Summary> {
-    run_rest(Part { schedule, done: 0, elapsed: Duration::ZERO }, cluster, sink, stop, rules)
-}
-
-/// The rest of a schedule, for a load that lasts longer than planned.
-#[derive(Debug, Clone, Copy)]
+/// A schedule; or the rest of one, for a load that lasts longer than planned.
+#[derive(Debug, Clone, Copy, Default)]
 pub struct Part<'a> {
     /// The whole schedule.
     pub schedule: &'a [ScheduledFault],
@@ -92,9 +74,10 @@ pub struct Part<'a> {
     pub elapsed: Duration,
 }
 
-/// Executes the rest of a schedule, like [`run`]. Faults whose time has not come when it is stopped are not recorded:
-/// they were planned in case the load lasts that long.
-pub fn run_rest<'a>(
+/// Executes a schedule until it is over or `stop` becomes true. Then heals everything and verifies that. Faults that the rules
+/// forbid at the moment of their injection are skipped. Of a rest, faults whose time has not come when it is stopped are not
+/// recorded: they were planned in case the load lasts that long.
+pub fn run<'a>(
     Part { schedule, done, elapsed }: Part<'a>,
     cluster: Arc<dyn Cluster>,
     sink: EventSink,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use history::FaultPhase::*;
 use nemesis::Kind;
-use nemesis::schedule::{Quorum, resolved};
+use nemesis::schedule::resolved;
 
 use crate::common::{eventually, n};
 use crate::scene::*;
@@ -74,7 +74,7 @@ async fn other_faults_run_while_a_kill_waits_for_its_line() {
 async fn kill_at_a_line_is_skipped_when_it_would_break_the_quorum() {
     let mut scene = Scene::new().await;
     let faults = [for_ever("kill:now", "any"), fault(A_WHILE, FOR_EVER, Kind::Pause, "nodes n1")];
-    let handle = scene.run_with(&faults, Quorum::Never);
+    let handle = scene.run_with(&faults, KEEP_QUORUM);
     scene.phase(1, Verified).await;
     let line = chatter(&scene, 2, "now");
     scene.reports(0, Skipped, "no majority would be left beside any: nodes n2").await;

@@ -26,7 +26,7 @@ use common::{n, within};
 use history::FaultPhase::*;
 use history::RunEvent;
 use nemesis::procfs::NODE_VARIABLE;
-use nemesis::schedule::{self, Quorum, Timing};
+use nemesis::schedule::{self, Timing};
 use nemesis::{Kind, Nemesis, heal_everything};
 use scene::*;
 
@@ -224,7 +224,7 @@ async fn overlapping_fault_that_breaks_the_quorum_is_skipped_with_quorum_never()
         for_ever(Kind::Kill, "nodes n2"),
         for_ever(Kind::Kill, "nodes n1"),
     ];
-    let handle = scene.run_with(&faults, Quorum::Never);
+    let handle = scene.run_with(&faults, KEEP_QUORUM);
     scene.reports(1, Skipped, "no majority would be left beside nodes n2").await;
     scene.phase(2, Verified).await;
     assert!(scene.processes.is_active(&n(2)));
@@ -238,13 +238,13 @@ async fn restarted_node_is_part_of_the_quorum_only_when_it_has_answered() {
     scene.system().meeting = Some(meeting.clone());
     let faults =
         [at_once(Kind::Kill, "nodes n2"), fault(Duration::from_secs(1), FOR_EVER, Kind::Pause, "nodes n1")];
-    let handle = scene.run_with(&faults, Quorum::Never);
+    let handle = scene.run_with(&faults, KEEP_QUORUM);
     scene.reports(1, Skipped, "no majority would be left beside nodes n1").await;
     scene.system().meeting = None;
     within(meeting.wait()).await;
     scene.phase(0, Healed).await;
     scene.end(handle).await;
-    let handle = scene.run_with(&[for_ever(Kind::Pause, "nodes n1")], Quorum::Never);
+    let handle = scene.run_with(&[for_ever(Kind::Pause, "nodes n1")], KEEP_QUORUM);
     scene.phase(0, Verified).await;
     scene.end(handle).await;
 }

@@ -14,6 +14,7 @@ use history::FaultPhase::*;
 use history::{Framing, NodeId, RunEvent, ScheduledFault};
 use nemesis::links::{ANY_PORT, LinkStats, Unattributed};
 use nemesis::procfs::{Identity, Image, TaskCount};
+use nemesis::runner::Part;
 use nemesis::runner::{Rules, Summary, run};
 use nemesis::scenario::Scripts;
 use nemesis::schedule::{self, Quorum, Setting, Timing};
@@ -41,6 +42,8 @@ const SWITCHED_PORT: u16 = 20_010;
 pub(crate) const A_WHILE: Duration = Duration::from_millis(200);
 /// Long enough for a fault that repeats its effect.
 pub(crate) const A_LONG_WHILE: Duration = Duration::from_secs(2);
+/// No fault may take the majority away.
+pub(crate) const KEEP_QUORUM: Rules = Rules { quorum: Quorum::Never, served: None };
 /// Longer than any test runs.
 pub(crate) const FOR_EVER: Duration = Duration::from_secs(3600);
 
@@ -396,13 +399,15 @@ impl Scene {
     }
 
     pub(crate) fn run(&self, faults: &[ScheduledFault]) -> Run {
-        self.run_with(faults, Quorum::AtMost)
+        self.run_with(faults, Rules::default())
     }
 
-    pub(crate) fn run_with(&self, faults: &[ScheduledFault], rules: impl Into<Rules>) -> Run {
+    pub(crate) fn run_with(&self, faults: &[ScheduledFault], rules: Rules) -> Run {
         let (faults, cluster) = (faults.to_vec(), self.cluster.clone());
-        let (sink, stop, rules) = (self.host.sink.clone(), self.stop.subscribe(), rules.into());
-        tokio::spawn(async move { run(&faults, cluster, sink, stop, rules).await })
+        let (sink, stop) = (self.host.sink.clone(), self.stop.subscribe());
+        tokio::spawn(async move {
+            run(Part { schedule: &faults, ..Part::default() }, cluster, sink, stop, rules).await
+        })
     }
 
     /// Runs faults to their end; returns the summary and all recorded events.

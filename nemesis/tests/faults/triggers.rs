@@ -6,7 +6,6 @@ use history::FaultPhase::*;
 use history::{NodeId, Process, RunEvent};
 use nemesis::OpenOperations;
 use nemesis::links::ANY_PORT;
-use nemesis::schedule::Quorum;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -152,7 +151,7 @@ async fn power_fails_after_the_only_write_that_succeeds_without_fsyncs() {
 async fn quorum_option_applies_to_faults_at_events() {
     let mut scene = Scene::new().await;
     let client = Client::of(&scene, 1).await;
-    let run = scene.run_with(&[for_long("kill@acked", "majority")], Quorum::Never);
+    let run = scene.run_with(&[for_long("kill@acked", "majority")], KEEP_QUORUM);
     client.perform_during(&run, 1, true).await;
     scene.reports(0, Skipped, "no majority would be left beside majority: nodes n").await;
 }
