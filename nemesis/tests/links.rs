@@ -252,7 +252,7 @@ async fn slow_link_keeps_order_and_throughput() {
     let rest = read(&mut server, CHUNKS * 1_000 - 1).await;
     let expected: Vec<u8> = numbered_bytes(1_000).repeat(CHUNKS);
     assert!(rest == expected[1..], "the stream was changed");
-    assert_eq!(pair.stats().bytes_delayed, (CHUNKS * 1_000) as u64);
+    assert_eq!(pair.stats().bytes_delayed, CHUNKS * 1_000);
     within(writer).await.unwrap();
 }
 
@@ -415,7 +415,7 @@ async fn bandwidth_limit_is_shared_by_all_connections() {
     }
     let least = Duration::from_secs(1) * 2 * BYTES as u32 / RATE;
     assert!(begin.elapsed() >= least, "{:?} instead of {least:?}", begin.elapsed());
-    assert_eq!(pair.stats().bytes_slowed, 2 * BYTES as u64);
+    assert_eq!(pair.stats().bytes_slowed, 2 * BYTES);
     // Queued bytes are sent at once after the heal: at the limited rate this would take hours.
     pair.links.impose(FAULT, &Pair::forth(), narrow(1));
     let (client, server) = &mut connections[0];

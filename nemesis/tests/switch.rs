@@ -131,7 +131,7 @@ async fn probe(links: &Links, link: &Link) -> SeriesProbe {
 async fn nodes_reach_each_other_only_through_the_switch() {
     let Some(scene) = Scene::talking().await else { return };
     // A packet is counted after it has arrived.
-    let carried = |link: Link| scene.links.stats()[&link].bytes_out > BLOCK_BYTES as u64;
+    let carried = |link: Link| scene.links.stats()[&link].bytes_out > BLOCK_BYTES;
     eventually("both directions are counted", || carried(forth()) && carried(forth().reversed())).await;
     let pid = scene.host.processes.identity(&n(1)).unwrap().pid;
     assert_eq!(interfaces(&pid.to_string()), ["lo", "eth0"]);

@@ -40,7 +40,7 @@ impl AffectedLinks {
     }
 
     /// How much a counter has grown since they were chosen.
-    pub(crate) fn grown(&self, cluster: &dyn Cluster, counter: fn(&LinkStats) -> u64) -> u64 {
+    pub(crate) fn grown(&self, cluster: &dyn Cluster, counter: fn(&LinkStats) -> usize) -> usize {
         let after = cluster.links().stats();
         let count = |stats: &BTreeMap<Link, LinkStats>, link: &Link| stats.get(link).map_or(0, counter);
         self.all.iter().map(|link| count(&after, link) - count(&self.before, link)).sum()

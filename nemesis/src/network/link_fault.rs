@@ -149,7 +149,7 @@ impl Fault for LinkFault {
     }
 
     fn effect(&self, cluster: &dyn Cluster) -> Option<String> {
-        let (counter, effect): (fn(&LinkStats) -> u64, &str) = match self.kind {
+        let (counter, effect): (fn(&LinkStats) -> usize, &str) = match self.kind {
             Kind::Latency => (|stats| stats.bytes_delayed, "bytes were late"),
             Kind::Bandwidth => (|stats| stats.bytes_slowed, "bytes had to wait for others"),
             Kind::SlowClose => (|stats| stats.late_ends, "ends of connections were late"),

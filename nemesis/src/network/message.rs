@@ -153,7 +153,7 @@ impl Fault for MessageFault {
     }
 
     fn effect(&self, cluster: &dyn Cluster) -> Option<String> {
-        let (counter, effect): (fn(&LinkStats) -> u64, &str) = match self.kind {
+        let (counter, effect): (fn(&LinkStats) -> usize, &str) = match self.kind {
             Kind::Packet => (|stats| stats.packets_hit, "packets of nodes were affected"),
             _ => (|stats| stats.messages, "messages were affected"),
         };

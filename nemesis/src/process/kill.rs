@@ -76,7 +76,7 @@ struct Kill {
     end: End,
     victims: Victims,
     killed: Running,
-    ended_before: u64,
+    ended_before: usize,
     /// Decides the losses of the disks in a power failure, and the times of a crash loop.
     rng: SeededRng,
     /// In a crash loop: the number of kills after the first round.
@@ -239,7 +239,7 @@ impl End {
     }
 }
 
-fn ended_connections(cluster: &dyn Cluster, nodes: &[NodeId]) -> u64 {
+fn ended_connections(cluster: &dyn Cluster, nodes: &[NodeId]) -> usize {
     let concerns = |node: Option<&NodeId>| node.is_some_and(|node| nodes.contains(node));
     let of_nodes = |link: &Link| concerns(link.source.node()) || concerns(link.destination.node());
     cluster.links().total(&of_nodes, |stats| stats.ended)

@@ -31,8 +31,8 @@ struct Pause {
 
 /// The bytes that a node received and sent.
 pub(crate) struct Traffic {
-    pub(crate) received: u64,
-    sent: u64,
+    pub(crate) received: usize,
+    sent: usize,
 }
 
 #[async_trait]

@@ -13,12 +13,12 @@ use crate::scene::*;
 #[tokio::test]
 async fn bytes_in_a_black_hole_never_arrive() {
     let mut scene = Scene::new().await;
-    let lost = |scene: &Scene| -> u64 {
+    let lost = |scene: &Scene| -> usize {
         let stats = scene.links.stats();
         stats.values().map(|stats| stats.bytes_in - stats.bytes_out).sum()
     };
     scene.run_one(at_once(Kind::BlackHole, "isolate-leader")).await;
-    let resets: u64 = scene.links.stats().values().map(|stats| stats.resets).sum();
+    let resets: usize = scene.links.stats().values().map(|stats| stats.resets).sum();
     assert!(resets >= 2, "{resets} connections were reset");
     // Two peers and the leader itself send a byte every five milliseconds.
     eventually("what is lost does not come back", || lost(&scene) >= 20).await;

@@ -6,7 +6,6 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use history::{Framing, NodeId};
@@ -16,7 +15,7 @@ use tokio::task::{JoinError, JoinSet};
 use tokio::time::{sleep, timeout};
 
 use super::pump::{Pump, PumpEnd};
-use super::table::{LinkView, Table, count, notified};
+use super::table::{LinkView, Table, notified};
 use crate::links::netlink::SockDiag;
 use crate::links::switch::Switch;
 use crate::process::procfs;
@@ -32,7 +31,7 @@ const DOWN_INTERVAL: Duration = Duration::from_millis(5);
 /// The pause after a failed accept, for example for lack of descriptors.
 pub(super) const ACCEPT_REST: Duration = Duration::from_millis(20);
 /// The maximum number of connections of one link that wait for the heal of a cut; more are reset.
-const WAITING_LIMIT: u64 = 256;
+const WAITING_LIMIT: usize = 256;
 /// The time limit for the destination to accept; only a listener with a full backlog needs longer.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 /// How much is read at once from a half-open connection.
@@ -251,19 +250,21 @@ impl Route {
         let (mut forth, mut back) = (self.forth.resets.clone(), self.back.resets.clone());
         tokio::select! {
             biased;
-            () = notified(&mut forth) => count(&self.forth.counters.resets, 1),
-            () = notified(&mut back) => count(&self.forth.counters.resets, 1),
+            () = notified(&mut forth) => self.forth.counters.lock().resets += 1,
+            () = notified(&mut back) => self.forth.counters.lock().resets += 1,
             () = self.establish(client) => {}
         }
     }
 
     async fn establish(&mut self, mut client: Socket) {
         let counters = Arc::clone(&self.forth.counters);
+        let refuse = || counters.lock().refused += 1;
         if self.forth.is_held() || self.back.is_held() {
-            count(&counters.waited, 1);
-            let _waiting = OnDrop(|| _ = counters.waiting.fetch_sub(1, Ordering::Relaxed));
-            if counters.waiting.fetch_add(1, Ordering::Relaxed) >= WAITING_LIMIT {
-                return count(&counters.refused, 1);
+            counters.lock().waited += 1;
+            counters.lock().waiting += 1;
+            let _waiting = OnDrop(|| counters.lock().waiting -= 1);
+            if counters.lock().waiting > WAITING_LIMIT {
+                return refuse();
             }
             while self.forth.is_held() || self.back.is_held() {
                 self.forth.opened().await;
@@ -275,10 +276,10 @@ impl Route {
             }
         }
         let connected = timeout(CONNECT_LIMIT, self.upstream.connect()).await;
-        let Ok(Ok(server)) = connected else { return count(&counters.refused, 1) };
+        let Ok(Ok(server)) = connected else { return refuse() };
         let mut server = Socket::new(server);
-        count(&counters.connections, 1);
-        let _open = OnDrop(|| count(&counters.ended, 1));
+        counters.lock().connections += 1;
+        let _open = OnDrop(|| counters.lock().ended += 1);
         let (mut forth, mut back) = (self.forth.clone(), self.back.clone());
         let (source, destination, view) = tokio::select! {
             biased;
@@ -309,13 +310,13 @@ impl Route {
 /// Keeps the source's end of a half-open connection: its bytes are discarded, and it receives nothing until it is
 /// reset.
 async fn outlive(mut end: Socket, view: &mut LinkView) {
-    count(&view.counters.halved, 1);
+    view.counters.lock().halved += 1;
     let counters = Arc::clone(&view.counters);
     let swallow = async {
         let mut buffer = vec![0; SWALLOWED_BYTES];
         // The end of the stream is not answered either.
         while let Ok(bytes @ 1..) = end.stream.read(&mut buffer).await {
-            count(&counters.bytes_lost, bytes);
+            counters.lock().bytes_lost += bytes;
         }
         std::future::pending::<()>().await;
     };

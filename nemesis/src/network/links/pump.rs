@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::messages::Messages;
 use super::rule::Rule;
-use super::table::{LinkView, count, notified};
+use super::table::{LinkView, notified};
 
 /// The maximum size of the queue. At a delay of 300 ms it allows 13 MB/s.
 pub(super) const QUEUE_LIMIT_BYTES: usize = 4 << 20;
@@ -151,7 +151,7 @@ impl Pump {
         let waiting = bytes.len() - front.written;
         let quantum = self.quantum.get_or_insert_with(|| {
             let quantum = self.view.meter.reserve(rate, waiting, now);
-            count(&self.view.counters.bytes_slowed, quantum.bytes);
+            self.view.counters.lock().bytes_slowed += quantum.bytes;
             quantum
         });
         if quantum.at > now { Front::Later(quantum.at) } else { Front::Due }
@@ -173,14 +173,14 @@ impl Pump {
 
     /// Queues received bytes.
     fn take(&mut self, bytes: &[u8], rule: Rule) {
-        count(&self.view.counters.bytes_in, bytes.len());
+        self.view.counters.lock().bytes_in += bytes.len();
         // A trigger that holds the link does so before these bytes are sent on. What a fault holds goes nowhere.
         if let Some(tapped) = self.view.tapped.as_mut().filter(|_| !rule.held) {
             tapped.received(bytes.len());
         }
         let Some(messages) = &mut self.messages else { return self.queue_bytes(bytes.to_vec(), None, rule) };
         let going = messages.take(bytes, rule.messages, &mut self.rng);
-        count(&self.view.counters.messages, going.hit);
+        self.view.counters.lock().messages += going.hit;
         self.queue_bytes(going.bytes, None, rule);
     }
 
@@ -199,7 +199,7 @@ impl Pump {
         self.queued_bytes += bytes.len();
         self.total_queued += bytes.len() as u64;
         if release.is_some() {
-            count(&self.view.counters.bytes_delayed, bytes.len());
+            self.view.counters.lock().bytes_delayed += bytes.len();
         }
         self.queue.push_back(Waiting { piece: Piece::Bytes(bytes), written: 0, release, held: false });
     }
@@ -211,7 +211,7 @@ impl Pump {
         }
         let left = self.messages.as_mut().map(Messages::finish);
         left.into_iter().flatten().for_each(|(bytes, due)| self.queue_bytes(bytes, due, rule));
-        count(&self.view.counters.late_ends, usize::from(!rule.end_delay.is_zero()));
+        self.view.counters.lock().late_ends += usize::from(!rule.end_delay.is_zero());
         let release = self.release(rule.delay + rule.end_delay, rule.jitter);
         self.queue.push_back(Waiting { piece, written: 0, release, held: false });
     }
@@ -233,7 +233,7 @@ impl Pump {
         for waiting in self.queue.iter_mut().rev().take_while(|waiting| !waiting.held) {
             waiting.held = true;
             if let Piece::Bytes(bytes) = &waiting.piece {
-                count(&self.view.counters.bytes_held, bytes.len() - waiting.written);
+                self.view.counters.lock().bytes_held += bytes.len() - waiting.written;
             }
         }
     }
@@ -249,7 +249,7 @@ impl Pump {
                 self.quantum = self.quantum.and_then(|quantum| quantum.without(count_out));
                 self.queued_bytes -= count_out;
                 self.total_out += count_out as u64;
-                count(&self.view.counters.bytes_out, count_out);
+                self.view.counters.lock().bytes_out += count_out;
                 if done {
                     self.queue.pop_front();
                 }
@@ -336,7 +336,6 @@ impl Meter {
 #[cfg(test)]
 mod tests {
     use std::pin::Pin;
-    use std::sync::atomic::Ordering;
     use std::task::{Context, Poll};
 
     use tokio::io::ReadBuf;
@@ -368,7 +367,7 @@ mod tests {
         let mut received = Vec::new();
         Pump::new(view.clone(), None, 0).run(SlowedSource(rule), &mut received).await.unwrap();
         assert_eq!(received, b"x");
-        assert_eq!(view.counters.bytes_delayed.load(Ordering::Relaxed), 1);
+        assert_eq!(view.counters.lock().bytes_delayed, 1);
     }
 
     #[test]

@@ -20,71 +20,39 @@ const DESCRIBED_LIMIT: usize = 32;
 /// no connections; bytes in and out are the payload of TCP and UDP, without acknowledgements, and held and delayed
 /// bytes are those of whole packets, so that an attempt to connect counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct LinkStats<Count = u64> {
+pub struct LinkStats {
     /// Connections that were established to the destination.
-    pub connections: Count,
+    pub connections: usize,
     /// Those that have ended.
-    pub ended: Count,
+    pub ended: usize,
     /// Connections that waited because the pair was cut.
-    pub waited: Count,
+    pub waited: usize,
     /// Those that still wait.
-    pub waiting: Count,
+    pub waiting: usize,
     /// Connections that the destination refused, or that exceeded the limit of waiting ones.
-    pub refused: Count,
+    pub refused: usize,
     /// Connections that were reset by a rule.
-    pub resets: Count,
+    pub resets: usize,
     /// Bytes received from the source.
-    pub bytes_in: Count,
+    pub bytes_in: usize,
     /// Bytes sent to the destination.
-    pub bytes_out: Count,
+    pub bytes_out: usize,
     /// Bytes that waited because the link was held; with a switch, those that were dropped for that reason.
-    pub bytes_held: Count,
+    pub bytes_held: usize,
     /// Bytes that waited because of latency.
-    pub bytes_delayed: Count,
+    pub bytes_delayed: usize,
     /// Bytes that waited because of the bandwidth limit.
-    pub bytes_slowed: Count,
+    pub bytes_slowed: usize,
     /// Half-open connections: closed at the destination, but not at the source.
-    pub halved: Count,
+    pub halved: usize,
     /// Bytes from the source of such connections, which were discarded.
-    pub bytes_lost: Count,
+    pub bytes_lost: usize,
     /// Delayed ends of streams.
-    pub late_ends: Count,
+    pub late_ends: usize,
     /// Messages that were lost, delayed, repeated or reordered.
-    pub messages: Count,
+    pub messages: usize,
     /// Packets that were lost, duplicated, reordered, corrupted or delayed; 0 without a switch.
-    pub packets_hit: Count,
-}
-
-/// The counters behind [`LinkStats`].
-pub(crate) type Counters = LinkStats<AtomicU64>;
-
-/// Adds to a counter. Counters are only read for reports, so relaxed ordering is enough.
-pub(crate) fn count(counter: &AtomicU64, amount: usize) {
-    counter.fetch_add(amount as u64, Ordering::Relaxed);
-}
-
-impl Counters {
-    fn snapshot(&self) -> LinkStats {
-        let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        LinkStats {
-            connections: read(&self.connections),
-            ended: read(&self.ended),
-            waited: read(&self.waited),
-            waiting: read(&self.waiting),
-            refused: read(&self.refused),
-            resets: read(&self.resets),
-            bytes_in: read(&self.bytes_in),
-            bytes_out: read(&self.bytes_out),
-            bytes_held: read(&self.bytes_held),
-            bytes_delayed: read(&self.bytes_delayed),
-            bytes_slowed: read(&self.bytes_slowed),
-            halved: read(&self.halved),
-            bytes_lost: read(&self.bytes_lost),
-            late_ends: read(&self.late_ends),
-            messages: read(&self.messages),
-            packets_hit: read(&self.packets_hit),
-        }
-    }
+    pub packets_hit: usize,
 }
 
 /// The shared state behind [`Links`].
@@ -109,7 +77,7 @@ struct LinkState {
     resets: watch::Sender<()>,
     /// Notified when the connections of the pair are closed towards the destination.
     closes: watch::Sender<()>,
-    counters: Arc<Counters>,
+    counters: Arc<Mutex<LinkStats>>,
     meter: Arc<Meter>,
 }
 
@@ -176,12 +144,12 @@ impl Links {
     /// The counters of all links.
     pub fn stats(&self) -> BTreeMap<Link, LinkStats> {
         let mut stats = BTreeMap::new();
-        stats.extend(self.states().iter().map(|(link, state)| (link.clone(), state.counters.snapshot())));
+        stats.extend(self.states().iter().map(|(link, state)| (link.clone(), *state.counters.lock())));
         stats
     }
 
     /// The sum of a counter of some links.
-    pub(crate) fn total(&self, of: &dyn Fn(&Link) -> bool, counter: fn(&LinkStats) -> u64) -> u64 {
+    pub(crate) fn total(&self, of: &dyn Fn(&Link) -> bool, counter: fn(&LinkStats) -> usize) -> usize {
         self.stats().iter().filter(|(link, _)| of(link)).map(|(_, stats)| counter(stats)).sum()
     }
 
@@ -231,7 +199,7 @@ pub(crate) struct LinkView {
     pub(crate) rule: watch::Receiver<Rule>,
     pub(super) resets: watch::Receiver<()>,
     pub(super) closes: watch::Receiver<()>,
-    pub(crate) counters: Arc<Counters>,
+    pub(crate) counters: Arc<Mutex<LinkStats>>,
     pub(super) meter: Arc<Meter>,
     /// What triggers see of it.
     pub(super) tapped: Option<Tapped>,

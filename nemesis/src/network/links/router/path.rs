@@ -8,8 +8,8 @@ use rand_pcg::Pcg64;
 use tokio::time::Instant;
 
 use super::Parcel;
+use crate::links::LinkView;
 use crate::links::messages::Outcome;
-use crate::links::{LinkView, count};
 use crate::rng::SeededRng;
 
 pub(super) struct Path {
@@ -32,20 +32,20 @@ impl Path {
     pub(super) fn admit(&mut self, parcel: &Parcel, now: Instant) -> Vec<Instant> {
         let rule = *self.view.rule.borrow();
         let (counters, bytes) = (&self.view.counters, parcel.bytes());
-        count(&counters.bytes_in, bytes);
+        counters.lock().bytes_in += bytes;
         if rule.held {
-            count(&counters.bytes_held, bytes);
+            counters.lock().bytes_held += bytes;
             return Vec::new();
         }
         let usual = if parcel.is_probe() { Duration::ZERO } else { self.latency.draw(&mut self.rng) };
         let mut due = now + usual + rule.delay + rule.jitter.mul_f64(self.rng.fraction());
         if !rule.latest().is_zero() {
-            count(&counters.bytes_delayed, bytes);
+            counters.lock().bytes_delayed += bytes;
             due = due.max(self.last_due.unwrap_or(due));
             self.last_due = Some(due);
         }
         let outcome = Outcome::draw(rule.messages, &mut self.odds);
-        count(&counters.messages, usize::from(outcome != Outcome::Passes && !parcel.is_probe()));
+        counters.lock().messages += usize::from(outcome != Outcome::Passes && !parcel.is_probe());
         match outcome {
             Outcome::Passes => vec![due],
             Outcome::Lost => Vec::new(),
@@ -56,8 +56,8 @@ impl Path {
 
     /// Whether a message in flight still arrives: a cut drops it.
     pub(super) fn delivers(&self, parcel: &Parcel) -> bool {
-        let (is_held, counters) = (self.view.is_held(), &self.view.counters);
-        count(if is_held { &counters.bytes_held } else { &counters.bytes_out }, parcel.bytes());
+        let (is_held, counters) = (self.view.is_held(), &mut *self.view.counters.lock());
+        *if is_held { &mut counters.bytes_held } else { &mut counters.bytes_out } += parcel.bytes();
         !is_held
     }
 }

@@ -1,11 +1,10 @@
 //! One direction between two hosts: the faults and the delivery time of each packet.
 
 use std::collections::HashMap;
-use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use super::frame;
-use crate::links::{Counters, LinkView, Noise, Rule, count};
+use crate::links::{LinkStats, LinkView, Noise, Rule};
 use crate::rng::SeededRng;
 
 /// The maximum number of delayed packets of one path; more are lost, as in any switch. At a delay of 300 ms and 1500
@@ -60,21 +59,21 @@ impl Path {
     pub(super) fn admit(&mut self, packet: &mut [u8], now: Instant) -> Vec<Option<Instant>> {
         let rule = *self.view.rule.borrow();
         let sent = self.newly_sent(packet);
-        self.count(packet, sent, |counters| &counters.bytes_in);
+        self.count(packet, sent, |counters| &mut counters.bytes_in);
         if rule.held {
-            self.count(packet, packet.len(), |counters| &counters.bytes_held);
+            self.count(packet, packet.len(), |counters| &mut counters.bytes_held);
             return Vec::new();
         }
         let outcome = Outcome::draw(rule.noise, &mut self.rng);
         let is_hit = outcome != Outcome::SPARED || !rule.latest().is_zero();
-        self.count(packet, usize::from(is_hit), |counters| &counters.packets_hit);
+        self.count(packet, usize::from(is_hit), |counters| &mut counters.packets_hit);
         if outcome.corrupted {
             frame::corrupt(packet, &mut self.rng);
         }
         let deliveries: Vec<Option<Instant>> =
             (0..outcome.copies).map(|_| self.delivery(rule, outcome, now)).collect();
         if deliveries.iter().any(Option::is_some) {
-            self.count(packet, packet.len(), |counters| &counters.bytes_delayed);
+            self.count(packet, packet.len(), |counters| &mut counters.bytes_delayed);
         }
         deliveries
     }
@@ -124,20 +123,20 @@ impl Path {
         self.waiting -= 1;
         let held = self.view.rule.borrow().held;
         if held {
-            self.count(packet, packet.len(), |counters| &counters.bytes_held);
+            self.count(packet, packet.len(), |counters| &mut counters.bytes_held);
         }
         !held
     }
 
     /// Counts a delivered packet.
     pub(super) fn delivered(&self, packet: &[u8]) {
-        self.count(packet, frame::carried_bytes(packet), |counters| &counters.bytes_out);
+        self.count(packet, frame::carried_bytes(packet), |counters| &mut counters.bytes_out);
     }
 
     /// Probes are not counted as effects.
-    fn count(&self, packet: &[u8], amount: usize, counter: fn(&Counters) -> &AtomicU64) {
+    fn count(&self, packet: &[u8], amount: usize, counter: fn(&mut LinkStats) -> &mut usize) {
         if !frame::is_probe(packet) {
-            count(counter(&self.view.counters), amount);
+            *counter(&mut self.view.counters.lock()) += amount;
         }
     }
 }
