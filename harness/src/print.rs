@@ -104,8 +104,8 @@ mod tests {
         let node = NodeId::numbered(1);
         for error in [
             Error::from(GuardianError::Start(full())),
-            ProcessError::Guardian { node: node.clone(), source: GuardianError::Start(full()) }.into(),
-            ProcessError::Data { node, source: full() }.into(),
+            ProcessError::Guardian(node.clone(), GuardianError::Start(full())).into(),
+            ProcessError::Data(node, full()).into(),
             Error::from(full()).context("cannot write the verdict"),
         ] {
             let text = with_causes(&error.context("the run ended"));

@@ -5,10 +5,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// Why a request to the system was not executed, as far as is known.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, derive_more::From)]
 pub enum RequestError {
     /// The system gave this reason.
     #[error("{0}")]
+    #[from(String, &str)]
     Refused(String),
     /// There was no answer.
     #[error("{0}")]
@@ -30,18 +31,6 @@ impl RequestError {
             (Some(refusal @ Self::Refused(_)), Self::Unanswered(_)) => refusal,
             (_, last) => last,
         }
-    }
-}
-
-impl From<String> for RequestError {
-    fn from(reason: String) -> Self {
-        Self::Refused(reason)
-    }
-}
-
-impl From<&str> for RequestError {
-    fn from(reason: &str) -> Self {
-        Self::Refused(reason.to_owned())
     }
 }
 

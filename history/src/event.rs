@@ -3,18 +3,17 @@
 //! `ok` means that the operation took effect, and has its result. `fail` means that it definitely had no effect. `info` means
 //! that the outcome is unknown and stays unknown. A compare-and-set that did not match is `ok` with the value `false`.
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::{Nanos, canonical};
+use derive_more::Display;
 
 /// The version of the file format that this crate writes.
 pub const FORMAT_VERSION: u32 = 1;
 
 /// The name of a node of the cluster under test, such as `n1`.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display)]
 #[serde(transparent)]
 pub struct NodeId(pub String);
 
@@ -25,26 +24,16 @@ impl NodeId {
     }
 }
 
-impl fmt::Display for NodeId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
 /// The logical thread of a client. A process executes one operation at a time, and is not used again after an `info` operation.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize, Display,
+)]
 #[serde(transparent)]
 pub struct Process(pub u32);
 
 impl Process {
     /// The process of assumed operations, which were not recorded.
     pub const ASSUMED: Self = Self(u32::MAX);
-}
-
-impl fmt::Display for Process {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.0)
-    }
 }
 
 /// The type of an event.

@@ -65,7 +65,6 @@ mod sessions;
 mod source;
 mod table;
 
-use std::fmt;
 use std::path::Path;
 use std::str::FromStr;
 
@@ -101,58 +100,32 @@ pub const NESTING_LIMIT: usize = 128;
 /// The maximum number of operations in a format that is sorted in memory.
 pub const WHOLE_OPERATIONS_LIMIT: usize = 10_000_000;
 
-/// A file format of histories.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Format {
-    /// Shakedown's own format: a header, and one event per line.
-    Jsonl,
-    /// `history.edn` of Jepsen and Knossos: one map per line, or one vector or list of maps.
-    Edn,
-    /// Jepsen's log: `INFO  jepsen.util - 0 :invoke :write 3`.
-    JepsenLog,
-    /// The key-value logs in Porcupine's test data: `{:process 0, :type :invoke, :f :get, :key "0", :value nil}`.
-    PorcupineKv,
-    /// The JSON of elle-cli: an array of operations, or one operation per line.
-    ElleJson,
-    /// `operations.json` of etcd's robustness tests.
-    EtcdOperations,
-    /// A table with column names in the first line: `process,type,f,value`.
-    Csv,
-    /// The lines of PolySI and Plume: `r(key,value,session,transaction)`.
-    Plume,
-    /// The text format of dbcop, `[x:=1 y==2]`, and its JSON.
-    Dbcop,
+crate::named_enum! {
+    /// A file format of histories.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+    pub enum Format {
+        /// Shakedown's own format: a header, and one event per line.
+        Jsonl = "jsonl",
+        /// `history.edn` of Jepsen and Knossos: one map per line, or one vector or list of maps.
+        Edn = "edn",
+        /// Jepsen's log: `INFO  jepsen.util - 0 :invoke :write 3`.
+        JepsenLog = "jepsen-log",
+        /// The key-value logs in Porcupine's test data: `{:process 0, :type :invoke, :f :get, :key "0", :value nil}`.
+        PorcupineKv = "porcupine-kv",
+        /// The JSON of elle-cli: an array of operations, or one operation per line.
+        ElleJson = "elle-json",
+        /// `operations.json` of etcd's robustness tests.
+        EtcdOperations = "etcd-operations",
+        /// A table with column names in the first line: `process,type,f,value`.
+        Csv = "csv",
+        /// The lines of PolySI and Plume: `r(key,value,session,transaction)`.
+        Plume = "plume",
+        /// The text format of dbcop, `[x:=1 y==2]`, and its JSON.
+        Dbcop = "dbcop",
+    }
 }
 
 impl Format {
-    /// Every format.
-    pub const ALL: [Self; 9] = [
-        Self::Jsonl,
-        Self::Edn,
-        Self::JepsenLog,
-        Self::PorcupineKv,
-        Self::ElleJson,
-        Self::EtcdOperations,
-        Self::Csv,
-        Self::Plume,
-        Self::Dbcop,
-    ];
-
-    /// The name on the command line.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Jsonl => "jsonl",
-            Self::Edn => "edn",
-            Self::JepsenLog => "jepsen-log",
-            Self::PorcupineKv => "porcupine-kv",
-            Self::ElleJson => "elle-json",
-            Self::EtcdOperations => "etcd-operations",
-            Self::Csv => "csv",
-            Self::Plume => "plume",
-            Self::Dbcop => "dbcop",
-        }
-    }
-
     /// Detects the format of a file, plain or gzip, from its first bytes. An empty file is [`Self::Jsonl`].
     ///
     /// # Errors
@@ -163,12 +136,6 @@ impl Format {
 
     fn names() -> String {
         Self::ALL.map(Self::name).join(", ")
-    }
-}
-
-impl fmt::Display for Format {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.name())
     }
 }
 

@@ -26,6 +26,7 @@ mod lines;
 mod lookup;
 pub mod merge;
 pub mod message;
+mod named_enum;
 pub mod names;
 pub mod operation;
 pub mod pairing;

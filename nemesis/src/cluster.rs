@@ -4,7 +4,6 @@
 //! how fast a failure is noticed) comes from the [`Cluster`] trait.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
@@ -35,42 +34,22 @@ pub struct Upgrade {
 }
 
 /// An operation of an operator on a running system.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub enum Operation {
     /// Transfers leadership to a node.
-    Transfer {
-        /// The next leader.
-        to: NodeId,
-    },
+    #[display("transfer to {_0}")]
+    Transfer(NodeId),
     /// Adds a node, which has no process yet, as a new member.
-    Add {
-        /// The new member.
-        node: NodeId,
-    },
+    #[display("add {_0}")]
+    Add(NodeId),
     /// Gives a vote to a member that joined without one.
-    Promote {
-        /// The new voter.
-        node: NodeId,
-    },
+    #[display("promote {_0}")]
+    Promote(NodeId),
     /// Removes a node from the members.
-    Remove {
-        /// The removed node.
-        node: NodeId,
-    },
+    #[display("remove {_0}")]
+    Remove(NodeId),
     /// An operation with a name of the system's own.
     Named(String),
-}
-
-impl fmt::Display for Operation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Transfer { to } => write!(f, "transfer to {to}"),
-            Self::Add { node } => write!(f, "add {node}"),
-            Self::Promote { node } => write!(f, "promote {node}"),
-            Self::Remove { node } => write!(f, "remove {node}"),
-            Self::Named(name) => f.write_str(name),
-        }
-    }
 }
 
 /// The status that a node reports.

@@ -2,7 +2,6 @@
 
 use std::future::Future;
 use std::pin::Pin;
-use std::str::FromStr;
 
 use serde_json::Value;
 
@@ -22,34 +21,18 @@ pub enum Completion {
     Info(String),
 }
 
-/// How clients read.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reads {
-    /// Linearizable, the default.
-    Linearizable,
-    /// From the memory of the node that is asked. Such reads may be stale.
-    Local,
-}
-
-impl Reads {
-    /// The name on the command line.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Linearizable => "linearizable",
-            Self::Local => "local",
-        }
+history::named_enum! {
+    /// How clients read.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub enum Reads {
+        /// Linearizable, the default.
+        Linearizable = "linearizable",
+        /// From the memory of the node that is asked. Such reads may be stale.
+        Local = "local",
     }
 }
 
-impl FromStr for Reads {
-    type Err = String;
-
-    fn from_str(name: &str) -> Result<Self, String> {
-        let all = [Self::Linearizable, Self::Local];
-        let known = all.into_iter().find(|reads| reads.name() == name);
-        known.ok_or_else(|| format!("`{name}` is not `linearizable` or `local`"))
-    }
-}
+history::parsed_by_name!(Reads);
 
 /// A future completion.
 pub type Pending<'a> = Pin<Box<dyn Future<Output = Completion> + Send + 'a>>;

@@ -1,7 +1,5 @@
 //! The requests that a target can answer, and the features that they need.
 
-use std::fmt;
-
 use serde_json::{Value, json};
 
 use crate::log::Positions;
@@ -9,7 +7,8 @@ use crate::message_queue::Delivery;
 
 /// A kind of request that a target may offer. Missing features are not emulated by the client: operations that are built from
 /// guarded transactions are an explicit [`Update`](crate::Update) of the workload.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[display("{}", self.name())]
 pub enum Feature {
     /// Reads and writes of single keys.
     Registers,
@@ -72,12 +71,6 @@ impl Feature {
             Self::Messages => "messages of Maelstrom's protocol",
             Self::Function(name) => name,
         }
-    }
-}
-
-impl fmt::Display for Feature {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
     }
 }
 

@@ -19,10 +19,11 @@ use crate::{Client, Completion, Feature, Request, Step, Update};
 const NEVER_WRITTEN: i64 = 0;
 
 /// The part of an operation that the generator determines.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, derive_more::From)]
 #[expect(missing_docs, reason = "the variants describe their fields")]
 pub enum Template {
     /// All of it.
+    #[from(Request, Update, Delivery)]
     Known(Invocation),
     /// Compare-and-set from the value of the key that the worker last observed, or of an absent key.
     CasFromLastObserved { key: String, new: i64 },
@@ -38,7 +39,7 @@ pub enum Template {
 }
 
 /// An operation, ready to be performed.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, derive_more::From)]
 pub enum Invocation {
     /// A single request.
     Request(Request),
@@ -48,24 +49,6 @@ pub enum Invocation {
     Delivery(Delivery),
     /// An operation on a log: one transaction, or none.
     Log(Action),
-}
-
-impl From<Request> for Template {
-    fn from(request: Request) -> Self {
-        Self::Known(Invocation::Request(request))
-    }
-}
-
-impl From<Update> for Template {
-    fn from(update: Update) -> Self {
-        Self::Known(Invocation::Update(update))
-    }
-}
-
-impl From<Delivery> for Template {
-    fn from(delivery: Delivery) -> Self {
-        Self::Known(Invocation::Delivery(delivery))
-    }
 }
 
 impl Template {

@@ -1,60 +1,35 @@
 //! The names of the checks for histories that are not of a single object. [`Spec`] has the names of the models.
 
-use std::fmt;
 use std::str::FromStr;
 
 use history::History;
 
 use crate::{Budget, CheckError, Delivery, Finding, Spec};
 
-/// A check by name.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Check {
-    /// See [`mod@crate::bank`].
-    Bank,
-    /// See [`mod@crate::broadcast`].
-    Broadcast,
-    /// See [`mod@crate::etcd`].
-    Etcd,
-    /// See [`mod@crate::log`].
-    Log,
-    /// See [`mod@crate::pn_counter`].
-    PnCounter,
-    /// See [`mod@crate::total_queue`].
-    TotalQueue,
-    /// See [`mod@crate::unique_ids`].
-    UniqueIds,
-    /// See [`mod@crate::write_skew`].
-    WriteSkew,
+history::named_enum! {
+    /// A check by name.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+    pub enum Check {
+        /// See [`mod@crate::bank`].
+        Bank = "bank",
+        /// See [`mod@crate::broadcast`].
+        Broadcast = "broadcast",
+        /// See [`mod@crate::etcd`].
+        Etcd = "etcd",
+        /// See [`mod@crate::log`].
+        Log = "log",
+        /// See [`mod@crate::pn_counter`].
+        PnCounter = "pn-counter",
+        /// See [`mod@crate::total_queue`].
+        TotalQueue = "total-queue",
+        /// See [`mod@crate::unique_ids`].
+        UniqueIds = "unique-ids",
+        /// See [`mod@crate::write_skew`].
+        WriteSkew = "write-skew",
+    }
 }
 
 impl Check {
-    /// All of them.
-    pub const ALL: [Self; 8] = [
-        Self::Bank,
-        Self::Broadcast,
-        Self::Etcd,
-        Self::Log,
-        Self::PnCounter,
-        Self::TotalQueue,
-        Self::UniqueIds,
-        Self::WriteSkew,
-    ];
-
-    /// The name in verdicts and on the command line.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Bank => "bank",
-            Self::Broadcast => "broadcast",
-            Self::Etcd => "etcd",
-            Self::Log => "log",
-            Self::PnCounter => "pn-counter",
-            Self::TotalQueue => "total-queue",
-            Self::UniqueIds => "unique-ids",
-            Self::WriteSkew => "write-skew",
-        }
-    }
-
     /// The functions with their inputs and outputs.
     pub const fn functions(self) -> &'static str {
         match self {
@@ -86,12 +61,6 @@ impl Check {
             Self::UniqueIds => crate::unique_ids(history, budget),
             Self::WriteSkew => crate::write_skew(history, budget),
         }
-    }
-}
-
-impl fmt::Display for Check {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.name())
     }
 }
 

@@ -1,6 +1,5 @@
 //! The consistency models that a history can be checked against, from the strongest to the weakest.
 
-use std::fmt;
 use std::str::FromStr;
 
 use history::History;
@@ -10,7 +9,8 @@ use crate::transactions::{Isolation, list_append, rw_register};
 use crate::{Budget, CheckError, Finding, Spec, linearizable, sequential};
 
 /// A consistency model.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, derive_more::Display)]
+#[display("{}", self.name())]
 pub enum Claim {
     /// See [`mod@crate::linearizable`].
     Linearizable,
@@ -112,12 +112,6 @@ impl Claim {
             }
             Self::Isolation(isolation) => Ok(vec![rw_register(isolation, history, budget)?]),
         }
-    }
-}
-
-impl fmt::Display for Claim {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.name())
     }
 }
 

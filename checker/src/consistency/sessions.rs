@@ -51,34 +51,22 @@ pub(crate) mod trace;
 /// The maximum number of explained violations per guarantee.
 const MAX_ANOMALIES: usize = 5;
 
-/// A session guarantee.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Guarantee {
-    /// A session never reads an older value than before.
-    MonotonicReads,
-    /// A session sees its own writes.
-    ReadYourWrites,
-    /// The writes of a session are seen in its order.
-    MonotonicWrites,
-    /// A write comes after the values that its session had read.
-    WritesFollowReads,
+history::named_enum! {
+    /// A session guarantee.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+    pub enum Guarantee {
+        /// A session never reads an older value than before.
+        MonotonicReads = "monotonic-reads",
+        /// A session sees its own writes.
+        ReadYourWrites = "read-your-writes",
+        /// The writes of a session are seen in its order.
+        MonotonicWrites = "monotonic-writes",
+        /// A write comes after the values that its session had read.
+        WritesFollowReads = "writes-follow-reads",
+    }
 }
 
 impl Guarantee {
-    /// All guarantees.
-    pub const ALL: [Self; 4] =
-        [Self::MonotonicReads, Self::ReadYourWrites, Self::MonotonicWrites, Self::WritesFollowReads];
-
-    /// The name in verdicts, which is also the kind of its anomalies.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::MonotonicReads => "monotonic-reads",
-            Self::ReadYourWrites => "read-your-writes",
-            Self::MonotonicWrites => "monotonic-writes",
-            Self::WritesFollowReads => "writes-follow-reads",
-        }
-    }
-
     /// What it guarantees, in one line.
     pub fn promise(self) -> &'static str {
         match self {

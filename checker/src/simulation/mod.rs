@@ -74,7 +74,8 @@ pub const THINK_TIME_LIMIT: Nanos = Nanos(1000 * UNIT_NS);
 const SHORT_OPERATIONS: u64 = 1 << 14;
 
 /// An object that can be simulated.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, derive_more::Display)]
+#[display("{}", self.name())]
 pub enum SimulatedModel {
     /// The object of this name. A register gets reads and writes of unique values.
     Of(Spec),
@@ -119,12 +120,6 @@ impl SimulatedModel {
             Self::Of(Spec::Set) => Some(20),
             Self::Of(_) => None,
         }
-    }
-}
-
-impl fmt::Display for SimulatedModel {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
     }
 }
 

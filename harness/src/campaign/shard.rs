@@ -1,12 +1,12 @@
 //! Which runs of a plan a machine does: `3/8` is the third of eight, and every eighth run from the third on.
 
-use std::fmt;
 use std::str::FromStr;
 
 use reports::campaign::PlannedRun;
 
 /// The part of a plan that one machine runs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[display("{number}/{of}")]
 pub(crate) struct Shard {
     /// From 1.
     pub(crate) number: u32,
@@ -57,12 +57,6 @@ impl FromStr for Shard {
             Some((shard, of)) => Self::checked(number(shard)?, number(of)?),
             None => Err(wrong()),
         }
-    }
-}
-
-impl fmt::Display for Shard {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.number, self.of)
     }
 }
 

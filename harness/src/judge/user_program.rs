@@ -6,7 +6,7 @@ use std::io::{self, BufRead, BufReader, ErrorKind, Write};
 use std::path::PathBuf;
 use std::process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
-use std::{fmt, mem, thread};
+use std::{mem, thread};
 
 use history::text::{last_message, quoted};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -22,18 +22,13 @@ const EXIT_LIMIT: Duration = Duration::from_secs(2);
 const EXIT_PERIOD: Duration = Duration::from_millis(2);
 
 /// How to start a program.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, derive_more::Display)]
+#[display("{}", words.join(" "))]
 pub(crate) struct Program {
     /// Its name and its arguments.
     pub(crate) words: Vec<String>,
     /// The folder in which it starts.
     pub(crate) folder: PathBuf,
-}
-
-impl fmt::Display for Program {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.words.join(" "))
-    }
 }
 
 impl Program {

@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::hash::{BuildHasher, RandomState};
-use std::ops::Deref;
 use std::path::Path;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -122,11 +121,14 @@ const MAELSTROM: [(&str, &str); 5] = [
 ];
 
 /// A value and the text that it was parsed from, by which it is compared, recorded and repeated in commands.
-#[derive(Serialize)]
+#[derive(Serialize, derive_more::Debug, derive_more::Deref, derive_more::Display)]
 #[serde(transparent)]
+#[debug("{name}")]
+#[display("{name}")]
 pub(crate) struct Named<T: ?Sized> {
     name: String,
     #[serde(skip)]
+    #[deref(forward)]
     value: Arc<T>,
 }
 
@@ -143,29 +145,9 @@ impl<T: ?Sized> Clone for Named<T> {
     }
 }
 
-impl<T: ?Sized> Deref for Named<T> {
-    type Target = T;
-
-    fn deref(&self) -> &T {
-        &self.value
-    }
-}
-
-impl<T: ?Sized> fmt::Debug for Named<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.name)
-    }
-}
-
 impl<T: ?Sized> PartialEq for Named<T> {
     fn eq(&self, other: &Self) -> bool {
         self.name == other.name
-    }
-}
-
-impl<T: ?Sized> fmt::Display for Named<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.name)
     }
 }
 

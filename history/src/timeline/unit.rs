@@ -2,16 +2,17 @@
 //!
 //! Short histories and mere event counters are never reported, because such warnings would usually be wrong.
 
-use std::fmt;
-
 /// A unit of timestamps other than the nanosecond.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub enum Unit {
     /// Seconds.
+    #[display("seconds")]
     Seconds,
     /// Milliseconds.
+    #[display("milliseconds")]
     Millis,
     /// Microseconds.
+    #[display("microseconds")]
     Micros,
 }
 
@@ -29,16 +30,6 @@ impl Unit {
             Self::Millis => 1_000_000,
             Self::Micros => 1_000,
         }
-    }
-}
-
-impl fmt::Display for Unit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Seconds => "seconds",
-            Self::Millis => "milliseconds",
-            Self::Micros => "microseconds",
-        })
     }
 }
 

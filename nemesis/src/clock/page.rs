@@ -10,7 +10,6 @@
 
 #![allow(unsafe_code, reason = "shared memory, and clocks past the vDSO, have no safe wrapper")]
 
-use std::fmt;
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -46,18 +45,18 @@ pub(crate) const READINGS_OFFSET: usize = 8;
 /// never goes back.
 const CARRY_MARGIN: Duration = Duration::from_millis(250);
 
-/// Clocks that are changed together.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Area {
-    /// The time of day.
-    Wall,
-    /// The time since boot.
-    Monotonic,
+history::named_enum! {
+    /// Clocks that are changed together.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+    pub enum Area {
+        /// The time of day.
+        Wall = "wall clock",
+        /// The time since boot.
+        Monotonic = "monotonic clock",
+    }
 }
 
 impl Area {
-    pub(crate) const ALL: [Self; 2] = [Self::Wall, Self::Monotonic];
-
     /// The clock that represents the others.
     pub(crate) fn clock(self) -> libc::clockid_t {
         match self {
@@ -66,21 +65,8 @@ impl Area {
         }
     }
 
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Wall => "wall",
-            Self::Monotonic => "monotonic",
-        }
-    }
-
     fn start(self) -> usize {
         self as usize * AREA_BYTES
-    }
-}
-
-impl fmt::Display for Area {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} clock", self.name())
     }
 }
 

@@ -39,7 +39,7 @@ pub(crate) fn run_if_requested() {
 }
 
 fn parse(asked: &str) -> Option<(Area, Duration)> {
-    let (name, pause) = asked.split_once(' ')?;
+    let (name, pause) = asked.rsplit_once(' ')?;
     let area = Area::ALL.into_iter().find(|area| area.name() == name)?;
     Some((area, Duration::from_nanos(pause.parse().ok()?)))
 }
@@ -88,7 +88,7 @@ pub(crate) async fn send(
     let output = clock.path.with_file_name(format!("{name}.log"));
     let pause = if skew.period_ns == 0 { PAUSE.as_nanos() } else { skew.period_ns.unsigned_abs().into() };
     let mut command = processes.guardian_again().await?;
-    command.environment.push((VARIABLE.to_owned(), format!("{} {pause}", area.name())));
+    command.environment.push((VARIABLE.to_owned(), format!("{area} {pause}")));
     command.clock = Some(ClockFile { path: clock.path.clone(), reader: Reader::Probe });
     let status = processes.execute(name, command.logged_to(&output), LIMIT).await?;
     let printed = std::fs::read_to_string(&output).unwrap_or_default();

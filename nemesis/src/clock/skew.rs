@@ -49,13 +49,16 @@ impl Skew {
 }
 
 /// A change of a clock.
-#[derive(Debug, Clone, Copy, PartialEq)]
+#[derive(Debug, Clone, Copy, PartialEq, derive_more::Display)]
 pub enum Movement {
     /// A jump by so many nanoseconds.
+    #[display("jumps by {}", Span(*_0))]
     Jump(i64),
     /// A drift, with its gain per unit of true time.
+    #[display("drifts by {:+.2} %", _0 * 100.0)]
     Drift(f64),
     /// A strobe between two times: their difference in nanoseconds, and how long each of them is shown.
+    #[display("alternates by {} every {_1:.0?}", Span(*_0))]
     Strobe(i64, Duration),
 }
 
@@ -69,18 +72,6 @@ impl Movement {
             Self::Strobe(by_ns, period) => {
                 let period_ns = i64::try_from(period.as_nanos()).expect("invariant: periods are short");
                 Skew { period_ns, delta_ns: by_ns, ..still }
-            }
-        }
-    }
-}
-
-impl fmt::Display for Movement {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Jump(by_ns) => write!(f, "jumps by {}", Span(*by_ns)),
-            Self::Drift(rate) => write!(f, "drifts by {:+.2} %", rate * 100.0),
-            Self::Strobe(by_ns, period) => {
-                write!(f, "alternates by {} every {period:.0?}", Span(*by_ns))
             }
         }
     }

@@ -11,27 +11,19 @@ use super::image::{PAGE_BYTES, Page, read_up_to};
 use super::inodes::{Inode, Inodes};
 use crate::rng::SeededRng;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Form {
-    /// Reads return the page with a flipped bit; the stored page is correct.
-    Read,
-    /// The page is stored with a flipped bit.
-    Stored,
-    /// The last write of the page, which an fsync saved, never reached the disk.
-    Stale,
-}
-
-impl Form {
-    /// The form with this name in selectors.
-    pub(crate) fn named(name: &str) -> Option<Self> {
-        match name {
-            "read" => Some(Self::Read),
-            "stored" => Some(Self::Stored),
-            "stale" => Some(Self::Stale),
-            _ => None,
-        }
+history::named_enum! {
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub(crate) enum Form {
+        /// Reads return the page with a flipped bit; the stored page is correct.
+        Read = "read",
+        /// The page is stored with a flipped bit.
+        Stored = "stored",
+        /// The last write of the page, which an fsync saved, never reached the disk.
+        Stale = "stale",
     }
 }
+
+history::parsed_by_name!(Form);
 
 /// A corrupt page.
 #[derive(Debug)]

@@ -48,12 +48,16 @@ pub(crate) const DAMAGE: Description = Description {
         "damage",
         "loses a write that was saved, truncates a file, or restores an old copy of all data, while a node is down; \
          most systems do not promise to survive that, so a violation may be caused by the fault alone",
-        |request, cluster| match request.selector.split(' ').next().and_then(Form::named).is_some() {
+        |request, cluster| match request.selector.split(' ').next().is_some_and(is_wrong_page) {
             true => resolve::<WrongPage>(request, cluster),
             false => resolve::<Damage>(request, cluster),
         },
     )
 };
+
+fn is_wrong_page(variant: &str) -> bool {
+    variant.parse::<Form>().is_ok()
+}
 
 /// The maximum length of the truncated part, in bytes.
 const TAIL_BYTES: usize = 16 << 10;

@@ -16,7 +16,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::fs::File;
 use std::io;
-use std::ops::AddAssign;
 use std::os::unix::fs::FileExt;
 
 use crate::rng::SeededRng;
@@ -79,7 +78,7 @@ pub(super) struct Truncation {
 pub(super) struct Sync(u64);
 
 /// The losses of a power failure, and what survived by chance.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, derive_more::AddAssign)]
 pub struct Loss {
     /// Changed files.
     pub files: u64,
@@ -114,16 +113,6 @@ impl fmt::Display for Loss {
             write!(f, ", {names} changes of names and lengths were undone")?;
         }
         Ok(())
-    }
-}
-
-impl AddAssign for Loss {
-    fn add_assign(&mut self, other: Self) {
-        self.files += other.files;
-        self.pages += other.pages;
-        self.kept += other.kept;
-        self.bytes += other.bytes;
-        self.names += other.names;
     }
 }
 

@@ -24,7 +24,6 @@ pub(crate) mod wrong_page;
 use std::fs;
 use std::io;
 use std::path::PathBuf;
-use std::str::FromStr;
 use std::sync::Arc;
 
 use fuser::{BackgroundSession, Config, Session, SessionACL};
@@ -47,39 +46,21 @@ pub(crate) use inodes::Inodes;
 #[error("{0}")]
 pub struct DiskError(String);
 
-/// What a disk saves without an fsync.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Promises {
-    /// Like ext4 in ordered mode: names and explicitly set sizes are saved at once; a file is written before it
-    /// replaces another.
-    #[default]
-    Ordered,
-    /// Nothing: a created, moved or removed name needs an fsync of its directory, or of the file itself, and so does a
-    /// truncation.
-    Strict,
-}
-
-impl Promises {
-    /// All values.
-    pub const ALL: [Self; 2] = [Self::Ordered, Self::Strict];
-
-    /// The name on the command line.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Ordered => "ordered",
-            Self::Strict => "strict",
-        }
+history::named_enum! {
+    /// What a disk saves without an fsync.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+    pub enum Promises {
+        /// Like ext4 in ordered mode: names and explicitly set sizes are saved at once; a file is written before it
+        /// replaces another.
+        #[default]
+        Ordered = "ordered",
+        /// Nothing: a created, moved or removed name needs an fsync of its directory, or of the file itself, and so does a
+        /// truncation.
+        Strict = "strict",
     }
 }
 
-impl FromStr for Promises {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let found = Self::ALL.into_iter().find(|promises| promises.name() == text);
-        found.ok_or_else(|| format!("{text:?}: a disk is `ordered` or `strict`"))
-    }
-}
+history::parsed_by_name!(Promises);
 
 /// The simulated disk of a node.
 #[derive(Debug, Default)]

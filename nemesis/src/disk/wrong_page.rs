@@ -74,7 +74,7 @@ pub(super) struct WrongPage {
 impl Fault for WrongPage {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let chosen = request.split_variant()?;
-        let form = Form::named(chosen.variant).ok_or_else(|| request.unknown_selector())?;
+        let form = chosen.variant.parse().map_err(|_| request.unknown_selector())?;
         let files = request.argument.map(Regex::new).transpose()?;
         let processes = cluster.processes();
         retry(cluster.election_timeout() * CATCH_UP_UNITS, || all_are_whole(cluster)).await?;

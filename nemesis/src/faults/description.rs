@@ -1,7 +1,5 @@
 //! The description of a fault.
 
-use std::fmt;
-
 use crate::fault::{Fault, Request, Resolved};
 use crate::selection::quorum::{majority, minority};
 use crate::{Answer, Area, Cluster};
@@ -70,19 +68,25 @@ pub(crate) enum Argument {
 }
 
 /// What a fault needs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub(crate) enum Need {
     /// Permission to pause processes and to read their state.
+    #[display("permission to signal its own processes")]
     Pausing,
     /// Nodes with simulated clocks.
+    #[display("ptrace of own children, x86-64, a target that reads the time through the vDSO")]
     Clock(Area),
     /// Nodes with their data on simulated disks.
+    #[display("/dev/fuse, and root, unprivileged user namespaces or fusermount3")]
     Disks,
     /// A target that declares how it frames messages.
+    #[display("a target that declares how it frames messages")]
     Framing,
     /// Proxies between the nodes, or connections to a node from loopback. A switch offers neither.
+    #[display("--net links")]
     Links,
     /// A switch between the nodes.
+    #[display("--net switch, which needs root or unprivileged user namespaces")]
     Switch,
     /// Anything else.
     Other(&'static str),
@@ -99,20 +103,6 @@ impl Need {
     pub(crate) const PROMISE: Self = Self::Other("a target that promises to survive it");
     /// A trigger, because it does nothing else.
     pub(crate) const EVENT: Self = Self::Other("an event, as in hold@acked");
-}
-
-impl fmt::Display for Need {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Pausing => "permission to signal its own processes",
-            Self::Clock(_) => "ptrace of own children, x86-64, a target that reads the time through the vDSO",
-            Self::Disks => "/dev/fuse, and root, unprivileged user namespaces or fusermount3",
-            Self::Framing => "a target that declares how it frames messages",
-            Self::Links => "--net links",
-            Self::Switch => "--net switch, which needs root or unprivileged user namespaces",
-            Self::Other(need) => need,
-        })
-    }
 }
 
 /// How many nodes a fault separates from the others. This decides whether a majority is left.

@@ -10,8 +10,6 @@ mod custom;
 pub(crate) mod description;
 pub mod scenario;
 
-use std::fmt;
-
 use crate::clock::wrong_clock;
 use crate::disk::{damage, disk_fault, wrong_page};
 use crate::members::{membership, operation, wipe};
@@ -24,7 +22,8 @@ use description::{Argument, Description, Need, Removes};
 macro_rules! registry {
     ($($kind:ident => $description:path,)*) => {
         /// A kind of fault, as named on the command line.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+        #[display("{}", self.name())]
         pub enum Kind {
             $(#[doc = concat!("Described by `", stringify!($description), "`.")] $kind,)*
         }
@@ -184,11 +183,5 @@ impl Kind {
 
     fn has(self, need: Need) -> bool {
         self.description().needs.contains(&need)
-    }
-}
-
-impl fmt::Display for Kind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.name())
     }
 }

@@ -6,7 +6,6 @@
 //! Open files are passed to the orchestrator over a separate socket. The guardian keeps no copy, so the files of an
 //! orchestrator that dies are closed at once.
 
-use std::fmt;
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
 use std::net::Ipv4Addr;
@@ -121,12 +120,14 @@ impl From<NodeSignal> for rustix::process::Signal {
 }
 
 /// The exit status of a process.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
 #[serde(rename_all = "kebab-case")]
 pub enum ExitStatus {
     /// It exited with this code.
+    #[display("exit status {_0}")]
     Code(i32),
     /// It was killed by this signal.
+    #[display("signal {_0}")]
     Signal(i32),
 }
 
@@ -144,15 +145,6 @@ impl ExitStatus {
             Self::Signal(signal) => signal,
         };
         matches!(signal, libc::SIGTERM | libc::SIGINT | libc::SIGQUIT)
-    }
-}
-
-impl fmt::Display for ExitStatus {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Code(code) => write!(f, "exit status {code}"),
-            Self::Signal(signal) => write!(f, "signal {signal}"),
-        }
     }
 }
 

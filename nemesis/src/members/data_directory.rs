@@ -1,23 +1,17 @@
 //! Measures and empties data directories.
 
-use std::fmt;
 use std::fs::{self, Metadata};
 use std::io;
 use std::path::{Path, PathBuf};
 
 /// The contents of a directory.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, derive_more::Display)]
+#[display("{files} files of {bytes} bytes")]
 pub(crate) struct Contents {
     /// The number of files, including everything else that is no directory.
     pub(crate) files: u64,
     /// The sum of their lengths.
     pub(crate) bytes: u64,
-}
-
-impl fmt::Display for Contents {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} files of {} bytes", self.files, self.bytes)
-    }
 }
 
 /// Removes everything in a directory, and returns what it contained. The directory itself is kept.

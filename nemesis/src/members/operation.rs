@@ -58,7 +58,7 @@ impl Fault for Operate {
         let node = nodes.first().cloned().ok_or_else(|| Skip("no node is up".to_owned()))?;
         let mut rng = request.rng();
         let operation = match request.kind {
-            Kind::Transfer => Operation::Transfer { to: successor(cluster, &node, &mut rng).map_err(Skip)? },
+            Kind::Transfer => Operation::Transfer(successor(cluster, &node, &mut rng).map_err(Skip)?),
             _ => Operation::Named(request.argument.unwrap_or_default().to_owned()),
         };
         let scope = Scope::of_nodes(request, cluster, &nodes, &[]).with(&operation);
@@ -86,7 +86,7 @@ impl Fault for Operate {
 
 impl Operate {
     async fn ask(&mut self, cluster: &dyn Cluster) -> Result<String, String> {
-        let Operation::Transfer { to } = &mut self.operation else {
+        let Operation::Transfer(to) = &mut self.operation else {
             return operate(cluster, &self.operation, &self.node).await.map_err(|error| error.to_string());
         };
         // Leadership may have moved since the fault was chosen, even to the planned next leader.

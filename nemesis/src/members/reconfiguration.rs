@@ -49,7 +49,7 @@ impl Member<'_> {
     pub(crate) async fn leave(self, at: Option<&NodeId>) -> Result<Change, FaultError> {
         self.may_leave();
         let limit = self.cluster.election_timeout() * LEAVE_UNITS;
-        let removed = self.change(Operation::Remove { node: self.node.clone() }, at, limit).await;
+        let removed = self.change(Operation::Remove(self.node.clone()), at, limit).await;
         removed.map_err(|error| NotApplicable(error.to_string()))
     }
 
@@ -102,10 +102,9 @@ impl Member<'_> {
         let (cluster, processes, node) = (self.cluster, self.cluster.processes(), self.node);
         if processes.is_away(node) {
             processes.end(node).await?;
-            self.change(Operation::Remove { node: node.clone() }, at, cluster.change_limit()).await?;
+            self.change(Operation::Remove(node.clone()), at, cluster.change_limit()).await?;
             self.empty().await?;
-            let added =
-                self.change(Operation::Add { node: node.clone() }, at, cluster.change_limit()).await?;
+            let added = self.change(Operation::Add(node.clone()), at, cluster.change_limit()).await?;
             let members =
                 repeat(cluster.change_limit(), || self.listed_by(&added.asked, std::slice::from_ref(node)))
                     .await;
@@ -120,7 +119,7 @@ impl Member<'_> {
                 error => return Err(error),
             }
         }
-        self.change(Operation::Promote { node: node.clone() }, None, cluster.change_limit()).await?;
+        self.change(Operation::Promote(node.clone()), None, cluster.change_limit()).await?;
         processes.set_place(node, Place::Returning);
         let listed = repeat(cluster.change_limit(), || self.majority_lists()).await?;
         processes.stop_tolerating_failures(node);
@@ -133,7 +132,7 @@ impl Member<'_> {
         let (processes, node, directory) =
             (self.cluster.processes(), self.node, self.cluster.data(self.node));
         let empty = |data: &Path| Ok((data_directory::empty(data)?, data_directory::contents(data)?));
-        let failed = |source| ProcessError::Data { node: node.clone(), source };
+        let failed = |source| ProcessError::Data(node.clone(), source);
         let (held, left) = match processes.disk(node) {
             Some(_) => processes.offline(node, move |disk| empty(&disk.directory)).await?,
             None => blocking(move || empty(&directory)).await.map_err(failed)?,
@@ -159,9 +158,9 @@ impl Member<'_> {
 
     /// Requests a change once, unless the members show that it is made already.
     async fn ask(self, operation: &Operation, asked: &NodeId) -> Reply<String> {
-        if !matches!(operation, Operation::Promote { .. }) {
+        if !matches!(operation, Operation::Promote(..)) {
             let members = self.cluster.members(asked).await?;
-            if members.contains(self.node) == matches!(operation, Operation::Add { .. }) {
+            if members.contains(self.node) == matches!(operation, Operation::Add(..)) {
                 return Ok(format!("{asked} lists {}", list(members)));
             }
         }

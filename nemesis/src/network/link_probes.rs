@@ -1,6 +1,5 @@
 //! Probes that show which links pass bytes, and how.
 
-use std::fmt;
 use std::io;
 use std::iter::zip;
 use std::time::Duration;
@@ -86,17 +85,12 @@ pub(crate) enum Timed {
 }
 
 /// The number and the times of some probes.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, derive_more::Display)]
+#[display("{count} probes took {fastest:.0?} to {slowest:.0?}")]
 pub(crate) struct Times {
     count: usize,
     fastest: Duration,
     pub(crate) slowest: Duration,
-}
-
-impl fmt::Display for Times {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} probes took {:.0?} to {:.0?}", self.count, self.fastest, self.slowest)
-    }
 }
 
 /// Verifies that probes over some links take at least `least`. Links that other faults hold are left out.

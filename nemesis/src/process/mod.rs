@@ -48,13 +48,8 @@ type Query<'a, T> = &'a (dyn Fn(&State) -> T + Sync);
 #[derive(Debug, thiserror::Error)]
 pub enum ProcessError {
     /// The guardian failed.
-    #[error("{node}: {source}")]
-    Guardian {
-        /// Which node.
-        node: NodeId,
-        /// Why.
-        source: GuardianError,
-    },
+    #[error("{0}: {1}")]
+    Guardian(NodeId, #[source] GuardianError),
     /// The node was never added.
     #[error("{0} is not a node of this cluster")]
     Unknown(NodeId),
@@ -65,13 +60,8 @@ pub enum ProcessError {
     #[error("{0} is not a member of the cluster and cannot be started as one")]
     NoMember(NodeId),
     /// The node's data directory cannot be emptied.
-    #[error("{node}: cannot empty its data directory: {source}")]
-    Data {
-        /// Which node.
-        node: NodeId,
-        /// Why.
-        source: io::Error,
-    },
+    #[error("{0}: cannot empty its data directory: {1}")]
+    Data(NodeId, #[source] io::Error),
     /// The node has no process.
     #[error("{0} is not running")]
     NotRunning(NodeId),
@@ -494,5 +484,5 @@ impl Processes {
 }
 
 fn failed(node: &NodeId, source: GuardianError) -> ProcessError {
-    ProcessError::Guardian { node: node.clone(), source }
+    ProcessError::Guardian(node.clone(), source)
 }

@@ -7,7 +7,6 @@
 //! thousands.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::fs;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io;
@@ -28,18 +27,15 @@ pub(crate) fn mark(node: &NodeId) -> u64 {
 }
 
 /// A process, safe against the reuse of its pid.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, derive_more::Display,
+)]
+#[display("pid {pid} started at tick {start_time}")]
 pub struct Identity {
     /// The process id.
     pub pid: i32,
     /// Its start time, in clock ticks since boot.
     pub start_time: u64,
-}
-
-impl fmt::Display for Identity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "pid {} started at tick {}", self.pid, self.start_time)
-    }
 }
 
 impl Identity {

@@ -104,7 +104,7 @@ async fn start_and_wait(cluster: &dyn Cluster, node: &NodeId) -> Result<Identity
     let ready = if processes.is_paused(node) { Ok(()) } else { cluster.wait_ready(node, READY_LIMIT).await };
     processes.modify(node, |state| state.is_restarting = ready.is_err());
     if processes.guardian_died() {
-        return Err(ProcessError::Guardian { node: node.clone(), source: GuardianError::Gone }.into());
+        return Err(ProcessError::Guardian(node.clone(), GuardianError::Gone).into());
     }
     let not_ready = |reason| FaultError::NotReady(node.clone(), reason);
     match processes.status_of(node, identity) {

@@ -1,6 +1,5 @@
 //! The timing options of a user: intervals, fault-free times, and the effect on the quorum.
 
-use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -43,16 +42,18 @@ pub struct Quiet {
     pub period: Duration,
 }
 
-/// Whether faults may leave less than a majority of the nodes running and connected.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Quorum {
-    /// Never: a fault that would break the quorum, alone or together with active ones, is skipped.
-    Never,
-    /// By chance.
-    #[default]
-    AtMost,
-    /// Whenever the kind of fault can.
-    Break,
+history::named_enum! {
+    /// Whether faults may leave less than a majority of the nodes running and connected.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+    pub enum Quorum {
+        /// Never: a fault that would break the quorum, alone or together with active ones, is skipped.
+        Never = "never",
+        /// By chance.
+        #[default]
+        AtMost = "at-most",
+        /// Whenever the kind of fault can.
+        Break = "break",
+    }
 }
 
 /// A duration with its unit: `300ms`, `1.5s`, `2m`.
@@ -109,30 +110,7 @@ impl FromStr for Quiet {
     }
 }
 
-impl Quorum {
-    /// All values, in the order of the help.
-    pub const ALL: [Self; 3] = [Self::Never, Self::AtMost, Self::Break];
-}
-
-impl fmt::Display for Quorum {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Never => "never",
-            Self::AtMost => "at-most",
-            Self::Break => "break",
-        })
-    }
-}
-
-impl FromStr for Quorum {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let expected = "`never`, `at-most` or `break`";
-        let known = Self::ALL.into_iter().find(|quorum| quorum.to_string() == text);
-        known.ok_or_else(|| format!("{text:?} is not {expected}"))
-    }
-}
+history::parsed_by_name!(Quorum);
 
 /// Whether this is a kill at a line of output.
 pub(crate) fn waits_for_a_line(nemesis: &Nemesis) -> bool {
@@ -176,7 +154,7 @@ mod tests {
             assert!(wrong.parse::<Quiet>().is_err(), "{wrong}");
         }
         let error = "always".parse::<Quorum>().unwrap_err().to_string();
-        assert_eq!(error, "\"always\" is not `never`, `at-most` or `break`");
+        assert_eq!(error, "`always` is not `never`, `at-most` or `break`");
     }
 
     #[test]

@@ -26,57 +26,43 @@ pub(crate) use hold::HOLD;
 pub use operations::{OpenOperation, OpenOperations};
 pub(crate) use trap::{Caught, Place, Powerless, Trap};
 
-/// What a fault can wait for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Event {
-    /// A node answers a client's write.
-    Acked,
-    /// A node waits for an fsync.
-    Sync,
-    /// A node has changed the names or lengths of its files.
-    Names,
-    /// A node begins to lead.
-    Hub,
-    /// A node answers another one that begins an election.
-    Answer,
-    /// A node that was behind catches up.
-    Bulk,
-    /// A restarted node answers a client again.
-    Back,
-    /// An operator's request is sent.
-    Asked,
+history::named_enum! {
+    /// What a fault can wait for.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum Event {
+        /// A node answers a client's write.
+        Acked = "acked",
+        /// A node waits for an fsync.
+        Sync = "sync",
+        /// A node has changed the names or lengths of its files.
+        Names = "names",
+        /// A node begins to lead.
+        Hub = "hub",
+        /// A node answers another one that begins an election.
+        Answer = "answer",
+        /// A node that was behind catches up.
+        Bulk = "bulk",
+        /// A restarted node answers a client again.
+        Back = "back",
+        /// An operator's request is sent.
+        Asked = "asked",
+    }
 }
 
 impl Event {
-    /// All events, in the order of the help.
-    pub const ALL: [Self; 8] =
-        [Self::Acked, Self::Sync, Self::Names, Self::Hub, Self::Answer, Self::Bulk, Self::Back, Self::Asked];
-
-    /// The name on the command line.
-    pub fn name(self) -> &'static str {
-        self.name_and_summary().0
-    }
-
     /// When it happens, as the end of a sentence.
     pub fn summary(self) -> &'static str {
-        self.name_and_summary().1
-    }
-
-    fn name_and_summary(self) -> (&'static str, &'static str) {
         match self {
-            Self::Acked => {
-                ("acked", "a node answers a client's write; the answer arrives after the fault has begun")
+            Self::Acked => "a node answers a client's write; the answer arrives after the fault has begun",
+            Self::Sync => "a node waits for an fsync",
+            Self::Names => "a node has created, renamed, removed or truncated a file",
+            Self::Hub => "a node begins to lead, as far as the traffic between nodes shows it",
+            Self::Answer => "a node answers another one that begins an election",
+            Self::Bulk => "a node that was away is sent what it has missed",
+            Self::Back => "a restarted node answers a client again",
+            Self::Asked => {
+                "a request about members, leadership or compaction is sent to a node by another fault"
             }
-            Self::Sync => ("sync", "a node waits for an fsync"),
-            Self::Names => ("names", "a node has created, renamed, removed or truncated a file"),
-            Self::Hub => ("hub", "a node begins to lead, as far as the traffic between nodes shows it"),
-            Self::Answer => ("answer", "a node answers another one that begins an election"),
-            Self::Bulk => ("bulk", "a node that was away is sent what it has missed"),
-            Self::Back => ("back", "a restarted node answers a client again"),
-            Self::Asked => (
-                "asked",
-                "a request about members, leadership or compaction is sent to a node by another fault",
-            ),
         }
     }
 
@@ -93,12 +79,6 @@ impl Event {
     /// Whether it comes only after other faults, or from time to time.
     pub(crate) fn is_rare(self) -> bool {
         !matches!(self, Self::Acked | Self::Sync)
-    }
-}
-
-impl fmt::Display for Event {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.name())
     }
 }
 

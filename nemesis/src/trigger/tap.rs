@@ -3,7 +3,6 @@
 //! While none waits, a message costs one atomic read. An observer is called before the system goes on, so that it can hold
 //! what it sees: bytes by a rule of their link, an operation of a disk by freezing that disk. Probes are not shown.
 
-use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
@@ -43,16 +42,11 @@ pub(crate) struct Burst<'a> {
 pub(crate) type Observer = dyn Fn(&Observation<'_>) + Send + Sync;
 
 /// The observers of a cluster.
-#[derive(Default)]
+#[derive(Default, derive_more::Debug)]
 pub(crate) struct Tap {
     is_open: AtomicBool,
+    #[debug(skip)]
     observers: Mutex<Vec<(FaultId, Arc<Observer>)>>,
-}
-
-impl fmt::Debug for Tap {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Tap").field("observers", &self.observers.lock().len()).finish()
-    }
 }
 
 impl Tap {

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -167,14 +166,14 @@ impl Cluster for FakeCluster {
             return Err(RequestError::Refused("the system is busy".to_owned()));
         }
         let done = match operation {
-            Operation::Transfer { to } => {
+            Operation::Transfer(to) => {
                 self.system().leader = Some(to.clone());
                 Ok(format!("{node} was asked"))
             }
-            Operation::Add { node } => self.set_member(node, true).map(|()| format!("{node} is added")),
-            Operation::Remove { node } if self.system().is_stubborn => Ok(format!("{node} is removed")),
-            Operation::Remove { node } => self.set_member(node, false).map(|()| format!("{node} is removed")),
-            Operation::Promote { node } => Ok(format!("{node} votes")),
+            Operation::Add(node) => self.set_member(node, true).map(|()| format!("{node} is added")),
+            Operation::Remove(node) if self.system().is_stubborn => Ok(format!("{node} is removed")),
+            Operation::Remove(node) => self.set_member(node, false).map(|()| format!("{node} is removed")),
+            Operation::Promote(node) => Ok(format!("{node} votes")),
             Operation::Named(name) => Ok(format!("{node} did {name}")),
         };
         done.map_err(RequestError::Refused)
@@ -273,18 +272,12 @@ impl Cluster for FakeCluster {
 
 pub(crate) type Run = tokio::task::JoinHandle<Summary>;
 
+#[derive(derive_more::Deref)]
 pub(crate) struct Scene {
     pub(crate) host: TestHost,
+    #[deref(forward)]
     pub(crate) cluster: Arc<FakeCluster>,
     pub(crate) stop: watch::Sender<bool>,
-}
-
-impl Deref for Scene {
-    type Target = FakeCluster;
-
-    fn deref(&self) -> &FakeCluster {
-        &self.cluster
-    }
 }
 
 impl Scene {

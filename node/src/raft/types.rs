@@ -2,8 +2,6 @@
 //!
 //! Every number has its own type, so that an index cannot be passed as a term.
 
-use std::fmt;
-
 use bytes::Bytes;
 
 use super::membership::Membership;
@@ -71,7 +69,9 @@ pub const NODE_ID_BYTES: usize = 16;
 
 /// The name of a node, stored inline so that it is `Copy`, with the same bytes in memory, on disk and on the
 /// wire.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display, derive_more::Debug)]
+#[debug("{self}")]
+#[display("{}", self.as_str())]
 pub struct NodeId([u8; NODE_ID_BYTES]);
 
 impl NodeId {
@@ -103,18 +103,6 @@ impl NodeId {
     pub fn as_str(&self) -> &str {
         let length = self.0.iter().position(|&byte| byte == 0).unwrap_or(NODE_ID_BYTES);
         std::str::from_utf8(&self.0[..length]).expect("invariant: a node id is ASCII")
-    }
-}
-
-impl fmt::Display for NodeId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
-    }
-}
-
-impl fmt::Debug for NodeId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
     }
 }
 

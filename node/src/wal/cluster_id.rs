@@ -2,7 +2,6 @@
 //! is written once, as readable text.
 
 use std::collections::BTreeSet;
-use std::fmt;
 
 use super::error::{WalError, corrupt};
 use super::folder::Folder;
@@ -11,7 +10,8 @@ use crate::raft::NodeId;
 
 const FILE: &str = "CLUSTER";
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display("{_0:016x}")]
 pub(crate) struct ClusterId(pub(crate) u64);
 
 impl ClusterId {
@@ -19,12 +19,6 @@ impl ClusterId {
     pub(crate) fn founded_by(founders: &BTreeSet<NodeId>, token: &str) -> Self {
         let names = founders.iter().fold(FNV_OFFSET_BASIS, |hash, founder| fnv1a(hash, &founder.to_bytes()));
         Self(fnv1a(names, token.as_bytes()))
-    }
-}
-
-impl fmt::Display for ClusterId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016x}", self.0)
     }
 }
 

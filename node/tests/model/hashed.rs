@@ -4,13 +4,13 @@
 //! state.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::ops::Deref;
 use std::sync::Arc;
 
 /// A value that is cheap to clone, hash and compare.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, derive_more::Deref)]
 pub(crate) struct Hashed<T> {
     pub(crate) hash: u64,
+    #[deref(forward)]
     value: Arc<T>,
 }
 
@@ -26,14 +26,6 @@ impl<T: Hash + PartialEq> Hashed<T> {
         if *self.value != value {
             *self = Self::new(value);
         }
-    }
-}
-
-impl<T> Deref for Hashed<T> {
-    type Target = T;
-
-    fn deref(&self) -> &T {
-        &self.value
     }
 }
 

@@ -104,15 +104,17 @@ pub struct CampaignLink {
     pub started: Option<Started>,
 }
 
-/// What became of a failure that no run of a campaign had.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Gone {
-    /// Another build passed so often that chance does not explain it.
-    Fixed,
-    /// The same build passed with the same options.
-    Flaky,
-    /// Neither is known.
-    NotSeen,
+history::named_enum! {
+    /// What became of a failure that no run of a campaign had.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+    pub enum Gone {
+        /// Another build passed so often that chance does not explain it.
+        Fixed = "fixed",
+        /// The same build passed with the same options.
+        Flaky = "flaky",
+        /// Neither is known.
+        NotSeen = "not seen this time",
+    }
 }
 
 impl Started {
@@ -127,17 +129,6 @@ impl Started {
             (Change::Build, Some(name)) => format!("Build {name} {when}: started."),
             (Change::Build, None) => format!("Another build {when}: started."),
             (Change::Unknown(why), _) => format!("Nodes started {when}, but {why}."),
-        }
-    }
-}
-
-impl Gone {
-    /// Its name in texts.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Fixed => "fixed",
-            Self::Flaky => "flaky",
-            Self::NotSeen => "not seen this time",
         }
     }
 }

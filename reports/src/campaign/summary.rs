@@ -11,41 +11,27 @@ use super::plan::{Known, Night, PlanHeader, PlannedRun, RunResult, SCHEMA};
 /// How many campaigns the trend has.
 const NIGHTS: usize = 30;
 
-/// What became of a planned run, the worst first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Status {
-    /// A violation that is not known, or an expected one that did not appear.
-    Failed,
-    /// The test itself failed.
-    Infrastructure,
-    /// There is no result.
-    NotRun,
-    /// The run decided nothing.
-    Unknown,
-    /// Only known failures.
-    Known,
-    /// The expected outcome.
-    Passed,
+history::named_enum! {
+    /// What became of a planned run, the worst first.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+    #[serde(rename_all = "kebab-case")]
+    pub enum Status {
+        /// A violation that is not known, or an expected one that did not appear.
+        Failed = "failed",
+        /// The test itself failed.
+        Infrastructure = "infrastructure",
+        /// There is no result.
+        NotRun = "not run",
+        /// The run decided nothing.
+        Unknown = "unknown",
+        /// Only known failures.
+        Known = "known to fail",
+        /// The expected outcome.
+        Passed = "passed",
+    }
 }
 
 impl Status {
-    /// All of them, the worst first.
-    pub const ALL: [Self; 6] =
-        [Self::Failed, Self::Infrastructure, Self::NotRun, Self::Unknown, Self::Known, Self::Passed];
-
-    /// Its name in texts.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Failed => "failed",
-            Self::Infrastructure => "infrastructure",
-            Self::NotRun => "not run",
-            Self::Unknown => "unknown",
-            Self::Known => "known to fail",
-            Self::Passed => "passed",
-        }
-    }
-
     /// What a result means. The plan names the known failures.
     pub fn of(plan: &PlanHeader, planned: &PlannedRun, result: Option<&RunResult>) -> Self {
         match result.map(|result| (Self::of_code(result.code), result)) {

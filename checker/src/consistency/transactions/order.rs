@@ -109,17 +109,12 @@ impl<'a> Facts<'a> {
 }
 
 /// Why a search ended without an order.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::From)]
 pub(crate) enum Stop {
     /// There is no order.
     Impossible,
+    #[from]
     Limit(Limit),
-}
-
-impl From<Limit> for Stop {
-    fn from(limit: Limit) -> Self {
-        Self::Limit(limit)
-    }
 }
 
 /// A transaction read a version, so another writer of the key comes before that version or after the reader.

@@ -36,13 +36,15 @@ const LEASE_SECONDS: i64 = 600;
 const VALUE: i64 = 7;
 
 /// What an answer must be.
-#[derive(Debug, PartialEq)]
+#[derive(Debug, PartialEq, derive_more::Display)]
 enum Expected {
     /// Any value.
+    #[display("success")]
     Anything,
     /// This value.
     This(Value),
     /// A list with this element, or a message with this value.
+    #[display("a list with {_0}")]
     With(i64),
 }
 
@@ -54,16 +56,6 @@ impl Expected {
             Self::With(element) => answer
                 .as_array()
                 .is_some_and(|all| all.iter().any(|one| *one == *element || one[2] == *element)),
-        }
-    }
-}
-
-impl std::fmt::Display for Expected {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Anything => f.write_str("success"),
-            Self::This(value) => value.fmt(f),
-            Self::With(element) => write!(f, "a list with {element}"),
         }
     }
 }

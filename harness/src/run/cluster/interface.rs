@@ -70,11 +70,11 @@ impl Cluster for RunCluster {
         let operator = self.operator.as_ref().ok_or("this target offers no operations");
         let asked = &self.peer(node)?;
         match operation {
-            Operation::Transfer { to } => operator?.transfer(asked.client, &self.peer(to)?).await,
+            Operation::Transfer(to) => operator?.transfer(asked.client, &self.peer(to)?).await,
             Operation::Named(name) => operator?.operate(name, asked.client).await,
-            Operation::Add { node } => self.membership()?.add(asked, &self.peer(node)?).await,
-            Operation::Remove { node } => self.membership()?.remove(asked, &self.peer(node)?).await,
-            Operation::Promote { node } => self.membership()?.promote(asked, &self.peer(node)?).await,
+            Operation::Add(node) => self.membership()?.add(asked, &self.peer(node)?).await,
+            Operation::Remove(node) => self.membership()?.remove(asked, &self.peer(node)?).await,
+            Operation::Promote(node) => self.membership()?.promote(asked, &self.peer(node)?).await,
         }
     }
 

@@ -269,10 +269,10 @@ impl Execution<'_> {
         }
         let member = Member { cluster: self.cluster, node: &node };
         match at.as_ref() {
-            Some(at) if change.only_tried && change.adds => self.try_once(Operation::Add { node }, at).await,
+            Some(at) if change.only_tried && change.adds => self.try_once(Operation::Add(node), at).await,
             Some(at) if change.only_tried => {
                 member.may_leave();
-                self.try_once(Operation::Remove { node }, at).await
+                self.try_once(Operation::Remove(node), at).await
             }
             at if change.adds => self.rejoin(&node, at).await,
             at => member.gone(&member.leave(at).await?).await,

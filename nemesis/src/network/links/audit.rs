@@ -5,7 +5,6 @@
 //! that exist only between two audits are not found; neither are UDP and unix sockets.
 
 use std::collections::HashMap;
-use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -21,7 +20,8 @@ use crate::{EventSink, Links};
 const INTERVAL: Duration = Duration::from_secs(2);
 
 /// A connection from node to node without a link between them.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[display("{from} ({local}) is connected with {to} ({remote}) directly")]
 pub struct Bypass {
     /// The node at one end.
     pub from: NodeId,
@@ -31,12 +31,6 @@ pub struct Bypass {
     pub to: NodeId,
     /// Its address.
     pub remote: SocketAddr,
-}
-
-impl fmt::Display for Bypass {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ({}) is connected with {} ({}) directly", self.from, self.local, self.to, self.remote)
-    }
 }
 
 impl Links {

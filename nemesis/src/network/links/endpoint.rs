@@ -1,16 +1,17 @@
 //! The two ends of a link.
 
-use std::fmt;
 use std::str::FromStr;
 
 use history::NodeId;
 
 /// A source or destination of bytes.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display, derive_more::From)]
 pub enum Endpoint {
     /// A node of the cluster.
+    #[from]
     Node(NodeId),
     /// All clients together.
+    #[display("clients")]
     Clients,
 }
 
@@ -24,29 +25,15 @@ impl Endpoint {
     }
 }
 
-impl From<NodeId> for Endpoint {
-    fn from(node: NodeId) -> Self {
-        Self::Node(node)
-    }
-}
-
 impl From<&NodeId> for Endpoint {
     fn from(node: &NodeId) -> Self {
         Self::Node(node.clone())
     }
 }
 
-impl fmt::Display for Endpoint {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Node(node) => node.fmt(f),
-            Self::Clients => f.write_str("clients"),
-        }
-    }
-}
-
 /// One data direction over all connections between two endpoints, whichever side opened them.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[display("{source}→{destination}")]
 pub struct Link {
     /// The sender.
     pub source: Endpoint,
@@ -91,12 +78,6 @@ impl FromStr for Link {
             }
             Some((source, destination)) => Ok(Self::new(endpoint(source), endpoint(destination))),
         }
-    }
-}
-
-impl fmt::Display for Link {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}→{}", self.source, self.destination)
     }
 }
 

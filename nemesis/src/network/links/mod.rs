@@ -34,7 +34,6 @@ pub(crate) mod switch;
 mod table;
 
 use std::collections::HashMap;
-use std::fmt;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, OnceLock};
@@ -66,14 +65,8 @@ pub const ANY_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST)
 
 /// All links of a cluster. Clones refer to the same links; listeners and connections are closed when the last one is
 /// dropped.
-#[derive(Clone)]
-pub struct Links(Arc<Inner>);
-
-impl fmt::Debug for Links {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Links").finish_non_exhaustive()
-    }
-}
+#[derive(Clone, derive_more::Debug)]
+pub struct Links(#[debug(skip)] Arc<Inner>);
 
 struct Inner {
     table: Arc<Table>,

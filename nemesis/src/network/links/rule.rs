@@ -140,7 +140,8 @@ impl fmt::Display for Odds {
 pub struct FaultId(pub u32);
 
 /// A probability, in millionths.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, derive_more::Display)]
+#[display("{} %", f64::from(*_0) / f64::from(Self::CERTAIN_PPM / 100))]
 pub struct Rate(u32);
 
 impl Rate {
@@ -166,12 +167,6 @@ impl Rate {
 
     fn and(self, other: Self) -> Self {
         Self((self.0 + other.0).min(Self::CERTAIN_PPM))
-    }
-}
-
-impl fmt::Display for Rate {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} %", f64::from(self.0) / f64::from(Self::CERTAIN_PPM / 100))
     }
 }
 

@@ -1,6 +1,5 @@
 //! One direction between two hosts: whether and when each message arrives.
 
-use std::str::FromStr;
 use std::time::Duration;
 
 use rand::SeedableRng;
@@ -71,38 +70,21 @@ pub struct Latency {
     pub distribution: Distribution,
 }
 
-/// A distribution of latencies. A message with a shorter latency can overtake another.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Distribution {
-    /// All are equal.
-    #[default]
-    Constant,
-    /// Uniform from zero to twice the mean.
-    Uniform,
-    /// Exponential.
-    Exponential,
-}
-
-impl Distribution {
-    /// The name on the command line.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Constant => "constant",
-            Self::Uniform => "uniform",
-            Self::Exponential => "exponential",
-        }
+history::named_enum! {
+    /// A distribution of latencies. A message with a shorter latency can overtake another.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+    pub enum Distribution {
+        /// All are equal.
+        #[default]
+        Constant = "constant",
+        /// Uniform from zero to twice the mean.
+        Uniform = "uniform",
+        /// Exponential.
+        Exponential = "exponential",
     }
 }
 
-impl FromStr for Distribution {
-    type Err = String;
-
-    fn from_str(name: &str) -> Result<Self, String> {
-        let all = [Self::Constant, Self::Uniform, Self::Exponential];
-        let known = all.into_iter().find(|distribution| distribution.name() == name);
-        known.ok_or_else(|| format!("`{name}` is not `constant`, `uniform` or `exponential`"))
-    }
-}
+history::parsed_by_name!(Distribution);
 
 impl Latency {
     fn draw(self, rng: &mut SeededRng) -> Duration {
