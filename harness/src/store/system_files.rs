@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use anyhow::Context;
 use serde::{Deserialize, Serialize};
@@ -42,15 +42,20 @@ impl SystemFiles {
         self.target_files.values().map(String::as_str).collect()
     }
 
-    /// Copies them to a run directory.
+    /// Copies them to a run directory, and writes nothing outside of it.
     pub(crate) fn keep(&self, run: &Path) -> anyhow::Result<()> {
-        let here = self.target_file.parent().unwrap_or(Path::new("/"));
-        for name in self.target_files.keys() {
-            let (from, to) = (here.join(name), run.join(FOLDER).join(name));
+        let (here, copies) = (self.here(), self.copies(run));
+        // A folder comes before its contents, which its link then includes.
+        let mut names: Vec<&PathBuf> = self.target_files.keys().collect();
+        names.sort_by_cached_key(|name| here.join(name).canonicalize().ok());
+        for name in names {
+            let (from, to) = (here.join(name), copies.join(name));
             let copy = || {
                 fs::create_dir_all(to.parent().unwrap_or(run))?;
                 let metadata = fs::metadata(&from)?;
                 match metadata.is_file() && metadata.len() <= COPIED_BYTES {
+                    // Behind a link it is the original, which a copy onto itself would empty.
+                    _ if to.exists() => Ok(()),
                     true => fs::copy(&from, &to).map(|_| ()),
                     false => symlink(&from, &to),
                 }
@@ -60,14 +65,29 @@ impl SystemFiles {
         Ok(())
     }
 
+    /// The folder of the description.
+    fn here(&self) -> &Path {
+        self.target_file.parent().unwrap_or(Path::new("/"))
+    }
+
+    /// The folder for the copy of the description. If paths have `..`, it is as far below [`FOLDER`] as they lead up.
+    fn copies(&self, run: &Path) -> PathBuf {
+        let up = |name: &PathBuf| name.components().filter(|part| *part == Component::ParentDir).count();
+        let depth = self.target_files.keys().map(up).max().unwrap_or(0);
+        // The folders keep their names, because a path may lead down again. The root is its own parent.
+        let name = |up| self.here().ancestors().nth(up).and_then(Path::file_name).unwrap_or("root".as_ref());
+        (0..depth).rev().fold(run.join(FOLDER), |folder, up| folder.join(name(up)))
+    }
+
     /// The description for repeating a run: the original if nothing has changed, else the copy.
     pub(crate) fn again(&self, run: &Path) -> PathBuf {
-        let here = self.target_file.parent().unwrap_or(Path::new("/"));
-        let now = digests(here, self.target_files.keys().cloned());
+        let now = digests(self.here(), self.target_files.keys().cloned());
         if now.is_ok_and(|now| now == self.target_files) {
             return self.target_file.clone();
         }
-        run.join(FOLDER).join(self.target_file.file_name().unwrap_or_default())
+        // Older runs have the copy at the top in any case.
+        let folder = Some(self.copies(run)).filter(|folder| folder.is_dir()).unwrap_or(run.join(FOLDER));
+        folder.join(self.target_file.file_name().unwrap_or_default())
     }
 
     /// The description for repeating a run on a cluster that runs already: the original, because the cluster is not that of then either.
@@ -88,6 +108,7 @@ fn digests(here: &Path, names: impl Iterator<Item = PathBuf>) -> anyhow::Result<
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::files;
 
     #[test]
     fn changed_files_are_taken_from_the_run_directory() {
@@ -106,5 +127,40 @@ mod tests {
         assert_eq!(files.again(run.path()), run.path().join("target/kv.toml"));
         assert_eq!(files.at_present(run.path()), target_file);
         assert_eq!(fs::read_to_string(run.path().join("target/lib/start.sh")).unwrap(), "first");
+    }
+
+    #[test]
+    fn nothing_outside_of_the_run_directory_is_written() {
+        let lists: [&[&str]; 5] = [
+            &["lib", "lib/deep/x"],
+            &["./lib/deep", "lib/deep/x", "lib", "./lib"],
+            &["../../../x", "../c/lib/deep/x"],
+            &["../../x", "../x", "../c/lib/deep/x", "lib"],
+            &["..", "lib/deep/x"],
+        ];
+        for names in lists {
+            let top = tempfile::tempdir().unwrap();
+            let (here, run) = (top.path().join("a/b/c"), top.path().join("store/run"));
+            let originals = ["kv.toml", "lib/y", "lib/deep/x", "../x", "../../x", "../../../x"];
+            originals.iter().for_each(|name| files::write(&here.join(name), name).unwrap());
+            let target_files = digests(&here, ["kv.toml"].iter().chain(names).map(PathBuf::from)).unwrap();
+            let kept = SystemFiles { target_file: here.join("kv.toml"), target_files };
+            kept.keep(&run).unwrap();
+            let text = |path: PathBuf| fs::read_to_string(path).unwrap();
+            assert_eq!(originals.map(|name| text(here.join(name))), originals, "{names:?}");
+            assert_eq!(files::entries(&top.path().join("store")), [&*run], "{names:?}");
+            assert_eq!(files::entries(&run), [run.join(FOLDER)], "{names:?}");
+
+            fs::write(&kept.target_file, "changed").unwrap();
+            let copy = kept.again(&run);
+            assert_eq!(text(copy.clone()), "kv.toml");
+            for name in names
+                .iter()
+                .filter(|name| name.ends_with('x'))
+                .chain(names.contains(&"lib").then_some(&"lib/y"))
+            {
+                assert_eq!(text(copy.with_file_name(name)), text(here.join(name)), "{name} of {names:?}");
+            }
+        }
     }
 }
