@@ -51,6 +51,8 @@ pub(crate) const CONCURRENCY_LIMIT: u32 = 1000;
 /// What options call the folder of the file that describes the system.
 pub(crate) const HERE: &str = "{here}";
 
+/// The length of the digest in the id of a plan.
+pub(crate) const ID_DIGITS: usize = 12;
 /// How long all nodes are down after the load.
 const RESTART_PAUSE: Duration = Duration::from_millis(100);
 
@@ -269,7 +271,6 @@ impl Plan {
 
     /// The identity of the plan: same plan, same binaries (by their digests), same id.
     pub(crate) fn id(&self, digests: &[&str]) -> anyhow::Result<String> {
-        const ID_DIGITS: usize = 12;
         // How a run is checked and extended makes no other plan of it, and neither do the faults of an extension.
         let mut planned = Self { extend_ms: 0, expect: Expect::Valid.into(), ..self.clone() };
         planned.schedule.retain(|fault| fault.at < Nanos::from(self.time_limit()));

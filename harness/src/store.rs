@@ -51,6 +51,12 @@ pub(crate) fn is_being_written(partial: &Path) -> bool {
     }
 }
 
+/// Whether that is certain. It is not if the lock cannot be tried.
+pub(crate) fn is_locked(run: &Path) -> bool {
+    let lock = fs::File::options().write(true).open(run.join(LOCK));
+    lock.is_ok_and(|lock| matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock)))
+}
+
 /// The contents of `run.json`.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Record {

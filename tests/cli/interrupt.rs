@@ -33,6 +33,8 @@ fn interrupt_ends_the_load_even_if_stderr_is_closed_and_the_report_can_be_rewrit
         let events = fs::read_to_string(RunPaths::new(partial(dir.path())?).nemesis()).ok()?;
         events.contains(r#""name":"load""#).then_some(())
     });
+    let running = dir.run(2, &format!("report {}", partial(dir.path()).unwrap().display()));
+    assert!(running.contains("is still running"), "{running}");
     // `shakedown run 2>&1 | tee log`: the interrupt of a terminal ends `tee` first.
     drop((run.0.stdout.take(), run.0.stderr.take()));
     let code = interrupted(run);

@@ -59,7 +59,7 @@ fn killed_campaign_goes_on_and_every_run_has_one_result() {
     // A line that was being written when the machine failed.
     dir.write("night/results.jsonl", &(dir.read("night/results.jsonl") + "{\"run\":"));
     // All failures are known.
-    dir.run(0, run);
+    assert_has(&dir.run(0, run), &["ended earlier"]);
     let runs: Vec<u32> = results(&dir).iter().map(|result| result.run).collect();
     assert_eq!(runs.iter().collect::<BTreeSet<_>>().len(), 6, "{runs:?}");
     assert_eq!(runs.len(), 6, "{runs:?}");
@@ -93,6 +93,15 @@ fn merged_shards_give_the_page_of_one_directory_and_a_missing_one_is_not_run() {
 
     dir.run(0, "campaign plan --config campaign.toml --seed 7 --out other/plan.jsonl");
     assert_has(&dir.run(2, "campaign merge shard-1 other"), &["different plans"]);
+    assert_has(&dir.run(2, "campaign merge shard-1 --out other"), &["has another campaign"]);
+    assert_has(&dir.run(3, "compare merged other --limit new-failures=0"), &["no run of the later one"]);
+
+    // Shards that were not merged, with and without the plan beside them.
+    dir.bash(0, "mkdir job && mv shard-1 shard-2 job");
+    dir.run(1, "compare other job --limit new-failures=0");
+    dir.run(1, "campaign merge job --out again");
+    dir.bash(0, "mv plan.jsonl job");
+    dir.run(1, "compare other job --limit new-failures=0");
 }
 
 /// A store in Python that is broken by one line of its source.

@@ -13,6 +13,7 @@ use crate::exit::usage;
 use crate::plan::arguments::{network, planned, possible_faults};
 use crate::plan::binary::Binaries;
 use crate::plan::{Named, Plan, build_digest, is_path, own_workload};
+use crate::store::system_files::SystemFiles;
 use crate::{digest, print};
 
 /// The default target, as of `run`.
@@ -103,8 +104,15 @@ impl Cells {
         if !self.builds.contains_key(target)
             && let Ok(binaries) = Binaries::find(plan)
         {
-            let named = build_digest::of_target(&*plan.target)?;
-            let digest = named.map_or_else(|| digest::of_file(binaries.tested()), Ok)?;
+            let digest = match (build_digest::of_target(&*plan.target)?, plan.target.system()) {
+                (Some(named), _) => named,
+                (None, None) => digest::of_file(binaries.tested())?,
+                // The program may be a tool that builds the server, and then only the description shows a change.
+                (None, Some(system)) => digest::of_texts([
+                    &*digest::of_file(binaries.tested())?,
+                    &SystemFiles::of(system)?.digest(),
+                ]),
+            };
             self.builds.insert(target.to_owned(), digest);
         }
         Ok(())

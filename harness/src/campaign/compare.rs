@@ -107,6 +107,9 @@ pub(crate) struct Comparison {
     pub(crate) gone: Vec<GoneFailure>,
     pub(crate) differences: Vec<Difference>,
     pub(crate) exit_code: u8,
+    /// Whether a run of the later side passed or failed.
+    #[serde(skip)]
+    pub(crate) is_decided: bool,
 }
 
 impl Comparison {
@@ -124,6 +127,7 @@ impl Comparison {
             gone,
             differences: MEASURES.iter().filter_map(|measure| difference(measure, before, after)).collect(),
             exit_code: exit::VALID,
+            is_decided: after.iter().any(|row| is_decided(&row)),
         };
         for limit in limits {
             comparison.exit_code = exit::most_severe(&[comparison.judge(limit), comparison.exit_code]);
@@ -135,7 +139,8 @@ impl Comparison {
     fn judge(&mut self, limit: &Limit) -> u8 {
         if limit.name == NEW_FAILURES {
             let is_kept = self.new_failures.len() as f64 <= limit.most;
-            return if is_kept { exit::VALID } else { exit::VIOLATION };
+            let code = if is_kept { exit::VALID } else { exit::VIOLATION };
+            return if self.is_decided { code } else { exit::UNKNOWN };
         }
         let found = self.differences.iter_mut().find(|difference| difference.measurement == limit.name);
         let Some(difference) = found else { return exit::UNKNOWN };

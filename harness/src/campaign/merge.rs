@@ -15,8 +15,15 @@ use crate::plan::about;
 /// The directories, and the shards that a job scheduler has left in them. A task that ended before it had a plan left no results.
 pub(crate) fn with_shards(directories: &[PathBuf]) -> Vec<PathBuf> {
     let is_shard = |path: &PathBuf| files::name(path).starts_with(SHARD) && path.join(PLAN).is_file();
-    let shards = |folder: &PathBuf| files::entries(folder).into_iter().filter(is_shard);
-    directories.iter().flat_map(|folder| std::iter::once(folder.clone()).chain(shards(folder))).collect()
+    let with_shards = |folder: &PathBuf| {
+        let mut all: Vec<PathBuf> = files::entries(folder).into_iter().filter(is_shard).collect();
+        // The plan may be only in the shards.
+        if all.is_empty() || folder.join(PLAN).exists() {
+            all.insert(0, folder.clone());
+        }
+        all
+    };
+    directories.iter().flat_map(with_shards).collect()
 }
 
 /// The summary of the campaign whose directories these are.
@@ -38,6 +45,12 @@ pub(crate) fn summary(directories: &[PathBuf]) -> anyhow::Result<Summary> {
 
 /// Writes the report to a directory, with the reports of all runs that did not pass.
 pub(crate) fn write(summary: &Summary, directories: &[PathBuf], out: &Path) -> anyhow::Result<()> {
+    if CampaignPlan::read(&out.join(PLAN)).is_ok_and(|plan| plan.header.digest != summary.plan.digest) {
+        return Err(usage(format!(
+            "{} has another campaign; choose another directory with --out",
+            out.display()
+        )));
+    }
     files::create_folder(out)?;
     let shown = summary.runs.iter().filter(|row| row.status != Status::Passed || row.flaky);
     for name in shown.filter_map(|row| row.result.as_ref()?.directory.as_ref()) {

@@ -14,6 +14,7 @@ use reports::campaign::{Earlier, PlanHeader, PlannedRun, SCHEMA};
 use super::cells::PlannedCell;
 use crate::exit::usage;
 use crate::{digest, files};
+use anyhow::ensure;
 
 /// The most runs that repeat an earlier failure.
 const MAX_EARLIER: usize = 100;
@@ -88,13 +89,13 @@ impl CampaignPlan {
     /// Writes the file, unless it is there with the same content.
     pub(crate) fn write(&self, path: &Path) -> anyhow::Result<()> {
         let text = self.text();
-        match fs::read_to_string(path) {
-            Ok(old) if old == text => Ok(()),
-            Ok(_) => {
-                Err(usage(format!("{} has another plan; choose another file with --out", path.display())))
-            }
-            Err(_) => files::write(path, &text),
+        if !path.exists() {
+            return files::write(path, &text);
         }
+        let other =
+            format!("{} is there and is not this plan; choose another file with --out", path.display());
+        ensure!(fs::read(path).is_ok_and(|old| old == text.as_bytes()), usage(other));
+        Ok(())
     }
 
     pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
@@ -157,7 +158,8 @@ fn planned(run: u32, (cell, seed, earlier): Draft<'_>) -> PlannedRun {
 /// What was asked for. Earlier campaigns are not part of it, because the next one would be another campaign then.
 fn described(inputs: &Inputs) -> String {
     let Inputs { header: PlanHeader { campaign, date, seed, builds, known, .. }, cells, .. } = inputs;
-    format!("{campaign:?} {date} {seed} {cells:?} {builds:?} {known:?}")
+    // The commit may be all that is known of a build.
+    format!("{campaign:?} {date} {seed} {cells:?} {builds:?} {known:?}{}", inputs.header.commit())
 }
 
 /// A number that is short enough to be typed.
@@ -247,6 +249,24 @@ pub(crate) mod tests {
         let text = fs::read_to_string(&path).unwrap();
         fs::write(&path, text.replacen("--seed=7", "--seed=8", 1)).unwrap();
         assert!(CampaignPlan::read(&path).unwrap_err().to_string().contains("was changed"));
-        assert!(plan.write(&path).unwrap_err().to_string().contains("another plan"));
+        assert!(plan.write(&path).unwrap_err().to_string().contains("is not this plan"));
+    }
+
+    #[test]
+    fn another_commit_is_another_campaign_and_another_job_is_not() {
+        let id = |commit: &str, job: &str| {
+            let mut inputs = inputs(1, &[(1, 1)], &[]);
+            inputs.header.about = [("commit".into(), commit.into()), ("job".into(), job.into())].into();
+            CampaignPlan::new(&inputs).header.id
+        };
+        assert!(id("a", "1") == id("a", "2") && id("a", "1") != id("b", "1"));
+    }
+
+    #[test]
+    fn plan_replaces_no_other_file() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, [0xff]).unwrap();
+        CampaignPlan::new(&inputs(1, &[(1, 1)], &[])).write(file.path()).unwrap_err();
+        assert_eq!(fs::read(&file).unwrap(), [0xff]);
     }
 }

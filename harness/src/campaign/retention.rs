@@ -15,7 +15,8 @@ use history::RunPaths;
 use serde::Deserialize;
 
 use crate::files;
-use crate::store::{LOCK, PARTIAL, is_being_written, read_json};
+use crate::plan::ID_DIGITS;
+use crate::store::{PARTIAL, is_being_written, read_json};
 
 /// How deep runs are below the given directory: `campaigns/NAME/runs/0001-…/RUN`.
 const DEPTH: usize = 5;
@@ -96,12 +97,11 @@ fn stored(run: &RunPaths, is_removed: bool, is_partial: bool) -> Option<Stored> 
     Some(Stored { path: run.dir.clone(), state, bytes: size(&run.dir), ended: files::modified(&changed)? })
 }
 
-/// Whether a directory has files of a run, or none at all. Other programs may use the same suffixes.
+/// Whether a directory is named as a run is: `TARGET-WORKLOAD-DIGEST-NUMBER.SUFFIX`. Other programs use the same suffixes.
 fn is_of_run(run: &RunPaths) -> bool {
-    let files =
-        [run.run(), run.verdict(), run.history(), run.nemesis(), run.metrics(), run.report(), run.nodes()];
-    let is_empty = || fs::read_dir(&run.dir).is_ok_and(|mut files| files.next().is_none());
-    files.iter().chain([&run.dir.join(LOCK)]).any(|file| file.exists()) || is_empty()
+    let id = files::name(&run.dir).trim_end_matches(REMOVED).trim_end_matches(PARTIAL);
+    let [number, digest, _] = Vec::from_iter(id.rsplitn(3, '-'))[..] else { return false };
+    number.parse::<u32>().is_ok() && digest.len() == ID_DIGITS && u64::from_str_radix(digest, 16).is_ok()
 }
 
 fn size(path: &Path) -> u64 {
@@ -204,10 +204,10 @@ mod tests {
             fs::File::open(&folder).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
             folder
         };
-        let killed = create("a-1.partial", "run.json");
-        let rest = create("b-1.removed", "history.jsonl.gz");
-        let other = [create("mine.removed", "photo.jpg"), create("mine.partial", "photo.jpg")];
-        let running = OpenRun::create(&store.path().join("campaign/runs"), "c").unwrap();
+        let killed = create("a-0123456789ab-1.partial", "run.json");
+        let rest = create("b-0123456789ab-1.removed", "history.jsonl.gz");
+        let other = [create("site.removed", "report.html"), create("trial-2026-1.partial", "run.json")];
+        let running = OpenRun::create(&store.path().join("campaign/runs"), "c-0123456789ab").unwrap();
         fs::File::open(&running.paths.dir).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
 
         let prune = |age| {

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use history::sorting::distinct;
+use history::text::count;
 use jiff::civil::Date;
 use reports::campaign::{PlanHeader, Summary};
 
@@ -19,6 +20,7 @@ use crate::campaign::{merge, previous};
 use crate::exit;
 use crate::plan::arguments::duration;
 use crate::plan::{about, separated};
+use crate::print;
 
 /// Where campaigns are kept.
 const FOLDER: &str = "campaigns";
@@ -232,6 +234,13 @@ fn run_and_merge(
     let directory = Directory::open(folder, plan, shard.is_some())?;
     let jobs = jobs(how.jobs);
     eprintln!("{:>12} {}, {}", "Campaign", folder.display(), size(&directory.plan, jobs));
+    if let ended @ 1.. = directory.ended()?.len() {
+        let advice = "to test a changed build, choose another directory with --out";
+        print::notice(
+            "note:",
+            &format!("{} ended earlier and will not be repeated; {advice}", count(ended, "run")),
+        );
+    }
     let estimated = Duration::from_secs(directory.plan.header.estimated_s / jobs as u64);
     if shard.is_none() && how.budget.is_some_and(|budget| estimated > budget) {
         eprintln!(

@@ -40,8 +40,9 @@ fn side(path: &Path) -> anyhow::Result<Side> {
     if path.is_file() || path.join("summary.json").exists() {
         return previous::read(path).map(of_campaign);
     }
-    if path.join("plan.jsonl").exists() {
-        return merge::summary(&[path.to_owned()]).map(of_campaign);
+    let directories = merge::with_shards(&[path.to_owned()]);
+    if directories[0].join("plan.jsonl").exists() {
+        return merge::summary(&directories).map(of_campaign);
     }
     let runs = collect::runs(path);
     if runs.is_empty() {
@@ -59,7 +60,9 @@ fn print(comparison: &Comparison) {
         let why = known.map_or_else(String::new, |gone| format!(" ({}; {})", gone.state, gone.reason));
         println!("{:>12} {failure}{why}", "gone");
     }
-    if comparison.new_failures.is_empty() && comparison.gone_failures.is_empty() {
+    if !comparison.is_decided {
+        println!("{:>12} unknown, because no run of the later one was decided", "failures:");
+    } else if comparison.new_failures.is_empty() && comparison.gone_failures.is_empty() {
         println!("{:>12} the same in both", "failures:");
     }
     println!("\n{:<16} {:>10} {:>10} {:>8} {:>8}", "measurement", "before", "after", "change", "noise");

@@ -59,6 +59,13 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
 }
 
 fn of_run(paths: &RunPaths) -> anyhow::Result<u8> {
+    // Removing secrets replaces files, and what the run writes to them afterwards would be lost.
+    if store::is_locked(&paths.dir) {
+        return Err(usage(format!(
+            "{} is still running, and writes its report when it ends",
+            paths.dir.display()
+        )));
+    }
     let mut history = None;
     if !paths.verdict().exists() {
         let checked = check_progress::with_progress(&Progress::new(), Budget::default(), |budget| {
