@@ -6,6 +6,7 @@ pub mod broadcast;
 pub mod causal_reverse;
 pub mod check;
 pub mod delivery_order;
+mod each_key;
 pub mod echo;
 pub mod etcd;
 pub mod insert_order;

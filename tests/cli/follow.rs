@@ -45,6 +45,21 @@ fn violation_ends_the_check_of_a_growing_file() {
 }
 
 #[test]
+fn last_read_of_a_growing_file_is_not_a_final_one() {
+    let dir = Folder::new();
+    let additions = "~add 1 -> null\n".repeat(600) + "~read null -> 0";
+    dir.save("whole.jsonl", &Vec::from_iter(additions.lines().chain(["~read null -> 600"])));
+    dir.save("h.jsonl", &Vec::from_iter(additions.lines()));
+    let mut check = dir.command("check h.jsonl --model pn-counter --follow").spawn().unwrap();
+    // The first check of the whole file is due after a tenth of a second.
+    std::thread::sleep(std::time::Duration::from_secs(2));
+    assert_eq!(check.try_wait().unwrap(), None);
+    dir.bash(0, "tail -n 2 whole.jsonl >> h.jsonl");
+    signal(&check, Signal::INT);
+    ended(0, &check.wait_with_output().unwrap());
+}
+
+#[test]
 fn file_that_stops_growing_gets_the_verdict_of_the_whole_file() {
     let dir = Folder::new();
     for model in ["register", "versioned-register", "mutex", "append-list"] {

@@ -29,6 +29,7 @@ use history::{History, Operations, Outcome, ValueId};
 use rustc_hash::FxHashMap;
 use serde_json::{Value, json};
 
+use crate::checks::each_key::each_key;
 use crate::checks::inspection::{Doubt, Inspection, Proof, doubt_if, inspect};
 use crate::checks::row::Row;
 use crate::checks::writer_index::WriterIndex;
@@ -42,6 +43,10 @@ use crate::{Budget, CheckError, Finding};
 /// # Errors
 /// When an operation is not one of a bank, or two `open` disagree.
 pub fn bank(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
+    each_key(history, budget, one_bank)
+}
+
+fn one_bank(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
     let listed = with_listed_balances(history);
     let history = listed.as_ref().unwrap_or(history);
     let bank = Bank::read(&history.operations)?;
@@ -51,8 +56,15 @@ pub fn bank(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
 /// The same history with `[[account, balance], …]` where reads returned a map, or the balances of accounts 0,
 /// 1, 2, …; `None` when they did not.
 fn with_listed_balances(history: &History) -> Option<History> {
+    // The keys of a map are texts, also where the accounts are numbers.
+    let has_numbers =
+        history.operations.iter().find(|row| row.f == "open").is_some_and(|open| open.input[0][0].is_i64());
+    let account =
+        |name: &str| name.parse::<i64>().ok().filter(|_| has_numbers).map_or(json!(name), Value::from);
     let listed = |output: &Value| match output {
-        Value::Object(map) => Some(map.iter().map(|(account, balance)| json!([account, balance])).collect()),
+        Value::Object(map) => {
+            Some(map.iter().map(|(name, balance)| json!([account(name), balance])).collect())
+        }
         Value::Array(list) if !list.is_empty() && list.iter().all(Value::is_i64) => {
             Some(list.iter().enumerate().map(|(account, balance)| json!([account, balance])).collect())
         }
@@ -99,11 +111,15 @@ impl Bank {
                 "transfer" => _ = row.takes(row.tuple::<3>(row.input), "[from, to, amount]")?,
                 "insert" => {
                     let [account, _, _] = row.takes(row.tuple(row.input), "[account, from, amount]")?;
-                    bank.inserts.add(&row, PLACE, account);
+                    if row.output != ValueId::FALSE {
+                        bank.inserts.add(&row, PLACE, account);
+                    }
                 }
                 "delete" => {
                     let [account, _] = row.takes(row.tuple(row.input), "[account, to]")?;
-                    bank.deletes.add(&row, PLACE, account);
+                    if row.output != ValueId::FALSE {
+                        bank.deletes.add(&row, PLACE, account);
+                    }
                 }
                 "read" if row.is_ok => {
                     row.observes(balances(operations, row.output), BALANCES)?;

@@ -15,6 +15,7 @@
 use history::{History, Operations, ValueId};
 use rustc_hash::{FxHashMap, FxHashSet};
 
+use crate::checks::each_key::each_key;
 use crate::checks::final_reads::{FinalReads, NONE_COMPLETED};
 use crate::checks::inspection::{Inspection, Proof, inspect};
 use crate::checks::row::Row;
@@ -29,6 +30,10 @@ use crate::{Budget, CheckError, Finding};
 /// # Errors
 /// When an operation is neither a `broadcast` nor a `read`, or a read did not return a list.
 pub fn broadcast(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
+    each_key(history, budget, one_set)
+}
+
+fn one_set(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
     let (mut writers, mut reads) = (WriterIndex::default(), Vec::new());
     // Known messages, and the positions of the operations that show them.
     let mut known: Vec<(ValueId, usize)> = Vec::new();

@@ -42,12 +42,18 @@ fn judge(visibility: &Visibility<'_>, inspection: &mut Inspection) -> Doubt {
     doubt_if(!is_partial, "no read contained only a part of its elements")
 }
 
-/// The acknowledged inserts of each key, in the order of their ends: element and position.
-type Acknowledged = FxHashMap<u32, Vec<(ValueId, usize)>>;
+/// The acknowledged inserts, by their positions.
+#[derive(Default)]
+struct Acknowledged {
+    /// Those of each key with their elements, in the order of their ends.
+    of_keys: FxHashMap<u32, Vec<(ValueId, usize)>>,
+    /// The one that ended first, by key and element.
+    first: FxHashMap<(u32, ValueId), usize>,
+}
 
 fn acknowledged(inspection: &Inspection) -> Acknowledged {
     let (operations, text) = (inspection.text.operations, inspection.text);
-    let mut of_keys = Acknowledged::default();
+    let Acknowledged { mut of_keys, mut first } = Acknowledged::default();
     let insert = operations.names().find("insert");
     for at in 0..operations.len() {
         if Some(operations.function(at)) == insert && operations.outcome(at) == Outcome::Ok {
@@ -55,7 +61,10 @@ fn acknowledged(inspection: &Inspection) -> Acknowledged {
         }
     }
     of_keys.values_mut().for_each(|inserts| sort_by_key(inserts, |(_, at)| text.end(*at)));
-    of_keys
+    for (key, inserts) in &of_keys {
+        first.extend(inserts.iter().rev().map(|(element, at)| ((*key, *element), *at)));
+    }
+    Acknowledged { of_keys, first }
 }
 
 /// Compares the last invoked insert among the contained elements with the first acknowledged one among the
@@ -68,13 +77,15 @@ fn judge_read(read: &Read, visibility: &Visibility, inserts: &Acknowledged, insp
     let is_before = |at: usize| text.end(at) < text.begin(second);
     let lacking = match read.asked {
         Some(asked) => {
-            let lacking = asked.iter().filter(|element| !read.seen.contains(element)).filter_map(inserted);
-            let is_ok = |at: usize| inspection.text.operations.outcome(at) == Outcome::Ok;
-            lacking.filter(|(_, at)| is_ok(*at) && is_before(*at)).min_by_key(|(_, at)| text.end(*at))
+            let acknowledged =
+                |element: &ValueId| Some((*element, *inserts.first.get(&(read.place, *element))?));
+            let lacking =
+                asked.iter().filter(|element| !read.seen.contains(element)).filter_map(acknowledged);
+            lacking.filter(|(_, at)| is_before(*at)).min_by_key(|(_, at)| text.end(*at))
         }
         None => {
             let is_seen: FxHashSet<ValueId> = read.seen.iter().copied().collect();
-            let inserts = inserts.get(&read.place).into_iter().flatten().copied();
+            let inserts = inserts.of_keys.get(&read.place).into_iter().flatten().copied();
             inserts.take_while(|(_, at)| is_before(*at)).find(|(element, _)| !is_seen.contains(element))
         }
     };

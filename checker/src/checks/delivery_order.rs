@@ -43,7 +43,7 @@ fn judge(inspection: &mut Inspection) -> Doubt {
     // A delivery that overlaps another one of the same message need not be the first.
     let is_first = |all: &[usize]| {
         let end = inspection.text.end(all[0]);
-        all[1..].iter().all(|other| operations.call(*other) >= end)
+        all[1..].iter().all(|other| operations.call(*other) > end)
     };
     let first = deliveries.iter().filter(|(_, all)| is_first(all));
     let mut first: Vec<(usize, usize)> =

@@ -24,7 +24,7 @@ impl FinalReads {
         let operations = &history.operations;
         let is_run = history.header.as_ref().is_some_and(|header| !header.run_id.is_empty());
         let mut positions: Vec<usize> = reads.clone().filter(|at| operations.is_final(*at)).collect();
-        if positions.is_empty() && !is_run {
+        if !is_run && !(0..operations.len()).any(|at| operations.is_final(at)) {
             positions.extend(reads.max_by_key(|at| (operations.call(*at), *at)));
         }
         let begin = positions.iter().map(|at| operations.call(*at)).min()?;

@@ -12,7 +12,8 @@
 //!
 //! Values are unique within a partition. Consumers read committed messages. After a `fail` the consumer's
 //! position is the same as before. **In the final phase, consumers assign all partitions and read them from the
-//! beginning**, until a poll returns nothing, which means that they have reached the end.
+//! beginning**, until a poll returns nothing, which means that they have reached the end. A message counts as
+//! delivered if one of them gets it, so a node whose log ends early goes unnoticed while another has all of it.
 //!
 //! * `aborted-read`: a message was delivered whose send or transaction failed;
 //! * `unexpected`: a message was delivered that was never sent;
@@ -39,6 +40,7 @@
 use history::{History, NameId, Process, ValueId};
 use rustc_hash::FxHashMap;
 
+use crate::checks::each_key::each_key;
 use crate::checks::inspection::{Doubt, Inspection, Proof, inspect};
 use crate::checks::version_order::{Entry, VersionOrder};
 use crate::checks::writer_index::{PerValue, Unwritten};
@@ -59,6 +61,10 @@ mod trace;
 /// # Errors
 /// When an operation is not one of a log, or a value is sent twice to a partition.
 pub fn log(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
+    each_key(history, budget, one_log)
+}
+
+fn one_log(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
     let trace = Trace::read(&history.operations)?;
     Ok(inspect("log", history, budget, |inspection| judge(trace, inspection)))
 }

@@ -12,6 +12,7 @@
 
 use history::{History, Outcome};
 
+use crate::checks::each_key::each_key;
 use crate::checks::final_reads::{FinalReads, NONE_COMPLETED};
 use crate::checks::inspection::{Inspection, Proof, inspect};
 use crate::checks::row::Row;
@@ -25,6 +26,10 @@ use crate::{Budget, CheckError, Finding};
 /// # Errors
 /// When an operation is neither an `add` of an integer nor a `read`, or a read did not return an integer.
 pub fn pn_counter(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
+    each_key(history, budget, one_counter)
+}
+
+fn one_counter(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
     // Additions that did not fail, and the sums of completed reads, each with its position.
     let (operations, mut additions, mut reads) = (&history.operations, Vec::new(), Vec::new());
     for at in 0..operations.len() {

@@ -27,7 +27,7 @@
 
 use std::ops::Range;
 
-use history::{History, NameId, ValueId};
+use history::{History, NameId, Outcome, ValueId};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::checks::inspection::{Doubt, Inspection, Proof, inspect};
@@ -66,6 +66,8 @@ struct Watch {
 struct Trace {
     /// Acknowledged writes and deletions with known revisions.
     writes: Vec<Entry>,
+    /// Acknowledged writes without a revision. Their numbers have no meaning.
+    unnumbered: Vec<Entry>,
     reads: Vec<Entry>,
     watches: Vec<Watch>,
     events: Vec<Entry>,
@@ -73,6 +75,8 @@ struct Trace {
     writers: WriterIndex,
     /// The other deletions, by key and revision.
     deletions: FxHashMap<(u32, i64), usize>,
+    /// How many deletions of each key may have happened at an unknown revision.
+    open_deletions: FxHashMap<u32, usize>,
 }
 
 impl Trace {
@@ -85,8 +89,12 @@ impl Trace {
                 row.takes(self.writers.add(row, key.0, input), "a value that is unique within the key")?;
                 let number = row.observes(row.integer_or_null(output), "a revision, or null")?;
                 self.writes.extend(number.map(|number| entry(number, input)));
+                self.unnumbered.extend((row.is_ok && number.is_none()).then(|| entry(0, input)));
             }
-            "delete" if output.is_absent() => _ = self.writers.add(row, key.0, ValueId::ABSENT),
+            "delete" if output.is_absent() => {
+                self.writers.add(row, key.0, ValueId::ABSENT);
+                *self.open_deletions.entry(key.0).or_default() += usize::from(row.outcome != Outcome::Fail);
+            }
             "delete" if output != ValueId::FALSE => {
                 let number = row.observes(values.integer(output), "a revision, false, or null")?;
                 self.writes.push(entry(number, ValueId::ABSENT));
@@ -123,15 +131,30 @@ fn judge(trace: &Trace, inspection: &mut Inspection) -> Doubt {
     inspection.room_for::<[Entry; 2]>(trace.writes.len() + trace.events.len())?;
     let version_order = VersionOrder::new(explained_entries(trace, inspection));
     inspection.meter.check_time()?;
+    inspection.room_for::<PerValue>(version_order.entries.len() + trace.reads.len())?;
+    let numbers = version_order.entries.iter().map(|entry| ((entry.sequence, entry.value), entry.number));
+    let numbers: Numbers = numbers.collect();
     revisions(&version_order, inspection);
-    order_of_writes(trace, inspection);
+    surplus_deletions(trace, &version_order, inspection);
+    order_of_writes(trace, &numbers, inspection);
     for watch in &trace.watches {
         deliveries(trace, watch, &version_order, inspection);
     }
-    inspection.room_for::<PerValue>(version_order.entries.len())?;
-    snapshots(trace, &version_order, inspection);
-    Ok(doubt(trace, &version_order, inspection.text))
+    snapshots(trace, &version_order, &numbers, inspection);
+    let text = inspection.text;
+    let read: FxHashSet<_> = trace.reads.iter().map(|read| (read.sequence, read.value)).collect();
+    let is_seen = |change| numbers.contains_key(&change) || read.contains(&change);
+    let undelivered = trace.unnumbered.iter().find(|write| !is_seen((write.sequence, write.value)));
+    Ok(doubt(trace, &version_order, text).or(undelivered.map(|write| {
+        format!(
+            "no watch delivered {}, whose revision is unknown, so lost changes cannot be excluded",
+            text.show(write.value)
+        )
+    })))
 }
+
+/// The revisions of values, by key and value.
+type Numbers = FxHashMap<(u32, ValueId), i64>;
 
 /// Returns a doubt when a changed key has no final watch.
 fn doubt(trace: &Trace, version_order: &VersionOrder, text: Text) -> Option<String> {
@@ -180,9 +203,33 @@ fn revisions(version_order: &VersionOrder, inspection: &mut Inspection) {
     copies.for_each(|both| report("duplicate", "a change has two revisions", both));
 }
 
-fn order_of_writes(trace: &Trace, inspection: &mut Inspection) {
+/// Checks that each deletion without a revision explains one delivered deletion at most.
+fn surplus_deletions(trace: &Trace, version_order: &VersionOrder, inspection: &mut Inspection) {
+    let mut delivered: FxHashMap<u32, usize> = FxHashMap::default();
+    let is_open = |entry: &&Entry| {
+        entry.value.is_absent() && !trace.deletions.contains_key(&(entry.sequence, entry.number))
+    };
+    for deletion in version_order.entries.iter().filter(is_open) {
+        let (earlier, open) =
+            (delivered.entry(deletion.sequence).or_default(), trace.open_deletions.get(&deletion.sequence));
+        if open.is_none_or(|open| *earlier >= *open) {
+            inspection.report("phantom", deletion.at, |text| {
+                let seen =
+                    format!("a {} was seen by {}", describe(text, deletion), text.who_when(deletion.at));
+                let sentence =
+                    format!("{seen}, but every deletion that may have been made has another revision");
+                Proof::by(&[deletion.at], sentence).of_key(NameId(deletion.sequence))
+            });
+        }
+        *earlier += 1;
+    }
+}
+
+fn order_of_writes(trace: &Trace, numbers: &Numbers, inspection: &mut Inspection) {
     let (operations, mut by_key) = (inspection.text.operations, Keyed::<NameId, Vec<Numbered>>::new());
-    for write in &trace.writes {
+    let delivered =
+        |write: &Entry| Some(Entry { number: *numbers.get(&(write.sequence, write.value))?, ..*write });
+    for write in trace.writes.iter().copied().chain(trace.unnumbered.iter().filter_map(delivered)) {
         by_key.entry(NameId(write.sequence)).push(Numbered::new(operations, write.at, write.number));
     }
     for (key, mut writes) in by_key.sorted() {
@@ -230,9 +277,7 @@ fn deliveries(trace: &Trace, watch: &Watch, version_order: &VersionOrder, inspec
 }
 
 /// Checks that a read returned the last change up to its revision.
-fn snapshots(trace: &Trace, version_order: &VersionOrder, inspection: &mut Inspection) {
-    let numbers = version_order.entries.iter().map(|entry| ((entry.sequence, entry.value), entry.number));
-    let numbers: FxHashMap<(u32, ValueId), i64> = numbers.collect();
+fn snapshots(trace: &Trace, version_order: &VersionOrder, numbers: &Numbers, inspection: &mut Inspection) {
     let text = inspection.text;
     for read in &trace.reads {
         let unwritten = trace.writers.source(text, read.sequence, read.value, read.at).err();
@@ -248,8 +293,9 @@ fn snapshots(trace: &Trace, version_order: &VersionOrder, inspection: &mut Inspe
                 unwritten.proof(text, read.at, &seen, "written").of_key(NameId(read.sequence))
             });
         }
-        // A change with an unknown revision may be the last one.
-        let Some(number) = number else { continue };
+        // A change with an unknown revision may be the last one, unless another one has the revision of the read.
+        let is_taken = unwritten.is_none() && last.is_some_and(|last| last.number == read.number);
+        let Some(number) = number.or(is_taken.then_some(i64::MIN)) else { continue };
         let newer = last.filter(|last| last.value != read.value && last.number > number);
         if newer.is_none() && number <= read.number {
             continue;

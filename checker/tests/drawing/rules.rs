@@ -61,7 +61,8 @@ fn final_reads_need_only_what_was_known_before_the_first_of_them() {
         [broadcast 1] ~ [final read = []] [final read = []] => valid
         [broadcast 1?; [final read = []] => valid
         [broadcast 1?; [read = [1]] [final read = []] => lost
-        [broadcast 1] [final read = [1,1]] [final read = []] => lost";
+        [broadcast 1] [final read = [1,1]] [final read = []] => lost
+        [broadcast 1] [read = []] [final read? => unknown";
     assert_verdicts("broadcast", cases);
     let cases = "
         [add 2] ~ [final read = 0] [final read = 2] => valid
@@ -69,6 +70,20 @@ fn final_reads_need_only_what_was_known_before_the_first_of_them() {
         [add 2?; [final read = 1] => wrong-sum
         [add 2] [final read = 2] [final read? => valid";
     assert_verdicts("pn-counter", cases);
+}
+
+#[test]
+fn every_key_is_an_object_of_its_own_unless_an_operation_has_none() {
+    let cases = "
+        [x:add 1] [y:add 2] [final x:read = 1] [final y:read = 2] => valid
+        [x:add 1] [y:add 2] [final x:read = 3] [final y:read = 3] => wrong-sum, wrong-sum
+        [x:add 1] [y:add 2] [final x:read = 1] => unknown
+        [x:add 1] [y:add 2] [final read = 3] => valid";
+    assert_verdicts("pn-counter", cases);
+    assert_verdicts("broadcast", "[x:add 1] [y:add 2] [final x:read = [1]] [final y:read = [2]] => valid");
+    assert_verdicts("bank", "[x:open [[0,5]]] [y:open [[0,6]]] [x:read = [5]] [y:read = [6]] => valid");
+    let polls = "[final x:poll = [[0,0,7]]] [final y:poll = [[0,0,8]]]";
+    assert_verdicts("log", &format!("[x:send 0 7 = 0] [y:send 0 8 = 0] {polls} => valid"));
 }
 
 #[test]
@@ -80,7 +95,10 @@ fn accounts_come_and_go_only_by_operations_that_can_have_happened() {
         [open [[1,5],[2,0]]] [read = [[1,6],[2,-1]]] => negative-balance
         [open [[1,5]]] [insert 2 1 1! [read = [[1,4],[2,1]]] => unexpected-account
         [read?; [read = [5,0]] [transfer 0 1 1] [read = [4,1]] => valid
-        [read = [5,0]] [read = [5,1]] => wrong-total";
+        [read = [5,0]] [read = [5,1]] => wrong-total
+        [open [[1,5]]] [insert 2 1 1 = false] [read = [[1,4],[2,1]]] => unexpected-account
+        [open [[1,5],[2,0]]] [delete 2 1 = false] [read = [[1,5]]] => missing-account
+        [open [[0,5],[1,5]]] [read = {\"0\":4,\"1\":6}] => valid";
     assert_verdicts("bank", cases);
 }
 
@@ -117,7 +135,8 @@ fn only_acknowledged_inserts_precede_others() {
         [insert 1?; [insert 2] [read = [2]] [read 1 2 = [2]] => valid
         [x:insert 1] [y:insert 2] [y:read = [2]] => valid
         [insert 1] [insert 2] [read 1 2 = [1,2]] [read = []] => unknown
-        [insert 1] [insert 2! [read] [read?; [read = [2]] => unexpected";
+        [insert 1] [insert 2! [read] [read?; [read = [2]] => unexpected
+        [insert 1?; [insert 1] [insert 2] [read 1 2 = [2]] => causal-reverse";
     assert_verdicts("causal-reverse", cases);
 }
 
@@ -136,7 +155,8 @@ fn each_unanswered_consumer_explains_one_late_message() {
         [publish 1]; [publish 2]; [receive = 2] [receive = 1] => valid
         [publish 1] [publish 2]; [receive = 2]; [receive = 1] => valid
         [publish 1] [publish 2] [receive! [x:receive?; [receive = 2] [receive = 1] => wrong-order
-        [publish 1] [publish 2] [publish 3] [receive?; [receive = 3] [receive = 1] [receive = 2] => wrong-order";
+        [publish 1] [publish 2] [publish 3] [receive?; [receive = 3] [receive = 1] [receive = 2] => wrong-order
+        [publish 1] [publish 2]; [receive = 2] [receive = 1] ~ [requeue = 1] => valid";
     assert_verdicts("delivery-order", cases);
 }
 
@@ -151,7 +171,13 @@ fn watch_delivers_each_change_that_was_made_once() {
         [final watch 0 = [[1,null]]] [delete = 1] => phantom
         [write 7 = 2] [read = [1,7]] => wrong-snapshot
         [write 7 = 1] [read! [final watch 0? => unknown
-        [delete = 1] [final watch 0 = [[1,7]]] => phantom";
+        [delete = 1] [final watch 0 = [[1,7]]] => phantom
+        [delete?; [final watch 0 = [[1,null]]] => valid
+        [delete?; [write 7 = 2] [final watch 0 = [[1,null],[2,7],[3,null]]] => phantom
+        [delete?; [write 7 = 2] [read = [2,null]] => wrong-snapshot
+        [delete?; [write 7 = 2] [read = [3,null]] [final watch 3 = []] => valid
+        [write 7] [final watch 0 = []] => unknown
+        [write 7] [write 8] [final watch 0 = [[1,8],[2,7]]] => nonmonotonic-write";
     assert_verdicts("watch", cases);
 }
 

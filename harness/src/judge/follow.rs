@@ -10,7 +10,7 @@ use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use checker::{Budget, RunOutcome, Spec, Standing, Stream, Verdict, decide_counted};
+use checker::{Budget, Check, CheckResult, RunOutcome, Spec, Standing, Stream, Verdict, decide_counted};
 use history::text::count;
 use history::{Event, Header, HistoryReader, Order, ReadError, Timeline, Truncation};
 
@@ -126,7 +126,9 @@ impl Follow<'_> {
                 let checked = (self.full_check)()?;
                 due_events = received + received / 2;
                 due = Instant::now() + FULL_CHECK_PERIOD.max(start.elapsed() * FULL_CHECK_SHARE);
-                followed.violation = (checked.verdict.outcome == RunOutcome::Violation).then_some(checked);
+                let is_early = !followed.is_run() && checked.verdict.checks.iter().any(judges_the_end);
+                followed.violation =
+                    (checked.verdict.outcome == RunOutcome::Violation && !is_early).then_some(checked);
             }
             show(completed, standing);
             if followed.is_violation() {
@@ -138,6 +140,11 @@ impl Follow<'_> {
         }
         Ok(followed)
     }
+}
+
+/// Whether a check takes the last read of a file for a final one, which it is not while the file grows.
+fn judges_the_end(check: &CheckResult) -> bool {
+    [Check::Broadcast, Check::PnCounter].map(Check::name).contains(&check.name.as_str())
 }
 
 enum ReaderEvent {
