@@ -21,7 +21,7 @@ use rustc_hash::FxHashMap;
 
 use crate::{Event, EventKind, Header, Nanos, Process, stamp};
 
-mod unit;
+pub(crate) mod unit;
 
 use unit::Span;
 pub use unit::Unit;

@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use history::import::{EdnWriter, EventReader, Format, ReadOptions};
+use history::import::{Choices, EdnWriter, EventReader, Format, ReadOptions};
 use history::text::count;
-use history::{Event, EventKind, Nanos, Truncation};
+use history::{Event, EventKind, Nanos, Order, ReadError, Truncation};
 use serde_json::Value;
 
 use super::output::{self, Existing, cannot_write};
@@ -50,17 +50,43 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let Target::Edn = args.format;
     let path = history_of(&args.file);
     let options = ReadOptions { format: args.from, independent: args.independent };
-    // A pipe can be read only once, so its lines determine the order.
-    let order = path.is_file().then(|| EventReader::find_order(&path, options)).transpose().map_err(usage)?;
-    let mut reader = EventReader::open_in_order(&path, options, order).map_err(usage)?;
-    let written = output::write(&args.out, Existing::Kept, |output| copy(&mut reader, output, args))?;
+    // A pipe can be read only once, so it is taken as it comes.
+    let (order, choices, results) =
+        if path.is_file() { interpretation(&path, options).map_err(usage)? } else { Default::default() };
+    let mut reader = EventReader::open_as(&path, options, order, choices).map_err(usage)?;
+    let written =
+        output::write(&args.out, Existing::Kept, |output| copy(&mut reader, &results, output, args))?;
     if let Some(tally) = written {
         tally.print(&path, &reader, args.key.as_deref());
     }
     Ok(exit::VALID)
 }
 
-fn copy(reader: &mut EventReader, output: &mut dyn Write, args: &Args) -> anyhow::Result<Tally> {
+/// Whether compare-and-sets matched, by the index of their invocations.
+type CasResults = BTreeMap<u64, bool>;
+
+/// What only the whole file shows: how its events are ordered, and what the results of compare-and-sets mean.
+fn interpretation(
+    path: &Path,
+    options: ReadOptions,
+) -> Result<(Option<Order>, Choices, CasResults), ReadError> {
+    let mut reader = EventReader::open_with(path, options)?;
+    // What is no history of a model may still be one for another checker.
+    let Ok(history) = reader.read_history() else {
+        return Ok((Some(EventReader::find_order(path, options)?), Choices::default(), CasResults::new()));
+    };
+    let (rows, mut results) = (history.operations.iter(), CasResults::new());
+    results
+        .extend(rows.filter(|row| row.f == "cas").filter_map(|row| Some((row.index, row.output.as_bool()?))));
+    Ok((Some(reader.order()), reader.choices(), results))
+}
+
+fn copy(
+    reader: &mut EventReader,
+    results: &CasResults,
+    output: &mut dyn Write,
+    args: &Args,
+) -> anyhow::Result<Tally> {
     let refused = |error| refused(error, &args.out);
     let (mut writer, mut tally) = (EdnWriter::new(output), Tally::default());
     let (mut open, mut time) = (BTreeMap::new(), Nanos::default());
@@ -76,8 +102,10 @@ fn copy(reader: &mut EventReader, output: &mut dyn Write, args: &Args) -> anyhow
         if event.kind == EventKind::Invoke {
             tally.operations += 1;
             open.insert(event.process, event.clone());
-        } else {
-            open.remove(&event.process);
+        } else if let Some(matched) =
+            open.remove(&event.process).and_then(|invocation| results.get(&invocation.index))
+        {
+            event.value = (*matched).into();
         }
         writer.append(event).map_err(refused)?;
     }

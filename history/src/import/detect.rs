@@ -13,7 +13,7 @@ use super::edn::Forms;
 use super::jepsen::workloads::{PORCUPINE, is_of_jepsen};
 use super::jepsen::{log, may_echo};
 use super::json::Objects;
-use super::record::{self, function_of};
+use super::record::{self, function_of, has_steps};
 use super::sessions::{is_dbcop, plume_line};
 use super::source::Source;
 use super::table::{columns, csv, outcomes};
@@ -21,6 +21,7 @@ use super::{Format, shortened};
 use crate::Event;
 use crate::file::{LINE_LIMIT_BYTES, ReadError, open_input};
 use crate::input::from_parts;
+use crate::sorting::distinct;
 use crate::stop::Stop;
 
 /// How much of a file is examined.
@@ -105,6 +106,14 @@ impl Start {
         is_row && columns::are_names(object.keys().map(String::as_str))
     }
 
+    /// The fields of the first JSON objects that have no meaning. One of them may be misspelled.
+    pub(super) fn unused_fields(&self) -> Vec<String> {
+        let mut objects = Objects::new(Source::of_bytes(&self.bytes));
+        let objects = std::iter::from_fn(|| objects.next::<Map<String, Value>>().ok()?);
+        let names = objects.flat_map(|(_, object)| object).map(|(name, _)| name);
+        distinct(names.filter(|name| !record::Fields::is_known(name)))
+    }
+
     /// Events of shakedown, Elle's operations and etcd's operations are JSON objects with different fields. Events without a
     /// header can be of Elle too. They are shakedown's unless one of the operations is not valid there.
     fn json(&self) -> Option<Format> {
@@ -155,6 +164,15 @@ fn is_only_of_jepsen(operation: &Value) -> bool {
         "write" | "acquire" => false,
         f => may_echo(f) && !value.is_null(),
     };
+    // A transaction of a log is invoked in the same way in both, but only Jepsen repeats its steps in the results.
+    let is_result = |part: &Value| !part[0].is_string();
+    let is_of_log = match operation["type"] == "ok" {
+        true => value.as_array().is_some_and(|parts| parts.iter().all(is_result)),
+        false => value.is_null() || has_steps(value, |step| ["send", "poll"].contains(&step)),
+    };
+    if f == "txn" && is_of_log {
+        return false;
+    }
     function_of(f.into(), value) == "txn"
         || is_of_jepsen(f, value)
         || operation["type"] == "ok" && is_argument

@@ -66,7 +66,7 @@ impl Interpreter {
         if self.only_client.is_some() != marks.is_anonymous {
             return Err("some operations have a `process` and others do not; add it to all of them".into());
         }
-        self.place(&mut event);
+        self.place(&mut event, has_time);
         self.identify(&mut event)?;
         if marks.may_be_cut {
             self.doubt_value(&mut event, line);
@@ -92,11 +92,13 @@ impl Interpreter {
     }
 
     /// Replaces the recorded index and time, if they are missing or the index does not increase.
-    fn place(&mut self, event: &mut Event) {
+    fn place(&mut self, event: &mut Event, has_time: bool) {
         self.has_continuous_indices &= event.index >= self.next_index;
         event.index = if self.has_indices { event.index.max(self.next_index) } else { self.count };
         self.next_index = event.index.saturating_add(1);
-        if self.has_times && event.time.0 > 0 {
+        // Some programs write 0 for a time that they lack. An invocation keeps it, because a later time could be too late.
+        let is_at_zero = has_time && event.kind == EventKind::Invoke && self.last_time.is_some();
+        if self.has_times && (event.time.0 > 0 || is_at_zero) {
             self.last_time = Some(stamp::among(event.time.0, self.last_time.unwrap_or(0)));
         }
         // Before the first timestamp, the number of the event is its time.

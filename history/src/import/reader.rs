@@ -91,6 +91,8 @@ pub struct EventReader {
     choices: Choices,
     doubts: Doubts,
     times: Times,
+    /// The fields of JSON objects that are not used.
+    unused: Vec<String>,
 }
 
 enum Inner {
@@ -182,6 +184,7 @@ impl EventReader {
         }
         let is_etcd = format == Format::EtcdOperations;
         let files = if is_etcd { etcd::files(path).map_err(in_file)? } else { vec![path.to_owned()] };
+        let unused = if format == Format::ElleJson { start.unused_fields() } else { Vec::new() };
         let inner = match start.input {
             input if is_etcd => Inner::Complete(etcd::read(&files, input).map_err(cause)?),
             Some(input) if format == Format::Jsonl && !choices.is_newest_first => {
@@ -192,7 +195,19 @@ impl EventReader {
         let (header, doubts) = (inner.header(format), Doubts::default());
         let timeline = Timeline::of_header(header.as_ref(), order.unwrap_or(Order::Lines));
         let times = Times::new((!inner.is_sorted()).then_some(timeline));
-        Ok(Self { files, origin: (0, 1), header, format, inner, options, order, choices, doubts, times })
+        Ok(Self {
+            files,
+            origin: (0, 1),
+            header,
+            format,
+            inner,
+            options,
+            order,
+            choices,
+            doubts,
+            times,
+            unused,
+        })
     }
 
     /// Reads a complete file to detect what determines the order of its events.
@@ -378,10 +393,10 @@ impl EventReader {
         &self.doubts
     }
 
-    /// The names of the columns of a table that are not used.
+    /// The names of the columns of a table, or of the fields of JSON objects, that are not used.
     pub fn unused_columns(&self) -> &[String] {
         let Inner::Records(_, stream) = &self.inner else { return &[] };
-        stream.table().map_or(&[], |table| &table.columns.unused)
+        stream.table().map_or(&self.unused, |table| &table.columns.unused)
     }
 
     /// The relation between the lines and timestamps so far.

@@ -64,7 +64,7 @@ pub(super) struct Fields {
     key: Value,
     error: Value,
     node: Value,
-    #[serde(rename = "final?", alias = "seek-to-beginning?")]
+    #[serde(rename = "final?", alias = "final", alias = "seek-to-beginning?")]
     is_final: Value,
     intended: Value,
     mismatch: Value,
@@ -98,6 +98,10 @@ impl Fields {
         canonical::is_rounded(&self.value) || canonical::is_rounded(&self.key)
     }
 
+    pub(super) fn is_known(name: &str) -> bool {
+        Self::default().field(name).is_some()
+    }
+
     /// The field with this name, if it is known.
     fn field(&mut self, name: &str) -> Option<&mut Value> {
         Some(match name {
@@ -113,7 +117,7 @@ impl Fields {
             "error" => &mut self.error,
             "node" => &mut self.node,
             // Consumers of Kafka seek to the beginning only at the end of a test.
-            "final?" | "seek-to-beginning?" => &mut self.is_final,
+            "final?" | "final" | "seek-to-beginning?" => &mut self.is_final,
             "intended" => &mut self.intended,
             "mismatch" => &mut self.mismatch,
             "observed" => &mut self.observed,

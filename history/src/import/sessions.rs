@@ -10,7 +10,8 @@
 //! The text format of PolySI and Plume: one read or write per line, `r(key,value,session,transaction)`.
 //!
 //! All numbers are integers. The lines of a transaction do not have to be adjacent. The transactions of a session are in the
-//! order of their first lines. PolySI also writes the initial values, as a transaction of session -1, which is skipped.
+//! order of their first lines. PolySI also writes the initial values, as a transaction of session -1, which is skipped. The
+//! transaction -1 stands for all that were aborted.
 //!
 //! # dbcop
 //! In the text format, a transaction is `[x:=1 y==2 z==?]`: it writes 1 to x, reads 2 from y, and finds z absent. A following `!`
@@ -106,7 +107,7 @@ fn plume(mut lines: Lines) -> Result<Vec<Transaction>, Stop> {
         let session = Process(session.try_into().map_err(invalid).map_err(Stop::at(line))?);
         let at = *positions.entry((session, id)).or_insert(transactions.len());
         if at == transactions.len() {
-            transactions.push(Transaction { line, session, is_committed: true, steps: Vec::new() });
+            transactions.push(Transaction { line, session, is_committed: id != -1, steps: Vec::new() });
         }
         transactions[at].steps.push(Step { is_write, key: key.into(), value: value.into() });
     }

@@ -96,7 +96,9 @@ impl Table {
         if self.is_sorted() {
             return Ok(self.sorted.pop().map(|record| (record.line, Some(record))));
         }
-        let Some((line, cells)) = self.next_row()? else { return Ok(None) };
+        let Some((line, mut cells)) = self.next_row()? else { return Ok(None) };
+        self.columns.outcomes.learn(&cells);
+        self.columns.outcomes.separate(&mut cells);
         match self.event_of_row(line, &cells) {
             // The type or the function may be incomplete.
             Err(_) if self.is_cut() => Err(Stop::Truncated(line, INCOMPLETE_LINE)),
@@ -193,16 +195,13 @@ impl Table {
 
     /// How an operation ended, according to all columns of outcomes.
     fn ending(&self, cells: &Cells, has_ended: bool) -> Result<(EventKind, Said), String> {
-        let function = cells.text(Column::Function).to_lowercase();
+        let function = cells.function();
         let output = cells.text(Column::Output);
         // A data frame fills missing results with zeros.
         let is_word = !output.starts_with(|c: char| c.is_ascii_digit());
         let is_refused = WITHOUT_RESULT.contains(&&*function) && is_word && boolean(&output) == Some(false);
-        let said = outcomes::of_row(cells, self.columns.has_http_statuses)?.max(if is_refused {
-            Said::Unsuccessful
-        } else {
-            Said::Ok
-        });
+        let said =
+            self.columns.outcomes.of_row(cells)?.max(if is_refused { Said::Unsuccessful } else { Said::Ok });
         let is_certain = said == Said::Refused
             || said == Said::Unsuccessful && self.choices.unsuccessful == Some(Unsuccessful::Fail);
         let kind = match said {
@@ -235,7 +234,7 @@ impl Table {
             self.clients.retire(&client);
         }
         let Some(process) = record::process(&name, kind == EventKind::Info)? else { return Ok(None) };
-        let function = cells.text(Column::Function).to_lowercase();
+        let function = cells.function();
         let is_unsuccessful = said == Said::Unsuccessful && !OBSERVERS.contains(&&*function);
         let marks = Marks { is_anonymous: name.is_null(), is_unsuccessful, ..Marks::default() };
         let index = cells::integer(&cells.text(Column::Index));
@@ -248,6 +247,11 @@ impl Table {
 
     /// Reads all rows if they are complete operations, and sorts their events by time.
     fn with_operations(mut self) -> Result<Self, Stop> {
+        if self.columns.is_moment_unclear {
+            let reason = "the operations have a time and a duration; if they began at that time, name its column `start`, and if they \
+                          ended then, remove the column of durations";
+            return Err(Stop::Invalid(self.csv.map_or(1, |rows| rows.heading_line), reason.into()));
+        }
         if !self.is_sorted() {
             return Ok(self);
         }
@@ -257,10 +261,11 @@ impl Table {
             rows.push((line, cells));
             check_number(rows.len(), 1)?;
         }
-        move_outcomes(&mut rows);
+
         rows.iter().for_each(|(_, cells)| self.columns.learn(cells));
         let mut timed = Vec::with_capacity(rows.len());
-        for (line, cells) in rows {
+        for (line, mut cells) in rows {
+            self.columns.outcomes.separate(&mut cells);
             timed.push((self.columns.span(&cells).map_err(Stop::at(line))?, line, cells));
         }
         // The sort is stable, so operations of a client with equal times keep the order of the file.
@@ -292,6 +297,7 @@ impl Table {
         let f = invocation.event.f.as_str();
         let observed = match self.value(cells, Column::Output)? {
             Value::Null if WITHOUT_ARGUMENT.contains(&f) => invocation.event.value.take(),
+            result @ Value::Number(_) if self.columns.outcomes.has_versions => result,
             _ if WITHOUT_RESULT.contains(&f) && boolean(&cells.text(Column::Output)).is_some() => Value::Null,
             result => result,
         };
@@ -310,15 +316,4 @@ impl Table {
 
 fn cells_of_text(row: Vec<String>) -> Vec<Cell> {
     row.into_iter().map(Cell::Text).collect()
-}
-
-/// A column `result` has either results or outcomes. If all its values are words for outcomes, it is a column of outcomes.
-fn move_outcomes(rows: &mut [(u64, Cells)]) {
-    let is_outcome = |cells: &Cells| outcomes::is_word(&cells.text(Column::Output));
-    let is_empty = |cells: &Cells| cells.text(Column::Output).is_empty();
-    if rows.iter().any(|(_, cells)| is_outcome(cells))
-        && rows.iter().all(|(_, cells)| is_outcome(cells) || is_empty(cells))
-    {
-        rows.iter_mut().for_each(|(_, cells)| cells.rename(Column::Output, Column::Status));
-    }
 }

@@ -49,7 +49,7 @@ const NEAR_ZERO_NANOS: u64 = 60_000_000_000;
 
 /// Statistics of the timestamps of a file.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Span {
+pub(crate) struct Span {
     pub(super) events: u64,
     /// The number of timestamps that differ from the previous one.
     ticks: u64,
@@ -66,7 +66,7 @@ pub(super) struct Span {
 }
 
 impl Span {
-    pub(super) fn observe(&mut self, time: u64) {
+    pub(crate) fn observe(&mut self, time: u64) {
         if self.events == 0 {
             self.first = time;
         }
@@ -93,7 +93,7 @@ impl Span {
         self.first < NEAR_ZERO_NANOS && self.since_1970().is_none()
     }
 
-    fn since_1970(&self) -> Option<Unit> {
+    pub(crate) fn since_1970(&self) -> Option<Unit> {
         let unit = Unit::since_1970(self.first)?;
         let limit = if unit == Unit::Micros { UNITS_PER_EVENT.0 } else { UNITS_PER_EVENT.1 };
         (self.latest - self.first < self.events.saturating_mul(limit)).then_some(unit)

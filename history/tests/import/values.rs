@@ -275,7 +275,7 @@ fn first_operation_has_what_its_file_means() {
         ("client,op,input,output,start,end\n0,write,5,false,1,2", "Info write 5 null"),
         ("client,op,input,output,start,end\n0,write,5,0,1,2", "Ok write 5 null"),
         ("client,op,input,result,start,end\n0,write,5,timeout,1,2\n1,read,,,3,4", "Info write 5 null"),
-        ("client,op,result,start,end\n0,read,timeout,1,2\n1,read,5,3,4", r#"Ok read null "timeout""#),
+        ("client,op,result,start,end\n0,read,timeout,1,2\n1,read,5,3,4", "Fail read null null"),
         ("process,type,f,value,output\nnemesis,info,kill,,\n0,invoke,read,,\n0,ok,read,,5", "Ok read null 5"),
         ("process,type,f,value\n0,invoke,cas,2->3\n0,ok,cas,2", "Ok cas [2,3] true"),
         ("process,type,f,value\n0,invoke,cas,2->3\n0,ok,cas,3", "Ok cas [2,3] false"),

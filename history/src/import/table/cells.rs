@@ -88,7 +88,7 @@ fn is_with_decimal_comma(cell: &str) -> bool {
     parts.is_some_and(|(whole, fraction)| is_digits(whole) && is_digits(fraction))
 }
 
-fn lost_digits(cell: &str) -> String {
+pub(super) fn lost_digits(cell: &str) -> String {
     format!(
         "the number `{}` has lost digits, so different values may have become equal; format the column as text in the \
          spreadsheet and save the table again",

@@ -4,12 +4,14 @@ use std::borrow::Cow;
 
 use serde_json::Value;
 
-use super::cells::{integer, is_missing};
+use super::cells::{integer, is_missing, lost_digits};
+use super::outcomes::{Outcomes, is_invocation};
 use crate::import::{is_digits, shortened};
 use crate::stamp;
+use crate::timeline::unit::{Span, Unit};
 
 /// The meaning of a column.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Column {
     Process,
     /// The type of an event, or of an operation if it has no function.
@@ -60,6 +62,8 @@ const NAMES: [(Column, &[&str]); 16] = [
     (Column::Node, &["node", "server", "host"]),
 ];
 
+const SECOND: u64 = Unit::Seconds.nanos();
+
 /// Units of time, and their length in nanoseconds.
 const UNITS: [(&str, u64); 9] = [
     ("ns", 1),
@@ -88,8 +92,12 @@ pub(in crate::import) struct Columns {
     pub(in crate::import) unused: Vec<String>,
     /// Whether all other times are in seconds, because one of them has a fraction, and not in nanoseconds.
     has_seconds: bool,
-    /// Whether the status code 0 means "no response". Among those of gRPC it means success.
-    pub(super) has_http_statuses: bool,
+    /// The starts, which can show their unit.
+    starts: Span,
+    /// What the cells of outcomes mean.
+    pub(super) outcomes: Outcomes,
+    /// Whether rows have a time and a duration, and no row has begun an operation: then the time may be a start or an end.
+    pub(super) is_moment_unclear: bool,
     /// Whether `2,5` is a number. Where commas separate columns, it is rather a list.
     pub(super) has_decimal_commas: bool,
 }
@@ -172,17 +180,42 @@ impl Columns {
             (false, _, false) => columns.rename(Column::Status, Column::Type),
             _ => {}
         }
+        let has_duration = columns.has(Column::Duration);
+        if columns.has(Column::End) || !columns.has(Column::Start) {
+            columns
+                .columns
+                .iter_mut()
+                .for_each(|known| _ = known.take_if(|(column, _)| *column == Column::Duration));
+        }
+        columns.is_moment_unclear = has_duration && columns.has(Column::Time) && !columns.has(Column::Start);
         let unused =
             names.iter().zip(&columns.columns).filter(|(name, column)| column.is_none() && !name.is_empty());
         columns.unused = unused.map(|(name, _)| name.clone()).collect();
-        columns.has_http_statuses = normal.iter().any(|(name, _)| name.starts_with("http"));
+        columns.outcomes.has_http_statuses = normal.iter().any(|(name, _)| name.starts_with("http"));
         columns.complete(names).map(|()| columns)
     }
 
     /// Learns from a row what the names of columns leave open.
     pub(super) fn learn(&mut self, cells: &Cells) {
-        self.has_seconds |= cells.has_fraction();
-        self.has_http_statuses |= integer(&cells.text(Column::Code)).is_some_and(|code: u16| code >= 100);
+        let times = [Column::Time, Column::Start, Column::End, Column::Duration];
+        let is_in_seconds = |column: &Column| self.unit(*column).is_none_or(|unit| unit == SECOND);
+        self.has_seconds |=
+            times.into_iter().filter(is_in_seconds).any(|column| has_fraction(&cells.text(column)));
+        integer(&cells.text(Column::Start)).into_iter().for_each(|start| self.starts.observe(start));
+        self.is_moment_unclear &= !is_invocation(&cells.text(Column::Type));
+        self.outcomes.learn(cells);
+    }
+
+    /// The unit that is named for a column, in nanoseconds.
+    fn unit(&self, column: Column) -> Option<u64> {
+        self.columns.iter().flatten().find(|(known, _)| *known == column)?.1
+    }
+
+    /// The unit of a column that names none. If all are such, [`crate::timeline`] detects it later.
+    fn unnamed_unit(&self) -> u64 {
+        let is_mixed = self.unit(Column::End).or(self.unit(Column::Duration)).is_some();
+        let of_starts = self.starts.since_1970().filter(|_| is_mixed).map(Unit::nanos);
+        if self.has_seconds { SECOND } else { self.unit(Column::Start).or(of_starts).unwrap_or(1) }
     }
 
     /// Gives the first column of a kind another meaning.
@@ -230,9 +263,11 @@ impl Columns {
         if is_missing(&cell) {
             return Ok(None);
         }
-        let own = self.columns.iter().flatten().find(|(known, _)| *known == column);
-        let unit =
-            own.and_then(|(_, unit)| *unit).unwrap_or(if self.has_seconds { 1_000_000_000 } else { 1 });
+        // A spreadsheet keeps six digits in this notation, so that all operations would seem concurrent.
+        if cell.contains("E+") {
+            return Err(lost_digits(&cell));
+        }
+        let unit = self.unit(column).unwrap_or_else(|| self.unnamed_unit());
         let time = nanos(&cell, unit).or_else(|| stamp::nanos(&cell.as_ref().into()));
         let error = || format!("time `{}` is not {}", shortened(&cell), stamp::FORMS);
         time.map(Some).ok_or_else(error)
@@ -276,29 +311,31 @@ impl Cells {
         self.cell(column).text()
     }
 
+    pub(super) fn function(&self) -> String {
+        self.text(Column::Function).to_lowercase()
+    }
+
     /// The cell of a column; an empty one if the table has no such column.
     pub(super) fn cell(&self, column: Column) -> &Cell {
         const EMPTY: &Cell = &Cell::Json(Value::Null);
         self.0.iter().find(|(known, _)| *known == column).map_or(EMPTY, |(_, cell)| cell)
     }
 
-    /// The cells that are not empty in columns for outcomes.
+    /// The cells in columns for outcomes.
     pub(super) fn of_outcomes(&self) -> impl Iterator<Item = (Column, Cow<'_, str>)> {
         let known = self.0.iter().filter(|(column, _)| column.is_of_outcomes());
-        known.map(|(column, cell)| (*column, cell.text())).filter(|(_, cell)| !cell.is_empty())
-    }
-
-    /// Whether a time has digits after its decimal point, other than zeros.
-    fn has_fraction(&self) -> bool {
-        let is_fraction = |(_, digits): (&str, &str)| is_digits(digits.trim_start_matches('0'));
-        let times = [Column::Time, Column::Start, Column::End, Column::Duration];
-        times.iter().any(|column| self.text(*column).split_once(['.', ',']).is_some_and(is_fraction))
+        known.map(|(column, cell)| (*column, cell.text()))
     }
 
     /// Gives the cells of one column another meaning.
     pub(super) fn rename(&mut self, from: Column, to: Column) {
         self.0.iter_mut().filter(|(column, _)| *column == from).for_each(|(column, _)| *column = to);
     }
+}
+
+/// Whether a time has digits after its decimal point, other than zeros.
+fn has_fraction(cell: &str) -> bool {
+    cell.split_once(['.', ',']).is_some_and(|(_, digits)| is_digits(digits.trim_start_matches('0')))
 }
 
 /// Converts a number with a fraction to nanoseconds.
@@ -352,6 +389,14 @@ mod tests {
             ("start,end", ["1", "1,25"], Ok((1_000_000_000, Some(1_250_000_000)))),
             ("start,end", ["1.0", "2.00"], Ok((1, Some(2)))),
             ("start_s,end", ["0.0000000019", "NaN"], Ok((1, None))),
+            ("start,latency_ms", ["1000000", "1.5"], Ok((1_000_000, Some(2_500_000)))),
+            (
+                "start,latency_ms",
+                ["1700000000000", "5"],
+                Ok((17 * 10_u64.pow(17), Some(17 * 10_u64.pow(17) + 5_000_000))),
+            ),
+            ("start,latency_s", ["1", "0.5"], Ok((1_000_000_000, Some(1_500_000_000)))),
+            ("start_ms,latency", ["1", "2"], Ok((1_000_000, Some(3_000_000)))),
             ("start,end", ["2", "1"], Err("the operation ends before it starts")),
             ("start,end", ["", "1"], Err("the operation has no start")),
         ] {

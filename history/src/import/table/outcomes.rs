@@ -3,9 +3,11 @@
 //! "Not successful" does not mean "did not happen": after a timeout a write may still take effect. So an error, an exception or
 //! `success = false` is an unknown outcome, unless its text or code says that the request was refused.
 
+use super::WITHOUT_RESULT;
 use super::cells::{boolean, integer, is_missing};
 use super::columns::{Cells, Column};
 use crate::import::shortened;
+use rustc_hash::FxHashSet;
 
 /// The outcome of an operation. If several columns have one, the greatest applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,20 +67,72 @@ const OK: [&str; 13] = [
 ];
 const FAILURE: [&str; 8] = ["failed", "failure", "error", "exception", "unsuccessful", "ko", "nok", "err"];
 
-/// The outcome that a row says; an error if a word in a column of outcomes is unknown.
-pub(super) fn of_row(cells: &Cells, has_http_statuses: bool) -> Result<Said, String> {
-    let mut said = Said::Ok;
-    for (column, cell) in cells.of_outcomes() {
-        said = said.max(match column {
-            Column::Error => of_error(&cell),
-            Column::Code if !has_http_statuses && integer(&cell) == Some(0_u16) => Said::Ok,
-            Column::Code => of_code(&cell).unwrap_or_else(|| of_error(&cell)),
-            Column::Success if let Some(said) = of_boolean(&cell) => said,
-            _ => of_word(&cell)
-                .ok_or_else(|| format!("outcome `{}` is none of ok, fail, info", shortened(&cell)))?,
-        });
+/// What the rows of a table show about the way in which it records outcomes.
+#[derive(Default)]
+pub(super) struct Outcomes {
+    /// Whether the status code 0 means "no response". Among those of gRPC it means success.
+    pub(super) has_http_statuses: bool,
+    /// Whether writes return numbers. Then 0 and 1 are such numbers, and no Booleans.
+    pub(super) has_versions: bool,
+    /// Whether a word for an outcome is written as a value, so that it can also be read.
+    has_words_as_values: bool,
+    /// The columns that say of a function that it succeeded. An empty cell there does not.
+    stated: FxHashSet<(Column, String)>,
+}
+
+impl Outcomes {
+    pub(super) fn learn(&mut self, cells: &Cells) {
+        let is_write = WITHOUT_RESULT.contains(&&*cells.function());
+        self.has_http_statuses |= integer(&cells.text(Column::Code)).is_some_and(|code: u16| code >= 100);
+        self.has_versions |=
+            is_write && integer(&cells.text(Column::Output)).is_some_and(|number: u64| number > 1);
+        self.has_words_as_values |= is_word(&cells.text(Column::Value));
+        for (column, cell) in
+            cells.of_outcomes().filter(|(column, cell)| *column != Column::Error && !is_missing(cell))
+        {
+            if self.of_cell(column, &cell) == Some(Said::Ok) {
+                self.stated.insert((column, cells.function()));
+            }
+        }
     }
-    Ok(said)
+
+    /// A column `result` can have outcomes beside results. Makes a word for one the status of its row.
+    pub(super) fn separate(&self, cells: &mut Cells) {
+        let may_be_value = self.has_words_as_values && !WITHOUT_RESULT.contains(&&*cells.function());
+        if !may_be_value && is_word(&cells.text(Column::Output)) {
+            cells.rename(Column::Output, Column::Status);
+        }
+    }
+
+    /// The outcome that a row says; an error if a word in a column of outcomes is unknown.
+    pub(super) fn of_row(&self, cells: &Cells) -> Result<Said, String> {
+        let is_filled = |column| !is_missing(&cells.text(column));
+        let is_answered =
+            [Column::Output, Column::Status, Column::Success, Column::Code].into_iter().any(is_filled)
+                || cells.text(Column::Type) == "ok";
+        let mut said = Said::Ok;
+        for (column, cell) in cells.of_outcomes() {
+            let unknown = || format!("outcome `{}` is none of ok, fail, info", shortened(&cell));
+            said = said.max(match is_missing(&cell) {
+                true if !is_answered && self.stated.contains(&(column, cells.function())) => {
+                    Said::Unsuccessful
+                }
+                true => Said::Ok,
+                false => self.of_cell(column, &cell).ok_or_else(unknown)?,
+            });
+        }
+        Ok(said)
+    }
+
+    fn of_cell(&self, column: Column, cell: &str) -> Option<Said> {
+        match column {
+            Column::Error => Some(of_error(cell)),
+            Column::Code if !self.has_http_statuses && integer(cell) == Some(0_u16) => Some(Said::Ok),
+            Column::Code => of_code(cell).or_else(|| Some(of_error(cell))),
+            Column::Success => of_boolean(cell).or_else(|| of_word(cell)),
+            _ => of_word(cell),
+        }
+    }
 }
 
 /// Whether the type of an event means that the operation begins.
@@ -88,7 +142,7 @@ pub(in crate::import) fn is_invocation(cell: &str) -> bool {
 }
 
 /// Whether a cell has a word for an outcome, and not a Boolean or a number, which may be results.
-pub(super) fn is_word(cell: &str) -> bool {
+fn is_word(cell: &str) -> bool {
     !is_missing(cell) && boolean(cell).is_none() && of_code(cell).is_none() && of_word(cell).is_some()
 }
 
