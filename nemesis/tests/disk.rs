@@ -146,6 +146,7 @@ const USES: &str = "
     printf x | dd of=zeroes bs=1 seek=20000 conv=notrunc 2>/dev/null; chmod 600 a/one; touch -d @1000000000 a/one
     mkfifo pipe; rm a/three; mkdir gone; rmdir gone; echo short > replaced; echo longer text > t; mv t replaced
     for i in $(seq 300); do echo $i > many$i; done; rm many1*; fallocate -l 5000 room; echo v > x; exec 3>>x; rm x; echo w >&3
+    (umask 222; echo once > readonly); perl -e 'opendir D, q(a); @_ = readdir D; mkdir q(a/late); rewinddir D; print sort readdir D'
     find . | sort; find . -type f | sort | xargs cksum; readlink link; cat link; stat -c '%n %s %a %h %Y' a/one; stat -c '%n %s %a %h' a/b/four
 ";
 

@@ -89,14 +89,18 @@ impl Corruption {
         if self.form == Form::Read { Ok(()) } else { self.write(inodes, &self.wrong) }
     }
 
-    /// Repairs the stored page, unless it was written since the disk was mounted, or the file was renamed. Returns
-    /// whether it was repaired.
+    /// Repairs the stored page, unless it was written or cut off since, or the file was renamed. Returns whether it was
+    /// repaired.
     pub(crate) fn repair(&self, inodes: &Inodes) -> io::Result<bool> {
-        let found = std::fs::metadata(inodes.directory.join(&self.path));
-        if !found.is_ok_and(|found| found.ino() == self.inode) {
+        let path = inodes.directory.join(&self.path);
+        if !std::fs::metadata(&path).is_ok_and(|found| found.ino() == self.inode) {
             return Ok(false);
         }
-        let untouched = inodes.get(self.inode).map_or(true, |inode| inode.image().is_untouched(self.page));
+        let mut present = vec![0; self.right.len()];
+        let length = read_up_to(&std::fs::File::open(path)?, &mut present, self.page * PAGE_BYTES)?;
+        // The image knows neither truncations nor what happened before the disk was mounted.
+        let untouched = present[..length] == *if self.form == Form::Read { &self.right } else { &self.wrong }
+            && inodes.get(self.inode).map_or(true, |inode| inode.image().is_untouched(self.page));
         if untouched {
             self.write(inodes, &self.right)?;
         }

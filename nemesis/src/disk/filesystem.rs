@@ -8,6 +8,7 @@
 //! It never accesses the mount point. Limits: `sync`, `syncfs` and `sync_file_range` are not passed on and save
 //! nothing; there are no extended attributes; the backing directory must be on one file system.
 
+use std::cell::Cell;
 use std::collections::HashMap;
 use std::ffi::OsStr;
 use std::io;
@@ -30,7 +31,7 @@ use rustix::fs::{
 };
 use rustix::io::Errno;
 
-use super::failure::{Failures, Operation, Subject};
+use super::failure::{Failures, Operation, PROBE_FILE, Subject};
 use super::image::read_up_to;
 use super::inodes::{Inode, Inodes, ROOT};
 use super::journal::{Journal, Place};
@@ -44,7 +45,7 @@ const WRITE_BYTES: u32 = 1 << 20;
 pub(super) struct DiskFilesystem {
     inodes: Arc<Inodes>,
     failures: Arc<Failures>,
-    /// Open directories, as they were when they were opened.
+    /// Open directories, as they were when they were last read from the beginning.
     listings: Mutex<HashMap<u64, Vec<DirEntry>>>,
     next_listing: AtomicU64,
 }
@@ -262,16 +263,23 @@ impl DiskFilesystem {
             }
             failures.saved(written_at);
             if let (Some(journal), Some(mark)) = (&inodes.journal, mark) {
-                journal.save(stat.st_ino, mark, data_only);
+                // Only now a removed file has lost its last name, in the trash directory.
+                journal
+                    .save(stat.st_ino, mark, data_only)
+                    .into_iter()
+                    .for_each(|number| inodes.forget(number, 0));
             }
             Ok(())
         })
     }
 
-    fn list(&self, directory: &Inode) -> io::Result<Vec<DirEntry>> {
+    /// The entries of a directory. Servers may fail on files that they do not know, so that of probes is left out.
+    fn list(&self, directory: INodeNo) -> io::Result<Vec<DirEntry>> {
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
-        let opened = rustix::fs::openat(directory, ".", flags, Mode::empty())?;
-        Ok(rustix::fs::Dir::read_from(opened)?.collect::<Result<_, _>>()?)
+        let opened = rustix::fs::openat(&*self.inodes.get(directory.0)?, ".", flags, Mode::empty())?;
+        let mut entries = rustix::fs::Dir::read_from(opened)?.collect::<Result<Vec<_>, _>>()?;
+        entries.retain(|entry| entry.file_name().to_bytes() != PROBE_FILE.as_bytes());
+        Ok(entries)
     }
 }
 
@@ -442,8 +450,14 @@ impl Filesystem for DiskFilesystem {
     ) {
         let exclusive = if flags & libc::O_EXCL == 0 { OFlags::empty() } else { OFlags::EXCL };
         let flags = OFlags::RDWR | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC | exclusive;
-        let make = |at: &Inode| rustix::fs::openat(at, name, flags, Mode::from_raw_mode(mode)).map(drop);
-        let made = self.make(request, (parent, name), true, &make);
+        let file = Cell::new(None);
+        let create = |at: &Inode| rustix::fs::openat(at, name, flags, Mode::from_raw_mode(mode));
+        let made = self.make(request, (parent, name), true, &|at| create(at).map(|new| file.set(Some(new))));
+        if let (Ok(attr), Some(file)) = (&made, file.take())
+            && let Ok(inode) = self.inodes.get(attr.ino.0)
+        {
+            inode.created_by(file);
+        }
         answer!(reply, made, attr => {
             reply.created(&REMEMBERED, &attr, Generation(0), FileHandle(0), FopenFlags::FOPEN_KEEP_CACHE);
         });
@@ -512,18 +526,19 @@ impl Filesystem for DiskFilesystem {
         }
     }
 
-    fn opendir(&self, _: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
-        let listed = self.inodes.get(ino.0).and_then(|directory| self.list(&directory));
-        answer!(reply, listed, entries => {
-            let number = self.next_listing.fetch_add(1, Ordering::Relaxed);
-            self.listings.lock().insert(number, entries);
-            reply.opened(FileHandle(number), FopenFlags::empty());
-        });
+    fn opendir(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+        reply.opened(FileHandle(self.next_listing.fetch_add(1, Ordering::Relaxed)), FopenFlags::empty());
     }
 
-    fn readdir(&self, _: &Request, _: INodeNo, fh: FileHandle, offset: u64, mut reply: ReplyDirectory) {
-        let listings = self.listings.lock();
-        let entries = listings.get(&fh.0).map_or(&[][..], Vec::as_slice);
+    fn readdir(&self, _: &Request, ino: INodeNo, fh: FileHandle, offset: u64, mut reply: ReplyDirectory) {
+        let mut listings = self.listings.lock();
+        let entries = listings.entry(fh.0).or_default();
+        if offset == 0 || entries.is_empty() {
+            match self.list(ino) {
+                Ok(listed) => *entries = listed,
+                Err(error) => return reply.error(error.into()),
+            }
+        }
         let begin = usize::try_from(offset).unwrap_or(usize::MAX).min(entries.len());
         for (entry, next) in entries[begin..].iter().zip(offset + 1..) {
             let name = OsStr::from_bytes(entry.file_name().to_bytes());

@@ -124,6 +124,10 @@ fn settled_page_is_corrupted_and_repaired_unless_it_was_written_since() {
         assert_eq!(stored() == b"saved", form == Form::Read);
         assert!(corruption.repair(&Inodes::open(&disk.inodes.directory, None).unwrap()).unwrap());
         assert_eq!(stored(), b"saved");
+        corruption.store(&disk.inodes).unwrap();
+        disk.resize(&file, 0).unwrap();
+        assert!(!corruption.repair(&Inodes::open(&disk.inodes.directory, None).unwrap()).unwrap());
+        assert_eq!(disk.text("a/old"), "", "what the server has cut off does not return");
     }
 }
 
@@ -144,4 +148,38 @@ fn mount_below_the_backing_directory_is_refused() {
     let inodes = Inodes::open("/".as_ref(), None).unwrap();
     let error = inodes.look_up(&inodes.get(ROOT).unwrap(), "proc".as_ref()).unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::CrossesDevices);
+}
+
+#[test]
+fn removed_directory_returns_with_its_files() {
+    let (_directory, disk) = disk();
+    disk.rename_file(disk.at("b/new"), disk.at("a/new"), RenameFlags::empty()).unwrap();
+    for name in ["old", "new"] {
+        disk.remove(disk.number("a"), name.as_ref(), AtFlags::empty()).unwrap();
+    }
+    disk.remove(INodeNo(ROOT), "a".as_ref(), AtFlags::REMOVEDIR).unwrap();
+    assert_eq!(cut_files(&disk.inodes, None).unwrap().names, 4);
+    assert_eq!(["a/old", "b/new", "a/new"].map(|path| disk.text(path)), ["a/old", "b/new", ""]);
+}
+
+#[test]
+fn removed_file_is_closed_when_its_removal_is_saved() {
+    let (_directory, disk) = disk();
+    let file = disk.number("a/old");
+    disk.write_file(file, 0, b"new", true).unwrap();
+    disk.remove(disk.number("a"), "old".as_ref(), AtFlags::empty()).unwrap();
+    disk.inodes.forget(file.0, 1);
+    assert!(disk.inodes.get(file.0).is_ok(), "it may return");
+    disk.begin_save(disk.number("a"), false).unwrap()().unwrap();
+    assert!(disk.inodes.get(file.0).is_err());
+}
+
+#[test]
+fn file_of_probes_is_not_listed() {
+    let (_directory, disk) = disk();
+    let before = disk.list(INodeNo(ROOT)).unwrap().len();
+    for name in [PROBE_FILE, ".other"] {
+        fs::write(disk.inodes.directory.join(name), "").unwrap();
+    }
+    assert_eq!(disk.list(INodeNo(ROOT)).unwrap().len(), before + 1);
 }

@@ -35,6 +35,17 @@ impl Inode {
         Arc::new(Self { handle, file: OnceLock::new(), image: Mutex::default() })
     }
 
+    /// The entry of a directory with this name.
+    pub(super) fn child(&self, name: &OsStr) -> io::Result<Arc<Self>> {
+        let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+        Ok(Self::new(rustix::fs::openat(self, name, flags, Mode::empty())?))
+    }
+
+    /// Keeps the descriptor that has created the file. It can write even if the mode of the file forbids that.
+    pub(super) fn created_by(&self, file: OwnedFd) {
+        self.file.get_or_init(|| file.into());
+    }
+
     pub(super) fn stat(&self) -> io::Result<Stat> {
         Ok(rustix::fs::statat(&self.handle, "", AtFlags::EMPTY_PATH)?)
     }
@@ -112,8 +123,7 @@ impl Inodes {
 
     /// Finds a name in a directory and adds a reference of the kernel.
     pub(super) fn look_up(&self, directory: &Inode, name: &OsStr) -> io::Result<Stat> {
-        let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let inode = Inode::new(rustix::fs::openat(directory, name, flags, Mode::empty())?);
+        let inode = directory.child(name)?;
         let stat = inode.stat()?;
         if stat.st_dev != self.device {
             return Err(rustix::io::Errno::XDEV.into());

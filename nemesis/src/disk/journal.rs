@@ -42,11 +42,20 @@ impl Place {
         Ok(renameat_with(&*self.directory, &self.name, &*to.directory, &to.name, flags)?)
     }
 
+    /// The same place after its directory may have been created again.
+    fn among(self, remade: &Remade) -> io::Result<Self> {
+        let directory = remade.get(&self.directory.stat()?.st_ino).cloned().unwrap_or(self.directory);
+        Ok(Self { directory, ..self })
+    }
+
     /// The inode of the directory, and after it that with this name if there is one.
     fn inodes(&self) -> io::Result<Vec<u64>> {
         Ok([self.directory.stat()?].into_iter().chain(self.stat().ok()).map(|stat| stat.st_ino).collect())
     }
 }
+
+/// The directories that a power failure has created again, by the inode that they had before their removal.
+type Remade = HashMap<u64, Arc<Inode>>;
 
 /// The previous state of a removed name.
 #[derive(Debug)]
@@ -54,7 +63,7 @@ enum RemovedName {
     /// A file, kept in the trash directory.
     File { number: u64, inode: u64 },
     /// An empty directory.
-    Directory(Mode),
+    Directory { mode: Mode, inode: u64 },
 }
 
 #[derive(Debug)]
@@ -152,8 +161,8 @@ impl Journal {
         Mark(self.state.lock().next)
     }
 
-    /// Ends a successful fsync of an inode that started at a mark.
-    pub(super) fn save(&self, inode: u64, mark: Mark, data_only: bool) {
+    /// Ends a successful fsync of an inode that started at a mark. Returns the inodes of the saved changes.
+    pub(super) fn save(&self, inode: u64, mark: Mark, data_only: bool) -> Vec<u64> {
         let saved: Vec<Entry> = {
             let mut state = self.state.lock();
             let concerns = |entry: &Entry| {
@@ -162,7 +171,9 @@ impl Journal {
             let count = state.entries.iter().rposition(concerns).map_or(0, |last| last + 1);
             state.entries.drain(..count).collect()
         };
+        let inodes = saved.iter().flat_map(|entry| &entry.concerns).copied().collect();
         saved.into_iter().for_each(|entry| self.keep(entry.change));
+        inodes
     }
 
     /// Applies a power failure: undoes all changes after a random one. Returns their number.
@@ -171,7 +182,8 @@ impl Journal {
         let kept = if rng.one_in(2) { 0 } else { rng.below(entries.len() + 1) };
         let lost = entries.split_off(kept.min(entries.len()));
         let count = lost.len() as u64;
-        lost.into_iter().rev().try_for_each(|entry| self.undo(entry.change))?;
+        let mut remade = Remade::new();
+        lost.into_iter().rev().try_for_each(|entry| self.undo(entry.change, &mut remade))?;
         entries.into_iter().for_each(|entry| self.keep(entry.change));
         Ok(count)
     }
@@ -186,15 +198,17 @@ impl Journal {
     }
 
     /// The change was lost.
-    fn undo(&self, change: Change) -> io::Result<()> {
+    fn undo(&self, change: Change, remade: &mut Remade) -> io::Result<()> {
         match change {
             Change::Made(place) => {
+                let place = place.among(remade)?;
                 let is_directory = FileType::from_raw_mode(place.stat()?.st_mode).is_dir();
                 place.unlink(if is_directory { AtFlags::REMOVEDIR } else { AtFlags::empty() })
             }
-            Change::Removed(place, trashed) => self.restore(trashed, &place),
+            Change::Removed(place, trashed) => self.restore(trashed, &place.among(remade)?, remade),
             Change::Renamed { from, to, replaced, flags } => {
-                to.rename(&from, flags).and_then(|()| self.restore(replaced, &to))
+                let (from, to) = (from.among(remade)?, to.among(remade)?);
+                to.rename(&from, flags).and_then(|()| self.restore(replaced, &to, remade))
             }
             Change::Truncated(inode, truncation) => inode.image().undo_truncation(inode.file()?, truncation),
         }
@@ -206,7 +220,10 @@ impl Journal {
             return Ok(None);
         };
         if FileType::from_raw_mode(stat.st_mode).is_dir() {
-            return Ok(Some(RemovedName::Directory(Mode::from_raw_mode(stat.st_mode))));
+            return Ok(Some(RemovedName::Directory {
+                mode: Mode::from_raw_mode(stat.st_mode),
+                inode: stat.st_ino,
+            }));
         }
         let mut state = self.state.lock();
         let number = state.next_grave;
@@ -216,10 +233,15 @@ impl Journal {
         Ok(Some(RemovedName::File { number, inode: stat.st_ino }))
     }
 
-    fn restore(&self, trashed: Option<RemovedName>, Place { directory, name }: &Place) -> io::Result<()> {
+    fn restore(&self, trashed: Option<RemovedName>, place: &Place, remade: &mut Remade) -> io::Result<()> {
+        let Place { directory, name } = place;
         match trashed {
             None => Ok(()),
-            Some(RemovedName::Directory(mode)) => Ok(mkdirat(directory, name, mode)?),
+            Some(RemovedName::Directory { mode, inode }) => {
+                mkdirat(directory, name, mode)?;
+                remade.insert(inode, directory.child(name)?);
+                Ok(())
+            }
             Some(RemovedName::File { number, .. }) => {
                 Ok(renameat_with(CWD, self.trash_path(number), directory, name, RenameFlags::NOREPLACE)?)
             }

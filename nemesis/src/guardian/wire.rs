@@ -227,8 +227,13 @@ pub(super) fn receive_descriptor(socket: &UnixStream) -> io::Result<OwnedFd> {
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
         let mut ancillary = RecvAncillaryBuffer::new(&mut space);
         let flags = RecvFlags::CMSG_CLOEXEC;
-        if recvmsg(socket, &mut [IoSliceMut::new(&mut bytes)], &mut ancillary, flags)?.bytes == 0 {
+        let received = recvmsg(socket, &mut [IoSliceMut::new(&mut bytes)], &mut ancillary, flags)?;
+        if received.bytes == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        // At the limit of descriptors the kernel closes the new one, and only says so here (`unix(7)`).
+        if received.flags.contains(rustix::net::ReturnFlags::CTRUNC) {
+            return Err(rustix::io::Errno::MFILE.into());
         }
         for message in ancillary.drain() {
             if let RecvAncillaryMessage::ScmRights(mut descriptors) = message
