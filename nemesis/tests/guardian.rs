@@ -82,6 +82,18 @@ async fn exit_of_a_node_ends_its_process_tree() {
 }
 
 #[tokio::test]
+async fn server_behind_a_script_finishes_its_orderly_end() {
+    let mut host = TestHost::new();
+    let server = "trap 'sleep 0.3; echo saved > end; exit' TERM; sleep 7714 & wait";
+    host.add_shell(&n(1), &format!("sh -c \"{server}\"; exit")).await.unwrap();
+    host.processes.launch(&n(1)).await.unwrap();
+    grown(&host, 3, 1).await;
+    host.processes.terminate(&n(1)).await.unwrap();
+    assert_eq!(host.exit().await, ("signal 15".to_owned(), true));
+    assert_eq!(fs::read_to_string(host.path("end")).unwrap(), "saved\n");
+}
+
+#[tokio::test]
 async fn pause_stops_all_tasks_of_the_tree_until_resume() {
     let host = TestHost::new();
     host.start_shell(&n(1), MESSY).await;

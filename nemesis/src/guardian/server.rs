@@ -82,6 +82,8 @@ struct Node {
     /// The killed processes of its tree. A dying process loses its environment, which may be all that identifies it,
     /// before its sockets, so it is remembered until it is gone.
     dying: BTreeSet<Identity>,
+    /// The processes that were asked to stop. A launch script ends at once, and its server must still get its time.
+    stopping: BTreeSet<Identity>,
     following: Option<Following>,
     is_outlived: bool,
 }
@@ -237,8 +239,9 @@ impl Server {
         let identity = procfs::identity(pid.as_raw_pid()).ok_or("the new process is not in /proc")?;
         let end = pidfd_open(pid, PidfdFlags::empty()).context(&format!("cannot watch {identity}"))?;
         self.say(&Message::Event(GuardianEvent::Spawned(name.clone(), identity)));
-        let dying = BTreeSet::new();
-        self.nodes.insert(at, Node { name, identity, end, status: None, dying, following, is_outlived });
+        let (dying, stopping) = Default::default();
+        self.nodes
+            .insert(at, Node { name, identity, end, status: None, dying, stopping, following, is_outlived });
         Ok((json!(identity), ends))
     }
 
@@ -247,8 +250,10 @@ impl Server {
         let node = node.ok_or_else(|| format!("{id} is not running"))?;
         let reached = signal_until_stable(node, signal.into());
         let processes = reached.len();
-        if signal == NodeSignal::Kill {
-            node.dying.extend(reached);
+        match signal {
+            NodeSignal::Kill => node.dying.extend(reached),
+            NodeSignal::Terminate | NodeSignal::Interrupt | NodeSignal::Quit => node.stopping.extend(reached),
+            NodeSignal::Stop | NodeSignal::Continue => {}
         }
         Ok(processes)
     }
@@ -289,14 +294,15 @@ impl Server {
     /// free and its files closed by then.
     fn bury(&mut self) {
         for node in self.nodes.iter_mut().filter(|node| node.status.is_some()) {
-            if !node.is_outlived {
+            node.stopping.retain(Identity::exists);
+            if !node.is_outlived && node.stopping.is_empty() {
                 let strays = procfs::strays(&node.name, node.identity.pid, own_pid());
                 strays.iter().for_each(|process| _ = process.signal(Signal::KILL));
                 node.dying.extend(strays);
             }
             node.dying.retain(Identity::exists);
         }
-        self.report_exits(|node| node.status.is_some() && node.dying.is_empty());
+        self.report_exits(|node| node.status.is_some() && node.dying.is_empty() && node.stopping.is_empty());
     }
 
     fn report_exits(&mut self, is_gone: fn(&Node) -> bool) {
@@ -343,7 +349,9 @@ fn signal_until_stable(node: &Node, signal: Signal) -> BTreeSet<Identity> {
     let mut reached = BTreeSet::new();
     for _ in 0..READINGS_LIMIT {
         let may_fork = signal == Signal::STOP && TaskCount::of(&reached).running > 0;
-        let tree = procfs::tree(&node.name, node.identity.pid, own_pid());
+        // The number of a main process that has exited may belong to another process by now.
+        let read = if node.status.is_some() { procfs::strays } else { procfs::tree };
+        let tree = read(&node.name, node.identity.pid, own_pid());
         let fresh: Vec<Identity> = tree.difference(&reached).copied().collect();
         if fresh.is_empty() {
             if !may_fork {
