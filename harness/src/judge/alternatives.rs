@@ -34,6 +34,17 @@ use super::models::{Model, Own};
 use super::questions::Question;
 use super::{CheckReport, Reading, questions};
 
+/// The models that can begin in another state than the empty one.
+const WITH_INITIAL: [Spec; 7] = [
+    Spec::Register,
+    Spec::Kv,
+    Spec::Counter,
+    Spec::Set,
+    Spec::AppendList,
+    Spec::ListAppend,
+    Spec::RwRegister,
+];
+
 /// The meaning of a successful `read` of `nil` in Jepsen's histories of registers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum NilReadMeaning {
@@ -89,6 +100,12 @@ fn judge_as(
         (None, Some(name)) => Criterion::of_workload(workload(name)?, claim)?,
         (None, None) => detect(path, &input.history, claim)?,
     };
+    let criterion = match criterion {
+        Criterion::Workload(workload) if let (Some(spec), Some(_)) = (workload.model(), &reading.initial) => {
+            Criterion::of_model(spec, claim)?
+        }
+        criterion => criterion,
+    };
     let counts = Counts::of(&input.history);
     Ok((Alternatives { paths, reading, budget, criterion, counts }.judge(input)?, questions))
 }
@@ -127,7 +144,12 @@ impl Alternatives<'_> {
         let is_named = named_workload(history.header.as_ref()).is_some();
         let Reading { model, workload, consistency, .. } = self.reading;
         let is_chosen = model.is_some() || workload.is_some() || consistency.is_some();
-        self.model() == Some(Spec::Counter) && !is_named && !is_chosen && has_final_reads(history)
+        let has_claim = history.header.as_ref().is_some_and(|header| header.claim.parse::<Claim>().is_ok());
+        self.model() == Some(Spec::Counter)
+            && !has_claim
+            && !is_named
+            && !is_chosen
+            && has_final_reads(history)
     }
 
     /// Judges once more, as an eventually consistent counter, what is not found to be linearizable.
@@ -174,6 +196,12 @@ impl Alternatives<'_> {
         }
         let mut remarks = input.remarks();
         remarks.extend(initial_remark(&initial));
+        if self.reading.initial.is_some() && !self.model().is_some_and(|spec| WITH_INITIAL.contains(&spec)) {
+            remarks.push(format!(
+                "--initial has no effect, because `{}` always begins empty",
+                self.criterion.name()
+            ));
+        }
         let how_checked = self.how_checked(input, &verdict);
         Ok(CheckReport { run: None, verdict, depends: None, remarks, how_checked })
     }
@@ -188,6 +216,7 @@ impl Alternatives<'_> {
         if let Some(initial) = &self.reading.initial {
             let state = known_state(&input.history.operations, initial);
             write_initial_state(&mut input.history, model, &state);
+            input.unify_numbers();
             return Vec::new();
         }
         if is_foreign { assume_initial_state(&mut input.history, model) } else { Vec::new() }
@@ -249,7 +278,7 @@ impl Alternatives<'_> {
 
     /// Judges once more what is a violation, or undecided, if reads of `nil` found nothing.
     fn without_nil(&self, input: &mut Input, strict: Verdict, lost: &Lost) -> anyhow::Result<CheckReport> {
-        input.history.operations.retain(|row| !lost.found_nil.contains(&row.index));
+        input.history.operations.retain(|row| !lost.found_nil.contains(&row.index) && !row.is_assumed());
         let mut checked = self.once(input, NilReadMeaning::Unknown)?;
         if strict.outcome == RunOutcome::Violation && checked.verdict.outcome != RunOutcome::Violation {
             let reason = lost.sentence(input.line_of(lost.index, self.reading));

@@ -37,17 +37,21 @@ impl Input {
             }
             _ => Self::merge(paths, reading)?,
         };
-        // Other formats have one notation.
-        let of_others = [Format::Jsonl, Format::Edn, Format::JepsenLog, Format::ElleJson, Format::Csv];
-        let is_of_other = |reader: &EventReader| of_others.contains(&reader.format());
-        if !input.is_of_run() && input.readers.iter().all(is_of_other) {
-            input.number = unify_numbers(&mut input.history.operations);
-        }
+        input.unify_numbers();
         if let Some(error) = reading.clock_error.map(Nanos::from) {
             input.history.operations.widen(error);
             input.clock_error = Some(error);
         }
         Ok(input)
+    }
+
+    /// Converts texts to numbers where both occur.
+    pub(super) fn unify_numbers(&mut self) {
+        // Other formats have one notation.
+        let of_others = [Format::Jsonl, Format::Edn, Format::JepsenLog, Format::ElleJson, Format::Csv];
+        if !self.is_of_run() && self.readers.iter().all(|reader| of_others.contains(&reader.format())) {
+            self.number = unify_numbers(&mut self.history.operations).or(self.number.take());
+        }
     }
 
     /// Whether `shakedown run` recorded one of the histories.

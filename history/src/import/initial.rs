@@ -222,10 +222,10 @@ fn of_collections(operations: &Operations) -> InitialState {
     let (mut keys, mut is_list) = (FxHashMap::<u32, Collection>::default(), false);
     for at in 0..operations.len() {
         let (object, f) = (keys.entry(operations.key(at).0).or_default(), operations.function_name(at));
-        if f != "read" {
+        if !matches!(f, "read" | "contains") {
             is_list |= f == "append";
             object.change(operations.call(at), operations.input(at));
-        } else if let Some(ret) = operations.ret(at).filter(|_| operations.is_ok(at)) {
+        } else if let Some(ret) = operations.ret(at).filter(|_| f == "read" && operations.is_ok(at)) {
             object.read((ret, at, operations.output(at)));
         }
     }

@@ -38,6 +38,12 @@ fn reads_everything(operations: &Operations, write: NameId) -> bool {
         return false;
     }
     let writes = (0..operations.len()).filter(|at| operations.function(*at) == write);
+    // The writes of a versioned register return a version, and its reads a value with one.
+    let is_pair = |at| values.elements(operations.output(at)).len() == 2;
+    let has_version = |at| values.integer(operations.output(at)).is_some();
+    if results(operations, write).all(is_pair) && writes.clone().any(has_version) {
+        return false;
+    }
     let written: FxHashSet<_> = writes.map(|at| (operations.key(at), operations.input(at))).collect();
     let has_elements = |at| {
         let list = values.elements(operations.output(at));

@@ -78,7 +78,9 @@ impl Forms {
             "insert" if values.list(input).is_some() => return,
             f if WRITERS.contains(&f) || READERS.contains(&f) => {
                 let input = self.value(values, place, input, WRITERS.contains(&f));
-                [input, self.value(values, place, output, false)]
+                // A write may return a length or a version, which says nothing about the form of values.
+                let is_value = self.is_rewriting || READERS.contains(&f);
+                [input, if is_value { self.value(values, place, output, false) } else { output }]
             }
             _ => return,
         };
@@ -204,6 +206,7 @@ mod tests {
             json!([["write", 6, null], ["write", "a", null], ["read", null, "06"]]),
             json!([["insert", 6, null], ["insert", "6", null], ["read", null, [6, "6"]]]),
             json!([["put", "6", null], ["get", null, "6"]]),
+            json!([["append", "1", 1], ["append", "2", 2], ["get", null, "12"]]),
             json!([["transfer", ["1", "2", 1], null], ["insert", ["2", "1", 2], null], ["read", null, {"1": 2}]]),
             json!([
                 ["txn", [[], [["put", "1", "2", false]], []], [2, [true, [null]]]],

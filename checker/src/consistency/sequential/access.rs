@@ -38,6 +38,8 @@ pub(super) struct Accesses {
     pub is_versioned: bool,
     /// The number of operations of each process.
     pub lengths: Vec<u32>,
+    /// See [`Problem::assumed`].
+    pub assumed: Option<usize>,
     /// The keys with unique names.
     pub keys: Vec<KeyAccesses>,
     /// Processes whose last operation is an unnecessary write of unknown outcome: its value was not read, and
@@ -70,7 +72,7 @@ impl Accesses {
     pub(super) fn read(problem: &Problem<'_>, spec: Spec) -> Self {
         let (operations, is_versioned) = (problem.operations, spec == Spec::VersionedRegister);
         let lengths = problem.sessions.iter().map(|session| session.len() as u32).collect();
-        let mut accesses = Self { is_versioned, lengths, ..Self::default() };
+        let mut accesses = Self { is_versioned, lengths, assumed: problem.assumed(), ..Self::default() };
         if !matches!(spec, Spec::Register | Spec::VersionedRegister | Spec::Kv) {
             return accesses;
         }

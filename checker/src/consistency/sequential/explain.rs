@@ -48,6 +48,7 @@ pub(super) fn cycle(problem: &Problem<'_>, saturation: &Saturation, meter: &Mete
             Reason::Process => "the process invoked them in this order".to_owned(),
             Reason::Read => "the second read what the first wrote".to_owned(),
             Reason::Initial => "the first read the initial value".to_owned(),
+            Reason::Beginning => "the history begins with it".to_owned(),
             Reason::Versions => "by their versions".to_owned(),
             Reason::Missed => "the first did not read what the second wrote".to_owned(),
             Reason::Assumed => "the first ended before the second began".to_owned(),

@@ -1,9 +1,10 @@
 //! The operations of every process as calls of an object, in order.
 
-use history::{NameId, Operations, Outcome};
+use history::{NameId, Operations, Outcome, Process};
 
 use crate::CheckError;
 use crate::grouping::Keyed;
+use crate::linearizable::numbers::Transitions;
 use crate::linearizable::numbers::{Numbered, NumberedCall, State};
 use crate::model::Effect;
 
@@ -74,6 +75,13 @@ impl<'a> Problem<'a> {
         Self { sessions, keys: vec![self.keys[key]], ..*self }
     }
 
+    /// The session that writes the initial state. Its operations come before all others.
+    pub(super) fn assumed(&self) -> Option<usize> {
+        let is_assumed =
+            |item: &Item| self.operations.process(item.call.position as usize) == Process::ASSUMED;
+        self.sessions.iter().position(|items| items.first().is_some_and(is_assumed))
+    }
+
     pub(super) fn len(&self) -> usize {
         self.sessions.iter().map(Vec::len).sum()
     }
@@ -99,9 +107,20 @@ pub(super) struct Prefix {
 }
 
 impl Prefix {
-    pub(super) fn empty(Problem { object, sessions, keys, .. }: &Problem) -> Self {
+    /// The prefix with nothing but the initial state.
+    pub(super) fn initial(problem: &Problem, transitions: &Transitions) -> Self {
+        let Problem { object, sessions, keys, .. } = problem;
         let (states, holders) = (vec![object.initial(); keys.len()], vec![None; keys.len()]);
-        Self { done: vec![0; sessions.len()], states, holders, certain: 0 }
+        let mut prefix = Self { done: vec![0; sessions.len()], states, holders, certain: 0 };
+        let Some(session) = problem.assumed() else { return prefix };
+        for Item { call, key, .. } in sessions[session].iter().take_while(|item| item.call.is_certain()) {
+            let key = *key as usize;
+            let Some(state) = transitions.next(prefix.states[key], call.op) else { break };
+            (prefix.states[key], prefix.holders[key]) = (state, Some(prefix.place(session)));
+            prefix.done[session] += 1;
+            prefix.certain += 1;
+        }
+        prefix
     }
 
     /// The next operation of a process.

@@ -32,6 +32,8 @@ pub(super) enum Reason {
     Read,
     /// The first read the initial value, and the second wrote.
     Initial,
+    /// The first is a part of the initial state.
+    Beginning,
     /// Their versions show the order.
     Versions,
     /// The first did not read what the second wrote.
@@ -94,6 +96,12 @@ impl Saturation {
         accesses.unnecessary.iter().for_each(|session| saturation.unnecessary[*session as usize] = true);
         accesses.keys.iter().for_each(|key| saturation.add_known(key, accesses.is_versioned));
         relations.iter().for_each(|(one, other, reason)| saturation.add(*one, *other, *reason));
+        if let Some(assumed) = accesses.assumed {
+            let last = Place { session: assumed as u32, index: accesses.lengths[assumed] - 1 };
+            for session in (0..sessions as u32).filter(|session| *session != last.session) {
+                saturation.add(last, Place { session, index: 0 }, Reason::Beginning);
+            }
+        }
         loop {
             meter.check(bytes + saturation.bytes_of_edges())?;
             let before = saturation.added;

@@ -22,18 +22,19 @@ pub(super) fn search(
     meter: &mut Meter,
 ) -> Result<Option<Anomaly>, Limit> {
     let sessions = problem.sessions.len();
+    let transitions = Transitions::new(problem.object, problem.len(), sessions);
     let mut search = Search {
         problem,
-        transitions: Transitions::new(problem.object, problem.len(), sessions),
+        prefix: Prefix::initial(problem, &transitions),
+        transitions,
         guide,
-        prefix: Prefix::empty(problem),
         waiting: [(); 2].map(|()| Vec::empty(sessions.div_ceil(WORD_BITS))),
         changes: Vec::new(),
         frames: Vec::new(),
         certain: problem.items().filter(|(_, item)| item.call.is_certain()).count(),
         dead_ends: Nodes::new(sessions + problem.keys.len()),
     };
-    (0..sessions as u32).for_each(|session| search.move_to(session, 0));
+    (0..sessions as u32).for_each(|session| search.move_to(session, search.prefix.done[session as usize]));
     let furthest = search.run(steps, meter);
     meter.check_memory(0)?;
     Ok(furthest?.map(|furthest| explain::stuck(problem, &furthest)))

@@ -81,7 +81,7 @@ impl<'a> Search<'a> {
 
     /// Extends prefixes change by change. At a dead end, it goes back and keeps more of them for a while.
     fn finds_order(&self, meter: &Meter) -> Result<bool, Limit> {
-        let mut start = Prefix::empty(self.problem);
+        let mut start = Prefix::initial(self.problem, &self.transitions);
         self.complete(&mut start);
         let (mut saved, mut furthest) = (vec![vec![start]], 0);
         let (mut width, mut back) = (WIDTH, 1);

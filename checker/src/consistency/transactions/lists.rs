@@ -4,7 +4,7 @@
 //! is a prefix of the longest one, which gives its position among the versions. Elements that no read contains
 //! were appended after all of them.
 
-use history::{Outcome, ValueId};
+use history::{Outcome, Process, ValueId};
 
 use super::log::{Access, Log, list_writes};
 use super::phenomenon::{KeyAnomalies, Phenomenon};
@@ -59,6 +59,7 @@ pub(super) fn relate(
     let (name, accesses) = (log.keys[key], &log.accesses[key]);
     let Some((longest, reader)) = log.longest_read(key) else { return };
     let mut key = Key { log, name, accesses, longest, reader, scratch, key_anomalies: found };
+    key.find_lost_beginning();
     key.find_writers();
     key.order_writers();
     let is_contradicted = key.relate_reads(edges);
@@ -66,6 +67,22 @@ pub(super) fn relate(
 }
 
 impl Key<'_, '_> {
+    /// Reports a read that does not begin like the initial list. A transaction before all others has appended that, and most models
+    /// would allow it to take effect later.
+    fn find_lost_beginning(&mut self) {
+        let (Some(first), log) = (self.accesses.first(), self.log) else { return };
+        if !first.is_write() || log.timeline.process(first.transaction()) != Process::ASSUMED {
+            return;
+        }
+        let lacks_it = |read: &&Access| {
+            !read.is_write() && log.values().elements(read.value).first() != Some(&first.value)
+        };
+        if let Some(read) = self.accesses.iter().find(lacks_it) {
+            let transactions = [read.transaction(), first.transaction()];
+            self.key_anomalies.add(Phenomenon::GarbageRead, self.name, read.value, &transactions);
+        }
+    }
+
     fn find_writers(&mut self) {
         let Scratch { appends, version_of, writers, .. } = &mut *self.scratch;
         list_writes(self.accesses, appends);

@@ -4,7 +4,7 @@
 //! transactions only; of all others only the writes are known.
 
 use history::{NameId, Operations, Outcome, ValueId, Values};
-use rustc_hash::FxHashSet;
+use rustc_hash::FxHashMap;
 
 use super::phenomenon::{KeyAnomalies, Phenomenon};
 use crate::cycles::{MicroOp, Timeline, by_invocation};
@@ -42,7 +42,7 @@ pub(super) struct Log<'a> {
     /// Those of each key, sorted by transaction, then by the order within the transaction.
     pub accesses: Groups<Access>,
     /// Keys with an initial value, and that value.
-    initial: FxHashSet<(ValueId, ValueId)>,
+    initial: FxHashMap<ValueId, ValueId>,
 }
 
 impl<'a> Log<'a> {
@@ -63,7 +63,7 @@ impl<'a> Log<'a> {
             key_anomalies,
             keys: Keyed::new(),
             accesses: Vec::new(),
-            initial: FxHashSet::default(),
+            initial: FxHashMap::default(),
             transaction: operations.names().find("txn"),
             read: operations.values().find_str("r"),
             write: operations.values().find_str(if spec == Spec::ListAppend { "append" } else { "w" }),
@@ -109,7 +109,7 @@ impl<'a> Log<'a> {
 
     /// Whether a key had this value before the first transaction. Most keys are initially empty.
     pub(super) fn is_initial(&self, key: ValueId, value: ValueId) -> bool {
-        value.is_absent() || self.initial.contains(&(key, value))
+        self.initial.get(&key).map_or(value.is_absent(), |initial| *initial == value)
     }
 
     /// The longest list that was read from a key, and the first transaction that read such a list.
@@ -157,7 +157,7 @@ struct Reader<'a> {
     /// For each key the number of all accesses up to its last one.
     keys: Keyed<ValueId, usize>,
     accesses: Vec<(u32, Access)>,
-    initial: FxHashSet<(ValueId, ValueId)>,
+    initial: FxHashMap<ValueId, ValueId>,
     /// The ids of the names of transactions, reads and writes, if the history contains them.
     transaction: Option<NameId>,
     read: Option<ValueId>,
@@ -189,7 +189,7 @@ impl Reader<'_> {
         let values = self.operations.values();
         for write in values.elements(writes) {
             if let [_, key, value] = values.elements(*write) {
-                self.initial.insert((*key, *value));
+                self.initial.insert(*key, *value);
             }
         }
     }

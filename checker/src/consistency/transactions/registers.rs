@@ -51,23 +51,18 @@ impl Attribution<'_> {
     }
 
     fn source(&mut self, key: ValueId, accesses: &[Access], read: Access) -> u32 {
-        if read.value.is_absent() {
-            // A write of `null` cannot be distinguished from the initial value.
-            let is_written = self.writes.first().is_some_and(|(value, _)| value.is_absent());
-            self.key_anomalies.ambiguous += usize::from(is_written);
-            return if is_written { UNKNOWN } else { INITIAL };
-        }
-        let reader = read.transaction();
+        let (reader, is_initial) = (read.transaction(), self.log.is_initial(key, read.value));
         let first = self.writes.partition_point(|(value, _)| *value < read.value);
         let mut same = self.writes[first..].iter().take_while(|(value, _)| *value == read.value);
         let (Some((_, write)), other) = (same.next(), same.next()) else {
-            if self.log.is_initial(key, read.value) {
+            if is_initial {
                 return INITIAL;
             }
             self.key_anomalies.add(Phenomenon::GarbageRead, key, read.value, &[reader]);
             return UNKNOWN;
         };
-        if other.is_some() {
+        // A write of the initial value cannot be distinguished from it.
+        if other.is_some() || is_initial {
             self.key_anomalies.ambiguous += 1;
             return UNKNOWN;
         }

@@ -27,8 +27,8 @@ struct Examination<'a, 'b> {
     log: &'a Log<'a>,
     /// Edges from transactions to those that read from them, and to the next one of their process.
     view: &'a View<'a>,
-    /// Keys to which `null` was written, so that a read of `null` may have seen that write.
-    emptied: FxHashSet<ValueId>,
+    /// Keys to which their initial value was written, so that a read of it may have seen that write.
+    reset: FxHashSet<ValueId>,
     key_anomalies: &'b mut KeyAnomalies,
 }
 
@@ -40,9 +40,11 @@ pub(super) fn examine(
     meter: &Meter,
 ) -> Result<(), Limit> {
     let view = &graph.view(bits(&[Dependency::Wr, Dependency::Process]), None);
-    let is_emptied = |key: &usize| log.accesses[*key].iter().any(|a| a.is_write() && a.value.is_absent());
-    let emptied = (0..log.keys.len()).filter(is_emptied).map(|key| log.keys[key]).collect();
-    let mut examination = Examination { log, view, emptied, key_anomalies: found };
+    let is_reset = |key: &usize| {
+        log.accesses[*key].iter().any(|a| a.is_write() && log.is_initial(log.keys[*key], a.value))
+    };
+    let reset = (0..log.keys.len()).filter(is_reset).map(|key| log.keys[key]).collect();
+    let mut examination = Examination { log, view, reset, key_anomalies: found };
     let mut poller = Poller::new(meter);
     examination.find_fractured_reads(&mut poller)?;
     // Causal consistency implies read atomic, so it is already ruled out.
@@ -65,7 +67,7 @@ impl<'a> Examination<'a, '_> {
         if self.log.is_list {
             return !self.log.values().elements(read.value).contains(&value);
         }
-        self.log.is_initial(read.key, read.value) && !self.emptied.contains(&read.key)
+        self.log.is_initial(read.key, read.value) && !self.reset.contains(&read.key)
     }
 
     fn find_fractured_reads(&mut self, poller: &mut Poller) -> Result<(), Limit> {
