@@ -1,6 +1,6 @@
 //! `shakedown rerun`.
 
-use crate::common::{Folder, assert_has, stderr};
+use crate::common::{Folder, assert_has, has, said, stderr};
 
 const EXITS: &[&str] = &["#!/bin/sh", "exit 3"];
 
@@ -43,4 +43,73 @@ fn search_says_when_it_found_nothing_smaller() {
         assert_has(&text, &["no smaller run with the violation was found"]);
         assert!(!text.contains("smallest:"), "{text}");
     }
+}
+
+/// A description whose server says how it was started, and exits.
+fn described(dir: &Folder, lines: &[&str]) {
+    let table = ["[client.redis]", "read = 'GET {key}'", "write = 'SET {key} {value}'"];
+    dir.save("kv.toml", &[&["name = 'kv'", "nodes = 1", "port = 7000"], lines, &table].concat());
+    for name in ["old", "new"] {
+        dir.save(name, &["#!/bin/sh", &format!("echo {name} started with $@ >&2; exit 3")]);
+    }
+}
+
+const SHORT: &str = "run kv.toml --nemesis none --net links --time-limit 1s";
+
+#[test]
+fn files_behind_placeholders_are_kept() {
+    for lines in
+        [&["command = ['sh', '{here}/old']"][..], &["server = './old'", "command = ['sh', '{server}']"]]
+    {
+        let dir = Folder::new();
+        described(&dir, lines);
+        dir.run(5, SHORT);
+        std::fs::copy(dir.join("new"), dir.join("old")).unwrap();
+        dir.run(5, "rerun store/latest");
+        assert_has(&dir.read("store/latest/nodes/n1/stderr.log"), &["old started"]);
+    }
+}
+
+#[test]
+fn options_of_a_description_choose_its_server_and_setting() {
+    let dir = Folder::new();
+    let options = "options = ['--setting', 'other']";
+    let setting =
+        "settings.other = { about = '', values.port = '7001', options = ['--binary', '{here}/new'] }";
+    let ready = "ready = 'http://{ip}:{value.port}/'";
+    let command = "command = ['sh', '{server}', '{value.port}']";
+    described(&dir, &["server = './old'", command, "values.port = '7000'", ready, options, setting]);
+    dir.run(5, SHORT);
+    assert_has(&dir.read("store/latest/nodes/n1/stderr.log"), &["new started with 7001"]);
+}
+
+#[test]
+fn secret_in_the_arguments_of_nodes_is_not_printed_and_survives_a_rerun() {
+    let dir = Folder::new();
+    described(&dir, &["command = ['./length']", "options = ['--node-arg', '--token={env.TOKEN}']"]);
+    dir.save("length", &["#!/bin/sh", "echo length ${#1} >&2; exit 3"]);
+    for line in [&format!("{SHORT} --dry-run"), SHORT, "rerun store/latest"] {
+        let output = dir.command(line).env("TOKEN", "s3cret").output().unwrap();
+        assert!(!said(&output).contains("s3cret"), "{}", said(&output));
+    }
+    assert_has(&dir.read("store/latest/nodes/n1/stderr.log"), &["length 14"]);
+}
+
+#[test]
+fn script_cannot_be_upgraded() {
+    let dir = Folder::new();
+    described(&dir, &["command = ['./old', '{peers}']", "peer_ports = [7000]"]);
+    let refused = dir.run(2, "run kv.toml --nodes 3 --net links --nemesis upgrade --upgrade-to ./new");
+    assert_has(&stderr(&refused), &["without a script"]);
+}
+
+#[test]
+fn simulated_disk_has_the_files_of_the_description() {
+    if !has("disks (FUSE)") {
+        return;
+    }
+    let dir = Folder::new();
+    described(&dir, &["command = ['sh', '{data}/start']", "files.'data/start' = 'old'"]);
+    dir.run(5, "run kv.toml --net links --nemesis power");
+    assert_has(&dir.read("store/latest/nodes/n1/stderr.log"), &["old started"]);
 }

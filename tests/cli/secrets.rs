@@ -109,3 +109,13 @@ fn file_that_keeps_its_secrets_is_deleted_after_the_verdict() {
     assert!(said(&output).contains("nodes/n1/own.log was deleted"), "{}", said(&output));
     assert!(!paths.dir.join("nodes/n1/own.log").exists());
 }
+
+#[test]
+fn client_that_fails_to_start_prints_no_secret() {
+    let dir = Folder::new();
+    let client = "client = ['sh', '-c', 'echo wrong $0 >&2', '{env.KV_TOKEN}']";
+    dir.save("kv.toml", &["name = 'kv'", "command = ['sh']", "port = 8001", client]);
+    let text = said(&dir.command("run kv.toml").env("KV_TOKEN", TOKEN).output().unwrap());
+    assert!(text.contains("[removed]"), "{text}");
+    assert_has_no_secrets("the terminal", &text);
+}

@@ -104,12 +104,18 @@ impl Arguments {
 pub(crate) fn completed(args: Arguments, typed: &[String]) -> anyhow::Result<Arguments> {
     let target = args.chosen_target()?;
     let Some(system) = target.system() else { return Ok(args) };
-    binary::installed(system)?;
     let words = system.with_options(typed);
     if words == typed {
+        binary::installed(system)?;
         return Ok(Arguments { target, ..args });
     }
     let all = parsed(&words).with_context(|| format!("the options in {}", system.path.display()))?;
+    if let Some(setting) = all.options.setting.as_ref().filter(|_| args.options.setting.is_none()) {
+        let typed = [&[format!("--setting={setting}")], typed].concat();
+        return completed(parsed(&typed)?, &typed);
+    }
+    let target = if all.binary == args.binary { target } else { all.chosen_target()? };
+    target.system().map_or(Ok(()), binary::installed)?;
     let mut all = Arguments { target, ..all };
     if matches!(&separated(&all.nemesis)[..], [none] if none == "none") {
         // Without faults these have no effect. If they were typed, that is an error.

@@ -1,5 +1,7 @@
 //! The executables of targets.
 
+use std::fs::File;
+use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
@@ -8,8 +10,11 @@ use targets::search::{find_in_path, is_executable};
 use targets::system::{Missing, System};
 use targets::{Executable, Target};
 
-use super::Plan;
+use super::{Net, Plan};
 use crate::exit::{self, usage};
+
+/// The longest first line of a script; the kernel reads 256 bytes.
+const LINE_LIMIT_BYTES: u64 = 256;
 
 /// A program in the search path, or else in the newest version of a directory with one folder per version.
 pub(crate) fn find_installed(name: &str, versions: Option<&str>) -> Option<PathBuf> {
@@ -51,7 +56,18 @@ impl Binaries {
         let server = system.and_then(System::server_path);
         system.map_or(Ok(()), installed)?;
         let given = plan.binary.as_deref().filter(|_| server.is_none());
-        Ok(Self { target: resolve(&*plan.target, given)?, server, upgrade })
+        let target = resolve(&*plan.target, given)?;
+        if let Some(upgrade) = upgrade.as_ref().filter(|_| system.is_some() || plan.net() == Net::Router) {
+            let is_server = |server: &PathBuf| server.canonicalize().ok() == target.canonicalize().ok();
+            ensure!(
+                server.as_ref().is_none_or(is_server)
+                    && interpreter(&target).or(interpreter(upgrade)).is_none(),
+                usage(
+                    "--nemesis upgrade: both builds must be executables that nodes start directly, without a script or an interpreter"
+                )
+            );
+        }
+        Ok(Self { target, server, upgrade })
     }
 
     /// The file or folder that is tested.
@@ -116,4 +132,31 @@ fn missing(program: &Path, place: &str) -> anyhow::Error {
              executable with --binary PATH"
         ),
     })
+}
+
+/// The interpreter in the first line of a script, and its argument.
+pub(crate) fn interpreter(path: &Path) -> Option<Vec<String>> {
+    let mut line = String::new();
+    BufReader::new(File::open(path).ok()?).take(LINE_LIMIT_BYTES).read_line(&mut line).ok()?;
+    let line = line.strip_prefix("#!")?.trim();
+    (!line.is_empty()).then(|| line.splitn(2, [' ', '\t']).map(|word| word.trim().to_owned()).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn first_line_of_a_script_names_its_interpreter() {
+        let dir = tempfile::tempdir().unwrap();
+        let read = |text: &[u8]| {
+            let path = dir.path().join("file");
+            std::fs::write(&path, text).unwrap();
+            interpreter(&path)
+        };
+        assert_eq!(read(b"#!/bin/sh\n").unwrap(), ["/bin/sh"]);
+        assert_eq!(read(b"#! /usr/bin/env  -S python3 -u\nx").unwrap(), ["/usr/bin/env", "-S python3 -u"]);
+        assert_eq!(read(b"\x7fELF\x02\xff"), None);
+        assert_eq!(read(b"#!"), None);
+    }
 }

@@ -10,8 +10,7 @@ mod ready;
 mod replicas;
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{BufRead, BufReader, Read};
+
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -37,7 +36,7 @@ use self::network::{AddressBlock, ListenAddresses, Network};
 use self::ready::{ReadyLogs, own_requests};
 use super::logs;
 use crate::files;
-use crate::plan::binary::Binaries;
+use crate::plan::binary::{Binaries, interpreter};
 use crate::plan::{Net, Options, Plan, guardian};
 
 /// The pause between two attempts to write.
@@ -54,8 +53,6 @@ const OWN_KEY: &str = "shakedown";
 const RUN_VARIABLE: &str = "SHAKEDOWN_RUN_DIR";
 /// The interpreter of the launchers of targets.
 const SHELL: &str = "/bin/sh";
-/// The longest first line of a script; the kernel reads 256 bytes.
-const LINE_LIMIT_BYTES: u64 = 256;
 
 pub(crate) struct RunCluster {
     pub(crate) target: Arc<dyn Target>,
@@ -131,6 +128,9 @@ impl RunCluster {
             }
             None => target.status_probe(),
         };
+        let with_secrets = |word: &String| {
+            plan.target.system().map_or_else(|| word.clone(), |system| system.with_secrets(word))
+        };
         let cluster = Self {
             launches,
             probe: probe.into(),
@@ -148,7 +148,7 @@ impl RunCluster {
             leader: watch::Sender::new(None),
             upgrade,
             program: program.words,
-            extra_args: plan.options.node_args.clone(),
+            extra_args: plan.options.node_args.iter().map(with_secrets).collect(),
             own_requests: own_requests(plan),
             clocks: plan.nemesis.iter().filter_map(|nemesis| nemesis.kind().clock()).collect(),
             paths: paths.clone(),
@@ -183,7 +183,10 @@ impl RunCluster {
             self.processes.set_stop(node, stop(&*self.target));
             if disks {
                 let backing = self.paths.node(node).join("disk");
-                files::create_folder(&backing)?;
+                // The mount would hide the files of the description that are in the data directory.
+                std::fs::rename(&launch.data, &backing)
+                    .with_context(|| format!("cannot create {}", backing.display()))?;
+                files::create_folder(&launch.data)?;
                 self.processes.set_disk(node, Disk::new(launch.data.clone(), backing, promises));
             }
             if !self.clocks.is_empty() {
@@ -462,32 +465,5 @@ impl Program {
         let executable = words.first().map_or(path, Path::new).to_owned();
         words.push(path.to_string_lossy().into_owned());
         Self { executable, words }
-    }
-}
-
-/// The interpreter in the first line of a script, and its argument.
-fn interpreter(path: &Path) -> Option<Vec<String>> {
-    let mut line = String::new();
-    BufReader::new(File::open(path).ok()?).take(LINE_LIMIT_BYTES).read_line(&mut line).ok()?;
-    let line = line.strip_prefix("#!")?.trim();
-    (!line.is_empty()).then(|| line.splitn(2, [' ', '\t']).map(|word| word.trim().to_owned()).collect())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn first_line_of_a_script_names_its_interpreter() {
-        let dir = tempfile::tempdir().unwrap();
-        let read = |text: &[u8]| {
-            let path = dir.path().join("file");
-            std::fs::write(&path, text).unwrap();
-            interpreter(&path)
-        };
-        assert_eq!(read(b"#!/bin/sh\n").unwrap(), ["/bin/sh"]);
-        assert_eq!(read(b"#! /usr/bin/env  -S python3 -u\nx").unwrap(), ["/usr/bin/env", "-S python3 -u"]);
-        assert_eq!(read(b"\x7fELF\x02\xff"), None);
-        assert_eq!(read(b"#!"), None);
     }
 }

@@ -15,13 +15,13 @@ use base64::prelude::BASE64_STANDARD_NO_PAD;
 use history::sorting::distinct;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use targets::system::LEAST_SECRET_CHARS;
 
 use crate::{files, print};
 
 /// What stands in place of a secret.
 const REMOVED: &[u8] = b"[removed]";
-/// Shorter values occur by chance.
-const LEAST_CHARS: usize = 4;
+
 /// Characters with a name in XML.
 const ENTITIES: [(&str, char); 5] = [("amp", '&'), ("lt", '<'), ("gt", '>'), ("quot", '"'), ("apos", '\'')];
 /// The length of the longest of them, and of a number in its place.
@@ -48,7 +48,7 @@ fn discard(path: &Path, error: &io::Error, directory: &Path) -> Result<String, S
 pub(crate) fn directory(directory: &Path, secrets: &[&str]) -> io::Result<()> {
     let (patterns, mut unredacted) = (Patterns::of(secrets), Vec::new());
     if !patterns.all.is_empty() {
-        visit(directory, &patterns, &mut unredacted);
+        visit(directory, directory, &patterns, &mut unredacted);
     }
     let mut kept = Vec::new();
     for (path, error) in unredacted {
@@ -75,7 +75,7 @@ pub(crate) fn value<T: Serialize + DeserializeOwned>(value: T, secrets: &[&str])
     })
 }
 
-fn visit(directory: &Path, patterns: &Patterns, unredacted: &mut Vec<(PathBuf, io::Error)>) {
+fn visit(run: &Path, directory: &Path, patterns: &Patterns, unredacted: &mut Vec<(PathBuf, io::Error)>) {
     let entries = fs::read_dir(directory).and_then(Iterator::collect::<io::Result<Vec<_>>>);
     let entries = entries.unwrap_or_else(|error| {
         unredacted.push((directory.to_owned(), error));
@@ -84,11 +84,11 @@ fn visit(directory: &Path, patterns: &Patterns, unredacted: &mut Vec<(PathBuf, i
     for entry in entries {
         let (path, kind) = (entry.path(), entry.file_type());
         if kind.as_ref().is_ok_and(fs::FileType::is_dir) {
-            if !files::DATA_FOLDERS.contains(&files::name(&path)) {
-                visit(&path, patterns, unredacted);
+            if files::name(&path) != "data" || directory.parent() != Some(&run.join("nodes")) {
+                visit(run, &path, patterns, unredacted);
             }
         } else if kind.is_ok_and(|kind| kind.is_file())
-            && let Err(error) = clean_file(&path, patterns)
+            && let Err(error) = clean_file(&path, directory == run, patterns)
             && path.exists()
         {
             unredacted.push((path, error));
@@ -96,23 +96,24 @@ fn visit(directory: &Path, patterns: &Patterns, unredacted: &mut Vec<(PathBuf, i
     }
 }
 
-/// Writes a file again if it has secrets.
-fn clean_file(path: &Path, patterns: &Patterns) -> io::Result<()> {
+/// Writes a file again if it has secrets. Only JSON that shakedown has written, `is_own`, has to remain JSON.
+fn clean_file(path: &Path, is_own: bool, patterns: &Patterns) -> io::Result<()> {
     let new = path.with_extension("redacted");
-    let cleaned = write_clean(path, &new, patterns);
+    let is_json = is_own && path.extension().is_some_and(|end| end == "json" || end == "jsonl");
+    let cleaned = write_clean(path, &new, is_json, patterns);
     let replaced = cleaned.and_then(|has_secrets| if has_secrets { fs::rename(&new, path) } else { Ok(()) });
     replaced.inspect_err(|_| _ = fs::remove_file(&new))
 }
 
 /// Writes a copy without secrets, and returns true, if the file has any.
-fn write_clean(path: &Path, new: &Path, patterns: &Patterns) -> io::Result<bool> {
-    let is_json = path.extension().is_some_and(|end| end == "json" || end == "jsonl");
+fn write_clean(path: &Path, new: &Path, is_json: bool, patterns: &Patterns) -> io::Result<bool> {
     let mut input = BufReader::new(File::open(path)?);
     let (mut line, mut clean_bytes, mut copy) = (Vec::new(), 0, None);
     while input.read_until(b'\n', &mut line)? > 0 {
         let cleaned = patterns.clean(&line, is_json);
         if cleaned.is_some() && copy.is_none() {
             let mut output = BufWriter::new(File::create(new)?);
+            output.get_ref().set_permissions(fs::metadata(path)?.permissions())?;
             io::copy(&mut File::open(path)?.take(clean_bytes), &mut output)?;
             copy = Some(output);
         }
@@ -136,7 +137,7 @@ impl Patterns {
     /// Every line of a secret, as it is and in base64.
     fn of(secrets: &[&str]) -> Self {
         let lines = secrets.iter().flat_map(|secret| secret.lines());
-        let lines = lines.filter(|line| line.chars().count() >= LEAST_CHARS);
+        let lines = lines.filter(|line| line.chars().count() >= LEAST_SECRET_CHARS);
         let texts = lines.flat_map(|line| std::iter::once(line.to_owned()).chain(in_base64(line)));
         let all: Vec<Vec<char>> = distinct(texts.map(|text| text.chars().collect()));
         let mut first = [false; 256];
@@ -222,7 +223,8 @@ fn length(pattern: &[char], text: &[u8], is_json: bool) -> Option<usize> {
     for (matched, wanted) in pattern.iter().enumerate() {
         ends.iter().for_each(|end| add_ends(text, *end, *wanted, &mut next));
         if next.is_empty() {
-            let is_cut_off = |end: &usize| matched >= LEAST_CHARS && text[*end..].starts_with("…".as_bytes());
+            let is_cut_off =
+                |end: &usize| matched >= LEAST_SECRET_CHARS && text[*end..].starts_with("…".as_bytes());
             return ends.into_iter().rfind(is_cut_off);
         }
         next.sort_unstable();
@@ -337,6 +339,20 @@ mod tests {
         assert_eq!((read("run.log").as_str(), read("nodes/n1/stderr.log").as_str()), (cleaned, cleaned));
         assert_eq!(read("nodes/n1/data/log"), text);
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2, "nothing is left over");
+    }
+
+    #[test]
+    fn files_of_users_lose_secrets_anywhere_and_keep_their_mode() {
+        use std::os::unix::fs::PermissionsExt;
+        for file in ["nodes/n1/conf/data/a", "nodes/n1/disk/a", "nodes/n1/a.json", "target/data/a"] {
+            let dir = tempfile::tempdir().unwrap();
+            let path = dir.path().join(file);
+            files::write(&path, r#"{"pin": 4815}"#).unwrap();
+            fs::set_permissions(&path, fs::Permissions::from_mode(0o700)).unwrap();
+            directory(dir.path(), &["4815"]).unwrap();
+            assert_eq!(fs::read_to_string(&path).unwrap(), r#"{"pin": [removed]}"#, "{file}");
+            assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o700);
+        }
     }
 
     #[test]

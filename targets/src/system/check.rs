@@ -84,8 +84,10 @@ fn urls(description: &Description) -> Vec<(&Template, Option<Range<usize>>)> {
     urls
 }
 
-pub(super) fn ports(description: &Description) -> Result<Ports, TextError> {
-    let values = Values::default().with("ip", "127.0.0.1").with("port", description.port());
+pub(super) fn ports(description: &Description, mut values: Values) -> Result<Ports, TextError> {
+    // An error shows the URL.
+    values.texts.retain(|name, _| variable(name).is_none());
+    let values = values.with("ip", "127.0.0.1");
     let mut status = Vec::new();
     for (url, place) in urls(description) {
         let wrong = |reason| match place {

@@ -34,11 +34,13 @@ use crate::IsolationLevel;
 use crate::program::Offer;
 use crate::template::{RUN, Secrets, own_value, variable};
 
+/// Shorter secrets are not removed from texts, because they occur by chance.
+pub const LEAST_SECRET_CHARS: usize = 4;
 /// The most bytes of the file, and of each template.
 const FILE_LIMIT_BYTES: u64 = 1 << 20;
 
 /// The ports of a node. They are the same for all nodes.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Ports {
     /// Those for clients; the first is that of [`ClientOptions::endpoints`](crate::ClientOptions::endpoints).
     pub clients: Vec<u16>,
@@ -125,7 +127,7 @@ impl System {
         let mut secrets = check::placeholders(&description)?;
         check::logs(&description)?;
         workload::check(&description)?;
-        let ports = check::ports(&description)?;
+
         let mut files = Vec::new();
         for (name, template) in &description.files {
             let wrong = |reason| TextError::at(template.span(), format!("{}: {reason}", template.get_ref()));
@@ -140,7 +142,7 @@ impl System {
             here,
             files,
             secrets,
-            ports,
+            ports: Ports::default(),
             features: Vec::new(),
             shares_set: false,
             offer: Offer::default(),
@@ -155,6 +157,7 @@ impl System {
             run: NO_RUN.to_owned(),
         };
         system.check_settings()?;
+        system.ports = check::ports(&system.description, system.basic())?;
         system.fill_table().map_err(|reason| format!("client: {reason}"))?;
         match &system.description.client {
             Client::Table(table) => system.features = table.features(),
@@ -226,10 +229,15 @@ impl System {
         let description = &self.description;
         let file = self.path.file_name().map(PathBuf::from).unwrap_or_default();
         let words = check::commands(description).into_iter().flat_map(|(words, _)| words);
-        let named =
-            words.filter_map(|word| word.get_ref().0.as_text()).filter(|word| self.beside(word).is_some());
+        let mut values = self.basic();
+        values.texts.retain(|name, _| own_value(name).is_some());
+        let named = words.chain(&description.server).map(|word| {
+            let word = values.fill(word.get_ref());
+            word.split_once("{here}/").map_or(&*word, |(_, name)| name).to_owned()
+        });
+        let named = named.filter(|word| self.beside(word).is_some());
         let templates =
-            description.files.values().chain(&description.keep).map(|name| name.get_ref().as_str());
+            description.files.values().chain(&description.keep).map(|name| name.get_ref().clone());
         let mut kept = vec![file];
         for name in named.chain(templates).map(PathBuf::from).filter(|name| name.is_relative()) {
             if !kept.contains(&name) {

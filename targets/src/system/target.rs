@@ -9,6 +9,7 @@ use history::NodeId;
 use parking_lot::Mutex;
 use toml::Spanned;
 
+use super::LEAST_SECRET_CHARS;
 use super::System;
 use super::file::{Client, Ready, StopSignal, TextError, Words};
 use super::running::Nodes;
@@ -140,7 +141,11 @@ impl System {
         let first = words.first().ok_or_else(|| "client: name the program and its arguments".to_owned())?;
         let values = self.common().of(&NodeId::numbered(1)).with("ip", "127.0.0.1").with("addresses", "");
         let command = self.program(words, values, "/dev/null".into());
-        offered(&command).map_err(|error| TextError::at(first.span(), error))
+        // The error has the command, and what the program has printed.
+        let secrets =
+            self.secrets().into_iter().filter(|secret| secret.chars().count() >= LEAST_SECRET_CHARS);
+        let cleaned = |error: String| secrets.fold(error, |error, secret| error.replace(secret, "[removed]"));
+        offered(&command).map_err(|error| TextError::at(first.span(), cleaned(error)))
     }
 
     /// The path of a program that may be given relative to the file.
