@@ -18,19 +18,18 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime};
 
 use fuser::{
-    BsdFileFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, KernelConfig,
-    LockOwner, OpenFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry,
-    ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags,
+    BsdFileFlags, FileAttr, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, KernelConfig, LockOwner,
+    OpenFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen,
+    ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags,
 };
 use parking_lot::Mutex;
-use rustix::fs::{
-    AtFlags, DirEntry, FallocateFlags, Gid, Mode, OFlags, RenameFlags, Stat, Timespec, Timestamps, Uid,
-};
+use rustix::fs::{AtFlags, DirEntry, FallocateFlags, Gid, Mode, OFlags, RenameFlags, Timestamps, Uid};
 use rustix::io::Errno;
 
+use super::attributes::{attributes, kind, timestamp};
 use super::failure::{Failures, Operation, PROBE_FILE, Subject};
 use super::image::read_up_to;
 use super::inodes::{Inode, Inodes, ROOT};
@@ -61,35 +60,11 @@ impl DiskFilesystem {
 
     fn look_up(&self, parent: INodeNo, name: &OsStr) -> io::Result<FileAttr> {
         let stat = self.inodes.look_up(&*self.inodes.get(parent.0)?, name)?;
-        Ok(self.attributes(stat.st_ino, &stat))
+        Ok(attributes(&self.inodes, stat.st_ino, &stat))
     }
 
     fn attributes_of(&self, number: INodeNo) -> io::Result<FileAttr> {
-        Ok(self.attributes(number.0, &self.inodes.get(number.0)?.stat()?))
-    }
-
-    fn attributes(&self, number: u64, stat: &Stat) -> FileAttr {
-        let time = |seconds: i64, nanos: i64| {
-            let seconds = u64::try_from(seconds).unwrap_or_default();
-            UNIX_EPOCH + Duration::new(seconds, u32::try_from(nanos).unwrap_or_default())
-        };
-        FileAttr {
-            ino: INodeNo(number),
-            size: u64::try_from(stat.st_size).unwrap_or_default(),
-            blocks: u64::try_from(stat.st_blocks).unwrap_or_default(),
-            atime: time(stat.st_atime, i64::try_from(stat.st_atime_nsec).unwrap_or_default()),
-            mtime: time(stat.st_mtime, i64::try_from(stat.st_mtime_nsec).unwrap_or_default()),
-            ctime: time(stat.st_ctime, i64::try_from(stat.st_ctime_nsec).unwrap_or_default()),
-            crtime: UNIX_EPOCH,
-            kind: kind(rustix::fs::FileType::from_raw_mode(stat.st_mode)),
-            perm: u16::try_from(stat.st_mode & 0o7777).unwrap_or_default(),
-            nlink: u32::try_from(self.inodes.links(stat)).unwrap_or(u32::MAX),
-            uid: stat.st_uid,
-            gid: stat.st_gid,
-            rdev: u32::try_from(stat.st_rdev).unwrap_or_default(),
-            blksize: u32::try_from(stat.st_blksize).unwrap_or_default(),
-            flags: 0,
-        }
+        Ok(attributes(&self.inodes, number.0, &self.inodes.get(number.0)?.stat()?))
     }
 
     /// Creates an entry in a directory, for a new inode or another name of one, and looks it up. This fails on a full disk
@@ -280,18 +255,6 @@ impl DiskFilesystem {
         let mut entries = rustix::fs::Dir::read_from(opened)?.collect::<Result<Vec<_>, _>>()?;
         entries.retain(|entry| entry.file_name().to_bytes() != PROBE_FILE.as_bytes());
         Ok(entries)
-    }
-}
-
-fn kind(kind: rustix::fs::FileType) -> FileType {
-    match kind {
-        rustix::fs::FileType::Directory => FileType::Directory,
-        rustix::fs::FileType::Symlink => FileType::Symlink,
-        rustix::fs::FileType::Fifo => FileType::NamedPipe,
-        rustix::fs::FileType::Socket => FileType::Socket,
-        rustix::fs::FileType::CharacterDevice => FileType::CharDevice,
-        rustix::fs::FileType::BlockDevice => FileType::BlockDevice,
-        _ => FileType::RegularFile,
     }
 }
 
@@ -584,19 +547,6 @@ impl Filesystem for DiskFilesystem {
         reply: ReplyEmpty,
     ) {
         done(reply, self.inodes.get(ino.0).and_then(|inode| self.allocate(&inode, offset, length, mode)));
-    }
-}
-
-/// The argument of `utimensat`.
-fn timestamp(time: Option<TimeOrNow>) -> Timespec {
-    let special = |tv_nsec| Timespec { tv_sec: 0, tv_nsec };
-    match time {
-        None => special(rustix::fs::UTIME_OMIT),
-        Some(TimeOrNow::Now) => special(rustix::fs::UTIME_NOW),
-        Some(TimeOrNow::SpecificTime(time)) => {
-            let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-            Timespec::try_from(since).unwrap_or(Timespec { tv_sec: i64::MAX, tv_nsec: 0 })
-        }
     }
 }
 
