@@ -48,13 +48,13 @@ fn search_says_when_it_found_nothing_smaller() {
 /// A description whose server says how it was started, and exits.
 fn described(dir: &Folder, lines: &[&str]) {
     let table = ["[client.redis]", "read = 'GET {key}'", "write = 'SET {key} {value}'"];
-    dir.save("kv.toml", &[&["name = 'kv'", "nodes = 1", "port = 7000"], lines, &table].concat());
+    dir.save("kv.toml", &[&["name = 'kv'", "port = 7000"], lines, &table].concat());
     for name in ["old", "new"] {
         dir.save(name, &["#!/bin/sh", &format!("echo {name} started with $@ >&2; exit 3")]);
     }
 }
 
-const SHORT: &str = "run kv.toml --nemesis none --net links --time-limit 1s";
+const SHORT: &str = "run kv.toml --nodes 1 --nemesis none --net links --time-limit 1s";
 
 #[test]
 fn files_behind_placeholders_are_kept() {
@@ -98,7 +98,7 @@ fn secret_in_the_arguments_of_nodes_is_not_printed_and_survives_a_rerun() {
 #[test]
 fn script_cannot_be_upgraded() {
     let dir = Folder::new();
-    described(&dir, &["command = ['./old', '{peers}']", "peer_ports = [7000]"]);
+    described(&dir, &["command = ['./old']"]);
     let refused = dir.run(2, "run kv.toml --nodes 3 --net links --nemesis upgrade --upgrade-to ./new");
     assert_has(&stderr(&refused), &["without a script"]);
 }
@@ -110,6 +110,6 @@ fn simulated_disk_has_the_files_of_the_description() {
     }
     let dir = Folder::new();
     described(&dir, &["command = ['sh', '{data}/start']", "files.'data/start' = 'old'"]);
-    dir.run(5, "run kv.toml --net links --nemesis power");
+    dir.run(5, "run kv.toml --nodes 1 --net links --nemesis power");
     assert_has(&dir.read("store/latest/nodes/n1/stderr.log"), &["old started"]);
 }
