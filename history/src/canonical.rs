@@ -22,7 +22,7 @@ pub(crate) fn json<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Value, 
 }
 
 /// Converts `1.0` to `1` in the whole value.
-pub(crate) fn write_whole_numbers(value: &mut Value) {
+pub fn write_whole_numbers(value: &mut Value) {
     match value {
         Value::Number(number) if number.is_f64() => *number = whole_if_exact(number.clone()),
         Value::Array(items) => items.iter_mut().for_each(write_whole_numbers),
@@ -41,7 +41,7 @@ pub(crate) fn whole_if_exact(number: Number) -> Number {
 }
 
 /// Whether a value contains an integer that has lost digits.
-pub(crate) fn is_rounded(value: &Value) -> bool {
+pub fn is_rounded(value: &Value) -> bool {
     match value {
         Value::Number(number) if number.is_f64() => {
             number.as_f64().is_some_and(|float| float.fract() == 0.0 && float.abs() > EXACT_LIMIT)

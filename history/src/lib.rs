@@ -12,7 +12,8 @@
 //! [`operation`].
 
 mod batch;
-mod canonical;
+#[doc(hidden)]
+pub mod canonical;
 #[doc(hidden)]
 pub mod cluster;
 pub mod columns;

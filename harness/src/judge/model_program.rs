@@ -11,9 +11,11 @@ use std::time::Duration;
 
 use checker::{Budget, CheckError, CheckOutcome, Claim, CustomModel, Finding, Invocation, linearizable_as};
 use history::History;
+use history::canonical::{is_rounded, write_whole_numbers};
 use history::text::quoted;
 use parking_lot::{Condvar, Mutex};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use workloads::own::interned;
 
@@ -220,8 +222,12 @@ struct Reply {
     id: usize,
     #[serde(default)]
     results: Vec<(Value, Value)>,
+    /// A likely mistake, which must not mean that the operation is impossible.
+    result: Option<IgnoredAny>,
     error: Option<String>,
 }
+
+const ROUNDED: &str = "wrote a number that loses digits; write integers of more than 64 bits as text";
 
 struct Process {
     name: String,
@@ -239,6 +245,7 @@ impl Process {
         process.running.write(b"{\"shakedown\":1}\n");
         let line = process.line()?;
         match serde_json::from_slice(&line) {
+            Ok(Greeting { initial, .. }) if is_rounded(&initial) => Err(process.wrong(ROUNDED)),
             Ok(greeting @ Greeting { shakedown: 1, .. }) => Ok((process, greeting)),
             Ok(Greeting { shakedown, .. }) => {
                 Err(process.wrong(&format!("speaks version {shakedown}, not 1")))
@@ -272,7 +279,16 @@ impl Process {
             if let Some(error) = reply.error {
                 return Err(self.wrong(&format!("rejects {}: {error}", quoted(questions[at].as_bytes()))));
             }
-            let text = |(result, state): (Value, Value)| (result, state.to_string().into());
+            if reply.results.is_empty() && reply.result.is_some() {
+                return Err(self.wrong(&format!("wrote `result` instead of `results`: {}", quoted(&line))));
+            }
+            if reply.results.iter().any(|(result, state)| is_rounded(result) || is_rounded(state)) {
+                return Err(self.wrong(ROUNDED));
+            }
+            let text = |(mut result, state): (Value, Value)| {
+                write_whole_numbers(&mut result);
+                (result, state.to_string().into())
+            };
             *place = Some(reply.results.into_iter().map(text).collect());
         }
         Ok(answers.into_iter().flatten().collect())

@@ -98,3 +98,25 @@ for line in sys.stdin:
         assert_eq!((found.result.outcome, found.anomalies.len()), expected, "{found:?}");
     }
 }
+
+#[test]
+fn numbers_and_mistakes_in_answers_prove_no_violation() {
+    let model = "import json, sys\nfor line in sys.stdin: print(json.dumps(json.loads(line) | eval(sys.argv[1])), flush=True)";
+    let (ret, outcome) = (Some(history::Nanos(1)), Outcome::Ok);
+    let read = Operation { f: "read".into(), output: json!(1), ret, outcome, ..Operation::default() };
+    let history = History { header: None, operations: [read].into_iter().collect() };
+    for (answer, expected) in [
+        ("{'results': [[1.0, 0]]}", CheckOutcome::Valid),
+        ("{'results': [[1, 2**70 + 1]]}", CheckOutcome::Unknown),
+        ("{'result': [[1, 0]]}", CheckOutcome::Unknown),
+        ("{'results': []}", CheckOutcome::Violation),
+    ] {
+        let program =
+            Program { words: ["python3", "-c", model, answer].map(str::to_owned).into(), folder: "/".into() };
+        assert_eq!(
+            judge(&program, &history, &Budget::default()).unwrap().result.outcome,
+            expected,
+            "{answer}"
+        );
+    }
+}
