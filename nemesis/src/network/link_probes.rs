@@ -100,7 +100,9 @@ pub(crate) async fn take_at_least(
     timed: Timed,
     least: Duration,
 ) -> Result<Times, FaultError> {
-    let deadline = Instant::now() + EVIDENCE_LIMIT;
+    let delays = slow.iter().map(|link| links.rule(link)).map(|rule| rule.end_delay + rule.latest());
+    let wait = EVIDENCE_LIMIT + delays.max().unwrap_or_default();
+    let deadline = Instant::now() + wait;
     loop {
         let mut tried = open_ones(links, slow);
         let are_cut = tried.is_empty();
@@ -112,9 +114,9 @@ pub(crate) async fn take_at_least(
             return Err(FaultError::links_are_cut());
         }
         let times = match timed {
-            Timed::Probe => send(links, &tried, 0, EVIDENCE_LIMIT).await?,
-            Timed::Bytes(bytes) => send(links, &tried, bytes, EVIDENCE_LIMIT).await?,
-            Timed::End => join_all(tried.iter().map(|link| links.close_probe(link, EVIDENCE_LIMIT))).await,
+            Timed::Probe => send(links, &tried, 0, wait).await?,
+            Timed::Bytes(bytes) => send(links, &tried, bytes, wait).await?,
+            Timed::End => join_all(tried.iter().map(|link| links.close_probe(link, wait))).await,
         };
         let times: Vec<Duration> = times.into_iter().flatten().collect();
         match (times.iter().min().copied(), times.iter().max().copied()) {

@@ -179,6 +179,8 @@ async fn write(
                     }
                 }
                 Some(message) = served.recv() => input.write_all(&message).await?,
+                // After `init` a program may ask other nodes before it answers.
+                Some(message) = messages.recv(), if number > 1 => input.write_all(&message).await?,
             }
         };
         if number == 1 && parsed["body"]["type"] != "init_ok" {
