@@ -11,6 +11,7 @@ use history::{
     read_run_events,
 };
 use nemesis::Kind;
+use workloads::outcome::unreadable_reads;
 use workloads::{Run, Workload};
 
 use self::criterion::{Criterion, workload};
@@ -98,7 +99,7 @@ pub(crate) fn run_as(
     let run = Run { history: &history, events: &events, promised: promised.map(|limits| limits.0) };
     let mut findings = Criterion::of_workload(workload, claim)?.check(&run, budget);
     if let Ok(findings) = &mut findings {
-        findings.extend(traced);
+        findings.extend(traced.into_iter().chain(unreadable_reads(&history.operations)));
     }
     let verdict = decide(&info, &history, &events, findings, &required);
     let checked =

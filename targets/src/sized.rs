@@ -10,13 +10,17 @@ const FILLER: char = '.';
 
 /// The text of a number; always the same one.
 pub(crate) fn text(number: i64) -> String {
-    let bytes = if number % LONG_EVERY == 0 { LONG_BYTES } else { SHORT_BYTES };
-    format!("{number:.<bytes$}")
+    format!("{number:.<0$}", bytes(number))
 }
 
-/// The number of a text, with or without a filler.
+/// The number of a text with its whole filler, or without any.
 pub(crate) fn number(text: &str) -> Option<i64> {
-    text.trim_end_matches(FILLER).parse().ok()
+    let digits = text.trim_end_matches(FILLER);
+    digits.parse().ok().filter(|number| [digits.len(), bytes(*number)].contains(&text.len()))
+}
+
+fn bytes(number: i64) -> usize {
+    if number % LONG_EVERY == 0 { LONG_BYTES } else { SHORT_BYTES }
 }
 
 #[cfg(test)]
@@ -30,6 +34,6 @@ mod tests {
             assert!([SHORT_BYTES, LONG_BYTES].contains(&text.len()), "{known}");
             assert_eq!((number(&text), number(&known.to_string())), (Some(known), Some(known)));
         }
-        assert_eq!([number(""), number("..."), number("1.5")], [None; 3]);
+        assert_eq!([number(""), number("..."), number("1.5"), number(&text(16)[..512])], [None; 4]);
     }
 }

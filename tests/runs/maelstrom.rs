@@ -142,3 +142,20 @@ fn nodes_that_do_not_talk_are_a_violation_of_every_workload() {
         assert_has(&run(Violation, ALONE, &format!("{options} --nodes 2")), &[words]);
     }
 }
+
+#[test]
+fn messages_of_nodes_arrive_before_the_topology_is_answered() {
+    let asks_first = r#"        case "topology":
+            print(json.dumps({"src": "n0", "dest": "n0", "body": {"type": "ping"}}), flush=True)
+            sys.stdin.readline()
+        case "generate":"#;
+    run(Valid, &ALONE.replace(r#"        case "generate":"#, asks_first), "--workload broadcast --nodes 1");
+}
+
+#[test]
+fn read_without_a_value_is_not_passed_over() {
+    let program = ALONE
+        .replace(r#"answer["value"] = data"#, r#"answer["value"] = "junk" if body["msg_id"] == 9 else data"#);
+    let text = folder_with(&program).run(3, &format!("{RUN} --workload lin-kv --nodes 1"));
+    assert_has(&text, &["data may be corrupt"]);
+}

@@ -4,10 +4,16 @@
 //! * A definite rejection (4xx except 408 and 499): no effect.
 //! * Everything else after the first byte may have been sent: a write has an unknown outcome; a read has no result and fails.
 
+use checker::Finding;
+use history::text::count;
+use history::{Operation, Operations, Outcome};
+
 use crate::Completion;
 
 /// The beginning of the reason when an answer cannot be parsed.
 pub const UNREADABLE: &str = "unreadable";
+/// What is unreadable about an answer whose end is unknown. A killed server causes it without any bug.
+pub const CUT_OFF: &str = "empty without Content-Length, perhaps cut off";
 /// The reason of [`Exchange::Compacted`], before the revision.
 const COMPACTED: &str = "compacted: the oldest revision is ";
 
@@ -38,6 +44,20 @@ pub fn completion(is_read: bool, exchange: Exchange) -> Completion {
     if definite || is_read { Completion::Fail(why) } else { Completion::Info(why) }
 }
 
+/// A doubt about a run in which reads got complete answers without a value. No check sees them, and they may be corrupt data.
+pub fn unreadable_reads(operations: &Operations) -> Option<Finding> {
+    let unsuccessful = (0..operations.len()).filter(|at| operations.outcome(*at) != Outcome::Ok);
+    let reads = unsuccessful.map(|at| operations.get(at)).filter(|row| matches!(&*row.f, "read" | "dequeue"));
+    let answer = |row: Operation| Some(row.error?.strip_prefix(UNREADABLE)?.strip_prefix(": ")?.to_owned());
+    let mut answers = reads.filter_map(answer).filter(|answer| answer != CUT_OFF);
+    let (first, all) = (answers.next()?, 1 + answers.count());
+    let doubt = format!(
+        "{} got an answer that is neither a value nor a known error, so data may be corrupt; the first was `{first}`",
+        count(all, "read")
+    );
+    Some(Finding::new("answers", all as u64, Vec::new(), Some(doubt)))
+}
+
 /// The revision in the reason of a watch that failed with [`Exchange::Compacted`].
 pub(crate) fn oldest_revision(why: &str) -> Option<i64> {
     why.strip_prefix(COMPACTED)?.parse().ok()
@@ -52,6 +72,20 @@ fn is_definite(status: u16) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_complete_answers_to_reads_raise_a_doubt() {
+        let doubt = |f: &str, exchange| {
+            let Completion::Fail(why) = completion(true, exchange) else { unreachable!() };
+            let row =
+                Operation { f: f.into(), outcome: Outcome::Fail, error: Some(why), ..Operation::default() };
+            unreadable_reads(&[row].into_iter().collect()).and_then(|finding| finding.result.note)
+        };
+        assert!(doubt("read", Exchange::Unreadable("#x57".into())).unwrap().contains("#x57"));
+        assert_eq!(doubt("read", Exchange::Unreadable(CUT_OFF.into())), None);
+        assert_eq!(doubt("read", Exchange::NoAnswer("timeout".into())), None);
+        assert_eq!(doubt("watch", Exchange::Unreadable("{".into())), None);
+    }
 
     #[test]
     fn outcome_of_every_kind_of_exchange() {

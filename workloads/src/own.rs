@@ -162,9 +162,10 @@ impl Definition {
     }
 
     /// One request for each operation that needs no earlier one, on a key of the caller; the final operations come first. There are none
-    /// without keys, because they would change the object that the clients use.
-    pub fn requests_on(&self, key: &str) -> Vec<Request> {
-        let request = |operation: &Operation| operation.request(Some(key), OUTSIDE, &LastResults::default());
+    /// without keys, because they would change the object that the clients use. Each `attempt` has its own unique number.
+    pub fn requests_on(&self, key: &str, attempt: u64) -> Vec<Request> {
+        let draw = Draw { i: OUTSIDE.i + attempt, ..OUTSIDE };
+        let request = |operation: &Operation| operation.request(Some(key), draw, &LastResults::default());
         let (last, others): (Vec<&Operation>, Vec<&Operation>) =
             self.operations.iter().filter(|_| self.keys.is_some()).partition(|operation| operation.is_final);
         last.into_iter().chain(others).filter_map(request).collect()

@@ -25,11 +25,15 @@ impl Prefixed {
         request
     }
 
-    /// An answer with the keys of the workload. No other text begins with the prefix.
+    /// An answer with the keys of the workload. No other text contains the prefix.
     fn received(&self, answer: Value) -> Value {
         match answer {
-            Value::String(text) => text.strip_prefix(&self.prefix).unwrap_or(&text).into(),
+            Value::String(text) => text.replace(&self.prefix, "").into(),
             Value::Array(parts) => parts.into_iter().map(|part| self.received(part)).collect(),
+            Value::Object(parts) => parts
+                .into_iter()
+                .map(|(name, part)| (name.replace(&self.prefix, ""), self.received(part)))
+                .collect(),
             other => other,
         }
     }
@@ -97,6 +101,12 @@ mod tests {
             assert_eq!(client.transcript(&request).sent.matches("\"run-k1\"").count(), keys, "{request:?}");
             assert_eq!(now(client.invoke(&request)), Completion::Ok(answer), "{request:?}");
         }
+    }
+
+    #[test]
+    fn keys_are_found_anywhere_in_a_result() {
+        let client = Prefixed::new(Box::new(Echo), "run-".to_owned());
+        assert_eq!(client.received(json!({"run-k1": ["seat run-k2"]})), json!({"k1": ["seat k2"]}));
     }
 
     /// A key without the prefix would change data of others.

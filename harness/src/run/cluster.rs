@@ -10,6 +10,7 @@ mod ready;
 mod replicas;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicU64;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -80,6 +81,8 @@ pub(crate) struct RunCluster {
     extra_args: Vec<String>,
     /// The requests of the harness: one that reads, and then one that writes if there is one.
     own_requests: Vec<Request>,
+    /// How many of them went to functions of the user.
+    attempts: AtomicU64,
     /// The clocks that faults change.
     clocks: Vec<Area>,
     paths: RunPaths,
@@ -100,6 +103,8 @@ impl RunCluster {
         let mut guardian = guardian()?;
         guardian.env(RUN_VARIABLE, &paths.dir);
         let processes = Processes::start(guardian, sink.clone())?;
+        // Only now, so that nodes keep the usual limit.
+        nemesis::raise_descriptor_limit();
         let program = Program::of(&*target, binaries);
         let executable = open(&processes, &program.executable).await?;
         let mut upgrade = None;
@@ -150,6 +155,7 @@ impl RunCluster {
             program: program.words,
             extra_args: plan.options.node_args.iter().map(with_secrets).collect(),
             own_requests: own_requests(plan),
+            attempts: AtomicU64::new(0),
             clocks: plan.nemesis.iter().filter_map(|nemesis| nemesis.kind().clock()).collect(),
             paths: paths.clone(),
             addresses,

@@ -10,6 +10,7 @@
 //! pages; unsaved changes are undone in the backing files; and the disk is mounted again. [`Promises`] defines what is
 //! saved without an fsync.
 
+mod attributes;
 mod corruption;
 pub(crate) mod damage;
 pub(crate) mod disk_fault;
@@ -226,8 +227,9 @@ pub(crate) async fn blocking<T: Send + 'static>(
     result.lock().take().expect("invariant: the task has ended")
 }
 
-/// Every file that the kernel knows needs a descriptor.
-fn raise_descriptor_limit() {
+/// Lets this process open as many descriptors as it may. A disk needs one for every file that the kernel knows, and a proxy two for
+/// every connection.
+pub fn raise_descriptor_limit() {
     let limit = getrlimit(Resource::Nofile);
     // If this fails, the previous limit applies.
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum });

@@ -16,7 +16,7 @@ use reqwest::{Method, RequestBuilder};
 use serde::de::{Error, SeqAccess, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
-use workloads::outcome::{Exchange, completion};
+use workloads::outcome::{CUT_OFF, Exchange, completion};
 use workloads::{Client, Completion, Request, Transcript};
 
 use super::{Call, Function, Table, Values, is_constant, names};
@@ -262,10 +262,10 @@ impl HttpCall {
             }
             _ if has_no_value || !function.has_value() => return Ok(Value::Null),
             _ if answer.body.is_empty() && !has_known_end(answer) => {
-                return Err(Exchange::Unreadable("empty without Content-Length, perhaps cut off".into()));
+                return Err(Exchange::Unreadable(CUT_OFF.into()));
             }
             Function::Elements => place().elements(&answer.body),
-            Function::Own(_) => place().find(&answer.body),
+            Function::Own(_) => place().result(&answer.body),
             _ => place().find(&answer.body).as_ref().and_then(integer),
         };
         found.ok_or_else(|| unreadable(&answer.body))
@@ -316,9 +316,18 @@ impl Place {
                 let element = |item: &Value| integer(item.pointer(&self.item)?).filter(Value::is_i64);
                 items.iter().map(element).collect()
             }
-            // An empty list in Go.
+            // An empty list in Go, and an empty answer.
             Value::Null => Some(Value::Array(Vec::new())),
+            Value::String(text) if text.is_empty() => Some(Value::Array(Vec::new())),
             _ => None,
+        }
+    }
+
+    /// The result of a user's function.
+    fn result(&self, body: &[u8]) -> Option<Value> {
+        match self.find(body)? {
+            Value::Array(items) => items.iter().map(|item| item.pointer(&self.item).cloned()).collect(),
+            other => Some(other),
         }
     }
 
@@ -329,6 +338,9 @@ impl Place {
         let Some(pointer) = &self.pointer else {
             return Some(json.unwrap_or_else(|_| text.into()));
         };
+        if text.is_empty() {
+            return Some(Value::Null);
+        }
         let json = json.ok()?;
         json.pointer(pointer).cloned().or(self.is_optional.then_some(Value::Null))
     }
@@ -480,6 +492,7 @@ mod tests {
             ("/value", r#"{"value": 5.5}"#, "fail"),
             ("/value", r#"{"error": "timeout"}"#, "fail"),
             ("/value?", "{}", "ok null"),
+            ("/value", "", "ok null"),
             ("/value?", "Bad Gateway", "fail"),
         ];
         for (place, body, expected) in table {
@@ -494,6 +507,7 @@ mod tests {
             // value, body, result of `elements`
             ("body", "[3, \"1\"]", "ok [3,1]"),
             ("body", "null", "ok []"),
+            ("body", "", "ok []"),
             ("body", "[null]", "fail"),
             ("body", "{}", "fail"),
             ("/kvs/*/value?", r#"{"kvs": [{"value": "MTI="}, {"value": "Mw=="}]}"#, "ok [12,3]"),
@@ -504,6 +518,12 @@ mod tests {
             let value = format!("value = '{place}'");
             assert_eq!(outcome(&value, Function::Elements, &answer(200, body)), expected, "{place} {body}");
         }
+    }
+
+    #[test]
+    fn function_of_a_user_gets_the_named_part_of_each_item() {
+        let items = answer(200, r#"{"items": [{"id": "a"}, {"id": 2}]}"#);
+        assert_eq!(outcome("value = '/items/*/id'", Function::Own("list"), &items), r#"ok ["a",2]"#);
     }
 
     #[test]

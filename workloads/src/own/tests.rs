@@ -108,9 +108,11 @@ fn final_operations_cover_every_key_that_was_used() {
 #[test]
 fn requests_of_the_harness_concern_their_own_key_and_need_no_result() {
     let functions = |text| -> Vec<&str> {
-        definition(text).unwrap().requests_on("own").iter().map(Request::function).collect()
+        definition(text).unwrap().requests_on("own", 0).iter().map(Request::function).collect()
     };
     assert_eq!(functions(SEATS), ["owner", "reserve"]);
+    let [first, second] = [0, 1].map(|attempt| definition(SEATS).unwrap().requests_on("own", attempt));
+    assert_ne!(first[1].argument(), second[1].argument());
     assert_eq!(functions(&SEATS.replace(r#""keys": 5, "#, "")), [""; 0]);
 }
 

@@ -6,6 +6,7 @@ use std::fs;
 use std::hash::{DefaultHasher, Hasher};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 use std::time::{Instant, SystemTime};
 
 use anyhow::{Context, bail};
@@ -257,13 +258,22 @@ impl RunCluster {
 
     /// Performs a request through one node.
     pub(super) async fn attempt(&self, node: &NodeId, request: &Request) -> Result<(), String> {
-        let mut client = self.client(&self.own_options(node));
+        let renewed = self.renewed(request);
+        let (mut client, request) =
+            (self.client(&self.own_options(node)), renewed.as_ref().unwrap_or(request));
         match client.invoke(request).await {
             Completion::Ok(_) => Ok(()),
             Completion::Fail(why) | Completion::Info(why) => {
                 Err(Self::failure(node, &why, client.transcript(request)))
             }
         }
+    }
+
+    /// One of the harness's requests to a user's function with a new `{unique}`: a system may refuse a number that it has seen.
+    fn renewed(&self, request: &Request) -> Option<Request> {
+        let at =
+            self.own_requests.iter().position(|own| own == request && matches!(own, Request::Own { .. }))?;
+        requests_of_own_key(&*self.target, self.attempts.fetch_add(1, Ordering::Relaxed)).into_iter().nth(at)
     }
 
     /// The options of a client of the harness.
@@ -303,7 +313,7 @@ impl RunCluster {
 pub(super) fn own_requests(plan: &Plan) -> Vec<Request> {
     match plan.net() {
         Net::Router => reading_request(&*plan.workload, plan.target.offers()).into_iter().collect(),
-        Net::Links | Net::Switch => requests_of_own_key(&*plan.target),
+        Net::Links | Net::Switch => requests_of_own_key(&*plan.target, 0),
     }
 }
 
@@ -322,7 +332,7 @@ fn reading_request(workload: &dyn Workload, offered: &[Feature]) -> Option<Reque
 
 /// A read and a write that need a quorum, on a key that no workload uses. There are none for a system whose only functions concern one
 /// object.
-fn requests_of_own_key(target: &dyn Target) -> Vec<Request> {
+fn requests_of_own_key(target: &dyn Target, attempt: u64) -> Vec<Request> {
     let has = |feature| target.offers().contains(&feature);
     let both = |object: Object| vec![object.read(OWN_KEY), object.write(OWN_KEY, 1)];
     let append = Request::transaction(vec![Step::Append { key: OWN_KEY.to_owned(), element: 1 }]);
@@ -339,7 +349,7 @@ fn requests_of_own_key(target: &dyn Target) -> Vec<Request> {
         return requests;
     }
     let own = target.system().map(System::own_workloads).unwrap_or_default();
-    let requests = own.iter().flat_map(|workload| workload.requests_on(OWN_KEY));
+    let requests = own.iter().flat_map(|workload| workload.requests_on(OWN_KEY, attempt));
     requests.filter(|request| request.features().iter().all(|feature| has(*feature))).take(2).collect()
 }
 
