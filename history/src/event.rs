@@ -3,11 +3,11 @@
 //! `ok` means that the operation took effect, and has its result. `fail` means that it definitely had no effect. `info` means
 //! that the outcome is unknown and stays unknown. A compare-and-set that did not match is `ok` with the value `false`.
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::{Nanos, canonical};
-use derive_more::Display;
 
 /// The version of the file format that this crate writes.
 pub const FORMAT_VERSION: u32 = 1;

@@ -41,7 +41,7 @@ mod trigger;
 pub use async_trait::async_trait;
 pub use clock::{Area, ClockFile, Movement, NodeClock, Reader, Skew};
 pub use cluster::{Answer, Cluster, NodeStatus, Operation, Upgrade};
-pub use disk::{Disk, Promises, raise_descriptor_limit};
+pub use disk::{Disk, Promises};
 pub use event_sink::EventSink;
 pub use fault::FaultError;
 pub use faults::{Kind, scenario};

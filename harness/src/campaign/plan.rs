@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
+use anyhow::ensure;
 use jiff::Timestamp;
 use jiff::civil::Date;
 use jiff::tz::Offset;
@@ -14,7 +15,6 @@ use reports::campaign::{Earlier, PlanHeader, PlannedRun, SCHEMA};
 use super::cells::PlannedCell;
 use crate::exit::usage;
 use crate::{digest, files};
-use anyhow::ensure;
 
 /// The most runs that repeat an earlier failure.
 const MAX_EARLIER: usize = 100;

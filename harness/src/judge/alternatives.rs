@@ -21,7 +21,7 @@ use history::import::{
     write_initial_state,
 };
 use history::text::capitalized;
-use history::{Header, History, NameId, Nanos, Operation, Operations, Order, Outcome, ValueId};
+use history::{Header, History, NameId, Nanos, Operation, Operations, Order, Outcome, Process, ValueId};
 use reports::HistoryInfo;
 use serde::Serialize;
 use serde_json::Value;
@@ -33,17 +33,6 @@ use super::input::{Input, header_claim, initial_remark, refuse_claim_about_time}
 use super::models::{Model, Own};
 use super::questions::Question;
 use super::{CheckReport, Reading, questions};
-
-/// The models that can begin in another state than the empty one.
-const WITH_INITIAL: [Spec; 7] = [
-    Spec::Register,
-    Spec::Kv,
-    Spec::Counter,
-    Spec::Set,
-    Spec::AppendList,
-    Spec::ListAppend,
-    Spec::RwRegister,
-];
 
 /// The meaning of a successful `read` of `nil` in Jepsen's histories of registers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -196,11 +185,11 @@ impl Alternatives<'_> {
         }
         let mut remarks = input.remarks();
         remarks.extend(initial_remark(&initial));
-        if self.reading.initial.is_some() && !self.model().is_some_and(|spec| WITH_INITIAL.contains(&spec)) {
-            remarks.push(format!(
-                "--initial has no effect, because `{}` always begins empty",
-                self.criterion.name()
-            ));
+        let operations = &input.history.operations;
+        if self.reading.initial.is_some()
+            && (0..operations.len()).all(|at| operations.process(at) != Process::ASSUMED)
+        {
+            remarks.push("--initial has no effect; the history is taken to begin empty".to_owned());
         }
         let how_checked = self.how_checked(input, &verdict);
         Ok(CheckReport { run: None, verdict, depends: None, remarks, how_checked })

@@ -10,11 +10,10 @@ mod ready;
 mod replicas;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicU64;
-
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
@@ -103,8 +102,7 @@ impl RunCluster {
         let mut guardian = guardian()?;
         guardian.env(RUN_VARIABLE, &paths.dir);
         let processes = Processes::start(guardian, sink.clone())?;
-        // Only now, so that nodes keep the usual limit.
-        nemesis::raise_descriptor_limit();
+
         let program = Program::of(&*target, binaries);
         let executable = open(&processes, &program.executable).await?;
         let mut upgrade = None;

@@ -29,7 +29,6 @@ use std::sync::Arc;
 
 use fuser::{BackgroundSession, Config, Session, SessionACL};
 use regex_lite::Regex;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 
@@ -87,7 +86,6 @@ struct Mounted {
 impl Disk {
     /// A disk at `mount_point` with its files in `backing`; both must exist.
     pub fn new(mount_point: PathBuf, backing: PathBuf, promises: Promises) -> Self {
-        raise_descriptor_limit();
         let trash = (promises == Promises::Strict).then(|| backing.with_extension("removed"));
         Self { mount_point, backing, trash, ..Self::default() }
     }
@@ -225,14 +223,6 @@ pub(crate) async fn blocking<T: Send + 'static>(
     let slot = Arc::clone(&result);
     spawn_blocking(Box::new(move || *slot.lock() = Some(work())) as Box<dyn FnOnce() + Send>).await?;
     result.lock().take().expect("invariant: the task has ended")
-}
-
-/// Lets this process open as many descriptors as it may. A disk needs one for every file that the kernel knows, and a proxy two for
-/// every connection.
-pub fn raise_descriptor_limit() {
-    let limit = getrlimit(Resource::Nofile);
-    // If this fails, the previous limit applies.
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum });
 }
 
 #[cfg(test)]

@@ -27,6 +27,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use history::NodeId;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::sync::{OwnedMutexGuard, mpsc, watch};
 
 use crate::clock::{ClockFile, NodeClock, Reader};
@@ -91,6 +92,8 @@ impl Processes {
     /// Outside of a tokio runtime.
     pub fn start(command: Command, sink: EventSink) -> Result<Arc<Self>, GuardianError> {
         let (guardian, events) = Guardian::start(command)?;
+        // Only now, so that nodes keep the usual limit.
+        raise_descriptor_limit();
         let registry = Registry::below(guardian.pid());
         let state = watch::Sender::new(State::default());
         let processes = Arc::new(Self { guardian, registry, state, pipes: OnceLock::new() });
@@ -485,4 +488,12 @@ impl Processes {
 
 fn failed(node: &NodeId, source: GuardianError) -> ProcessError {
     ProcessError::Guardian(node.clone(), source)
+}
+
+/// Lets this process open as many descriptors as it may. A disk needs one for every file that the kernel knows, and a proxy two for
+/// every connection.
+fn raise_descriptor_limit() {
+    let limit = getrlimit(Resource::Nofile);
+    // If this fails, the previous limit applies.
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum });
 }

@@ -4,8 +4,7 @@ use history::{NameId, Operations, Outcome, Process};
 
 use crate::CheckError;
 use crate::grouping::Keyed;
-use crate::linearizable::numbers::Transitions;
-use crate::linearizable::numbers::{Numbered, NumberedCall, State};
+use crate::linearizable::numbers::{Numbered, NumberedCall, State, Transitions};
 use crate::model::Effect;
 
 /// An operation by its process and its index there.

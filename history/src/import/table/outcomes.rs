@@ -3,11 +3,12 @@
 //! "Not successful" does not mean "did not happen": after a timeout a write may still take effect. So an error, an exception or
 //! `success = false` is an unknown outcome, unless its text or code says that the request was refused.
 
+use rustc_hash::FxHashSet;
+
 use super::WITHOUT_RESULT;
 use super::cells::{boolean, integer, is_missing};
 use super::columns::{Cells, Column};
 use crate::import::shortened;
-use rustc_hash::FxHashSet;
 
 /// The outcome of an operation. If several columns have one, the greatest applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
