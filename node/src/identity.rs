@@ -29,7 +29,7 @@ pub(crate) struct Identity {
 
 impl Identity {
     /// Loads the cluster id and the founders from the data directory. An empty directory is initialized for
-    /// the cluster of these `founders`; a node that joins has none. If the directory has stored founders, the
+    /// the cluster of these `founders`; a node that joins has none. If the directory belongs to a cluster, the
     /// argument is ignored.
     pub(crate) fn recover(
         node: NodeId,
@@ -38,7 +38,6 @@ impl Identity {
         token: &str,
     ) -> Result<(Self, Membership), WalError> {
         let (known, founders) = match cluster_id::load(&folder)? {
-            Some((cluster, names)) if names.is_empty() => (Some(cluster), founders),
             Some((cluster, names)) => (Some(cluster), Membership::of_voters(names)),
             None if founders.voters.is_empty() => (None, founders),
             None => {

@@ -49,6 +49,8 @@ pub struct Options {
 
 /// With a shorter election timeout, a single late heartbeat would start an election.
 const MIN_HEARTBEATS_PER_ELECTION: u64 = 3;
+/// A node takes a gap of an election timeout between its ticks, which are 10 ms apart, for a pause and does not campaign.
+const MIN_ELECTION_MS: u64 = 15;
 
 impl Options {
     /// The other nodes and their peer addresses.
@@ -68,10 +70,12 @@ impl Options {
             )));
         }
         let (heartbeat_ms, election_ms) = (millis(self.heartbeat), millis(self.election));
-        if heartbeat_ms == 0 || election_ms < MIN_HEARTBEATS_PER_ELECTION * heartbeat_ms {
+        if heartbeat_ms == 0
+            || election_ms < MIN_ELECTION_MS.max(heartbeat_ms.saturating_mul(MIN_HEARTBEATS_PER_ELECTION))
+        {
             return Err(NodeError(format!(
                 "heartbeat of {heartbeat_ms} ms and election timeout of {election_ms} ms are incompatible; \
-                 the election timeout must be at least three heartbeats"
+                 the election timeout must be at least three heartbeats, and {MIN_ELECTION_MS} ms"
             )));
         }
         let mut config = Config { mutant, ..Config::new(id, Millis(heartbeat_ms), Millis(election_ms)) };

@@ -1,7 +1,7 @@
 //! `shakedown node ctl` with real nodes: it finds the leader, or reports what to do.
 
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{Ipv4Addr, Shutdown, TcpListener};
+use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU8, Ordering};
 
@@ -184,8 +184,8 @@ fn errors_say_what_to_do_next() {
     followers.remove(leader);
     let unused = free_addresses(1);
     let name = format!("the leader n{}", leader + 1);
-    let all = cluster.all();
-    let cases: [(&[String], &[&str], i32, &str); 12] = [
+    let (all, absent) = (cluster.all(), format!("n7={}", unused[0]));
+    let cases: [(&[String], &[&str], i32, &str); 14] = [
         (&followers, &["put", "k", "2"], 5, &name),
         (&unused, &["get", "k"], 5, "cannot reach"),
         (&unused, &["put", "k", "2"], 5, "is a majority running?"),
@@ -195,6 +195,8 @@ fn errors_say_what_to_do_next() {
         (all, &["add", "n9"], 2, "the address of n9 is unknown"),
         (all, &["remove", "n9"], 2, "n9 is not a member"),
         (all, &["replace", "n9", "n8"], 2, "n9 is not a member"),
+        (all, &["replace", "n1", "n1"], 2, "n1 cannot replace itself"),
+        (all, &["replace", "n1", &absent], 3, "n7 was added as a learner"),
         (all, &["transfer", "n9"], 2, "still leads"),
         (all, &["watch", "--from", "999999999", "--exact"], 2, "the key is empty"),
         (all, &["put", "k", "1", "--expect-absent", "--expect", "2"], 2, "cannot be used with"),
@@ -205,17 +207,17 @@ fn errors_say_what_to_do_next() {
     assert_has(&ctl(&[&followers[..1], &unused].concat(), 0, &["status"]), &["follower", "does not answer"]);
 }
 
-/// The address of a server that gives one request this answer.
+/// The address of a server that gives all requests this answer.
 fn answering(answer: &'static str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    std::thread::spawn(move || {
-        let (mut stream, _) = listener.accept()?;
+    let serve = move |mut stream: TcpStream| {
         stream.read_exact(&mut [0])?;
         stream.write_all(answer.as_bytes())?;
         stream.shutdown(Shutdown::Write)?;
         stream.read_to_end(&mut Vec::new())
-    });
+    };
+    std::thread::spawn(move || listener.incoming().for_each(|stream| _ = stream.and_then(serve)));
     address
 }
 
@@ -227,11 +229,14 @@ fn write_goes_to_the_next_node_only_if_it_had_no_effect() {
         ("HTTP/1.1 503 \r\n\r\n{\"error\":\"overloaded\"}", 0),
         ("HTTP/1.1 421 \r\n\r\n", 0),
     ];
+    let leader = answering("HTTP/1.1 200 \r\nconnection: close\r\n\r\n{\"matched\":true}");
+    let frozen = TcpListener::bind("127.0.0.1:0").unwrap();
+    ctl(&[frozen.local_addr().unwrap().to_string(), leader.clone()], 0, &["put", "k", "1"]);
     for (first, code) in table {
-        let nodes = || [first, "HTTP/1.1 200 \r\n\r\n{\"matched\":true}"].map(answering);
-        ctl(&nodes(), 0, &["get", "k"]);
+        let nodes = [answering(first), leader.clone()];
+        ctl(&nodes, 0, &["get", "k"]);
         for write in [&["put", "k", "1"][..], &["delete", "k"], &["txn", "{}"]] {
-            ctl(&nodes(), code, write);
+            ctl(&nodes, code, write);
         }
     }
 }

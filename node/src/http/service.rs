@@ -91,7 +91,7 @@ pub(crate) struct Service {
     requests: Semaphore,
     bodies: Semaphore,
     /// Limits the encoding of listings to one at a time.
-    listings: Semaphore,
+    listings: Arc<Semaphore>,
     listings_being_sent: Arc<Semaphore>,
     watchers: Arc<Semaphore>,
     log_throttle: Mutex<Throttle>,
@@ -108,7 +108,7 @@ impl Service {
             connections: shared(limits.connections),
             requests: Semaphore::new(limits.requests),
             bodies: Semaphore::new(limits.body_bytes / BODY_UNIT_BYTES),
-            listings: Semaphore::new(1),
+            listings: shared(1),
             listings_being_sent: shared(limits.listing_bytes / BODY_UNIT_BYTES),
             watchers: shared(limits.watchers),
             log_throttle: Mutex::default(),
@@ -166,9 +166,10 @@ impl Service {
     /// Encodes a listing on another thread, because it may take longer than an election timeout, and one at a
     /// time to limit memory. The encoded listing counts towards `listing_bytes` until it is sent.
     async fn list(&self, listing: Listing, revision: Revision) -> Result<HttpResponse, Rejection> {
-        let _permit = self.listings.acquire().await;
-        let written = spawn_blocking(move || encode_listing(&listing)).await;
-        let written = written.expect("invariant: every listing can be encoded");
+        // The thread keeps the permit, because it goes on when the client disconnects.
+        let turn = self.listings.clone().acquire_owned().await;
+        let written = spawn_blocking(move || (encode_listing(&listing), turn)).await;
+        let (written, _) = written.expect("invariant: every listing can be encoded");
         let detail = "the keys with this prefix are too large for one response; use longer prefixes";
         let text = written.ok_or_else(|| error(413, "listing-too-large", detail))?;
         let most = self.limits.listing_bytes / BODY_UNIT_BYTES;

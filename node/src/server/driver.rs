@@ -49,8 +49,9 @@ const SNAPSHOT_BYTES: usize = 64 << 20;
 
 /// The advice to the operator of a node that has lost data.
 const DAMAGED_NEXT_STEP: &str = "none if a majority of the other voters works: this node recovers from them \
-    and does not vote until then. If a majority is damaged, stop all nodes, keep their data directories \
-    (damaged files end in .damaged), and restore a backup or the most complete directory on all nodes";
+    and does not vote until then. If a majority is damaged, stop all nodes, copy their data directories \
+    (damaged files end in .damaged), and delete the file DAMAGED on as few nodes as a majority needs. \
+    Acknowledged writes that only damaged files had are then lost";
 
 /// The queues of inputs for the driver.
 #[derive(Debug)]

@@ -1,6 +1,6 @@
 //! The sending side: one task per peer that connects, sends, and reconnects.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
 
@@ -27,6 +27,9 @@ pub(crate) struct Peers {
     senders: BTreeMap<NodeId, mpsc::Sender<Message>>,
     /// The latest peer addresses from the log.
     logged_addresses: BTreeMap<NodeId, SocketAddr>,
+    /// The peers that were logged because their address was unknown. It is in the log, but a leader sends that only to nodes
+    /// that answer.
+    unknown: BTreeSet<NodeId>,
     tasks: JoinSet<()>,
 }
 
@@ -35,7 +38,13 @@ impl Peers {
     /// address in the options is newer. Those may differ from node to node, for example if they are proxies.
     pub(crate) fn new(identity: Identity, known: Vec<(NodeId, SocketAddr)>, members: &Membership) -> Self {
         let logged_addresses = members.addresses.clone();
-        let mut peers = Self { identity, senders: BTreeMap::new(), logged_addresses, tasks: JoinSet::new() };
+        let mut peers = Self {
+            identity,
+            senders: BTreeMap::new(),
+            logged_addresses,
+            unknown: BTreeSet::new(),
+            tasks: JoinSet::new(),
+        };
         for (id, address) in known.into_iter().chain(members.addresses.clone()) {
             if !peers.knows(id) {
                 peers.add(id, address);
@@ -62,9 +71,14 @@ impl Peers {
     }
 
     /// Queues a message; it is dropped if the queue is full or the address of the peer is unknown.
-    pub(crate) fn send(&self, to: NodeId, message: Message) {
+    pub(crate) fn send(&mut self, to: NodeId, message: Message) {
         if let Some(peer) = self.senders.get(&to) {
             let _ = peer.try_send(message);
+        } else if self.unknown.insert(to) {
+            let next_step = "if this node does not catch up, start it with that peer in --cluster";
+            self.identity
+                .log()
+                .warn("peer-without-address", json!({ "peer": to.as_str(), "next_step": next_step }));
         }
     }
 

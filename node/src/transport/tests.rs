@@ -143,7 +143,7 @@ async fn address_in_the_options_is_used_until_that_in_the_log_changes() {
 async fn messages_from_before_the_cluster_id_is_known_are_dropped() {
     let directory = TempDir::new().expect("a directory");
     let (identity, (listener, address)) = (identity(&directory), listen().await);
-    let peers = Peers::new(identity.clone(), vec![(id("n2"), address)], &Membership::default());
+    let mut peers = Peers::new(identity.clone(), vec![(id("n2"), address)], &Membership::default());
     peers.send(id("n2"), message(1));
     identity.get_or_adopt(CLUSTER).expect("a disk that works");
     let mut stream = accept(&listener).await;

@@ -114,6 +114,9 @@ impl Replay {
                 entries.truncate(from.0.saturating_sub(self.base.index.0 + 1) as usize);
                 self.term_at_base = self.term_at_base.filter(|_| from > self.base.index);
             }
+            Record::Begin(position) if position.index > self.base.index => {
+                return Err("the snapshot is missing");
+            }
             Record::Begin(position) => {
                 entries.clear();
                 self.term_at_base = (position == self.base).then_some(position.term);

@@ -238,6 +238,15 @@ fn missing_log_of_a_member_is_damage() {
     }
 }
 
+#[test]
+fn missing_snapshot_of_an_empty_log_is_damage() {
+    let directory = Directory::new();
+    let reset_after = Some(entry(1, 9, 0).position());
+    append(&mut directory.open().0, [Persist { reset_after, ..write(voted(3), None, vec![]) }]);
+    let reason = directory.recover().damage.expect("a reason");
+    assert!(reason.contains("the snapshot is missing"), "{reason}");
+}
+
 /// A log in several segments.
 fn several_segments(last: u64) -> (Directory, Wal) {
     let directory = Directory::new();

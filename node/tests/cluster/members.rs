@@ -96,6 +96,23 @@ async fn additional_address_at_a_restart_adds_no_voter() {
 }
 
 #[tokio::test]
+async fn node_that_joined_founds_nothing_at_a_restart() {
+    let mut cluster = Cluster::start(1).await;
+    let new = cluster.join().await;
+    // It gets the id of the cluster, but no entries, because it cannot answer.
+    cluster.stop(new).await;
+    cluster.nodes[new].options.cluster.remove("n1");
+    cluster.restart(new).await;
+    change(&cluster, json!({ "add": { "n2": cluster.nodes[new].options.peer } })).await;
+    while cluster.status(new).await["cluster"].is_null() {}
+    cluster.stop(0).await;
+    cluster.stop(new).await;
+    cluster.nodes[new].options.join = false;
+    cluster.restart(new).await;
+    assert_eq!(cluster.json(new, "/members").await["voters"], json!([]));
+}
+
+#[tokio::test]
 async fn cluster_works_after_the_removal_of_its_leader() {
     let cluster = Cluster::start(3).await;
     cluster.put("k", "1").await;

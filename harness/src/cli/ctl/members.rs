@@ -91,20 +91,36 @@ pub(super) fn add(nodes: &Nodes, NewMember { id, address }: &NewMember) -> anyho
 
 /// Continues an earlier attempt where it ended.
 pub(super) fn replace(nodes: &Nodes, old: &str, new: &NewMember) -> anyhow::Result<Done> {
-    let (before, id) = (members(nodes)?, new.id.as_str());
+    let id = new.id.as_str();
+    ensure!(
+        old != id,
+        usage(format!("{old} cannot replace itself; `remove` it, then `add` and `promote` it"))
+    );
+    let before = members(nodes)?;
     let is_member = |id| KINDS.iter().any(|(kind, _)| names(&before, kind).contains(&id));
     let votes = names(&before, "outgoing").is_empty() && names(&before, "voters").contains(&id);
-    let said = format!("{id} has replaced {old}, whose process can be stopped");
+
     if !is_member(old) {
         let advice = "`members` lists them, `add` and `promote` add one without replacing another";
         ensure!(votes, usage(format!("{old} is not a member; {advice}")));
-        return Ok((json!({ "changed": false }), said));
+        return Ok((
+            json!({ "changed": false }),
+            format!("{id} is a voter and {old} is no member; nothing was changed"),
+        ));
     }
-    if !is_member(id) {
+    let is_new = !is_member(id);
+    if is_new {
         add(nodes, new)?;
     }
     let swap = if votes { json!({ "remove": [old] }) } else { json!({ "promote": [id], "remove": [old] }) };
-    Ok((change(nodes, &swap)?, said))
+    let half_done = |error| {
+        exit::with(
+            exit::UNKNOWN,
+            format!("{id} was added as a learner, then: {error:#}; repeat the command to continue"),
+        )
+    };
+    let swapped = change(nodes, &swap).map_err(|error| if is_new { half_done(error) } else { error })?;
+    Ok((swapped, format!("{id} has replaced {old}, whose process can be stopped")))
 }
 
 pub(super) fn transfer(nodes: &Nodes, id: Option<&str>) -> anyhow::Result<Done> {

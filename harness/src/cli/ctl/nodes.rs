@@ -16,6 +16,8 @@ use crate::exit::{self, usage};
 const PAUSE: Duration = Duration::from_millis(100);
 /// The time limit of one exchange: slightly longer than that of the server.
 const EXCHANGE_LIMIT: Duration = Duration::from_secs(6);
+/// The time in which a node that works tells its status.
+const STATUS_LIMIT: Duration = Duration::from_secs(1);
 
 /// Whether the request had no effect and can be retried.
 fn is_momentary(answer: &Answer, is_read: bool) -> bool {
@@ -114,6 +116,10 @@ impl Nodes {
             // The leaders that the nodes name, and the last error.
             let (mut hints, mut failed) = (BTreeSet::new(), None);
             for address in &self.at {
+                if !is_read && self.is_frozen(address) {
+                    failed = Some(format!("no answer from {address}"));
+                    continue;
+                }
                 match self.ask(address, method.clone(), path, body) {
                     Ok(answer) if answer.status == 421 => {
                         hints.extend(answer.header("x-raft-leader").map(str::to_owned));
@@ -146,6 +152,12 @@ impl Nodes {
             }
         };
         Err(exit::with(exit::INFRASTRUCTURE, why))
+    }
+
+    /// Whether a node leaves requests unanswered. The outcome of a write to it would be unknown, even if it is a follower.
+    fn is_frozen(&self, address: &str) -> bool {
+        let status = self.http.get(format!("{address}/status")).timeout(STATUS_LIMIT);
+        self.runtime.block_on(http::send(status)).is_err_and(|error| error.is_timeout())
     }
 
     /// Sends JSON to the leader.
