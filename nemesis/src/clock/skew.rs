@@ -43,7 +43,7 @@ impl Skew {
     }
 
     fn gained(&self, t_ns: i64) -> i64 {
-        let product = i128::from(t_ns - self.base_ns) * i128::from(self.rate);
+        let product = i128::from((t_ns - self.base_ns).max(0)) * i128::from(self.rate);
         i64::try_from(product >> 32).expect("invariant: rates are small")
     }
 }

@@ -17,7 +17,9 @@ use super::page::{AREA_BYTES, PAGE_BYTES, READINGS_OFFSET, SLOT_BYTES, VERSION_S
 /// REALTIME, REALTIME_COARSE and TAI, as bits.
 const WALL_CLOCKS: u32 = 1 << 0 | 1 << 5 | 1 << 11;
 /// MONOTONIC, MONOTONIC_RAW, MONOTONIC_COARSE and BOOTTIME.
-const MONOTONIC_CLOCKS: u32 = 1 << 1 | 1 << 4 | 1 << 6 | 1 << 7;
+const MONOTONIC_CLOCKS: u32 = 1 << 1 | FOLLOWING_CLOCKS;
+/// They gain what MONOTONIC gains. Their own times differ from it, so they would run back at the start or the end of a drift.
+const FOLLOWING_CLOCKS: u32 = 1 << 4 | 1 << 6 | 1 << 7;
 
 // The bit of the version that selects the slot is shifted to the offset of the slot.
 const _: () = assert!(VERSION_STEP << 5 == SLOT_BYTES as u64 && VERSION_SKEWED == 1);
@@ -56,12 +58,29 @@ shakedown_clock_gettime:
 4:  push rdi
     push rsi
     push r8
+    sub rsp, 16
     call [rip + shakedown_clock_real]
-    pop r8
-    pop rsi
-    pop rdi
+    mov rsi, [rsp + 24]
+    mov ecx, {following}
+    mov edi, [rsp + 32]
+    bt ecx, edi
+    jnc 13f
+    test eax, eax
+    jnz 13f
+    mov edi, 1
+    mov rsi, rsp
+    call [rip + shakedown_clock_real]
+    mov rsi, rsp
+13: mov r8, [rsp + 16]
+    mov rdx, rsi
+    mov rsi, [rsp + 24]
+    add rsp, 40
     test eax, eax
     jnz 9f
+// The time that decides about the drift. Signals leave the 128 bytes below the stack alone.
+    imul rax, [rdx], 1000000000
+    add rax, [rdx + 8]
+    mov [rsp - 8], rax
 
 // The slot of the current version r9, for the time r11.
 7:  mov r9, [r8]
@@ -73,9 +92,11 @@ shakedown_clock_gettime:
     lea r10, [r8 + r10 + {slot}]
     imul r11, [rsi], 1000000000
     add r11, [rsi + 8]
-    mov rax, r11
+    mov rax, [rsp - 8]
     sub rax, [r10]
-    imul qword ptr [r10 + 8]
+    jns 12f
+    xor eax, eax
+12: imul qword ptr [r10 + 8]
     shrd rax, rdx, 32
     add rax, r11
     add rax, [r10 + 16]
@@ -106,6 +127,7 @@ shakedown_clock_gettime:
     cmp r9, [r8 + {page}]
     je 9f
 8:  mov [r8 + {page}], r9
+    xor eax, eax
 9:  ret
 
 .balign 16
@@ -163,6 +185,7 @@ shakedown_clock_end:
     step = const VERSION_STEP,
     skewed = const VERSION_SKEWED,
     readings = const READINGS_OFFSET,
+    following = const FOLLOWING_CLOCKS,
     wall = const WALL_CLOCKS,
     monotonic = const MONOTONIC_CLOCKS,
 );

@@ -24,7 +24,10 @@ const fn way(name: &'static str, area: Option<Area>, clock: libc::clockid_t, uni
     Way { name, area, clock, unit }
 }
 
-const WAYS: [Way; 11] = [
+/// The positions of the first and the last reading of `CLOCK_MONOTONIC`, whose drift the clocks between them follow.
+const MONOTONIC: [usize; 2] = [5, 9];
+
+const WAYS: [Way; 12] = [
     way("realtime", Some(Area::Wall), libc::CLOCK_REALTIME, 1),
     way("realtime-coarse", Some(Area::Wall), libc::CLOCK_REALTIME_COARSE, 1),
     way("tai", Some(Area::Wall), libc::CLOCK_TAI, 1),
@@ -34,6 +37,7 @@ const WAYS: [Way; 11] = [
     way("monotonic-raw", Some(Area::Monotonic), libc::CLOCK_MONOTONIC_RAW, 1),
     way("monotonic-coarse", Some(Area::Monotonic), libc::CLOCK_MONOTONIC_COARSE, 1),
     way("boottime", Some(Area::Monotonic), libc::CLOCK_BOOTTIME, 1),
+    way("monotonic again", Some(Area::Monotonic), libc::CLOCK_MONOTONIC, 1),
     way("process", None, libc::CLOCK_PROCESS_CPUTIME_ID, 1),
     way("thread", None, libc::CLOCK_THREAD_CPUTIME_ID, 1),
 ];
@@ -68,7 +72,7 @@ fn library(way: Way) -> i64 {
             time
         }
         // SAFETY: the library fills the structure that is passed.
-        _ => nanoseconds(|time| _ = unsafe { libc::clock_gettime(way.clock, time) }),
+        _ => nanoseconds(|time| assert_eq!(unsafe { libc::clock_gettime(way.clock, time) }, 0)),
     }
 }
 
@@ -114,7 +118,13 @@ impl Round {
             let skew = way.area.map(&skew).unwrap_or_default();
             // A strobe may change between the two true times.
             let side = if skew.period_ns == 0 { 0 } else { after - before };
-            let ends = [skew.apply(before), skew.apply(after)];
+            let (first, last) = match way.area {
+                Some(Area::Monotonic) if skew.rate != 0 => {
+                    (self.readings[MONOTONIC[0]][0], self.readings[MONOTONIC[1]][2])
+                }
+                _ => (before, after),
+            };
+            let ends = [before + skew.apply(first) - first, after + skew.apply(last) - last];
             let least = (ends[0].min(ends[1]) - side) / way.unit;
             let most = (ends[0].max(ends[1]) + side) / way.unit;
             (!(least..=most).contains(&shown))
