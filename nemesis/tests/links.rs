@@ -311,6 +311,26 @@ async fn connection_closed_during_attribution_is_not_reported() {
     assert_eq!(links.unattributed().len(), 1);
 }
 
+#[tokio::test]
+async fn connection_that_closes_at_once_arrives_unless_a_fault_could_concern_it() {
+    let links = Links::new(Registry::default()).unwrap();
+    let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let upstream = server.local_addr().unwrap();
+    let address = links.listen_attributed(ANY_PORT, &n(2), upstream, Unattributed::IsClient).await.unwrap();
+    // This blocks the only thread, so the proxy accepts after the close.
+    let send = |bytes| {
+        std::io::Write::write_all(&mut std::net::TcpStream::connect(address).unwrap(), bytes).unwrap()
+    };
+    links.impose(FAULT, &Link::new(n(1), n(3)), Rule::HOLD);
+    send(b"first");
+    assert_eq!(read_all(&mut within(server.accept()).await.unwrap().0).await, b"first");
+
+    links.impose(FAULT, &Pair::forth(), Rule::HOLD);
+    send(b"lost");
+    let mut client = within(TcpStream::connect(address)).await.unwrap();
+    pass(&mut client, &mut within(server.accept()).await.unwrap().0, b"last").await;
+}
+
 /// A probe may connect at the moment in which another fault resets its pair. That is no failure of loopback.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn resets_while_a_probe_connects_are_no_errors() {

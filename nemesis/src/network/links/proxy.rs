@@ -117,45 +117,52 @@ impl Proxy {
         async move {
             let (client, node) = (Socket::new(stream), &self.destination);
             let source = match (&self.attribution, inode) {
-                (Attribution::Always(source), _) => Some(source.clone()),
+                (Attribution::Always(source), _) => Ok(Some(source.clone())),
                 (_, Ok(Some(inode))) => self.owner(inode, &client.stream, peer).await,
-                // It closed before its source could be found.
-                (_, Ok(None)) => None,
-                (_, Err(error)) => {
-                    return self.table.report_unattributed(format!("{peer} connected to {node}: {error}"));
-                }
+                (_, Ok(None)) => Ok(None),
+                (_, Err(error)) => Err(format!("{peer} connected to {node}: {error}")),
             };
-            if let Some(link) = source.map(|source| Link::new(source, node)) {
-                let route = Route::new(&self.table, &link, self.upstream.clone(), self.framing, false);
-                route.serve(client).await;
-            }
+            let (source, is_counted) = match source {
+                Ok(Some(source)) => (source, true),
+                // It closed before its source was found. Without a fault the source makes no difference.
+                Ok(None) if self.table.is_open_around(node) => (Endpoint::Clients, false),
+                Ok(None) => return,
+                Err(detail) => return self.table.report_unattributed(detail),
+            };
+            let link = Link::new(source, node);
+            Route::new(&self.table, &link, self.upstream.clone(), self.framing, !is_counted)
+                .serve(client)
+                .await;
         }
     }
 
-    /// The endpoint that holds the client's socket.
-    async fn owner(&self, inode: u64, accepted: &TcpStream, peer: SocketAddr) -> Option<Endpoint> {
+    /// The endpoint that holds the client's socket; `None` if it was closed, or its process killed, during the search.
+    async fn owner(
+        &self,
+        inode: u64,
+        accepted: &TcpStream,
+        peer: SocketAddr,
+    ) -> Result<Option<Endpoint>, String> {
         let is_client = matches!(self.attribution, Attribution::ByProcess(Unattributed::IsClient));
         if is_client && procfs::sockets(std::process::id().cast_signed()).contains(&inode) {
-            return Some(Endpoint::Clients);
+            return Ok(Some(Endpoint::Clients));
         }
         for _ in 0..OWNER_LOOKS {
             if let Some(node) = self.registry.owner(inode) {
-                return Some(node.into());
+                return Ok(Some(node.into()));
             }
-            // A connection that was closed, or whose process was killed, during the search is not reported.
-            if self.inode(accepted, peer).ok()? != Some(inode) {
-                return None;
+            if self.inode(accepted, peer).ok().flatten() != Some(inode) {
+                return Ok(None);
             }
             sleep(OWNER_INTERVAL).await;
         }
         if is_client {
-            return Some(Endpoint::Clients);
+            return Ok(Some(Endpoint::Clients));
         }
-        self.table.report_unattributed(format!(
+        Err(format!(
             "a process that belongs to no node connected to {} from {peer} (socket {inode}) and was refused",
             self.destination
-        ));
-        None
+        ))
     }
 
     /// The inode of the client's socket.

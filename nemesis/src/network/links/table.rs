@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use history::NodeId;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
@@ -93,6 +94,12 @@ impl Table {
         let view =
             |link: Link| links.entry(link.clone()).or_default().view((!is_probe).then(|| tapped(link)));
         [link.clone(), link.reversed()].map(view).into()
+    }
+
+    /// Whether no link from or to a node has a rule.
+    pub(super) fn is_open_around(&self, node: &NodeId) -> bool {
+        let is_near = |link: &Link| [link.source.node(), link.destination.node()].contains(&Some(node));
+        self.links.lock().iter().all(|(link, state)| !is_near(link) || *state.rule.borrow() == Rule::OPEN)
     }
 
     pub(super) fn report_unattributed(&self, detail: String) {
@@ -246,8 +253,6 @@ pub(super) async fn notified(event: &mut watch::Receiver<()>) {
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
-
-    use history::NodeId;
 
     use super::*;
 
