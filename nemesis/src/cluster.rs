@@ -120,6 +120,11 @@ pub trait Cluster: Send + Sync + 'static {
     /// The reason why the node does not answer such a read.
     async fn members(&self, asked: &NodeId) -> Reply<BTreeSet<NodeId>>;
 
+    /// Whether [`Self::members`] keeps that promise. The command of a user may print what the node believes.
+    fn lists_linearizably(&self) -> bool {
+        true
+    }
+
     /// The arguments with which a node starts as a new member of a cluster of `members`, itself included. The first is
     /// the name of the program.
     fn arguments_to_join(&self, node: &NodeId, members: &BTreeSet<NodeId>) -> Vec<String>;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use history::NodeId;
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
@@ -46,6 +47,9 @@ pub enum FaultError {
     /// A node did not answer after its restart, and what was observed instead.
     #[error("{0} did not restart: {1}")]
     NotReady(NodeId, String),
+    /// A restarted node runs, but does not answer while it reaches no majority. Many systems need one to answer at all.
+    #[error("{0} runs, but reaches no majority and does not answer: {1}")]
+    Alone(NodeId, String),
 }
 
 impl FaultError {
@@ -56,6 +60,7 @@ impl FaultError {
             self,
             Self::NotApplicable(_)
                 | Self::NotAdded(_)
+                | Self::Alone(..)
                 | Self::Process(ProcessError::NotRunning(_) | ProcessError::NoMember(_))
         )
     }
@@ -234,19 +239,24 @@ pub(crate) trait Fault: Send {
 #[derive(Default)]
 pub(crate) struct Activity {
     over: watch::Sender<bool>,
-    end: Option<Instant>,
+    end: Mutex<Option<Instant>>,
     steps: Option<mpsc::Sender<String>>,
 }
 
 impl Activity {
-    /// An activity that ends when `over` is set, with a channel for the steps that the fault performs.
-    pub(crate) fn new(over: &watch::Sender<bool>, steps: mpsc::Sender<String>) -> Self {
-        Self { over: over.clone(), end: None, steps: Some(steps) }
+    /// An activity that ends at a time or when `over` is set, with a channel for the steps that the fault performs.
+    pub(crate) fn new(end: Instant, over: &watch::Sender<bool>, steps: mpsc::Sender<String>) -> Self {
+        Self { over: over.clone(), steps: Some(steps), ..Self::until(end) }
     }
 
-    /// An activity that ends at a fixed time, and records nothing.
+    /// An activity that ends at a time, and records nothing.
     pub(crate) fn until(end: Instant) -> Self {
-        Self { end: Some(end), ..Self::default() }
+        Self { end: Mutex::new(Some(end)), ..Self::default() }
+    }
+
+    /// Moves its end.
+    pub(crate) fn extend(&self, by: Duration) {
+        self.end.lock().iter_mut().for_each(|end| *end += by);
     }
 
     pub(crate) async fn record(&self, step: String) {
@@ -258,7 +268,7 @@ impl Activity {
 
     /// Waits; returns `false` when the time of the fault is over before.
     pub(crate) async fn lasts(&self, pause: Duration) -> bool {
-        let left = self.end.map_or(pause, |end| pause.min(end - Instant::now()));
+        let left = self.end.lock().map_or(pause, |end| pause.min(end - Instant::now()));
         tokio::time::timeout(left, self.over.subscribe().wait_for(|over| *over)).await.is_err()
             && left == pause
     }

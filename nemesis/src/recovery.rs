@@ -100,7 +100,10 @@ async fn record(sink: &EventSink, error: FaultError) -> String {
     let time = sink.now();
     let text = error.to_string();
     let event = match error {
-        FaultError::NotReady(node, detail) => RunEvent::RestartFailed { time, node, detail },
+        // No fault is left that could be the cause.
+        FaultError::NotReady(node, detail) | FaultError::Alone(node, detail) => {
+            RunEvent::RestartFailed { time, node, detail }
+        }
         _ => RunEvent::Infrastructure { time, detail: format!("cannot heal the cluster: {text}") },
     };
     sink.record(event).await;

@@ -25,6 +25,7 @@ use crate::disk::{Form, Inodes, probes};
 use crate::fault::{Fault, FaultError, Request, Resolved, Scope, until};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::members::data_directory;
+use crate::members::membership::all_are_whole;
 use crate::process::kill::End;
 use crate::process::procfs::Identity;
 use crate::process::restart::{bring_up, bring_up_tolerated};
@@ -91,6 +92,7 @@ impl Fault for Damage {
         if !is_old_copy && chosen.variant != "truncate" {
             return Err(request.unknown_selector());
         }
+        all_are_whole(cluster).await?;
         let victims = Victims::active(&chosen, cluster).await?;
         let scope = Scope::of_nodes(&chosen, cluster, &victims.nodes, &victims.nodes);
         let node = victims.only_one()?;

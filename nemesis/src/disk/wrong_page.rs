@@ -24,9 +24,10 @@ use history::NodeId;
 use regex_lite::Regex;
 
 use crate::disk::{Corruption, Disk, Failure, Form, probes};
-use crate::fault::{Deadline, EVIDENCE_LIMIT, Fault, FaultError, Request, Resolved, Scope, Skip, retry};
+use crate::fault::{Deadline, EVIDENCE_LIMIT, Fault, FaultError, Request, Resolved, Scope, Skip};
 use crate::faults::description::{Argument, Description, Need, Removes, resolve};
 use crate::links::FaultId;
+use crate::members::membership::all_are_whole;
 use crate::process::kill::End;
 use crate::process::procfs::Identity;
 use crate::process::restart::bring_up_tolerated;
@@ -49,8 +50,6 @@ pub(crate) const BIT_FLIP: Description = Description {
 
 /// The possible rates: one in so many reads is wrong.
 const ONE_IN: [usize; 3] = [1, 1, 2];
-/// How long to wait for nodes that catch up, as they do after most other faults; in election timeouts.
-const CATCH_UP_UNITS: u32 = 4;
 /// Prints a checksum of the page on the disk, without the page cache.
 const READ_PAGE: &str = "dd if=\"$0\" iflag=direct bs=4096 skip=PAGE count=1 2>/dev/null | cksum";
 
@@ -77,7 +76,7 @@ impl Fault for WrongPage {
         let form = chosen.variant.parse().map_err(|_| request.unknown_selector())?;
         let files = request.argument.map(Regex::new).transpose()?;
         let processes = cluster.processes();
-        retry(cluster.election_timeout() * CATCH_UP_UNITS, || all_are_whole(cluster)).await?;
+        all_are_whole(cluster).await?;
         let victims = Victims::active(&chosen, cluster).await?;
         let node = victims.only_one()?;
         let mut rng = request.rng();
@@ -137,15 +136,6 @@ impl Fault for WrongPage {
         let answering = bring_up_tolerated(cluster, &self.victims.nodes).await;
         Ok(format!("{}{}", repaired?, answering?))
     }
-}
-
-async fn all_are_whole(cluster: &dyn Cluster) -> Result<(), Skip> {
-    for node in cluster.processes().nodes() {
-        if !cluster.is_whole(&node).await {
-            return Err(Skip(format!("{node} does not confirm that it has everything that it acknowledged")));
-        }
-    }
-    Ok(())
 }
 
 impl WrongPage {

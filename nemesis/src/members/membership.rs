@@ -43,6 +43,8 @@ pub(crate) const MEMBERSHIP: Description = Description {
 
 /// How long to wait for other faults that prevent the removal, in election timeouts. No other fault starts meanwhile.
 pub(crate) const PATIENCE_UNITS: u32 = 6;
+/// How long to wait for nodes that catch up, as they do after most other faults; in election timeouts.
+const CATCH_UP_UNITS: u32 = 4;
 
 struct ChangeMembers {
     victims: Victims,
@@ -104,7 +106,7 @@ impl Fault for ChangeMembers {
 
 impl ChangeMembers {
     async fn choose(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
-        all_are_settled(cluster)?;
+        all_are_settled(cluster).await?;
         let chosen = request.split_variant()?;
         if !["remove", "replace", "shrink"].contains(&chosen.variant) {
             return Err(request.unknown_selector());
@@ -123,11 +125,32 @@ impl ChangeMembers {
     }
 }
 
-/// Two faults that each remove a minority could break the quorum together.
-pub(crate) fn all_are_settled(cluster: &dyn Cluster) -> Result<(), Skip> {
+/// Two faults that each take the members or the data of a minority could break the quorum for good.
+pub(crate) async fn all_are_settled(cluster: &dyn Cluster) -> Result<(), Skip> {
     let processes = cluster.processes();
-    match processes.nodes().into_iter().find(|node| !processes.is_settled(node)) {
-        Some(node) => Err(Skip(format!("{node} is not a member at this moment, or has not caught up"))),
-        None => Ok(()),
+    for node in processes.nodes() {
+        if !processes.is_settled(&node) {
+            return Err(Skip(format!("{node} is not a member at this moment, or has not caught up")));
+        }
+        if processes.is_active(&node) {
+            is_whole(cluster, &node).await?;
+        }
     }
+    Ok(())
+}
+
+/// Waits for the same, and for nodes that are down or paused, because they may have lost data.
+pub(crate) async fn all_are_whole(cluster: &dyn Cluster) -> Result<(), Skip> {
+    let look = || async {
+        for node in cluster.processes().nodes().iter().filter(|node| !cluster.processes().is_active(node)) {
+            is_whole(cluster, node).await?;
+        }
+        all_are_settled(cluster).await
+    };
+    retry(cluster.election_timeout() * CATCH_UP_UNITS, look).await
+}
+
+async fn is_whole(cluster: &dyn Cluster, node: &NodeId) -> Result<(), Skip> {
+    let lacks = || Skip(format!("{node} does not confirm that it has everything that it acknowledged"));
+    cluster.is_whole(node).await.then_some(()).ok_or_else(lacks)
 }

@@ -90,6 +90,7 @@ impl Member<'_> {
                 let end = processes.last_end(node).map(|(_, status)| status.to_string());
                 Ok(format!("its process has ended with {}", end.as_deref().unwrap_or("no status")))
             }
+            Ok(_) if !self.cluster.lists_linearizably() => Ok("its process still runs".to_owned()),
             Ok(_) => Err(NotVerified(format!("{node} was removed, but it still answers linearizable reads"))),
             Err(error) => Ok(format!("it answers no linearizable read ({error})")),
         }
@@ -116,12 +117,19 @@ impl Member<'_> {
             match error {
                 // A new member may exit when another fault cuts it off from the others; then it is started again.
                 FaultError::NotReady(..) if !processes.is_running(node) => deadline.wait_or(error).await?,
+                FaultError::Alone(..) => return Err(RequestError::Refused(error.to_string()).into()),
                 error => return Err(error),
             }
         }
         self.change(Operation::Promote(node.clone()), None, cluster.change_limit()).await?;
         processes.set_place(node, Place::Returning);
         let listed = repeat(cluster.change_limit(), || self.majority_lists()).await?;
+        if !cluster.lists_linearizably() {
+            let settled = cluster.settle(std::slice::from_ref(node), cluster.change_limit()).await;
+            settled.map_err(|reason| {
+                RequestError::Refused(format!("{node} was added and started, but {reason}"))
+            })?;
+        }
         processes.stop_tolerating_failures(node);
         processes.set_place(node, Place::Settled);
         Ok(listed)
@@ -145,7 +153,11 @@ impl Member<'_> {
     async fn change(self, operation: Operation, at: Option<&NodeId>, limit: Duration) -> Reply<Change> {
         let request = || async {
             let mut last = None;
-            for asked in self.askable(at) {
+            // It may lead, and some systems accept changes only from the leader.
+            let asks_itself = matches!(operation, Operation::Remove(_))
+                && at.is_none()
+                && self.cluster.processes().is_active(self.node);
+            for asked in self.askable(at).into_iter().chain(asks_itself.then(|| self.node.clone())) {
                 match self.ask(&operation, &asked).await {
                     Ok(words) => return Ok(Change { asked, words }),
                     Err(error) => last = Some(error.after(last)),

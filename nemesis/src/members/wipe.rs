@@ -33,6 +33,7 @@ use crate::members::reconfiguration::Member;
 use crate::process::kill::End;
 use crate::process::restart::bring_up;
 use crate::process::state::Place;
+use crate::selection::quorum::minority;
 use crate::selection::victims::Victims;
 use crate::{Cluster, Link};
 
@@ -101,10 +102,10 @@ impl Fault for Wipe {
 
 impl Wipe {
     async fn choose(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
-        all_are_settled(cluster)?;
+        all_are_settled(cluster).await?;
         let victims = Victims::active(request, cluster).await?;
         let node = victims.only_one()?;
-        let scope = Scope::of_nodes(request, cluster, &victims.nodes, &victims.nodes);
+        let mut scope = Scope::of_nodes(request, cluster, &victims.nodes, &victims.nodes);
         let how = if cluster.offers_membership() {
             if !scope.leaves_quorum {
                 return Err(Skip(format!("no majority would be left without {node}")));
@@ -112,6 +113,8 @@ impl Wipe {
             "comes back as a new member"
         } else {
             others_are_whole(cluster, &node)?;
+            // The leader is restarted meanwhile.
+            scope.leaves_quorum &= minority(cluster.processes().nodes().len()) > 1;
             "comes back in place"
         };
         Ok((scope.with(how), Box::new(Self { _victims: victims, node, lost: Contents::default() })))

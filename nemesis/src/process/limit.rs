@@ -177,6 +177,9 @@ impl Limit {
             let Some((before, used)) = procfs::limit(process.pid, self.means.title).zip(used) else {
                 continue;
             };
+            // A process that was forked meanwhile has inherited a lowered limit.
+            let parent = self.limits.iter().find(|limited| before.current == Some(limited.2));
+            let before = parent.map_or(before, |parent| parent.1);
             let limit = before.current.map_or(used, |current| current.min(used));
             set(process, self.means.resource, Rlimit { current: Some(limit), ..before })?;
             self.limits.insert(at, (process, before, limit));

@@ -7,6 +7,7 @@ use history::NodeId;
 use crate::fault::{EVIDENCE_LIMIT, FaultError, HEAL_LIMIT, READY_LIMIT, list, unless_ended, until};
 use crate::guardian::GuardianError;
 use crate::process::procfs::{Identity, TaskCount};
+use crate::selection::quorum::reaches_majority;
 use crate::{Cluster, ProcessError, Processes};
 
 /// Makes sure that nodes have processes that answer, and describes them. All are started before the first is waited
@@ -101,7 +102,13 @@ pub(crate) async fn bring_up(cluster: &dyn Cluster, node: &NodeId) -> Result<Ide
 async fn start_and_wait(cluster: &dyn Cluster, node: &NodeId) -> Result<Identity, FaultError> {
     let processes = cluster.processes();
     let identity = start(cluster, node).await?;
-    let ready = if processes.is_paused(node) { Ok(()) } else { cluster.wait_ready(node, READY_LIMIT).await };
+    let (is_alone, wait) = (|| !reaches_majority(cluster, node), || cluster.wait_ready(node, READY_LIMIT));
+    let was_alone = is_alone();
+    let mut ready = if processes.is_paused(node) { Ok(()) } else { wait().await };
+    // Its majority may have returned only now.
+    if ready.is_err() && was_alone && !is_alone() {
+        ready = wait().await;
+    }
     processes.modify(node, |state| state.is_restarting = ready.is_err());
     if processes.guardian_died() {
         return Err(ProcessError::Guardian(node.clone(), GuardianError::Gone).into());
@@ -109,6 +116,9 @@ async fn start_and_wait(cluster: &dyn Cluster, node: &NodeId) -> Result<Identity
     let not_ready = |reason| FaultError::NotReady(node.clone(), reason);
     match processes.status_of(node, identity) {
         Some(status) => Err(not_ready(format!("its process ended with {status}"))),
+        None if is_alone() && processes.is_running(node) => {
+            ready.map(|()| identity).map_err(|reason| FaultError::Alone(node.clone(), reason))
+        }
         None => ready.map(|()| identity).map_err(not_ready),
     }
 }

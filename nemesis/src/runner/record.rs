@@ -173,17 +173,23 @@ impl Record<'_> {
         let (over, (sender, mut steps)) = (watch::Sender::new(false), mpsc::channel(STEPS_LIMIT));
         let wait = async {
             let is_early = || early_heal.is_some_and(|request| request.has_changed().unwrap_or(false));
-            while Instant::now() < until && !*over.borrow() && !is_early() {
-                if self.runner.stopped_before(until.min(Instant::now() + LEADER_INTERVAL)).await {
-                    break;
+            let mut is_over = over.subscribe();
+            while !is_early() {
+                tokio::select! {
+                    is_stopped = self.runner.stopped_before(Instant::now() + LEADER_INTERVAL) => if is_stopped { break },
+                    () = async { _ = is_over.wait_for(|over| *over).await } => break,
                 }
                 self.check_leader(nodes, leader).await;
             }
             over.send_replace(true);
         };
         let act = async {
-            let acted = fault.while_active(self.cluster, &Activity::new(&over, sender)).await;
-            over.send_modify(|over| *over |= self.is_script());
+            let activity = Activity::new(until, &over, sender);
+            let acted = fault.while_active(self.cluster, &activity).await;
+            if !self.is_script() {
+                activity.lasts(Duration::MAX).await;
+            }
+            over.send_replace(true);
             acted
         };
         let record = async {
@@ -215,6 +221,10 @@ impl Record<'_> {
         self.check_leader(nodes, &mut leader).await;
         match healed {
             Ok(evidence) => self.step(FaultPhase::Healed, nodes, evidence).await,
+            // It must answer when all faults are healed.
+            Err(alone @ FaultError::Alone(..)) => {
+                self.step(FaultPhase::Healed, nodes, alone.to_string()).await
+            }
             // A system may refuse to add a member while other faults are active, so that is tried again later.
             Err(FaultError::NotAdded(reason)) => {
                 let removal = Removal { fault: self.index, kind: self.nemesis.to_string() };

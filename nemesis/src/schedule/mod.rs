@@ -50,6 +50,8 @@ const QUIET_TAIL: Duration = Duration::from_millis(1500);
 const QUIET_TAIL_UNITS: u32 = 3;
 /// The shortest and the longest fault.
 const DURATION_UNITS: (f64, f64) = (1.0, 6.0);
+/// The same for each node of a rolling restart.
+const RESTART_UNITS: (f64, f64) = (2.0, 4.0);
 /// The same for a fault that waits for a line or a rare event.
 const WATCH_UNITS: (f64, f64) = (8.0, 16.0);
 /// Another fault starts in this first part of that time, because it may cause what the first one waits for.
@@ -138,7 +140,7 @@ pub fn plan(nemeses: &[Nemesis], setting: &Setting) -> Vec<ScheduledFault> {
         draft.round(&possible);
     }
     if let Some(quiet) = timing.quiet {
-        draft.keep_quiet(quiet);
+        draft.keep_quiet(quiet, head);
     }
     draft.finish(head, window, shrink)
 }
@@ -321,7 +323,12 @@ impl Draft<'_> {
         let is_control = nemesis.trigger().is_some() && self.is_control(&nemesis);
         let nemesis = if is_control { nemesis.control() } else { nemesis };
         let selector = self.pick(&self.setting.selectors(&nemesis));
-        let units = if waits_long(&nemesis) { WATCH_UNITS } else { DURATION_UNITS };
+        let nodes = self.setting.nodes as f64;
+        let units = match nemesis.kind() {
+            _ if waits_long(&nemesis) => WATCH_UNITS,
+            Kind::RollingRestart | Kind::Upgrade => (nodes * RESTART_UNITS.0, nodes * RESTART_UNITS.1),
+            _ => DURATION_UNITS,
+        };
         self.add(at, units, nemesis, selector)
     }
 
@@ -406,18 +413,20 @@ impl Draft<'_> {
     }
 
     /// Moves every step that overlaps a fault-free time, and all later steps, to the next period. Steps that are longer
-    /// than the rest of a period are shortened.
-    fn keep_quiet(&mut self, quiet: Quiet) {
+    /// than the rest of a period are shortened. The first period begins with the load, `head` before the first step.
+    fn keep_quiet(&mut self, quiet: Quiet, head: f64) {
         let (active, period) = ((quiet.period - quiet.quiet).as_secs_f64(), quiet.period.as_secs_f64());
         let mut late = 0.0;
         for step in self.faults.chunk_by_mut(|one, next| one.step == next.step) {
             let begin = step.iter().map(|fault| fault.at).fold(f64::MAX, f64::min);
             let end = step.iter().map(|fault| fault.at + fault.duration).fold(begin, f64::max);
             let scale = (active / (end - begin)).min(1.0);
-            let (length, mut at) = ((end - begin) * scale, begin + late);
+            let (length, mut at) = ((end - begin) * scale, head + begin + late);
             if at % period + length > active * (1.0 + f64::EPSILON) {
-                at = (at / period).floor() * period + period;
+                // A rounding error must not move it before its period.
+                at = (at / period).floor() * period + period + 1e-9;
             }
+            at -= head;
             late = at - begin;
             for fault in step {
                 fault.at = at + (fault.at - begin) * scale;

@@ -4,12 +4,12 @@ use std::collections::HashMap;
 
 use history::{FaultPhase, Nanos, RunEvent, ScheduledFault};
 
-use super::{DESTINATION, SOURCE, in_order};
+use super::{DESTINATION, SOURCE, in_order, waits_for_a_line};
 use crate::{Kind, Nemesis};
 
 /// The injected faults of `schedule`, as recorded in `events`: with the times at which they were injected and began to
 /// heal, and with selectors that name the chosen nodes or links. Seeds are kept, because they also decide how strong a
-/// fault is. `load` is the start of the load, from which times of a schedule count. A fault that waits for an event keeps
+/// fault is. `load` is the start of the load, from which times of a schedule count. A fault that waits for an event or a line keeps
 /// its planned times, and waits again.
 ///
 /// A fault that was active at the end of the events keeps its planned duration.
@@ -30,9 +30,12 @@ pub fn resolved(schedule: &[ScheduledFault], events: &[RunEvent], load: Nanos) -
         if !is_script && ![SOURCE, DESTINATION].contains(&fault.selector.as_str()) {
             fault.selector = chosen(detail).to_owned();
         }
-        if !fault.kind.parse::<Nemesis>().is_ok_and(|nemesis| nemesis.trigger().is_some()) {
+        let waits = |nemesis: Nemesis| nemesis.trigger().is_some() || waits_for_a_line(&nemesis);
+        if !fault.kind.parse().is_ok_and(waits) {
             fault.at = time - load;
-            fault.duration = healing.get(index).map_or(fault.duration, |healing| *healing - time);
+            // The duration of a script is a limit.
+            let healing = healing.get(index).filter(|_| !is_script);
+            fault.duration = healing.map_or(fault.duration, |healing| *healing - time);
         }
         Some(fault)
     });
@@ -77,13 +80,14 @@ mod tests {
 
     #[test]
     fn fault_that_waited_for_an_event_waits_for_it_again() {
-        let schedule = [planned("power@acked:3", "majority")];
-        let events = [
-            event(3900, 0, FaultPhase::Injected, "majority: nodes n1 n3"),
-            event(4600, 0, FaultPhase::Healing, ""),
-        ];
-        let again = resolved(&schedule, &events, Nanos::from_millis(2000));
-        assert_eq!(again, [planned("power@acked:3", "nodes n1 n3")]);
+        for kind in ["power@acked:3", "kill:elected"] {
+            let events = [
+                event(3900, 0, FaultPhase::Injected, "majority: nodes n1 n3"),
+                event(4600, 0, FaultPhase::Healing, ""),
+            ];
+            let again = resolved(&[planned(kind, "majority")], &events, Nanos::from_millis(2000));
+            assert_eq!(again, [planned(kind, "nodes n1 n3")]);
+        }
     }
 
     #[test]

@@ -159,7 +159,7 @@ fn no_fault_is_active_in_quiet_times() {
             let faults = plan_with(Timing { interval, quiet: Some(quiet), ..Timing::default() }, seed);
             assert!(faults.len() > 30, "{} faults", faults.len());
             for fault in faults {
-                let begin = (fault.at - Nanos::from(QUIET_HEAD)).0 % period.0;
+                let begin = fault.at.0 % period.0;
                 // Times are rounded down to whole milliseconds.
                 let end = Nanos(begin) + fault.duration;
                 assert!(end <= Nanos::from(active + Duration::from_millis(1)), "{text} {fault:?}");

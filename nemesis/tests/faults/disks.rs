@@ -105,6 +105,19 @@ async fn page_is_corrupted_only_when_all_nodes_have_caught_up() {
     }
 }
 
+#[tokio::test]
+async fn no_data_is_damaged_while_a_member_is_away() {
+    for (kind, selector) in [(Kind::BitFlip, "read one"), (Kind::Damage, "truncate one")] {
+        let Some(mut scene) = Scene::with_disks().await else { return };
+        let handle = scene.run(&[
+            for_ever(Kind::Membership, "remove leader"),
+            fault(SOME_RECORDS, A_WHILE, kind, selector),
+        ]);
+        scene.reports(1, Skipped, "n1 is not a member").await;
+        scene.end(handle).await;
+    }
+}
+
 /// Only matching files are corrupted, and none before later fsyncs have settled its pages.
 #[tokio::test]
 async fn unselected_files_are_left_alone() {

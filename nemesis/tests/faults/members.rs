@@ -163,6 +163,35 @@ async fn node_is_wiped_only_when_all_others_are_up() {
     }
 }
 
+/// A node that lacks data does not vote, so the two that are left could never elect a leader again.
+#[tokio::test]
+async fn no_member_leaves_while_a_node_lacks_data() {
+    for (kind, selector) in [(Kind::Membership, "remove one"), (Kind::Wipe, "one")] {
+        let mut scene = Scene::new().await;
+        scene.system().lagging_answers = usize::MAX;
+        let events = scene.run_well(&[at_once(kind, selector)]).await;
+        assert_eq!(phases(&events, 0), [Skipped], "{events:#?}");
+    }
+}
+
+#[tokio::test]
+async fn leader_that_alone_accepts_changes_is_asked_to_remove_itself() {
+    let mut scene = Scene::new().await;
+    scene.system().only_leader_changes = true;
+    let (handle, evidence) = scene.begin(Kind::Membership, "remove leader").await;
+    assert!(evidence.starts_with("n1 was asked"), "{evidence}");
+    scene.system().leader = Some(n(2));
+    scene.end(handle).await;
+}
+
+#[tokio::test]
+async fn wipe_in_place_takes_the_majority_of_three() {
+    let mut scene = Scene::without_membership().await;
+    let handle = scene.run_with(&[at_once(Kind::Wipe, "one")], KEEP_QUORUM);
+    scene.reports(0, Skipped, "no majority would be left").await;
+    scene.end(handle).await;
+}
+
 #[tokio::test]
 async fn exit_of_a_removed_process_is_no_crash_but_later_ones_are() {
     let mut scene = Scene::new().await;

@@ -53,6 +53,55 @@ async fn no_start_waits_for_a_node_that_needs_the_others() {
 }
 
 #[tokio::test]
+async fn silence_of_a_node_without_a_majority_is_no_failed_restart() {
+    let mut scene = Scene::new().await;
+    scene.system().needs_all = true;
+    let script = "pick follower as F; others as A; kill F A; start F";
+    let events = scene.run_well(&[scenario(script, FOR_EVER)]).await;
+    assert!(details(&events, Skipped)[0].contains("runs, but reaches no majority"), "{events:#?}");
+}
+
+#[tokio::test]
+async fn slow_start_does_not_use_up_the_time_of_a_scenario() {
+    let mut scene = Scene::new().await;
+    let meeting = std::sync::Arc::new(tokio::sync::Barrier::new(2));
+    scene.system().meeting = Some(meeting.clone());
+    let handle = scene.run(&[scenario("wait leader as L; kill L; start L; sleep 1ms", A_LONG_WHILE)]);
+    scene.phase(0, Verified).await;
+    tokio::time::sleep(A_LONG_WHILE).await;
+    scene.system().meeting = None;
+    meeting.wait().await;
+    assert_eq!(scene.phase(0, Effect).await, "all 4 steps were done");
+    scene.end(handle).await;
+}
+
+#[tokio::test]
+async fn follower_is_not_the_leader_and_a_removed_one_returns_after_the_leader() {
+    let mut scene = Scene::new().await;
+    let events =
+        scene.run_well(&[scenario("pick 2 followers as A B; others as L; remove A; kill L", FOR_EVER)]).await;
+    assert!(details(&events, Injected)[0].ends_with("L is n1"), "{events:#?}");
+    assert!(details(&events, Healed)[0].contains(" is back"), "{events:#?}");
+}
+
+#[tokio::test]
+async fn scenario_counts_the_nodes_of_other_faults_and_of_repeated_names() {
+    for (other, script) in [
+        (Kind::Pause, "wait leader as L; kill L"),
+        (Kind::Latency, "wait leader as L; kill L; wait new leader as L; kill L"),
+    ] {
+        let mut scene = Scene::new().await;
+        let later = history::ScheduledFault { at: A_WHILE.into(), ..scenario(script, FOR_EVER) };
+        let handle = scene.run_with(
+            &[for_ever(other, if other == Kind::Pause { "nodes n2" } else { "one" }), later],
+            KEEP_QUORUM,
+        );
+        scene.reports(1, Skipped, "no majority would be left").await;
+        scene.end(handle).await;
+    }
+}
+
+#[tokio::test]
 async fn only_a_double_arrow_cuts_the_way_back() {
     let mut scene = Scene::new().await;
     for (cut, links) in [("cut L -> R clients", 3), ("cut L <-> R clients", 6)] {
@@ -119,6 +168,11 @@ async fn scenario_with_an_impossible_step_is_skipped_with_the_reason() {
             "wait leader as L; pick 3 followers as A B C; kill A",
             &[Skipped][..],
             "3 followers are needed, but there are 2",
+        ),
+        (
+            "wait leader as L; cut L -> L",
+            &[Injected, Skipped, Healing, Healed],
+            "there is no link between them",
         ),
         ("needs 5 nodes; wait leader as L; kill L", &[Skipped], "it needs 5 nodes, and there are 3"),
         (

@@ -68,6 +68,8 @@ pub(crate) struct Behaviour {
     pub(crate) members: Option<BTreeSet<NodeId>>,
     /// Whether it confirms removals without making them.
     pub(crate) is_stubborn: bool,
+    /// Whether the others refuse operations.
+    pub(crate) only_leader_changes: bool,
     /// The nodes that list only themselves while all nodes run.
     pub(crate) lonely: Vec<NodeId>,
     /// Whether the next node that is waited for exits meanwhile.
@@ -164,6 +166,10 @@ impl Cluster for FakeCluster {
         }
         if self.system().refuses_until.is_some_and(|end| Instant::now() < end) {
             return Err(RequestError::Refused("the system is busy".to_owned()));
+        }
+        let leads = self.system().leader.as_ref() == Some(node);
+        if self.system().only_leader_changes && !leads {
+            return Err(RequestError::Refused("not the leader".to_owned()));
         }
         let done = match operation {
             Operation::Transfer(to) => {

@@ -107,6 +107,10 @@ impl Cluster for RunCluster {
         self.membership()?.members(&self.peer(asked)?, &nodes).await
     }
 
+    fn lists_linearizably(&self) -> bool {
+        self.target.system().is_none()
+    }
+
     fn arguments_to_join(&self, node: &NodeId, members: &BTreeSet<NodeId>) -> Vec<String> {
         let launch = Launch { joins: Some(members.clone()), ..self.launches[node].clone() };
         self.arguments(self.target.command(&launch).args)

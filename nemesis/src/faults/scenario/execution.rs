@@ -89,13 +89,13 @@ impl Execution<'_> {
             Step::WaitLeads(name) => self.wait_leads(self.only(name)?).await,
             Step::WaitUncommitted(name) => self.wait_uncommitted(self.only(name)?).await,
             Step::WaitEvent(trigger, name) => self.wait_event(*trigger, name).await,
-            Step::Pick(names) => self.pick(names),
+            Step::Pick(names) => self.pick(names, self.cluster.leader().await.as_ref()),
             Step::Others(name) => {
                 require(!self.unnamed().is_empty(), "every node has a name already")?;
                 self.state.names.insert(name.clone(), self.unnamed());
                 Ok(self.state.named_nodes())
             }
-            Step::Links(change, ways) => self.change_links(*change, self.links(ways)?).await,
+            Step::Links(change, ways) => self.change_links(*change, self.links(ways)).await,
             Step::Isolate(names) => {
                 let (nodes, all) = (self.nodes(names), self.cluster.processes().nodes());
                 let links = nodes.iter().flat_map(|node| grudges::isolate(node, &all)).collect();
@@ -159,9 +159,9 @@ impl Execution<'_> {
         }
     }
 
-    fn pick(&mut self, names: &[String]) -> Observed {
+    fn pick(&mut self, names: &[String], leader: Option<&NodeId>) -> Observed {
         let mut free = self.unnamed();
-        free.retain(|node| self.state.leader.as_ref() != Some(node));
+        free.retain(|node| ![self.state.leader.as_ref(), leader].contains(&Some(node)));
         self.state.rng.shuffle(&mut free);
         let (needed, found) = (names.len(), free.len());
         require(needed <= found, &format!("{needed} followers are needed, but there are {found}"))?;
@@ -170,6 +170,7 @@ impl Execution<'_> {
     }
 
     async fn change_links(&mut self, change: LinkChange, changed: BTreeSet<Link>) -> Observed {
+        require(!changed.is_empty(), "there is no link between them")?;
         let (links, over) = (self.cluster.links(), Vec::from_iter(changed));
         let mut impose = |rule| {
             over.iter().for_each(|link| links.impose(self.id, link, rule));
@@ -305,12 +306,19 @@ impl Execution<'_> {
 
     /// Undoes everything. Idempotent.
     pub(super) async fn heal(&mut self) -> Observed {
+        self.state.held = None;
         let mut healed = vec![self.heal_links().await?];
         let (processes, mut nodes) = (self.cluster.processes(), self.cluster.processes().nodes());
         for node in &nodes {
             let Some(identity) = self.state.node(node).paused.take() else { continue };
             let _lock = processes.lock(node).await?;
             healed.push(resume(processes, node, identity).await?);
+        }
+        // A change of members needs a majority.
+        let is_down = |node: &ChangedNode| node.is_down && node.away.is_none();
+        for node in nodes.iter().filter(|node| self.state.nodes.get(node).is_some_and(is_down)) {
+            let _lock = processes.lock(node).await?;
+            start(self.cluster, node).await?;
         }
         // Removed nodes come first: a majority may need some of the nodes that were only requested to be removed.
         let away = nodes.iter().filter(|node| self.state.node(node).away.is_some());
@@ -343,7 +351,7 @@ impl Execution<'_> {
         self.cluster.processes().nodes().into_iter().filter(|node| named.contains(&node)).collect()
     }
 
-    fn links(&self, ways: &Ways) -> Result<BTreeSet<Link>, FaultError> {
+    fn links(&self, ways: &Ways) -> BTreeSet<Link> {
         let ends = |side: &[String]| {
             let clients = side.iter().any(|name| name == CLIENTS).then_some(Endpoint::Clients);
             self.nodes(side).into_iter().map(Endpoint::Node).chain(clients)
@@ -355,7 +363,7 @@ impl Execution<'_> {
                 links.extend(ways.and_back.then(|| Link::new(to, from.clone())));
             }
         }
-        require(!links.is_empty(), "there is no link between them").and(Ok(links))
+        links
     }
 
     /// Locks the process of a node. Another script may hold the lock until its heal, and wait for a node that this one

@@ -22,7 +22,7 @@ use crate::faults::description::{Argument, Description, Need, resolve};
 use crate::links::FaultId;
 use crate::network::affected_links::all_links;
 use crate::network::link_probes;
-use crate::selection::quorum::minority;
+use crate::selection::quorum::{minority, reaches_majority};
 use crate::{Cluster, Endpoint, Kind, Link, Nemesis};
 use execution::{Execution, State};
 use script::{Line, Step};
@@ -166,10 +166,14 @@ impl Fault for Scenario {
         if nodes.len() < needed {
             return Err(Skip(format!("it needs {needed} nodes, and there are {}", nodes.len())));
         }
-        let leaves_quorum = script.harms(nodes.len()) <= minority(nodes.len());
+        // Those of other faults, and of an earlier round that is not over.
+        let restarting = cluster.processes().restarting();
+        let absent =
+            nodes.iter().filter(|node| restarting.contains(node) || !reaches_majority(cluster, node));
+        let leaves_quorum = script.harms(nodes.len()) + absent.count() <= minority(nodes.len());
         let mut fault =
             Self { id: request.id, script, state: State::new(request.seed), done: 0, halted: None };
-        let opening = Activity::until(Instant::now() + cluster.election_timeout() * OPENING_UNITS);
+        let opening = opening(cluster);
         while !fault.next().step.changes() {
             let done = fault.step(cluster, &opening).await;
             done.map_err(|error| Skip(format!("`{}`: {error}", fault.next().text)))?;
@@ -185,7 +189,7 @@ impl Fault for Scenario {
             links.extend(nodes.iter().flat_map(|node| Link::both(Endpoint::Clients, node)));
         }
         link_probes::all_pass(cluster.links(), &links).await?;
-        self.step(cluster, &Activity::default()).await
+        self.step(cluster, &opening(cluster)).await
     }
 
     async fn while_active(&mut self, cluster: &dyn Cluster, activity: &Activity) -> Result<(), FaultError> {
@@ -216,6 +220,10 @@ impl Fault for Scenario {
     }
 }
 
+fn opening(cluster: &dyn Cluster) -> Activity {
+    Activity::until(Instant::now() + cluster.election_timeout() * OPENING_UNITS)
+}
+
 impl Scenario {
     fn next(&self) -> &Line {
         &self.script.steps[self.done]
@@ -224,7 +232,9 @@ impl Scenario {
     /// Performs the next step; returns a description of what was observed.
     async fn step(&mut self, cluster: &dyn Cluster, activity: &Activity) -> Result<String, FaultError> {
         let Line { step, text } = &self.script.steps[self.done];
+        let begin = Instant::now();
         let seen = Execution { id: self.id, state: &mut self.state, cluster, activity }.perform(step).await?;
+        activity.extend(step.overrun(begin.elapsed()));
         self.done += 1;
         Ok(format!("{text}: {seen}"))
     }

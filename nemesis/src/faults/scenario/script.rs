@@ -237,7 +237,11 @@ impl Script {
                 || sizes.iter().zip(0..).filter(|(_, bit)| set & (1 << bit) != 0).map(|(name, _)| name);
             let spared = |name: &String| name != CLIENTS && harmed().all(|(other, _)| other != name);
             let is_enough = self.steps.iter().all(|line| line.step.spares(&spared));
-            is_enough.then(|| harmed().map(|(_, size)| size).sum())
+            // A name that is given again may stand for another node.
+            let times = |name| {
+                self.steps.iter().filter(|line| line.step.gives().iter().any(|given| given == name)).count()
+            };
+            is_enough.then(|| harmed().map(|(name, size)| size * times(name)).sum())
         };
         (0..1 << sizes.len()).filter_map(size_if_enough).fold(nodes, usize::min)
     }
@@ -261,6 +265,15 @@ impl Step {
             Self::WaitLeader { name, .. } | Self::WaitEvent(_, name) | Self::Others(name) => from_ref(name),
             Self::Pick(names) => names,
             _ => &[],
+        }
+    }
+
+    /// How much longer than planned it took for a reason that no plan knows: how fast the system starts and stops.
+    pub(crate) fn overrun(&self, took: Duration) -> Duration {
+        match self {
+            Self::Process(..) | Self::Heal => took.saturating_sub(START),
+            Self::Members(_) => took.saturating_sub(MEMBERS),
+            _ => Duration::ZERO,
         }
     }
 
