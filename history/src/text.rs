@@ -4,6 +4,9 @@ use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
 
+/// How the error of an operation begins that the workload gave up, although the system answered every request.
+pub const DECLINED: &str = "declined: ";
+
 /// How much of a line is quoted.
 const QUOTED_CHARS: usize = 160;
 /// How much of a log counts as its end.

@@ -21,6 +21,13 @@ pub enum Completion {
     Info(String),
 }
 
+impl Completion {
+    /// Whether it took effect.
+    pub fn is_ok(&self) -> bool {
+        matches!(self, Self::Ok(_))
+    }
+}
+
 history::named_enum! {
     /// How clients read.
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]

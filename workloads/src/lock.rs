@@ -86,7 +86,7 @@ mod tests {
     #[test]
     fn only_the_holder_releases_a_lock_and_refusals_use_no_token() {
         let (mut store, key) = (Store::default(), || "m0".to_owned());
-        let not_held = Completion::Fail("not held: it was not acquired".into());
+        let not_held = Completion::Fail("declined: not held: it was not acquired".into());
         for (template, expected) in [
             (release(key(), 1), not_held.clone()),
             (acquire(key(), 1), Completion::Ok(json!(1))),

@@ -31,7 +31,7 @@ pub(crate) const LONG_FORK: Simple = Simple {
         ..Properties::default()
     },
     template,
-    // Elements are never removed, so the first groups show a loss as well as the last.
+    // A sample of old elements. The loss of the newest ones contradicts no order; `set` finds it.
     final_templates: |_| (0..FINAL_GROUPS).map(read).collect(),
 };
 

@@ -4,6 +4,7 @@
 //! atomic by the target's own guarded transactions: it depends only on the values that it read, and the guards expect these
 //! values when it writes. If a concurrent update came first, nothing is written, and the update starts over.
 
+use history::text::DECLINED;
 use serde_json::Value;
 
 use crate::client::ask;
@@ -85,7 +86,7 @@ impl Update {
             };
             let (steps, result) = match (self.decide)(self, &found) {
                 Decision::Observe(value) => return Ok(value),
-                Decision::Refuse(why) => return Err(Completion::Fail(why.to_owned())),
+                Decision::Refuse(why) => return Err(Completion::Fail(format!("{DECLINED}{why}"))),
                 Decision::Change(steps, result) => (steps, Some(result)),
                 Decision::Take(steps) => (steps, None),
             };
@@ -95,7 +96,7 @@ impl Update {
                 return Ok(result.unwrap_or_else(|| done[0][2].clone()));
             }
         }
-        Err(Completion::Fail(format!("concurrent updates came first {ATTEMPTS} times")))
+        Err(Completion::Fail(format!("{DECLINED}concurrent updates came first {ATTEMPTS} times")))
     }
 }
 

@@ -1,7 +1,8 @@
 //! Checks how long the system was unavailable: while active faults left a majority, and after faults were
 //! healed.
 //!
-//! All functions count; an operation is served when it ends `ok`. The limits are those that the system
+//! All functions count; an operation is served when it ends `ok`. The exceptions are operations of a log that only
+//! change its client, and those that the workload gave up after the system had answered. The limits are those that the system
 //! guarantees.
 //!
 //! * `unavailable`: a fault was active that left a connected majority, and for longer than the limit no
@@ -18,6 +19,7 @@
 
 use std::time::Duration;
 
+use history::text::DECLINED;
 use history::{FaultPhase, History, NameId, Nanos, Operation, Operations, Outcome, RunEvent};
 use rustc_hash::FxHashSet;
 
@@ -65,7 +67,7 @@ pub fn successful_share(least: f64, history: &History, events: &[RunEvent], budg
             return Ok(Some("the load is not over".to_owned()));
         }
         let is_stalled = |begin, end| 2 * stalled(&stalls, begin, end).0 > (end - begin).0;
-        let counted = (0..operations.len()).filter(|at| !is_stalled(text.begin(*at), text.end(*at)));
+        let counted = requests(operations).filter(|at| !is_stalled(text.begin(*at), text.end(*at)));
         let (ok, others): (Vec<usize>, _) = counted.partition(|at| operations.outcome(*at) == Outcome::Ok);
         let (ok, all) = (ok.len() as u64, (ok.len() + others.len()) as u64);
         let share = format!("{} of {} operations succeeded", grouped(ok), grouped(all));
@@ -120,6 +122,18 @@ pub fn longest_silence(nodes: usize, history: &History, events: &[RunEvent]) -> 
     gaps.map(|gap| (gap.from, gap.to)).filter(|(from, to)| from < to).max_by_key(|(from, to)| *to - *from)
 }
 
+/// The positions of the operations that show whether the system is available.
+fn requests(operations: &Operations) -> impl Iterator<Item = usize> {
+    let names = operations.names();
+    let of_client = ["assign", "crash"].map(|function| names.find("poll").and(names.find(function)));
+    let is_declined = |at: usize| {
+        operations.outcome(at) == Outcome::Fail
+            && operations.get(at).error.is_some_and(|error| error.starts_with(DECLINED))
+    };
+    (0..operations.len())
+        .filter(move |at| !of_client.contains(&Some(operations.function(*at))) && !is_declined(*at))
+}
+
 /// The times of requests and of served operations.
 struct Service {
     load: (Nanos, Nanos),
@@ -165,7 +179,7 @@ impl Gap {
 impl Service {
     fn read(operations: &Operations, events: &[RunEvent]) -> Result<Self, CheckError> {
         let (mut asked, mut served) = (Vec::new(), Vec::new());
-        for at in 0..operations.len() {
+        for at in requests(operations) {
             asked.push(operations.call(at));
             served.extend(completion(operations, at)?.map(|end| (end, at)));
         }

@@ -9,12 +9,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use history::text::DECLINED;
 use history::{Event, Nanos, NodeId, Process};
 use nemesis::OpenOperations;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use workloads::generator::{Pace, caught_up};
+use workloads::log::Action;
 use workloads::template::Observed;
 use workloads::{Client, Completion, Feature, Invocation, Template, Workload};
 
@@ -93,9 +95,14 @@ impl Load {
                 }
                 continue;
             };
-            let is_served = session.perform(invocation, intended, false).await;
+            let is_local = matches!(invocation, Invocation::Log(Action::Assign(_) | Action::Crash));
+            let completion = session.perform(invocation, intended, false).await;
             let now = self.recorder.clock.now();
-            if is_served {
+            if is_local {
+                continue;
+            }
+            if completion.is_ok() || matches!(completion, Completion::Fail(why) if why.starts_with(DECLINED))
+            {
                 if home.served(now) {
                     session.go_to(home.node().clone());
                 }
@@ -170,8 +177,8 @@ impl Session {
         matches!(invocation, Invocation::Request(request) if self.client.has_nothing_for(request))
     }
 
-    /// Performs one operation; returns whether it ended `ok`. After an unknown outcome the process is replaced.
-    async fn perform(&mut self, invocation: Invocation, intended: Nanos, is_final: bool) -> bool {
+    /// Performs one operation. After an unknown outcome the process is replaced.
+    async fn perform(&mut self, invocation: Invocation, intended: Nanos, is_final: bool) -> Completion {
         let invocation = invocation.for_target(&self.load.offers);
         let clock = self.load.recorder.clock;
         let recorded = |time, intended, event| Event {
@@ -187,18 +194,18 @@ impl Session {
         let writes = !invocation.is_read();
         let open = self.load.operations.begin(Process(self.process), &self.home, writes);
         let completion = invocation.perform(&mut *self.client).await;
-        open.end(matches!(completion, Completion::Ok(_)));
+        open.end(completion.is_ok());
         let completed = recorded(clock.now(), None, invocation.completed(&completion));
         self.load.recorder.client(completed).await;
         self.observed.learn(&invocation, &completion);
         match completion {
-            Completion::Ok(_) => return true,
+            Completion::Ok(_) => return completion,
             Completion::Fail(_) => {}
             Completion::Info(_) => self.process += self.load.process_stride,
         }
         // The old connection may be in any state.
         self.client = (self.load.connect)(&self.home, self.follow_hints);
-        false
+        completion
     }
 
     /// Performs operations in order, each until it is answered or the attempts are used up; returns whether all were answered.
@@ -210,7 +217,7 @@ impl Session {
             while attempts < PATIENT_ATTEMPTS && parts < MOST_PARTS {
                 let intended = load.recorder.clock.now();
                 let Some(invocation) = self.observed.resolve(template) else { break };
-                answered = *stop.borrow() || self.perform(invocation, intended, is_final).await;
+                answered = *stop.borrow() || self.perform(invocation, intended, is_final).await.is_ok();
                 if answered && (*stop.borrow() || !self.observed.may_have_more()) {
                     break;
                 } else if answered {
@@ -238,7 +245,7 @@ impl Session {
                 if *stop.borrow() {
                     return;
                 }
-                let is_answered = self.perform(invocation, load.recorder.clock.now(), true).await;
+                let is_answered = self.perform(invocation, load.recorder.clock.now(), true).await.is_ok();
                 if !is_answered && Instant::now() > deadline {
                     return;
                 }

@@ -175,3 +175,26 @@ fn nothing_is_decided_during_the_load_and_stalls_do_not_count() {
     assert_eq!(outcome(stall(2000, 600)), CheckOutcome::Valid);
     assert_eq!(outcome(stall(2000, 400)), CheckOutcome::Violation);
 }
+
+#[test]
+fn only_requests_to_the_system_count() {
+    let (mut rows, time) = (client(&[1000, 5000, 5100]), |millis| Nanos::from_millis(millis).0);
+    for (process, function, outcome, end) in
+        [(2, "poll", Outcome::Ok, 500), (3, "assign", Outcome::Ok, 3000), (4, "crash", Outcome::Info, 3000)]
+    {
+        rows.push(process, (function, Value::Null), (outcome, Value::Null), (time(end - 1), time(end)));
+    }
+    let (mut history, events, budget) = (rows.history(), events(true, &[]), Budget::default());
+    let declined = Operation {
+        index: 99,
+        outcome: Outcome::Fail,
+        error: Some(format!("{DECLINED}not held")),
+        ..history.operations.get(0)
+    };
+    history.operations.push(&declined);
+    assert_eq!(successful_share(1.0, &history, &events, &budget).result.outcome, CheckOutcome::Valid);
+    assert_eq!(
+        availability(LIMITS, &history, &events, &budget).unwrap().result.outcome,
+        CheckOutcome::Violation
+    );
+}
