@@ -69,7 +69,8 @@ pub(crate) fn exact<T>(
 }
 
 /// Puts integers of more than 64 bits between quotes, because a JSON parser rounds them. They are text, as in EDN.
-pub(crate) fn with_long_integers_as_text(json: &str) -> String {
+#[doc(hidden)]
+pub fn with_long_integers_as_text(json: &str) -> String {
     let (mut result, mut rest) = (String::with_capacity(json.len() + 2), json);
     while let Some(start) = rest.find(|c: char| c == '"' || c == '-' || c.is_ascii_digit()) {
         let (before, token) = rest.split_at(start);

@@ -37,6 +37,10 @@ const HEARTBEAT_MS: u64 = 50;
 const ELECTION_MS: u64 = 500;
 /// The log is compacted after so many entries, so that short runs also cover that. The default is 10,000 or more.
 const SNAPSHOT_ENTRIES: u64 = 500;
+/// Older revisions are compacted every five minutes.
+const KEPT_REVISIONS: u64 = 100_000;
+/// The most that etcd's documentation suggests.
+const QUOTA_BYTES: u64 = 8 << 30;
 /// A member that lacks more entries than this gets a snapshot. The default is 5000.
 const KEPT_ENTRIES: u64 = 100;
 /// The setting of 3.5.14 and later, and its name since 3.6. Versions without it ignore the variable, but would reject an option.
@@ -114,6 +118,10 @@ impl Target for Etcd {
             // Its purpose is to protect the quorum, and the nemesis does that itself.
             ("strict-reconfig-check", "false".to_owned()),
             ("snapshot-count", SNAPSHOT_ENTRIES.to_string()),
+            // By default etcd keeps every revision, and refuses all writes at 2 GiB, which a load reaches within hours.
+            ("auto-compaction-mode", "revision".to_owned()),
+            ("auto-compaction-retention", KEPT_REVISIONS.to_string()),
+            ("quota-backend-bytes", QUOTA_BYTES.to_string()),
             ("logger", "zap".to_owned()),
         ];
         let args = settings.into_iter().map(|(name, value)| format!("--{name}={value}")).collect();

@@ -125,6 +125,21 @@ fn messages_that_still_arrive_are_not_lost() {
     run(Valid, &program, "--workload broadcast --nodes 1");
 }
 
+#[test]
+fn late_messages_of_a_log_and_long_identifiers_are_correct() {
+    let program = ALONE
+        .replace("import json, sys", "import json, sys, time")
+        .replace("= len(seen)", "= 2**100 + len(seen)");
+    let program =
+        program.replace(r#"log.append(body["msg"])"#, r#"log.append((body["msg"], time.time() + 0.3))"#);
+    let program = program.replace(
+        "at, value in enumerate(logs.get(key, []))",
+        "at, (value, due) in enumerate(logs.get(key, [])) if due < time.time()",
+    );
+    run(Valid, &program, "--workload unique-ids --nodes 1");
+    run(Valid, &program, "--workload kafka --nodes 1 --rate 200 --availability total");
+}
+
 /// One node is a correct system. Two that do not talk are none, and the first sentence names what shows it.
 #[test]
 fn nodes_that_do_not_talk_are_a_violation_of_every_workload() {

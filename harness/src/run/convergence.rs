@@ -27,7 +27,7 @@ const PATIENCE: Duration = Duration::from_secs(12);
 /// The most time in all.
 const LIMIT: Duration = Duration::from_secs(120);
 /// The time without reads.
-const WITHOUT_READS: Duration = Duration::from_secs(10);
+pub(super) const WITHOUT_READS: Duration = Duration::from_secs(10);
 /// The pause between two rounds of reads …
 const PAUSE: Duration = Duration::from_millis(50);
 /// … and the same as a multiple of the time of the last round.
@@ -127,7 +127,7 @@ fn is_valid(workload: &dyn Workload, mut history: History, reads: Vec<Operation>
     checked.map_or(true, |findings| findings.iter().all(|found| found.result.outcome == CheckOutcome::Valid))
 }
 
-/// Empties the queues until nothing is missing, the limit is over, or the run is stopped.
+/// Empties the queues, or polls the logs, until nothing is missing, the limit is over, or the run is stopped.
 ///
 /// A message that a client held when it failed returns to its queue only after some time, and a queue may need time to elect a leader.
 /// So a round that finds something missing is followed by another one. All operations are recorded, because each takes a message.

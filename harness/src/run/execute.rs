@@ -12,6 +12,7 @@ use targets::{ClientOptions, Executable, Replica};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
+use workloads::Feature;
 
 use super::cluster::RunCluster;
 use super::convergence::{self, empty_queues};
@@ -339,6 +340,18 @@ impl Run<'_> {
         let sessions = nodes.map(|(i, node)| Session::open(load.clone(), load.workers + i, node, true));
         if load.workload.properties().is_emptied {
             return empty_queues(load, sessions.collect(), &history, limit, halted, templates).await;
+        }
+        // In Maelstrom's protocol a message of a log may become visible late.
+        if cluster.links.are_routed() && load.workload.properties().native == Some(Feature::Logs) {
+            return empty_queues(
+                load,
+                sessions.collect(),
+                &history,
+                convergence::WITHOUT_READS,
+                halted,
+                templates,
+            )
+            .await;
         }
         let read = |mut session: Session| {
             let (templates, halted) = (templates.clone(), halted.clone());

@@ -23,6 +23,7 @@ use super::{Call, Function, Table, Values, is_constant, names};
 use crate::http::{self, Answer, RESERVED, unreadable};
 use crate::sized;
 use crate::template::{Secrets, Template};
+use history::canonical::with_long_integers_as_text;
 
 /// The headers of all requests.
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -334,7 +335,7 @@ impl Place {
     /// What is there: any JSON, or a text.
     fn find(&self, body: &[u8]) -> Option<Value> {
         let text = std::str::from_utf8(body).ok()?.trim();
-        let json = serde_json::from_str::<Value>(text);
+        let json = serde_json::from_str::<Value>(&with_long_integers_as_text(text));
         let Some(pointer) = &self.pointer else {
             return Some(json.unwrap_or_else(|_| text.into()));
         };

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use history::NodeId;
+use history::canonical::with_long_integers_as_text;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -87,7 +88,7 @@ impl MaelstromClient {
                 return Err(Exchange::NoAnswer(format!("{} ended", self.node)));
             }
             line.trim_end().clone_into(&mut self.transcript.received);
-            let answer = serde_json::from_str(&line);
+            let answer = serde_json::from_str(&with_long_integers_as_text(&line));
             let Message { body } = answer.map_err(|error| Exchange::Unreadable(error.to_string()))?;
             // Without a number it was reported as a mistake.
             let Some(answered) = body.get("in_reply_to") else { continue };
@@ -200,7 +201,8 @@ fn shaped(name: &str, shape: Shape, value: Value) -> Result<Value, String> {
 /// The messages of all keys as `[key, offset, message]`.
 fn polled(messages: &Value) -> Option<Value> {
     let mut polled = Vec::new();
-    for (key, messages) in messages.as_object()? {
+    // Go writes an empty list as `null`.
+    for (key, messages) in messages.as_object()?.iter().filter(|(_, messages)| !messages.is_null()) {
         for message in messages.as_array()? {
             polled.push(json!([key, message.get(0)?, message.get(1)?]));
         }
@@ -276,7 +278,7 @@ mod tests {
             (
                 Request::Poll { positions: [("p1".into(), 2), ("p2".into(), 0)].into() },
                 json!({"type": "poll", "offsets": {"p1": 2, "p2": 0}}),
-                json!({"type": "poll_ok", "msgs": {"p1": [[2, 9], [4, 5]]}}),
+                json!({"type": "poll_ok", "msgs": {"p1": [[2, 9], [4, 5]], "p2": null}}),
                 json!([["p1", 2, 9], ["p1", 4, 5]]),
             ),
             (

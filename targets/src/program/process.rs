@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
+use history::canonical::with_long_integers_as_text;
 use history::text::{last_message, quoted};
 use serde::de::DeserializeOwned;
 use serde_json::error::Category;
@@ -159,12 +160,15 @@ pub(super) fn parse<T: DeserializeOwned>(
     line: &[u8],
     invalid: impl FnOnce(String) -> ProgramError,
 ) -> Result<T, ProgramError> {
-    serde_json::from_slice(line).map_err(|error| match error.classify() {
-        // The position is that of a single line, which is quoted.
-        Category::Data => {
-            let reason = error.to_string();
-            invalid(reason.rsplit_once(" at line ").map_or(&*reason, |(reason, _)| reason).to_owned())
+    let exact = std::str::from_utf8(line).map(with_long_integers_as_text);
+    serde_json::from_slice(exact.as_ref().map_or(line, String::as_bytes)).map_err(|error| {
+        match error.classify() {
+            // The position is that of a single line, which is quoted.
+            Category::Data => {
+                let reason = error.to_string();
+                invalid(reason.rsplit_once(" at line ").map_or(&*reason, |(reason, _)| reason).to_owned())
+            }
+            _ => ProgramError::NoJson(quoted(line)),
         }
-        _ => ProgramError::NoJson(quoted(line)),
     })
 }

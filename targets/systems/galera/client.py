@@ -9,7 +9,7 @@ from functools import partial
 
 import pymysql
 from mysql_commands import Session, connect, execute, functions
-from shakedown_client import NotDone, Operation, serve
+from shakedown_client import Disconnected, NotDone, Operation, serve
 
 ADDRESS, PORT, LOCK = sys.argv[1:]
 
@@ -28,7 +28,10 @@ def perform(function: Callable[[Session, Operation], object], session: Session, 
             # A node that loses the cluster during a commit cannot tell whether others have the transaction. If a conflict
             # aborted it as well, the error is a deadlock. Such a node refuses this read, which leaves the outcome unknown.
             execute(session, "select 1 from members limit 1")
-        if code == NOT_READY or code in ROLLED_BACK:
+        if code == NOT_READY:
+            # It refuses a rollback too, and the next `begin` on this connection would commit the open transaction.
+            raise Disconnected(str(error)) from error
+        if code in ROLLED_BACK:
             raise NotDone(str(error)) from error
         raise
 

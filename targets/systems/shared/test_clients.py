@@ -179,7 +179,7 @@ class MySql(unittest.TestCase):
     def outcome(self, system: str, operation: shakedown_client.Operation, *results: object, commit: object = None) -> object:
         """The type of the answer if the statements and the commit have these results."""
         pymysql = MagicMock(MySQLError=self.ERROR)
-        session = pymysql.connect.return_value
+        session = self.session = pymysql.connect.return_value
         session.cursor.return_value.execute.side_effect = results
         session.commit.side_effect = commit
         drivers = {"pymysql": pymysql, "pymysql.constants": MagicMock(), "pymysql.cursors": MagicMock()}
@@ -198,6 +198,7 @@ class MySql(unittest.TestCase):
         self.assertEqual(self.outcome("galera", CAS, deadlock, 1), "fail")
         self.assertEqual(self.outcome("galera", CAS, deadlock, not_ready), "info")
         self.assertEqual(self.outcome("galera", CAS, not_ready), "fail")
+        self.session.close.assert_called_once()
 
 
 class RabbitMq(unittest.TestCase):
