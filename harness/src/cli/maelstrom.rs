@@ -4,7 +4,7 @@
 use clap::Parser;
 
 use super::run;
-use crate::exit::usage;
+use crate::exit::{self, usage};
 use crate::plan::arguments::{explained, typed_time};
 use crate::plan::quoted;
 
@@ -53,6 +53,8 @@ struct Test {
     availability: Option<String>,
     #[arg(long)]
     consistency_models: Option<String>,
+    #[arg(long, default_value_t = 1)]
+    test_count: u32,
     #[command(flatten)]
     unused: Unused,
     /// Arguments of the program. Options belong behind `--`, so that a misspelled one is an error.
@@ -81,7 +83,7 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     for (typed, word) in args.words.iter().zip(&words).filter(|(typed, word)| typed != word) {
         eprintln!("{:>12} `{typed}`, which has a long dash, to `{word}`", "Corrected");
     }
-    let arguments = match words.split_first() {
+    let (arguments, times) = match words.split_first() {
         Some((command, options)) if command == "test" => translated(options)?,
         Some((command, _)) if command == "serve" => {
             return Err(usage(
@@ -92,7 +94,8 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     };
     let command: Vec<String> = arguments.iter().map(|word| quoted(word)).collect();
     eprintln!("{:>12} shakedown run {}", "Running", command.join(" "));
-    run::line(&arguments)
+    let mut codes = (0..times.max(1)).map(|_| run::line(&arguments));
+    codes.find(|code| !matches!(code, Ok(exit::VALID))).unwrap_or(Ok(exit::VALID))
 }
 
 /// An option with the dashes of a keyboard. Other words are not changed.
@@ -106,10 +109,13 @@ fn with_short_dashes(word: &str) -> String {
     format!("{}{name}", if is_short { "-" } else { "--" })
 }
 
-/// The arguments of `shakedown run` for options of `maelstrom test`.
-fn translated(options: &[String]) -> anyhow::Result<Vec<String>> {
+/// The arguments of `shakedown run` for options of `maelstrom test`, and the number of runs.
+fn translated(options: &[String]) -> anyhow::Result<(Vec<String>, u32)> {
     let words = std::iter::once("test").chain(options.iter().map(String::as_str));
     let test = Test::try_parse_from(words).map_err(|error| explained(&error))?;
+    if test.rate == Some(0.0) {
+        return Err(usage("--rate 0: a run without requests checks nothing; use --rate 1"));
+    }
     let program = test.bin.ok_or_else(|| usage("maelstrom test: name your program with --bin PATH"))?;
     let program = if program.contains('/') { program } else { format!("./{program}") };
     let nodes = test.node_count.or((!test.nodes.is_empty()).then_some(test.nodes.len()));
@@ -129,7 +135,7 @@ fn translated(options: &[String]) -> anyhow::Result<Vec<String>> {
     ];
     let typed = options.into_iter().filter_map(|(name, value)| Some([format!("--{name}"), value?]));
     let own = test.args.into_iter().map(|argument| format!("--node-arg={argument}"));
-    Ok(std::iter::once(program).chain(typed.flatten()).chain(own).collect())
+    Ok((std::iter::once(program).chain(typed.flatten()).chain(own).collect(), test.test_count))
 }
 
 fn time(milliseconds: f64) -> String {
@@ -149,7 +155,7 @@ mod tests {
 
     fn arguments(line: &str) -> String {
         let options: Vec<String> = line.split(' ').map(with_short_dashes).collect();
-        translated(&options).unwrap().join(" ")
+        translated(&options).unwrap().0.join(" ")
     }
 
     #[test]
@@ -172,7 +178,7 @@ mod tests {
                 "./t --workload txn-rw-register --nodes 2 --time-limit 20s --rate 1000 --concurrency 2n --nemesis partition --isolation read-committed --availability total",
             ),
             (
-                "--nodes a,b,c --log-stderr --bin ./kv --key-count 5 --nemesis-interval 5 -- --port 1",
+                "--nodes a,b,c --log-stderr --bin ./kv --key-count 5 --test-count 2 --nemesis-interval 5 -- --port 1",
                 "./kv --workload lin-kv --nodes 3 --nemesis-interval uniform:5s..15s --node-arg=--port --node-arg=1",
             ),
         ];

@@ -123,7 +123,9 @@ impl Server {
     }
 
     fn line(&self, release: &str, folder: &Path) -> String {
-        self.install.replace("{version}", release).replace("{folder}", &folder.display().to_string())
+        self.install
+            .replace("{version}", release)
+            .replace("{folder}", &crate::plan::quoted(&folder.to_string_lossy()))
     }
 }
 

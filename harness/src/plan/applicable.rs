@@ -19,9 +19,19 @@ pub(crate) const SHARED_SET: &str =
 
 /// Checks a plan whose schedule is not made yet.
 pub(super) fn check(plan: &Plan) -> anyhow::Result<()> {
-    let rules = [external, clients, target_options, network, fault_options, messages, described];
+    let rules = [external, clients, keys, target_options, network, fault_options, messages, described];
     rules.iter().try_for_each(|rule| rule(plan)).map_err(usage)?;
     plan.nemesis.iter().try_for_each(|nemesis| operation(&*plan.target, nemesis))
+}
+
+fn keys(plan: &Plan) -> anyhow::Result<()> {
+    let has_keys = || (0..100).any(|i| !plan.workload.template(plan.seed, 0, 1, i).keys().is_empty());
+    ensure!(
+        plan.options.keys.is_empty() || has_keys(),
+        "--keys: the operations of `{}` have none",
+        plan.workload.name()
+    );
+    Ok(())
 }
 
 /// Options that need processes of the run, for a cluster that runs already; and the other way round.
@@ -226,6 +236,11 @@ pub(super) fn is_judged(target: &dyn Target, workload: &dyn Workload) -> bool {
 /// Faults and options of single messages, for a target whose nodes have connections. It may say where a message begins.
 fn messages(plan: &Plan) -> anyhow::Result<()> {
     if plan.net() == Net::Router {
+        let wipes = plan.nemesis.iter().any(|nemesis| nemesis.kind() == Kind::Wipe);
+        ensure!(
+            !wipes,
+            "--nemesis wipe: Maelstrom's protocol does not tell when a node has caught up; use kill"
+        );
         return Ok(());
     }
     if let Some(nemesis) = plan.nemesis.iter().find(|nemesis| nemesis.kind().needs_framing()) {

@@ -28,6 +28,7 @@ use crate::exit::usage;
 const TIME_LIMIT: Duration = Duration::from_secs(24 * 3600);
 /// Operations per second that one machine can record.
 const RATE_LIMIT: f64 = 1e6;
+const LEAST_RATE: f64 = 0.001;
 
 /// The options of `run`. Those whose value the plan takes as it is are [`Options`]; the defaults of the others depend on each
 /// other.
@@ -225,9 +226,9 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
         return Err(usage(format!("--nodes {nodes}: `{name}` can have between 1 and {most}")));
     }
     let rate = args.rate.unwrap_or(workload.default_rate());
-    if !(0.0..=RATE_LIMIT).contains(&rate) {
+    if rate != 0.0 && !(LEAST_RATE..=RATE_LIMIT).contains(&rate) {
         return Err(usage(format!(
-            "--rate {rate}: must be between 0 and {RATE_LIMIT} operations per second"
+            "--rate {rate}: must be between {LEAST_RATE} and {RATE_LIMIT} operations per second, or 0 for no limit"
         )));
     }
     ensure!(!args.time_limit.is_zero(), usage("--time-limit: must be at least 1ms"));
