@@ -18,7 +18,7 @@ use history::Outcome;
 use self::ring::{Arrow, Place, Ring};
 use crate::diagram::{Diagram, WIDE};
 use crate::svg::{Anchor, Svg, bold_width, text_width};
-use crate::text::{printable, shortened, span};
+use crate::text::{abridged, printable, shortened, span};
 
 /// The height of a box above its micro-operations, of each micro-operation, and below them.
 const HEADER: f64 = 30.0;
@@ -183,11 +183,12 @@ fn fit_value(value: &str, limit_px: f64, width: fn(&str) -> f64) -> String {
 
 /// Shortens a key or value of the history.
 fn short(text: &str, characters: usize) -> String {
-    shortened(&printable(text), characters)
+    abridged(&printable(text), characters)
 }
 
-/// Shortens a text to a width.
+/// Shortens a sentence or a name to a width.
 fn fit(text: &str, limit_px: f64, width: fn(&str) -> f64) -> String {
-    let mut shorter = (1..=text.chars().count()).rev().map(|characters| shortened(text, characters));
+    let cut = if text.contains(' ') { shortened } else { abridged };
+    let mut shorter = (1..=text.chars().count()).rev().map(|characters| cut(text, characters));
     shorter.find(|shown| width(shown) <= limit_px).unwrap_or_else(|| shortened(text, 0))
 }

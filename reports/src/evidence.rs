@@ -5,7 +5,7 @@ use history::{Operation, Outcome};
 use serde_json::Value;
 
 use crate::op;
-use crate::text::{shortened, value};
+use crate::text::{abridged, shortened, value};
 
 /// How many values of an observation are named.
 const MAX_VALUES: usize = 3;
@@ -21,9 +21,9 @@ pub(crate) fn is_wrong(anomaly: &Anomaly, operation: &Operation) -> bool {
 /// What the result of an operation of the proof shows: `has 246`, `lacks 246`.
 pub(crate) fn observed(anomaly: &Anomaly, operation: &Operation) -> Option<String> {
     let observation = anomaly.observations.iter().find(|seen| seen.operation == operation.index)?;
-    let parts = [("has", &observation.has), ("lacks", &observation.lacks)];
+    let parts = [("lacks", &observation.lacks), ("has", &observation.has)];
     let part = |(verb, values): (&str, &Vec<String>)| {
-        let named = values.iter().take(MAX_VALUES).map(|value| shortened(value, VALUE_CHARACTERS));
+        let named = values.iter().take(MAX_VALUES).map(|value| abridged(value, VALUE_CHARACTERS));
         let more = if values.len() > MAX_VALUES { ", …" } else { "" };
         (!values.is_empty()).then(|| format!("{verb} {}{more}", named.collect::<Vec<_>>().join(", ")))
     };
@@ -31,15 +31,22 @@ pub(crate) fn observed(anomaly: &Anomaly, operation: &Operation) -> Option<Strin
     (!parts.is_empty()).then(|| parts.join(", "))
 }
 
-/// The same for an operation that is not part of the proof, if its result is a list of values.
+/// The value that an anomaly is about.
+pub(crate) fn subject(anomaly: &Anomaly) -> Option<&str> {
+    let seen = || anomaly.observations.iter();
+    seen().flat_map(|seen| &seen.lacks).chain(seen().flat_map(|seen| &seen.has)).next().map(String::as_str)
+}
+
+/// Whether an operation that is not part of the proof has that value, if its result is a list of values.
 fn observes(anomaly: &Anomaly, operation: &Operation) -> Option<String> {
-    let element = anomaly.observations.iter().flat_map(|seen| seen.has.iter().chain(&seen.lacks)).next()?;
+    // A verdict has only the beginning of a long value, which does not identify it.
+    let element = subject(anomaly).filter(|element| !element.ends_with('…'))?;
     let Value::Array(list) = &operation.output else { return None };
     let is_plain = list.iter().all(|item| !item.is_array() && !item.is_object());
     let is_element = |item: &Value| item.as_str() == Some(element) || value(item) == *element;
     let verb = if list.iter().any(is_element) { "has" } else { "lacks" };
     (is_plain && operation.outcome == Outcome::Ok)
-        .then(|| format!("{verb} {}", shortened(element, VALUE_CHARACTERS)))
+        .then(|| format!("{verb} {}", abridged(element, VALUE_CHARACTERS)))
 }
 
 /// The label of an operation in a drawing. The one that contradicts the others has a cross.

@@ -9,6 +9,8 @@ use std::path::Path;
 
 use checker::events::{merge_ranges, phase};
 use checker::{Anomaly, Verdict};
+use history::Operations;
+use history::sorting::distinct;
 use history::{
     History, Message, Nanos, Operation, Outcome, ReadError, RunEvent, RunInfo, RunPaths, Truncation,
     read_history, read_run_events,
@@ -123,10 +125,10 @@ impl Run {
     }
 }
 
-/// Whether one of the windows of [`Run::fault_windows`] contains a point in time.
-pub(crate) fn is_inside(windows: &[(Nanos, Nanos)], time: Nanos) -> bool {
-    let started = windows.partition_point(|window| window.0 <= time);
-    started > 0 && time < windows[started - 1].1
+/// Whether one of the windows of [`Run::fault_windows`] contains a part of the time from one point to another.
+pub(crate) fn meets(windows: &[(Nanos, Nanos)], from: Nanos, to: Nanos) -> bool {
+    let started = windows.partition_point(|window| window.0 <= to);
+    started > 0 && from < windows[started - 1].1
 }
 
 /// Whether an operation is read-only. All others count as writes when availability is measured.
@@ -135,8 +137,19 @@ pub(crate) fn is_read(operation: &Operation) -> bool {
     let is_read = |step: &Value| step[0] == "r" || step[0] == "poll";
     f.starts_with("read")
         || f.starts_with("get")
-        || matches!(f, "scan" | "list" | "poll" | "peek" | "watch" | "leader" | "members")
+        || matches!(f, "scan" | "list" | "poll" | "assign" | "peek" | "watch" | "leader" | "members")
         || (f == "txn" && operation.input.as_array().is_some_and(|steps| steps.iter().all(is_read)))
+}
+
+/// The functions that read, whatever a user has named them: those that the final phase calls without an argument.
+pub(crate) fn final_readers(operations: &Operations) -> Vec<String> {
+    let last = (0..operations.len()).filter(|at| operations.is_final(*at)).map(|at| operations.get(at));
+    let changes = |f: &String| matches!(f.as_str(), "generate" | "dequeue" | "receive");
+    distinct(
+        last.filter(|operation| operation.input.is_null())
+            .map(|operation| operation.f)
+            .filter(|f| !changes(f)),
+    )
 }
 
 /// The latency since the intended start; `None` for operations without a completion.
@@ -213,5 +226,17 @@ mod tests {
         assert!(["read-all", "get", "scan", "poll"].iter().all(|f| reads(f, Value::Null)));
         assert!(reads("txn", json!([["r", "x"], ["poll"]])));
         assert!(!reads("txn", json!([["r", "x"], ["w", "x", 1]])) && !reads("add", json!([])));
+        let last = |f: &str, input| Operation { f: f.into(), input, is_final: true, ..Operation::default() };
+        let operations = [last("owner", Value::Null), last("dequeue", Value::Null), last("insert", json!(1))];
+        assert_eq!(final_readers(&operations.into_iter().collect()), ["owner"]);
+    }
+
+    #[test]
+    fn operation_that_a_fault_interrupts_meets_it() {
+        let meets = |from, to| meets(&[(Nanos(10), Nanos(20))], Nanos(from), Nanos(to));
+        assert_eq!(
+            [meets(5, 9), meets(5, 10), meets(5, 25), meets(19, 25), meets(20, 25)],
+            [false, true, true, true, false]
+        );
     }
 }

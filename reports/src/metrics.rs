@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::events::leaders;
 use crate::faults::Fault;
-use crate::load::{OUTCOMES, Run, is_inside, is_read, latency, rank};
+use crate::load::{OUTCOMES, Run, final_readers, is_read, latency, meets, rank};
 use crate::load_rate::LoadRate;
 use crate::traffic::Traffic;
 
@@ -94,7 +94,7 @@ pub(crate) struct Availability {
     /// All intervals that are long enough for the timeline, in ascending order.
     #[serde(skip)]
     pub(crate) gaps: Vec<(Nanos, Nanos)>,
-    /// Latency of acknowledged operations that started while no fault was active.
+    /// Latency of acknowledged operations during which no fault was active, from their intended start on.
     pub(crate) outside_faults: Option<Quantiles>,
 }
 
@@ -110,7 +110,7 @@ pub(crate) struct FaultRow {
     pub(crate) recovery_ms: Option<f64>,
     /// The longest interval without an acknowledged write that overlaps the fault.
     pub(crate) longest_without_ok_write_ms: Option<f64>,
-    /// Latency of acknowledged operations that started during the fault.
+    /// Latency of acknowledged operations that were to start during the fault.
     #[serde(flatten)]
     pub(crate) quantiles: Option<Quantiles>,
 }
@@ -122,7 +122,7 @@ struct Samples {
     load: Counts,
     /// Their number and their latencies, by function and [`rank`] of the outcome.
     by_function: BTreeMap<(String, usize), (u64, Vec<u64>)>,
-    /// The start and the latency of those that were acknowledged, in ascending order.
+    /// The intended start and the latency of those that were acknowledged, in ascending order.
     latencies: Vec<(Nanos, u64)>,
     /// The times at which writes were acknowledged, in ascending order; `None` when no client tried to write.
     writes: Option<Vec<Nanos>>,
@@ -130,16 +130,18 @@ struct Samples {
 
 impl Samples {
     fn of(run: &Run) -> Self {
-        let mut samples = Self::default();
+        let (mut samples, readers) = (Self::default(), final_readers(&run.history.operations));
         for operation in run.history.operations.iter() {
             let is_ok = operation.outcome == Outcome::Ok;
-            if !is_read(&operation) {
+            if !is_read(&operation) && !readers.contains(&operation.f) {
                 samples.writes.get_or_insert_default().extend(operation.ret.filter(|_| is_ok));
             }
             if !operation.is_final {
                 let latency = latency(&operation).map(|latency| latency.0);
                 samples.load.add(operation.outcome);
-                samples.latencies.extend(is_ok.then_some(operation.call).zip(latency));
+                samples
+                    .latencies
+                    .extend(is_ok.then_some(operation.intended.min(operation.call)).zip(latency));
                 let group = samples.by_function.entry((operation.f, rank(operation.outcome))).or_default();
                 group.0 += 1;
                 group.1.extend(latency);
@@ -248,7 +250,10 @@ const MIN_GAP: Nanos = Nanos::from_millis(100);
 
 fn availability(run: &Run, samples: &Samples, all: &[(Nanos, Nanos)]) -> Availability {
     let windows = run.fault_windows();
-    let outside = samples.latencies.iter().filter(|(start, _)| !is_inside(&windows, *start));
+    let outside = samples
+        .latencies
+        .iter()
+        .filter(|(start, latency)| !meets(&windows, *start, *start + Nanos(*latency)));
     let outside_faults = Quantiles::of(outside.map(|(_, latency)| *latency).collect());
     let found = longest(all).filter(|(from, to)| to > from);
     let mut lengths: Vec<u64> = all.iter().map(|(from, to)| to.0 - from.0).collect();

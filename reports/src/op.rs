@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::evidence;
 use crate::load::outcome_word;
-use crate::text::{clip, or_dash, plural, shortened, span, stamp, unquoted, value};
+use crate::text::{abridged, clip, or_dash, plural, shortened, span, stamp, unquoted, value};
 
 /// The maximum length of a value in a table, in characters.
 const VALUE_CHARACTERS: usize = 160;
@@ -148,7 +148,7 @@ fn brief(of: &Value) -> String {
 }
 
 fn body(operation @ Operation { input, output, .. }: &Operation) -> String {
-    let short = |v: &Value| shortened(&brief(v), 14);
+    let short = |v: &Value| abridged(&brief(v), 14);
     let f = match (operation.f.as_str(), input) {
         ("cas", Value::Array(pair)) if pair.len() == 2 => {
             let mark = output.as_bool().map_or("", |matched| if matched { " ✓" } else { " ✗" });

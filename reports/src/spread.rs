@@ -2,15 +2,16 @@
 //! it, and those that were lost on such a way.
 
 use std::fs::File;
-use std::io::BufReader;
+use std::io::{BufRead, BufReader};
 
 use checker::{Anomaly, Verdict};
 use history::message::Envelope;
 use history::sorting::distinct;
-use history::{Message, NodeId, RunPaths, read_messages};
+use history::{Message, NodeId, RunPaths};
 use serde_json::{Number, Value};
 
 use crate::diagram::Diagram;
+use crate::evidence::subject;
 use crate::faults::{self, Fault};
 use crate::load::Run;
 use crate::svg::{Anchor, Svg, through};
@@ -28,35 +29,35 @@ const HEAD: f64 = 34.0;
 /// The width of the times beside the messages.
 const TIMES: f64 = 78.0;
 
-/// The value that an anomaly is about.
-fn subject(anomaly: &Anomaly) -> Option<&str> {
-    anomaly.observations.iter().flat_map(|seen| seen.lacks.iter().chain(&seen.has)).next().map(String::as_str)
-}
-
 /// The messages that carry the values of the first anomalies, with these values. Empty for runs without messages.
 pub(crate) fn read(dir: &RunPaths, verdict: &Verdict) -> Vec<(String, Vec<Message>)> {
-    let subjects: Vec<&str> = verdict.anomalies.iter().take(MAX_ANOMALIES).filter_map(subject).collect();
+    let subjects = verdict.anomalies.iter().take(MAX_ANOMALIES).filter_map(subject);
+    let mut found: Vec<_> = subjects.map(|subject| (subject.to_owned(), Vec::new())).collect();
     let Ok(file) = File::open(dir.messages()) else { return Vec::new() };
-    let has_any = |line: &str| subjects.iter().any(|subject| line.contains(subject));
     // A file that cannot be read to its end has the messages before that.
-    let messages = read_messages(BufReader::new(file), has_any).unwrap_or_default();
-    subjects.into_iter().map(|subject| (subject.to_owned(), spread(&messages, subject))).collect()
+    for line in BufReader::new(file).lines().map_while(Result::ok) {
+        for (subject, drawn) in found.iter_mut().filter(|(subject, _)| line.contains(subject.as_str())) {
+            serde_json::from_str(&line).into_iter().for_each(|sent| add_if_news(drawn, sent, subject));
+        }
+    }
+    found
 }
 
-/// The messages that carried a value to a host without it, and the first that was lost on each of these ways.
-fn spread(messages: &[Message], subject: &str) -> Vec<Message> {
-    let mut drawn: Vec<Message> = Vec::new();
-    for sent in messages {
-        let Envelope { src, dest, body } = &sent.message;
-        let is_repeated = |earlier: &Message| {
-            let is_lost_again = sent.arrived.is_none() && earlier.message.src == *src;
-            earlier.message.dest == *dest && (earlier.arrived.is_some() || is_lost_again)
-        };
-        // Answers to clients change nothing.
-        let is_news = drawn.len() < MAX_MESSAGES && !is_client(dest) && !drawn.iter().any(is_repeated);
-        drawn.extend((is_news && carries(body, subject)).then(|| sent.clone()));
+/// Keeps a message that carried a value to a host without it, or was the first that was lost on such a way.
+fn add_if_news(drawn: &mut Vec<Message>, sent: Message, subject: &str) {
+    let Envelope { src, dest, body } = &sent.message;
+    let is_repeated = |earlier: &Message| {
+        let is_lost_again = sent.arrived.is_none() && earlier.message.src == *src;
+        earlier.message.dest == *dest && (earlier.arrived.is_some() || is_lost_again)
+    };
+    // Answers to clients change nothing.
+    if drawn.len() < MAX_MESSAGES
+        && !is_client(dest)
+        && !drawn.iter().any(is_repeated)
+        && carries(body, subject)
+    {
+        drawn.push(sent);
     }
-    drawn
 }
 
 fn is_client(name: &str) -> bool {
@@ -85,6 +86,9 @@ pub(crate) fn draw(run: &Run, id: &str, anomaly: &Anomaly) -> Option<Diagram> {
     let is_shown =
         |node: &&NodeId| run.info.nodes.len() <= 9 || messages.iter().any(|sent| is_end(sent, node));
     names.extend(run.info.nodes.iter().filter(is_shown).map(|node| node.0.as_str()));
+    let ends = messages.iter().flat_map(|sent| [&*sent.message.src, &sent.message.dest]);
+    let services = distinct(ends.filter(|name| !names.contains(name)));
+    names.extend(services);
     let lost = if messages.iter().any(|sent| sent.arrived.is_none()) { " ✕: it was lost." } else { "" };
     let caption = format!(
         "Each arrow is a message that carried {} to a node without it, in the order of arrival.{lost}",
@@ -99,7 +103,7 @@ fn is_end(sent: &Message, node: &NodeId) -> bool {
     sent.message.src == node.0 || sent.message.dest == node.0
 }
 
-/// `names` are clients and nodes, from left to right.
+/// `names` are clients, nodes and services, from left to right.
 fn svg(
     id: &str,
     width: f64,
@@ -183,7 +187,8 @@ mod tests {
             message("n0", "n2", true, json!({"known": {"17": true}})),
             message("n3", "n2", false, carrying()),
         ];
-        let drawn = spread(&messages, "17");
+        let mut drawn = Vec::new();
+        messages.into_iter().for_each(|sent| add_if_news(&mut drawn, sent, "17"));
         let drawn: Vec<(&str, &str)> =
             drawn.iter().map(|sent| (sent.message.src.as_str(), sent.message.dest.as_str())).collect();
         assert_eq!(drawn, [("c7", "n0"), ("n0", "n2"), ("n0", "n1"), ("n1", "n2"), ("n0", "n2")]);

@@ -54,6 +54,13 @@ fn of(history: &Operations, anomaly: &Anomaly) -> Surroundings {
         (before, after) = (before.min(at), after.max(at));
         found.extend(object.has(history, at).then_some(at));
     }
+    // Earlier operations that still run then, as far as there is room.
+    let start = found.iter().map(|at| history.call(*at)).min();
+    let is_running = |at: &usize| {
+        history.outcome(*at) == Outcome::Ok && history.ret(*at) >= start && object.has(history, *at)
+    };
+    let room = MAX_OPERATIONS - found.len();
+    found.extend((0..before).rev().filter(is_running).take(room));
     let is_pending = |at: &usize| history.outcome(*at) == Outcome::Info && object.has(history, *at);
     Surroundings {
         operations: distinct(found).into_iter().map(|at| history.get(at)).collect(),
@@ -152,6 +159,14 @@ mod tests {
         let history: Operations = (0..900).map(|index| operation(index, None, "add", json!(index))).collect();
         let found = of(&history, &anomaly(&[2, 800]));
         assert_eq!((found.operations.len(), found.pending), (MAX_OPERATIONS, 1));
+    }
+
+    #[test]
+    fn long_operation_that_began_earlier_is_found() {
+        let add = |index| operation(index, None, "add", json!(index));
+        let history: Operations =
+            [Operation { ret: Some(Nanos(9000)), ..add(0) }].into_iter().chain((1..900).map(add)).collect();
+        assert_eq!(indices(&of(&history, &anomaly(&[799, 800])))[0], 0);
     }
 
     proptest! {

@@ -36,6 +36,15 @@ pub(crate) fn clip(text: &str, limit: usize) -> String {
     }
 }
 
+/// Shortens a key or a value to `limit` characters and an ellipsis in the middle, because similar ones often differ at the end.
+pub(crate) fn abridged(text: &str, limit: usize) -> String {
+    let (length, end) = (text.chars().count(), limit / 2);
+    if length <= limit {
+        return text.to_owned();
+    }
+    text.chars().take(limit - end).chain(['…']).chain(text.chars().skip(length - end)).collect()
+}
+
 /// Wraps a text to lines of at most `width` characters, unless a word is longer. `first` precedes the first line and `next` the
 /// others. Without a width there is only one line. The result ends with a line feed.
 pub fn wrapped(first: &str, next: &str, text: &str, width: Option<usize>) -> String {

@@ -88,7 +88,9 @@ fn escaped(text: &str) -> String {
     for c in printable(text).chars() {
         match c {
             '\n' | '\t' => out.push(' '),
-            '\\' | '`' | '*' | '_' | '[' | ']' | '<' | '>' | '#' | '|' | '~' | '@' => out.extend(['\\', c]),
+            '\\' | '`' | '*' | '_' | '[' | ']' | '<' | '>' | '#' | '|' | '~' | '@' | '&' | '$' => {
+                out.extend(['\\', c])
+            }
             _ => out.push(c),
         }
     }

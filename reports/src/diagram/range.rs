@@ -9,7 +9,7 @@ use history::{Nanos, Operation};
 
 use super::Diagram;
 use crate::svg::{Anchor, Svg, bold_width, text_width};
-use crate::text::{decimals, seconds};
+use crate::text::{decimals, moment};
 
 const HEIGHT: f64 = 190.0;
 const TOP: f64 = 18.0;
@@ -77,7 +77,7 @@ impl<'a> View<'a> {
         svg.text(label_x, y(self.read) + 4.0, Anchor::Start, "op-label wrong", &text);
         let digits = decimals(&[first, last]);
         for (time, anchor) in [(first, Anchor::Start), (last, Anchor::Middle)] {
-            svg.text(x(time), HEIGHT - 10.0, anchor, "tick-label", &seconds(time, digits));
+            svg.text(x(time), HEIGHT - 10.0, anchor, "tick-label", &moment(time, digits));
         }
         svg.finish()
     }
@@ -85,6 +85,9 @@ impl<'a> View<'a> {
     /// The start of the time axis: that of the first shown values, or shortly before their first change if that was much later.
     fn start(&self, last: Nanos) -> Nanos {
         let first = self.steps[0].time.min(self.during.0);
+        if first.line().is_some() {
+            return first;
+        }
         let change = self.steps.get(1).map_or(first, |step| step.time).min(self.during.0);
         first.max(change.saturating_sub(Nanos(last.saturating_sub(change).0 / 4)))
     }

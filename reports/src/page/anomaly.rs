@@ -170,5 +170,10 @@ fn faults(run: &Run, focus: &Focus, operations: &[Operation]) -> Vec<String> {
         let until = if fault.healed.is_some() { &to.to_string() } else { "the end of the run (not healed)" };
         format!("{}, from {from} to {until}", clip(&fault.label(), 120))
     });
-    active.take(MAX_FAULTS).collect()
+    let mut all: Vec<String> = active.collect();
+    if all.len() > MAX_FAULTS {
+        let between = format!("… {} more", all.len() - MAX_FAULTS);
+        all.splice(MAX_FAULTS / 2..all.len() - MAX_FAULTS / 2, [between]);
+    }
+    all
 }

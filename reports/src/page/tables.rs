@@ -11,7 +11,7 @@ use history::{FaultPhase, Nanos, RunEvent};
 
 use crate::events::{describe, incident};
 use crate::faults::Fault;
-use crate::load::{Run, is_inside};
+use crate::load::{Run, meets};
 use crate::metrics::{FaultRow, Metrics, Quantiles};
 use crate::partition::fault_words;
 use crate::text::{clip, grouped, joined, or_dash, span};
@@ -35,7 +35,7 @@ pub(super) fn functions(run: &Run) -> Rows<(String, [Counts; 2])> {
     let windows = run.fault_windows();
     let (mut table, mut total) = (BTreeMap::new(), [Counts::default(); 2]);
     for operation in run.history.operations.iter() {
-        let columns = 1 + usize::from(is_inside(&windows, operation.call));
+        let columns = 1 + usize::from(meets(&windows, operation.call, operation.call));
         for row in [&mut total, table.entry(operation.f).or_default()] {
             row[..columns].iter_mut().for_each(|counts| counts.add(operation.outcome));
         }
