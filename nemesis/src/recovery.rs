@@ -1,5 +1,7 @@
 //! Restores a cluster after any faults.
 
+use std::time::Duration;
+
 use futures_util::future::join_all;
 use history::{FaultPhase, NodeId, RunEvent};
 
@@ -43,8 +45,12 @@ pub async fn heal_everything(cluster: &dyn Cluster, sink: &EventSink) -> Vec<Str
 }
 
 /// Waits for a node that runs already. Nothing is known of its process, so its silence is no failed restart.
-pub(crate) async fn external_answers(cluster: &dyn Cluster, node: &NodeId) -> Result<(), FaultError> {
-    let ready = cluster.wait_ready(node, READY_LIMIT).await;
+pub(crate) async fn external_answers(
+    cluster: &dyn Cluster,
+    node: &NodeId,
+    limit: Duration,
+) -> Result<(), FaultError> {
+    let ready = cluster.wait_ready(node, limit).await;
     ready.map_err(|reason| FaultError::NotVerified(format!("{node} does not answer: {reason}")))
 }
 
@@ -90,7 +96,7 @@ async fn start_or_resume(cluster: &dyn Cluster, node: &NodeId) -> Result<(), Fau
 
 async fn answers(cluster: &dyn Cluster, node: &NodeId) -> Result<(), FaultError> {
     if cluster.processes().is_external(node) {
-        return external_answers(cluster, node).await;
+        return external_answers(cluster, node, READY_LIMIT).await;
     }
     let _lock = cluster.processes().lock(node).await?;
     bring_up(cluster, node).await.map(|_| ())

@@ -29,6 +29,7 @@ use crate::members::membership::all_are_whole;
 use crate::process::kill::End;
 use crate::process::procfs::Identity;
 use crate::process::restart::{bring_up, bring_up_tolerated};
+use crate::process::state::Place;
 use crate::rng::SeededRng;
 use crate::selection::victims::Victims;
 
@@ -101,6 +102,7 @@ impl Fault for Damage {
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
+        cluster.processes().set_place(&self.node, Place::Returning);
         let ended = End::Killed.apply(cluster, &self.node).await?;
         let old = if self.is_old_copy { Some(self.grow_old(cluster).await?) } else { None };
         let (processes, node) = (cluster.processes(), &self.node);
@@ -136,6 +138,7 @@ impl Fault for Damage {
             None => Ok(""),
         };
         let answering = bring_up_tolerated(cluster, &self.victims.nodes).await;
+        cluster.processes().set_place(&self.node, Place::Settled);
         Ok(format!("{}{}", restored?, answering?))
     }
 }

@@ -31,6 +31,7 @@ use crate::members::membership::all_are_whole;
 use crate::process::kill::End;
 use crate::process::procfs::Identity;
 use crate::process::restart::bring_up_tolerated;
+use crate::process::state::Place;
 use crate::selection::victims::Victims;
 use crate::{Cluster, ProcessError};
 
@@ -92,6 +93,7 @@ impl Fault for WrongPage {
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
+        cluster.processes().set_place(&self.node, Place::Returning);
         let (processes, node) = (cluster.processes(), &self.node);
         let ended = End::Killed.apply(cluster, node).await?;
         let chosen = self.disk.choose_corruption(self.form, self.files.clone(), self.seed).await;
@@ -134,6 +136,7 @@ impl Fault for WrongPage {
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
         let repaired = self.repair(cluster).await;
         let answering = bring_up_tolerated(cluster, &self.victims.nodes).await;
+        cluster.processes().set_place(&self.node, Place::Settled);
         Ok(format!("{}{}", repaired?, answering?))
     }
 }

@@ -19,6 +19,7 @@ use async_trait::async_trait;
 use history::NodeId;
 use history::cluster::CustomFault;
 use history::text::last_lines;
+use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::Cluster;
@@ -116,7 +117,7 @@ impl Fault for Custom {
 impl Affected {
     async fn serves(&self, cluster: &dyn Cluster) -> Result<(), FaultError> {
         if self.commands.check.is_empty() {
-            return external_answers(cluster, &self.node).await;
+            return external_answers(cluster, &self.node, self.commands.timeout).await;
         }
         let deadline = Instant::now() + self.commands.timeout;
         loop {
@@ -136,8 +137,10 @@ impl Affected {
         log.as_mut_os_string().push(format!("-{step}.log"));
         let mut child = spawn(words, directory, &log).map_err(|error| failed(error.to_string()))?;
         let Ok(ended) = timeout(*limit, child.wait()).await else {
-            // It may have ended meanwhile.
-            let _ = child.kill().await;
+            // What it has started must not apply the fault after the heal. It may have ended meanwhile.
+            let group = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
+            let _ = group.map(|group| kill_process_group(group, Signal::KILL));
+            let _ = child.wait().await;
             return Err(failed(format!("not over after {} s (`timeout`)", limit.as_secs_f64())));
         };
         let (status, printed) = (ended.map_err(|error| failed(error.to_string()))?, last_lines(&log));

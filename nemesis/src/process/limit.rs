@@ -157,8 +157,11 @@ impl Fault for Limit {
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
         let processes = cluster.processes();
         self.connections.clear();
-        let loosened = self.processes.iter().map(|(node, main)| self.loosen(*main, &processes.tree(node)));
-        let loosened: Result<usize, FaultError> = loosened.sum();
+        let loosen = || -> Result<usize, FaultError> {
+            self.processes.iter().map(|(node, main)| self.loosen(*main, &processes.tree(node))).sum()
+        };
+        // The second time is for processes that were forked during the first.
+        let loosened = loosen().and_then(|_| loosen());
         // A process that has just reached the limit may be about to exit.
         sleep(cluster.election_timeout()).await;
         let answering = bring_up_tolerated(cluster, &self.victims.nodes).await;
@@ -213,9 +216,13 @@ impl Limit {
         };
         for node in self.victims.nodes.iter().filter_map(|node| cluster.address(node)) {
             for _ in 0..count {
-                // A node that has exited, or accepts nothing more, has reached its limit.
-                let Ok(Ok(stream)) = timeout(CONNECT_LIMIT, TcpStream::connect(node)).await else { break };
-                self.connections.push((node, stream));
+                match timeout(CONNECT_LIMIT, TcpStream::connect(node)).await {
+                    Ok(Ok(stream)) => self.connections.push((node, stream)),
+                    // A short backlog, such as Python's 5, was full for a moment.
+                    Err(_) if self.means.resource == Resource::Nofile && self.unanswered() == 0 => {}
+                    // A node that has exited, or accepts nothing more, has reached its limit.
+                    _ => break,
+                }
             }
         }
     }

@@ -107,19 +107,27 @@ impl Fault for RollingRestart {
                 let end = if processes.is_paused(node) { End::Killed } else { End::Orderly };
                 end.apply(cluster, node).await?;
             }
-            bring_up(cluster, node).await?;
+            bring_up_unless_alone(cluster, node).await?;
         }
         let answering = format!("answering: {}", list(&self.nodes));
         let Some(upgrade) = &self.upgrade else { return Ok(answering) };
         // An old version may refuse the downgrade only when it learns from the others that all of them were upgraded.
         for node in &self.nodes {
             let _lock = processes.lock(node).await?;
-            bring_up(cluster, node).await?;
+            bring_up_unless_alone(cluster, node).await?;
         }
         let keeping = list(self.nodes.iter().filter(|node| processes.keeps_upgrade(node)));
         let why =
             format!("still with {}, because the older version refused the downgrade", upgrade.path.display());
         Ok(if keeping.is_empty() { answering } else { format!("{answering}; {why}: {keeping}") })
+    }
+}
+
+/// A node without a majority must answer when all faults are healed. The nodes after it still need their heal.
+async fn bring_up_unless_alone(cluster: &dyn Cluster, node: &NodeId) -> Result<(), FaultError> {
+    match bring_up(cluster, node).await {
+        Ok(_) | Err(FaultError::Alone(..)) => Ok(()),
+        Err(error) => Err(error),
     }
 }
 

@@ -148,7 +148,7 @@ pub(crate) enum Place {
     Away,
     /// A new member that may have no vote yet.
     Joining,
-    /// A voting member that has not caught up since its data was deleted.
+    /// A voting member whose data is damaged, or that has not caught up since it was deleted.
     Returning,
 }
 

@@ -6,7 +6,7 @@ use history::FaultPhase::*;
 use history::RunEvent;
 use nemesis::CustomFault;
 
-use crate::common::{LIMIT, n};
+use crate::common::{LIMIT, eventually, n};
 use crate::scene::Scene;
 use crate::{at_once, details};
 
@@ -55,6 +55,12 @@ async fn command_that_fails_is_a_failed_fault_and_healed_all_the_same() {
 #[tokio::test]
 async fn command_that_does_not_end_is_a_failed_fault() {
     let mut scene = Scene::new().await;
-    let events = run(&mut scene, ["exec sleep 3600", "", "true"], Duration::from_millis(50)).await;
-    assert_eq!(details(&events, Failed), ["sh: not over after 0.05 s (`timeout`)"]);
+    let events =
+        run(&mut scene, ["sleep 3600 & echo $! > child; wait", "", "true"], Duration::from_secs(1)).await;
+    assert_eq!(details(&events, Failed), ["sh: not over after 1 s (`timeout`)"]);
+    let child = std::fs::read_to_string(scene.directory.join("child")).unwrap();
+    // A zombie has no command line.
+    let has_ended =
+        || std::fs::read(format!("/proc/{}/cmdline", child.trim())).unwrap_or_default().is_empty();
+    eventually("its child ends too", has_ended).await;
 }

@@ -106,13 +106,16 @@ async fn page_is_corrupted_only_when_all_nodes_have_caught_up() {
 }
 
 #[tokio::test]
-async fn no_data_is_damaged_while_a_member_is_away() {
-    for (kind, selector) in [(Kind::BitFlip, "read one"), (Kind::Damage, "truncate one")] {
+async fn no_data_is_damaged_while_a_member_is_away_or_damaged() {
+    let (flip, damage) = ((Kind::BitFlip, "read nodes n1"), (Kind::Damage, "truncate nodes n1"));
+    let away = (Kind::Membership, "remove leader");
+    for (first, (kind, selector)) in [(away, flip), (away, damage), (damage, (Kind::Wipe, "one"))] {
         let Some(mut scene) = Scene::with_disks().await else { return };
-        let handle = scene.run(&[
-            for_ever(Kind::Membership, "remove leader"),
-            fault(SOME_RECORDS, A_WHILE, kind, selector),
-        ]);
+        let faults = [
+            fault(SOME_RECORDS, FOR_EVER, first.0, first.1),
+            fault(SOME_RECORDS + A_WHILE, A_WHILE, kind, selector),
+        ];
+        let handle = scene.run(&faults);
         scene.reports(1, Skipped, "n1 is not a member").await;
         scene.end(handle).await;
     }
