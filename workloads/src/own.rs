@@ -255,11 +255,14 @@ impl Workload for OwnWorkload {
         (self.judge)(history, budget).map(|finding| vec![finding])
     }
 
-    /// Final operations need no answer: followers may refuse them.
+    /// Final operations need no answer, because followers may refuse them; except those that the load never calls.
     fn requirements(&self, load_seconds: f64) -> Requirements {
-        let functions = self.needs.iter().map(|function| function.name());
+        let is_chosen =
+            |name: &&str| self.operations.iter().any(|one| one.weight > 0 && one.function() == *name);
+        let functions = self.needs.iter().map(|function| function.name()).filter(is_chosen);
         Requirements {
             functions: functions.map(|name| (name, scaled(LEAST_OPERATIONS, load_seconds))).collect(),
+            final_reads: self.operations.iter().any(|one| one.is_final && !is_chosen(&one.function())),
             ..Requirements::default()
         }
     }

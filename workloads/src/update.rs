@@ -74,6 +74,7 @@ impl Update {
     }
 
     pub(crate) async fn perform(&self, client: &mut dyn Client) -> Result<Value, Completion> {
+        let (mut before, mut has_competitor) = (None, false);
         for _ in 0..ATTEMPTS {
             let found = match &self.reads[..] {
                 [] => Vec::new(),
@@ -84,6 +85,7 @@ impl Update {
                     (0..keys.len()).map(|step| steps[step][2].as_i64()).collect()
                 }
             };
+            has_competitor |= before.replace(found.clone()).is_some_and(|before| before != found);
             let (steps, result) = match (self.decide)(self, &found) {
                 Decision::Observe(value) => return Ok(value),
                 Decision::Refuse(why) => return Err(Completion::Fail(format!("{DECLINED}{why}"))),
@@ -96,7 +98,10 @@ impl Update {
                 return Ok(result.unwrap_or_else(|| done[0][2].clone()));
             }
         }
-        Err(Completion::Fail(format!("{DECLINED}concurrent updates came first {ATTEMPTS} times")))
+        Err(Completion::Fail(match has_competitor {
+            true => format!("{DECLINED}concurrent updates came first {ATTEMPTS} times"),
+            false => format!("its guards failed {ATTEMPTS} times, although no read showed a change"),
+        }))
     }
 }
 
@@ -146,8 +151,27 @@ mod tests {
     #[test]
     fn update_that_never_succeeds_has_no_effect() {
         let mut client = Contended { store: Store::default(), others: ATTEMPTS };
-        assert!(matches!(now(update().perform(&mut client)), Err(Completion::Fail(_))));
+        assert!(
+            matches!(now(update().perform(&mut client)), Err(Completion::Fail(why)) if why.starts_with(DECLINED))
+        );
         assert_eq!(now(client.store.invoke(&Request::Read { key: "k".into() })), Completion::Ok(json!(10)));
+    }
+
+    #[test]
+    fn store_that_rejects_every_guard_is_to_blame() {
+        struct Rejecting;
+        impl Client for Rejecting {
+            fn invoke<'a>(&'a mut self, request: &'a Request) -> crate::client::Pending<'a> {
+                Box::pin(std::future::ready(Completion::Ok(if request.is_read() {
+                    json!(1)
+                } else {
+                    json!(false)
+                })))
+            }
+        }
+        assert!(
+            matches!(now(update().perform(&mut Rejecting)), Err(Completion::Fail(why)) if !why.starts_with(DECLINED))
+        );
     }
 
     /// A store that does not answer reads, or writes.

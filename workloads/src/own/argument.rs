@@ -96,6 +96,12 @@ fn pieces(text: &str) -> Result<Vec<Piece<'_>>, String> {
                 "a brace is not closed in `{text}`; write `{{{{` and `}}}}` for braces in a text"
             ));
         };
+        let mut inside = name.split('{').skip(2).filter_map(|part| part.split('}').next());
+        if end == "}}" && inside.any(|name| Placeholder::parse(name).is_some()) {
+            return Err(format!(
+                "placeholders between `{{{{` and `}}}}` are not filled in `{text}`; write a table instead"
+            ));
+        }
         pieces.push(if end == "}}" {
             Piece::Text(&rest[before.len() + 1..rest.len() - after.len() - 1])
         } else {

@@ -106,6 +106,20 @@ fn final_operations_cover_every_key_that_was_used() {
 }
 
 #[test]
+fn function_that_is_only_final_must_be_answered_then() {
+    let required =
+        workload(&SEATS.replace(r#""final": true"#, r#""final": true, "weight": 0"#)).requirements(10.0);
+    assert_eq!((required.functions.len(), required.final_reads), (2, true));
+    assert!(!workload(SEATS).requirements(10.0).final_reads);
+}
+
+#[test]
+fn placeholder_between_literal_braces_is_refused() {
+    let error = definition(r#"{"operations": [{"f": "put", "value": "{{id: {unique}}}"}]}"#).unwrap_err();
+    assert!(error.contains("write a table instead"), "{error}");
+}
+
+#[test]
 fn requests_of_the_harness_concern_their_own_key_and_need_no_result() {
     let functions = |text| -> Vec<&str> {
         definition(text).unwrap().requests_on("own", 0).iter().map(Request::function).collect()
