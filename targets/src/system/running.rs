@@ -200,17 +200,17 @@ impl System {
                 let shared = table.entries.iter().filter(|entry| is_shared(&entry.call.names()));
                 shared.map(|entry| entry.function.name()).collect()
             }
-            Client::Program(words) if names(words).any(|name| name == RUN) => Vec::new(),
+            Client::Program(words) if names(words).any(|name| name == RUN) => return Vec::new(),
             Client::Program(_) => {
                 let without_keys =
                     self.own_workloads().into_iter().filter(|workload| workload.keys.is_none());
-                without_keys.flat_map(|workload| workload.functions()).chain(["add"]).collect()
+                without_keys.flat_map(|workload| workload.functions()).collect()
             }
         };
-        let feature = |name| {
-            if ["add", "elements"].contains(&name) { Feature::Set } else { Feature::Function(interned(name)) }
-        };
-        shared.into_iter().map(feature).collect()
+        let is_program = matches!(self.description.client, Client::Program(_));
+        let shares_set = is_program || shared.iter().any(|name| ["add", "elements"].contains(name));
+        let functions = shared.into_iter().map(|name| Feature::Function(interned(name)));
+        functions.chain(shares_set.then_some(Feature::Set)).collect()
     }
 
     /// The names of the faults that the description defines.
@@ -237,7 +237,12 @@ impl System {
         let FaultTable { start, heal, check, timeout } = self.description.fault.get(fault)?;
         let number: usize = index(node).parse().ok()?;
         let values = self.common().of(node).at(address).with("node", self.addresses()?.get(number - 1)?);
-        let [start, heal, check] = [start, heal, check].map(|words| self.command_line(words, &values));
+        // They run in the folder of the description, and their arguments may name files of another machine.
+        let line = |words: &Words| -> Vec<String> {
+            let program = self.command_line(words, &values).into_iter().take(1);
+            program.chain(values.words(words).into_iter().skip(1)).collect()
+        };
+        let [start, heal, check] = [start, heal, check].map(line);
         Some(CustomFault { start, heal, check, directory: self.here.clone(), timeout: *timeout })
     }
 }

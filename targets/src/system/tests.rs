@@ -402,13 +402,18 @@ fn set_of_a_running_cluster_is_offered_only_if_its_name_has_the_run() {
 
 #[test]
 fn own_function_without_a_key_is_offered_only_if_its_request_has_the_run() {
-    let workload = "[workload.log]\nabout = 'nothing is lost'\ncheck = ['true']\noperations = [{ f = 'push', value = '{unique}' }]";
-    let offers = |request: &str| {
-        let client = format!("[client.redis]\npush = '{request}'");
-        let text = format!("{}\n{workload}", RUNNING.replace("[client.redis]", &client));
-        read(&text).1.unwrap().offers().contains(&Feature::Function("push"))
-    };
-    assert!(offers("RPUSH {run}-log {value}") && !offers("RPUSH log {value}"));
+    for function in ["push", "add"] {
+        let workload = format!(
+            "[workload.log]\nabout = 'nothing is lost'\ncheck = ['true']\noperations = [{{ f = '{function}', value = '{{unique}}' }}]"
+        );
+        let offers = |request: &str| {
+            let text = format!(
+                "name = 'x'\nnodes = ['127.0.0.1:1']\n[client.redis]\n{function} = '{request}'\n{workload}"
+            );
+            read(&text).1.unwrap().offers().contains(&Feature::Function(function))
+        };
+        assert!(offers("RPUSH {run}-log {value}") && !offers("RPUSH log {value}"), "{function}");
+    }
 }
 
 #[test]
