@@ -1,5 +1,6 @@
 //! Interrupts by the user (Ctrl-C, or `SIGTERM`): the first one ends the run in an orderly way, the second one ends the process
-//! at once. The guardian then kills everything that the run has started.
+//! at once. The guardian then kills everything that the run has started. A closed terminal (`SIGHUP`) also ends the run in an
+//! orderly way, because only that heals the faults of a cluster that runs already.
 
 use anyhow::Context;
 use tokio::signal::unix::{SignalKind, signal};
@@ -10,23 +11,28 @@ use tokio::sync::watch;
 pub(crate) fn listen(notify: impl Fn() + Send + 'static) -> anyhow::Result<watch::Receiver<bool>> {
     const CANNOT: &str = "cannot listen for interrupts";
     let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().context(CANNOT)?;
-    let (mut interrupt, mut terminate) = {
+    let (mut interrupt, mut terminate, mut hangup) = {
         let _in_runtime = runtime.enter();
         let signals = |kind| signal(kind).context(CANNOT);
-        (signals(SignalKind::interrupt())?, signals(SignalKind::terminate())?)
+        let hangup = (!ignores_hangups()).then(|| signals(SignalKind::hangup())).transpose()?;
+        (signals(SignalKind::interrupt())?, signals(SignalKind::terminate())?, hangup)
     };
     let (asked, is_asked) = watch::channel(false);
     let until_dropped = async move {
+        let mut interrupts = 0;
         loop {
             tokio::select! {
-                _ = interrupt.recv() => {}
-                _ = terminate.recv() => {}
+                _ = interrupt.recv() => interrupts += 1,
+                _ = terminate.recv() => interrupts += 1,
+                Some(()) = async { hangup.as_mut()?.recv().await } => {}
                 () = asked.closed() => return,
             }
-            if asked.send_replace(true) {
+            if interrupts > 1 {
                 std::process::exit(i32::from(crate::exit::INTERRUPTED));
             }
-            notify();
+            if !asked.send_replace(true) {
+                notify();
+            }
         }
     };
     std::thread::Builder::new()
@@ -34,4 +40,12 @@ pub(crate) fn listen(notify: impl Fn() + Send + 'static) -> anyhow::Result<watch
         .spawn(move || runtime.block_on(until_dropped))
         .context(CANNOT)?;
     Ok(is_asked)
+}
+
+/// Whether the program was started by `nohup`. `SIGHUP` is the lowest bit of the mask (proc(5)).
+fn ignores_hangups() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask =
+        status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
+    mask.is_some_and(|mask| mask & 1 == 1)
 }

@@ -7,6 +7,9 @@ use std::path::Path;
 /// How the error of an operation begins that the workload gave up, although the system answered every request.
 pub const DECLINED: &str = "declined: ";
 
+/// A part of the error of a run whose test machine has no more room.
+pub const DISK_IS_FULL: &str = "MiB are free on the disk of";
+
 /// How much of a line is quoted.
 const QUOTED_CHARS: usize = 160;
 /// How much of a log counts as its end.

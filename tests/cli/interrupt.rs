@@ -54,6 +54,15 @@ fn interrupt_ends_the_load_even_if_stderr_is_closed_and_the_report_can_be_rewrit
 }
 
 #[test]
+fn interrupt_ends_the_wait_for_a_cluster_that_does_not_answer() {
+    let dir = Folder::new();
+    dir.save("server", &["#!/bin/sh", "touch started", "exec sleep 3600"]);
+    let run = start(&dir, "--binary ./server");
+    wait_for("the node", || partial(dir.path())?.join("nodes/n1/started").exists().then_some(()));
+    assert_eq!(interrupted(run), Some(3));
+}
+
+#[test]
 fn second_interrupt_ends_a_run_during_its_check() {
     let dir = Folder::new();
     // The check reads the traces of the nodes, and this one blocks forever.

@@ -3,6 +3,9 @@
 //! Precedence: violation > infrastructure > unknown > valid. Exception: when the recorder or the adapter was
 //! faulty, the history proves nothing, so its violations are ignored.
 
+use std::borrow::Cow;
+
+use history::text::DISK_IS_FULL;
 use history::{FaultPhase, Header, History, Nanos, RunEvent, RunInfo};
 
 use crate::coverage::{Requirements, advice, measure, tallies};
@@ -20,9 +23,10 @@ pub fn decide(
     required: &Requirements,
 ) -> Verdict {
     let mut infrastructure = infrastructure(info, events);
-    let mut found = vec![run_health::recovery(events)];
+    let health = &without_effects_of_a_full_disk(events);
+    let mut found = vec![run_health::recovery(health)];
     if !run_health::nodes_are_external(events) {
-        found.splice(0..0, [run_health::crash(events), run_health::forbidden_log(events)]);
+        found.splice(0..0, [run_health::crash(health), run_health::forbidden_log(health)]);
     }
     found.extend(run_health::divergence(events));
     found.extend(run_health::protocol(events));
@@ -52,6 +56,19 @@ pub fn decide(
     let verdict =
         Verdict { run_id, plan_id, target, workload, nemesis, seed, faults, coverage, repro, ..rest };
     conclude(verdict, found, &context)
+}
+
+/// Nodes are not to blame for failures when the disk of the test machine is full. They may notice it before the harness.
+fn without_effects_of_a_full_disk(events: &[RunEvent]) -> Cow<'_, [RunEvent]> {
+    let is_full = |event: &&RunEvent| matches!(event, RunEvent::Infrastructure { detail, .. } if detail.contains(DISK_IS_FULL));
+    let Some(full) = events.iter().find(is_full) else { return events.into() };
+    let is_effect = |event: &RunEvent| {
+        use RunEvent::{Exited, ForbiddenLog, NotRecovered, RestartFailed};
+        let is_failure =
+            matches!(event, Exited { .. } | RestartFailed { .. } | NotRecovered { .. } | ForbiddenLog { .. });
+        is_failure && event.time() + Nanos::from_millis(1000) >= full.time()
+    };
+    events.iter().filter(|event| !is_effect(event)).cloned().collect()
 }
 
 /// What determines the verdict beside findings and coverage.
@@ -261,6 +278,14 @@ mod tests {
             (vec![RunEvent::Bypass { time, detail: String::new() }], RunOutcome::Infrastructure),
             (vec![fault(3, "kill", FaultPhase::Injected, "")], RunOutcome::Infrastructure),
             (vec![searched(), restart(time)], RunOutcome::Violation),
+            (
+                vec![
+                    searched(),
+                    restart(time),
+                    RunEvent::Infrastructure { time, detail: DISK_IS_FULL.into() },
+                ],
+                RunOutcome::Infrastructure,
+            ),
         ] {
             events.extend([RunEvent::FirstAcknowledged { time }, RunEvent::Recovered { time, after: time }]);
             let verdict =

@@ -3,6 +3,7 @@
 use anyhow::{bail, ensure};
 use checker::Claim;
 use nemesis::scenario::Scripts;
+use nemesis::schedule::Quorum;
 use nemesis::{Kind, Nemesis};
 use targets::system::System;
 use targets::{Executable, Target};
@@ -90,7 +91,12 @@ pub(super) fn features(target: &dyn Target, workload: &dyn Workload) -> anyhow::
     let native = workload.native().map(|native| format!(", nor {native} instead")).unwrap_or_default();
     let (missing, possible) = (missing.join(" and no "), supported(target));
     let why = format!("the target `{}` offers no {missing}{native}", target.name());
-    Err(usage(format!("--workload {}: {why}; possible are {possible}", workload.name())))
+    let possible = if possible.is_empty() { possible } else { format!("; possible are {possible}") };
+    let is_running = target
+        .system()
+        .is_some_and(|system| system.addresses().is_some() && system.own_workload(workload.name()).is_some());
+    let shared = if is_running { " (a request without {key} needs {run})" } else { "" };
+    Err(usage(format!("--workload {}: {why}{shared}{possible}", workload.name())))
 }
 
 /// The names of the workloads that a target can answer.
@@ -170,6 +176,12 @@ fn fault_options(plan: &Plan) -> anyhow::Result<()> {
         ensure!(options.quiet.is_none(), "--quiet: {why}");
         ensure!(options.quorum.is_none(), "--quorum: {why}");
     }
+    let wipes_in_place =
+        plan.target.membership().is_none() && plan.nemesis.iter().any(|nemesis| nemesis.kind() == Kind::Wipe);
+    ensure!(
+        !wipes_in_place || plan.nodes >= 5 || options.quorum.as_deref() != Some(&Quorum::Never),
+        "--quorum never: without membership changes `wipe` also restarts the leader, so it needs 5 nodes"
+    );
     // Under these some operations fail whatever the system does.
     if let Some(nemesis) = plan.nemesis.iter().find(|nemesis| nemesis.kind().stops_nodes()) {
         ensure!(

@@ -38,6 +38,7 @@ use super::logs;
 use crate::files;
 use crate::plan::binary::{Binaries, interpreter};
 use crate::plan::{Net, Options, Plan, guardian};
+use crate::run::stall::Patience;
 
 /// The pause between two attempts to write.
 const WRITE_PAUSE: Duration = Duration::from_millis(20);
@@ -272,11 +273,11 @@ impl RunCluster {
     /// The time until a read and then a write are answered; `None` if it exceeds the limit. The read comes first, because a leader
     /// must also serve reads if nothing is written.
     pub(crate) async fn recovery(&self, limit: Duration) -> Option<Duration> {
-        let start = Instant::now();
+        let (start, mut patience) = (Instant::now(), Patience::new(limit));
         let mut nodes = self.nodes.iter().cycle();
         for request in &self.own_requests {
             while self.attempt(nodes.next()?, request).await.is_err() {
-                if start.elapsed() > limit {
+                if patience.is_over() {
                     return None;
                 }
                 tokio::time::sleep(WRITE_PAUSE).await;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use history::text::DISK_IS_FULL;
 use history::{Clock, Header, Nanos, NodeId, RunEvent, RunPaths, ScheduledFault};
 use nemesis::{EventSink, runner};
 use targets::system::System;
@@ -132,7 +133,14 @@ impl Run<'_> {
             self.progress.line("note:", &format!("{what}; {advice}"));
         }
         self.progress.now("Starting", "waiting for the first committed write");
-        cluster.ready().await?;
+        let mut stopped = stop.subscribe();
+        tokio::select! {
+            ready = cluster.ready() => ready?,
+            () = async { _ = stopped.wait_for(|stop| *stop == Stop::Interrupted).await } => {
+                self.recorder.run_event(RunEvent::Interrupted { time: self.recorder.clock.now() }).await;
+                return Ok(());
+            }
+        }
         cluster.clocks_can_be_changed().await?;
         cluster.prepare_clients(self.plan.concurrency).await?;
         let clock = self.recorder.clock;
@@ -446,7 +454,7 @@ async fn watch_breakage(
         let free = rustix::fs::statvfs(&dir).map_or(u64::MAX, |disk| disk.f_bavail * disk.f_frsize);
         if free < LEAST_FREE_BYTES {
             let (least, dir) = (LEAST_FREE_BYTES >> 20, dir.display());
-            let words = format!("less than {least} MiB are free on the disk of {dir}");
+            let words = format!("less than {least} {DISK_IS_FULL} {dir}");
             let advice = "free some space or choose another store with --out";
             recorder.infrastructure(format!("{words}; {advice}")).await;
             break;

@@ -103,8 +103,11 @@ impl<'a> Rules<'a> {
     }
 
     fn forbid(&self, line: &str) -> bool {
-        let has = |texts: &[String]| texts.iter().any(|text| line.contains(text));
-        has(&self.forbidden) && !has(&self.allowed)
+        self.forbidden.iter().any(|text| line.contains(text)) && !self.allows(line)
+    }
+
+    fn allows(&self, line: &str) -> bool {
+        self.allowed.iter().any(|text| line.contains(text))
     }
 }
 
@@ -124,7 +127,8 @@ fn search_file(path: &Path, rules: &Rules<'_>, tolerated: &[Range<u64>]) -> (u64
         let plain_text = || redact::text(text.trim_end(), &rules.secrets);
         if let Some((place, first)) = report.take_if(|(place, _)| place.is(&text)) {
             found.pop();
-            found.push((lines, shown(&place.joined(&first, &plain_text()))));
+            found
+                .extend((!rules.allows(&text)).then(|| (lines, shown(&place.joined(&first, &plain_text())))));
         } else if report.is_none() && !is_tolerated && rules.forbid(&text) {
             found.push((lines, shown(plain_text().trim())));
             report = Message::after(&text).map(|place| (place, plain_text()));
@@ -402,6 +406,19 @@ mod tests {
         assert!(file.starts_with("nodes/n2/log/") && text == "panicked at y", "{found:?}");
         let tolerated = |log: &Path| if log.ends_with("stdout.log") { vec![0..1, 8..9] } else { Vec::new() };
         assert!(searched(keys, tolerated).is_empty());
+    }
+
+    #[test]
+    fn message_of_a_traceback_can_be_allowed() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let traceback = |error| format!("Traceback (most recent call last):\n  File x\n{error}: slow\n");
+        std::fs::write(&log, traceback("TimeoutError") + &traceback("KeyError")).unwrap();
+        let rules = Rules {
+            forbidden: vec!["Traceback".into()],
+            allowed: vec!["TimeoutError".into()],
+            secrets: Vec::new(),
+        };
+        assert_eq!(search_file(log.path(), &rules, &[]).1, [(6, "KeyError: slow".to_owned())]);
     }
 
     #[test]

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use history::{Nanos, RunEvent};
 
@@ -51,5 +51,40 @@ fn watch(recorder: &Recorder, stop: &AtomicBool, total: &AtomicU64) {
             total.fetch_add(late.0, Ordering::Relaxed);
             recorder.run_event_blocking(RunEvent::Stall { time: before, length: late });
         }
+    }
+}
+
+/// A time limit for repeated attempts that a stall does not use up: no attempt counts for more than a third of it.
+pub(crate) struct Patience {
+    left: Duration,
+    longest_attempt: Duration,
+    since: Instant,
+}
+
+impl Patience {
+    pub(crate) fn new(limit: Duration) -> Self {
+        Self { left: limit, longest_attempt: limit / 3, since: Instant::now() }
+    }
+
+    /// Counts an attempt that has failed.
+    pub(crate) fn is_over(&mut self) -> bool {
+        let took = std::mem::replace(&mut self.since, Instant::now()).elapsed();
+        self.left = self.left.saturating_sub(took.min(self.longest_attempt));
+        self.left.is_zero()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stall_counts_as_one_attempt() {
+        let mut patience = Patience::new(3 * PERIOD);
+        let mut after_stall = || {
+            std::thread::sleep(3 * PERIOD);
+            patience.is_over()
+        };
+        assert_eq!([after_stall(), after_stall(), after_stall()], [false, false, true]);
     }
 }

@@ -115,8 +115,9 @@ pub fn crash(events: &[RunEvent]) -> Finding {
 /// Finds lines in the nodes' logs that the target must never write, such as panics. Those of a node that has crashed are part of
 /// that finding, and those of a cluster that did not start say why there was no test.
 pub fn forbidden_log(events: &[RunEvent]) -> Finding {
-    if ended_at_start(events).is_some() {
-        let doubt = "a node ended before the test began".to_owned();
+    let has_failed = events.iter().any(|event| matches!(event, RunEvent::Infrastructure { .. }));
+    if ended_at_start(events).is_some() || has_failed && first_acknowledged(events).is_none() {
+        let doubt = "the cluster failed before the test began".to_owned();
         return Finding::new("forbidden-log", 0, Vec::new(), Some(doubt));
     }
     let (mut crashed, mut anomalies) = (Vec::new(), Vec::new());
@@ -215,5 +216,10 @@ mod tests {
         assert_eq!(forbidden_log(std::slice::from_ref(&searched)).result.outcome, CheckOutcome::Valid);
         let logged = [forbidden(1, 2, "panicked"), searched];
         assert_eq!(forbidden_log(&logged).result.outcome, CheckOutcome::Violation);
+        let never_answered = RunEvent::Infrastructure { time: Nanos(1), detail: "no write succeeded".into() };
+        assert_eq!(
+            forbidden_log(&[&logged[..], &[never_answered]].concat()).result.outcome,
+            CheckOutcome::Unknown
+        );
     }
 }

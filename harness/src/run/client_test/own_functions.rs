@@ -109,7 +109,7 @@ fn judge(definition: &Definition, workload: &dyn Workload, history: &History, ou
 fn show(workload: &dyn Workload, exchanges: &BTreeMap<&'static str, Exchange>, output: &Output<'_>) {
     for function in workload.needs().iter().map(|feature| feature.name()) {
         let Some(exchange) = exchanges.get(function) else {
-            let why = "no earlier operation gave what its `{last.…}` stands for";
+            let why = "its weight is 0, or no earlier operation gave what its `{last.…}` stands for";
             output.line("Warning", &format!("`{function}` was never called: {why}"));
             continue;
         };

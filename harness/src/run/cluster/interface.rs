@@ -12,6 +12,7 @@ use targets::{Launch, Membership, Peer};
 use workloads::Request;
 
 use super::{RunCluster, WRITE_PAUSE};
+use crate::run::stall::Patience;
 
 impl RunCluster {
     /// The addresses of a node for membership changes.
@@ -125,6 +126,9 @@ impl Cluster for RunCluster {
     async fn settle(&self, nodes: &[NodeId], limit: Duration) -> Result<(), String> {
         let deadline = Instant::now() + limit;
         self.recovery(limit).await.ok_or("requests were not answered")?;
+        if !self.reports_progress() {
+            return Ok(());
+        }
         let mut furthest = 0;
         for node in self.nodes.iter().filter(|node| self.processes.is_active(node)) {
             furthest = furthest.max(self.applies(node, 0, deadline).await?);
@@ -155,12 +159,12 @@ impl Cluster for RunCluster {
 
     async fn wait_ready(&self, node: &NodeId, limit: Duration) -> Result<(), String> {
         let address = self.peer(node)?.client;
-        let deadline = Instant::now() + limit.max(self.target.start_timeout());
+        let mut patience = Patience::new(limit.max(self.target.start_timeout()));
         while !self.is_ready(node).await {
             if !self.processes.is_running(node) {
                 return Err(format!("it has ended. {}", self.last_words(node)));
             }
-            if Instant::now() > deadline {
+            if patience.is_over() {
                 return Err(format!("no status at {address}; {}", self.log_end(node)));
             }
             tokio::time::sleep(WRITE_PAUSE).await;

@@ -345,10 +345,16 @@ fn requests_of_own_key(target: &dyn Target, attempt: u64) -> Vec<Request> {
         (Feature::Logs, both(Object::Log)),
         (Feature::Set, vec![Request::ReadAll]),
     ];
-    if let Some((_, requests)) = built_in.into_iter().find(|(feature, _)| has(*feature)) {
+    let own = target.system().map(System::own_workloads).unwrap_or_default();
+    // The client of a workload without keys ignores that of the harness.
+    let without_keys: Vec<&str> =
+        own.iter().filter(|own| own.keys.is_none()).flat_map(|own| own.functions()).collect();
+    let is_apart = |request: &Request| request.is_read() || !without_keys.contains(&request.function());
+    if let Some((_, requests)) =
+        built_in.into_iter().find(|(feature, requests)| has(*feature) && requests.iter().all(is_apart))
+    {
         return requests;
     }
-    let own = target.system().map(System::own_workloads).unwrap_or_default();
     let requests = own.iter().flat_map(|workload| workload.requests_on(OWN_KEY, attempt));
     requests.filter(|request| request.features().iter().all(|feature| has(*feature))).take(2).collect()
 }

@@ -17,7 +17,7 @@ const BEHIND_PERIOD: Duration = Duration::from_millis(200);
 
 impl RunCluster {
     /// Whether nodes report how much of the log they have applied.
-    fn reports_progress(&self) -> bool {
+    pub(super) fn reports_progress(&self) -> bool {
         self.target.properties().compares_replicas
             || self.target.system().is_some_and(System::reports_progress)
     }
@@ -26,7 +26,7 @@ impl RunCluster {
     /// that is not confirmed by a later write may belong to entries that are lost with the leader.
     pub(crate) async fn leading_replica(&self) -> Option<(NodeId, Replica)> {
         let can_write = self.own_requests.len() > 1;
-        if !self.reports_progress() || !can_write || self.leader.borrow().is_none() {
+        if !self.reports_progress() || !can_write || !self.target.properties().reports_leader {
             return None;
         }
         let deadline = Instant::now() + REPLICA_LIMIT;
@@ -59,12 +59,11 @@ impl RunCluster {
                 replicas.extend(replica.map(|replica| ((*node).clone(), replica)));
             }
             let is_level = if self.target.properties().compares_replicas {
-                let all_equal = replicas.windows(2).all(|pair| pair[0].1.applied == pair[1].1.applied);
-                all_equal && replicas.len() == voters.len()
+                replicas.windows(2).all(|pair| pair[0].1.applied == pair[1].1.applied)
             } else {
                 replicas.iter().all(|(_, replica)| replica.applied >= wanted)
             };
-            if is_level || Instant::now() > deadline {
+            if is_level && replicas.len() == voters.len() || Instant::now() > deadline {
                 return replicas;
             }
             tokio::time::sleep(WRITE_PAUSE).await;
