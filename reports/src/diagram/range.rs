@@ -85,10 +85,11 @@ impl<'a> View<'a> {
     /// The start of the time axis: that of the first shown values, or shortly before their first change if that was much later.
     fn start(&self, last: Nanos) -> Nanos {
         let first = self.steps[0].time.min(self.during.0);
-        if first.line().is_some() {
-            return first;
-        }
         let change = self.steps.get(1).map_or(first, |step| step.time).min(self.during.0);
+        // The first values may be those before the first line.
+        if last.line().is_some() {
+            return if first.line().is_some() { first } else { change };
+        }
         first.max(change.saturating_sub(Nanos(last.saturating_sub(change).0 / 4)))
     }
 
@@ -141,6 +142,14 @@ mod tests {
         let view = View::of(&range, &read()).unwrap();
         assert_eq!((view.low, view.high), (53, 101), "twelve times the distance of 95 from 99");
         assert!(view.steps.len() > 40);
+    }
+
+    #[test]
+    fn history_without_timestamps_has_lines_at_its_axis() {
+        let (line, mut range) = (|line| Nanos::of_line(line, 0).unwrap(), range(5, [(0, 0), (1, 1)]));
+        range.steps[1].time = line(2);
+        let drawn = draw("x", &range, &Operation { call: line(3), ret: Some(line(4)), ..read() }).unwrap();
+        assert!(drawn.wide.contains(">line 2<") && drawn.wide.contains(">line 4<"), "{}", drawn.wide);
     }
 
     #[test]
