@@ -236,10 +236,9 @@ pub(crate) trait Fault: Send {
 }
 
 /// Tells a fault whether its time is over, and records what it does meanwhile.
-#[derive(Default)]
 pub(crate) struct Activity {
     over: watch::Sender<bool>,
-    end: Mutex<Option<Instant>>,
+    end: Mutex<Instant>,
     steps: Option<mpsc::Sender<String>>,
 }
 
@@ -251,12 +250,12 @@ impl Activity {
 
     /// An activity that ends at a time, and records nothing.
     pub(crate) fn until(end: Instant) -> Self {
-        Self { end: Mutex::new(Some(end)), ..Self::default() }
+        Self { over: watch::Sender::default(), end: Mutex::new(end), steps: None }
     }
 
     /// Moves its end.
     pub(crate) fn extend(&self, by: Duration) {
-        self.end.lock().iter_mut().for_each(|end| *end += by);
+        *self.end.lock() += by;
     }
 
     pub(crate) async fn record(&self, step: String) {
@@ -268,7 +267,7 @@ impl Activity {
 
     /// Waits; returns `false` when the time of the fault is over before.
     pub(crate) async fn lasts(&self, pause: Duration) -> bool {
-        let left = self.end.lock().map_or(pause, |end| pause.min(end - Instant::now()));
+        let left = pause.min(*self.end.lock() - Instant::now());
         tokio::time::timeout(left, self.over.subscribe().wait_for(|over| *over)).await.is_err()
             && left == pause
     }

@@ -263,7 +263,7 @@ impl Session {
             self.process += STRIDE;
             self.client = connect(&self.clients);
         }
-        matches!(completion, Completion::Ok(_))
+        completion.is_ok()
     }
 }
 

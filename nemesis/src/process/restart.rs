@@ -113,13 +113,11 @@ async fn start_and_wait(cluster: &dyn Cluster, node: &NodeId) -> Result<Identity
     if processes.guardian_died() {
         return Err(ProcessError::Guardian(node.clone(), GuardianError::Gone).into());
     }
-    let not_ready = |reason| FaultError::NotReady(node.clone(), reason);
+    let silent =
+        if is_alone() && processes.is_running(node) { FaultError::Alone } else { FaultError::NotReady };
     match processes.status_of(node, identity) {
-        Some(status) => Err(not_ready(format!("its process ended with {status}"))),
-        None if is_alone() && processes.is_running(node) => {
-            ready.map(|()| identity).map_err(|reason| FaultError::Alone(node.clone(), reason))
-        }
-        None => ready.map(|()| identity).map_err(not_ready),
+        Some(status) => Err(FaultError::NotReady(node.clone(), format!("its process ended with {status}"))),
+        None => ready.map(|()| identity).map_err(|reason| silent(node.clone(), reason)),
     }
 }
 

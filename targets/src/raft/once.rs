@@ -56,7 +56,7 @@ impl RaftClient {
             tokio::spawn(self.clone().deliver(late, self.node(1)));
         }
         let completion = self.retry(&write, copies).await;
-        let is_done = matches!(completion, Completion::Ok(_));
+        let is_done = completion.is_ok();
         self.numbers.late = (copies == Copies::Late && is_done).then_some(write);
         completion
     }
@@ -94,7 +94,7 @@ impl RaftClient {
         let mut completion = None;
         while let Some(ended) = racing.join_next().await {
             let ended = ended.unwrap_or_else(|error| Completion::Info(error.to_string()));
-            if matches!(ended, Completion::Ok(_)) {
+            if ended.is_ok() {
                 racing.detach_all();
                 return ended;
             }

@@ -41,7 +41,7 @@ impl Exchange {
     }
 
     pub(crate) fn is_ok(&self) -> bool {
-        matches!(self.completion, Completion::Ok(_))
+        self.completion.is_ok()
     }
 }
 
@@ -63,7 +63,7 @@ impl NodeClient {
         let completion = client.invoke(request).await;
         let (took, transcript) = (start.elapsed(), client.transcript(request));
         let problem = problems().into_iter().find(|problem| !known.contains(problem));
-        self.client = matches!(completion, Completion::Ok(_)).then_some(client);
+        self.client = completion.is_ok().then_some(client);
         Exchange { completion, transcript, took, problem }
     }
 

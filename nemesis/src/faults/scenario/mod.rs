@@ -214,12 +214,11 @@ impl Fault for Scenario {
     }
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        Execution { id: self.id, state: &mut self.state, cluster, activity: &Activity::default() }
-            .heal()
-            .await
+        Execution { id: self.id, state: &mut self.state, cluster, activity: &opening(cluster) }.heal().await
     }
 }
 
+/// The time for waits while the scenario is not active.
 fn opening(cluster: &dyn Cluster) -> Activity {
     Activity::until(Instant::now() + cluster.election_timeout() * OPENING_UNITS)
 }
