@@ -42,6 +42,8 @@
 //! [`mod@broadcast`], [`mod@echo`], [`mod@etcd`], [`mod@membership`] and [`mod@availability`]. [`mod@check`] lists those that
 //! support histories of other tools. [`simulation`] generates histories, to test and measure checkers.
 
+#![warn(missing_docs)]
+
 pub mod custom;
 pub mod error;
 pub mod linearizable;

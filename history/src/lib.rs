@@ -11,6 +11,8 @@
 //! Only [`Clock`] reads clocks. The crate uses no random numbers and no async runtime. Start reading at [`event`], then
 //! [`operation`].
 
+#![warn(missing_docs)]
+
 mod batch;
 #[doc(hidden)]
 pub mod canonical;

@@ -76,7 +76,6 @@ impl Feature {
 
 /// One request, ready to be sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the variants describe their fields")]
 pub enum Request {
     /// Reads a register.
     Read { key: String },
@@ -193,7 +192,6 @@ pub struct Guard {
 
 /// A step of a transaction. Keys are registers or lists, never both.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the variants describe their fields")]
 pub enum Step {
     /// Reads a register or a list.
     Read { key: String },

@@ -20,7 +20,6 @@ const NEVER_WRITTEN: i64 = 0;
 
 /// The part of an operation that the generator determines.
 #[derive(Debug, Clone, derive_more::From)]
-#[expect(missing_docs, reason = "the variants describe their fields")]
 pub enum Template {
     /// All of it.
     #[from(Request, Update, Delivery)]
