@@ -1,8 +1,6 @@
 //! The systems that come with shakedown. Each is run as its description says, which must be valid, and with its known-bad settings,
 //! which must show their violation. All runs are one campaign. The results are `bench/systems.json`, and `docs/systems.md` is made of them.
 
-mod page;
-
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,6 +15,7 @@ use crate::campaigns::Row;
 use crate::{bounded, campaigns};
 
 const FOLDER: &str = "targets/systems";
+const PAGE: &str = "docs/systems.md";
 const RESULTS: &str = "bench/systems.json";
 /// The name of the setting that a description has without `--setting`.
 const DEFAULT: &str = "default";
@@ -90,7 +89,7 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
         rows = carry_out(&shakedown, &cells, *seeds, &["--jobs", &jobs.to_string()], &work)?;
         record(root, &cells, &rows)?;
     }
-    fs::write(root.join(page::PATH), page::text(root)?)?;
+    fs::write(root.join(PAGE), page(root)?)?;
     passed(&rows)
 }
 
@@ -103,8 +102,8 @@ pub(crate) fn sample(root: &Path, shakedown: &Path, work: &Path) -> anyhow::Resu
 
 /// Checks that the page is that of the results and descriptions.
 pub(crate) fn check_page(root: &Path) -> anyhow::Result<()> {
-    let is_current = fs::read_to_string(root.join(page::PATH))? == page::text(root)?;
-    ensure!(is_current, "{} is out of date: `cargo xtask systems NAME` writes it", page::PATH);
+    let is_current = fs::read_to_string(root.join(PAGE))? == page(root)?;
+    ensure!(is_current, "{} is out of date: `cargo xtask systems NAME` writes it", PAGE);
     Ok(())
 }
 
@@ -228,6 +227,78 @@ fn record(root: &Path, cells: &[Cell<'_>], rows: &[Row]) -> anyhow::Result<()> {
 fn results(root: &Path) -> anyhow::Result<All> {
     let file = root.join(RESULTS);
     if file.exists() { crate::read_json(&file) } else { Ok(All::new()) }
+}
+
+const HEAD: &str = "\
+# Systems that come with shakedown
+
+```
+shakedown run kafka                          # must be valid
+shakedown run kafka --setting acks-1         # must show lost messages
+shakedown list settings kafka
+shakedown run redpanda --binary ./redpanda   # your own build
+shakedown new --from kafka                   # a copy to change
+```
+
+Each is a [description](your-system.md) and a client program with the official driver. If the server or the driver is not
+installed, a run prints the lines that install it. Beside these, [etcd and PostgreSQL](targets.md) are part of shakedown.
+
+A *known-bad setting* gives up a guarantee on purpose. It shows that the test would notice, and what an application would
+meet.
+";
+
+const FOOT: &str = "
+`cargo xtask systems NAME` runs a system again and writes this page. A twin is another server that speaks the same protocol: it
+tests the client and the description, and says nothing about the system itself.
+";
+
+fn page(root: &Path) -> anyhow::Result<String> {
+    let results = results(root)?;
+    let sections: String = systems(root)?.iter().map(|system| section(system, &results)).collect();
+    Ok(format!("{HEAD}{sections}{FOOT}"))
+}
+
+fn section(system: &System, all: &All) -> String {
+    let results = all.get(&system.name);
+    let versions = results.into_iter().flat_map(|settings| settings.values());
+    let last = versions.max_by_key(|results| &results.date);
+    let verified = match last {
+        Some(results) => format!("Run{} on {}.", with_version(&results.version), results.date),
+        None if system.install.is_none() => {
+            "Not run yet: its server is in no package registry that this project uses.".to_owned()
+        }
+        None => "Not run yet.".to_owned(),
+    };
+    let row = |setting: &str| {
+        let about = system.settings.get(setting).map_or("", |setting| setting.about.as_str());
+        let expected = system.expected(setting);
+        let found = results.and_then(|results| results.get(setting));
+        let seen = found.map_or("-".to_owned(), |results| seen(expected, results));
+        let name = if setting == DEFAULT { "default".to_owned() } else { format!("`{setting}`: {about}") };
+        format!("| {name} | {expected} | {seen} |\n")
+    };
+    let rows: String = system.settings().map(row).collect();
+    format!(
+        "\n## {}\n\n{}. {verified}\n\n| setting | must be | seen |\n|---|---|---|\n{rows}",
+        system.name, system.description
+    )
+}
+
+/// ` with NAME 1.2`: what comes after the number is about the build. Mocks have no number.
+fn with_version(version: &str) -> String {
+    let words: Vec<&str> = version.split_whitespace().collect();
+    let number = words.iter().position(|word| word.contains(|c: char| c.is_ascii_digit()));
+    number.map_or_else(String::new, |at| format!(" with {}", words[..=at].join(" ")))
+}
+
+/// `3 of 3 runs`, and for a violation what was reported.
+fn seen(expected: &str, results: &Results) -> String {
+    let right = results.outcomes.values().filter(|outcome| *outcome == expected).count();
+    let counted = format!("in {right} of {} runs", results.outcomes.len());
+    if expected == "valid" {
+        return counted;
+    }
+    format!("{counted}: {}", results.reason.replace('|', "\\|"))
 }
 
 #[cfg(test)]

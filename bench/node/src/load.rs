@@ -1,12 +1,16 @@
 //! Closed loops: every client asks again as soon as it is answered.
 //!
 //! What counts is what is completed within the window, whose beginning and end are also those of the processor times.
+//!
+//! A value says of which key it is, so that a wrong answer to a read is noticed.
 
+use std::fmt::Write;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
+use bytes::Bytes;
 use hdrhistogram::Histogram;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
@@ -14,7 +18,6 @@ use tokio::time::{sleep, timeout};
 
 use crate::connection::Connection;
 use crate::job::{Job, Load, Operation, Space};
-use crate::keys::Numbers;
 use crate::processor::Spent;
 
 /// How long the last answers may take after the window.
@@ -135,4 +138,69 @@ async fn client(
         }
     }
     Ok(recorded)
+}
+
+impl Space {
+    /// The key with this number.
+    fn key(self, number: u64) -> String {
+        format!("key-{:08}", number % self.keys)
+    }
+
+    /// A value of `key` that no other write has.
+    fn value(self, key: &str, client: usize, sequence: u64) -> Bytes {
+        let mut value = String::with_capacity(self.value_bytes);
+        write!(value, "{key} {client} {sequence} ").expect("invariant: a string takes everything");
+        let mut value = value.into_bytes();
+        value.resize(self.value_bytes, b'.');
+        value.into()
+    }
+
+    /// Whether these bytes can be a value of `key`.
+    fn is_value_of(self, key: &str, value: &[u8]) -> bool {
+        let rest = value.strip_prefix(key.as_bytes());
+        value.len() == self.value_bytes && rest.is_some_and(|rest| rest.starts_with(b" "))
+    }
+}
+
+/// Marsaglia's xorshift: fast, and different for each client.
+struct Numbers(u64);
+
+impl Numbers {
+    fn of_client(client: usize) -> Self {
+        Self(0x9e37_79b9_7f4a_7c15_u64.wrapping_mul(client as u64 + 1) | 1)
+    }
+
+    fn next(&mut self) -> u64 {
+        self.0 ^= self.0 << 13;
+        self.0 ^= self.0 >> 7;
+        self.0 ^= self.0 << 17;
+        self.0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SPACE: Space = Space { keys: 10, value_bytes: 64 };
+
+    #[test]
+    fn value_is_of_its_key_and_of_no_other() {
+        let key = SPACE.key(13);
+        assert_eq!(key, "key-00000003");
+        let value = SPACE.value(&key, 7, 99);
+        assert!(SPACE.is_value_of(&key, &value));
+        assert!(!SPACE.is_value_of(&SPACE.key(4), &value));
+        assert!(!SPACE.is_value_of(&key, &value[..63]));
+        assert!(!SPACE.is_value_of("key-0000000", &value));
+    }
+
+    #[test]
+    fn clients_draw_different_keys() {
+        let drawn = |client| {
+            let mut numbers = Numbers::of_client(client);
+            [numbers.next(), numbers.next(), numbers.next()]
+        };
+        assert_ne!(drawn(0), drawn(1));
+    }
 }

@@ -10,7 +10,7 @@ mod connection;
 mod grpc;
 mod http;
 mod job;
-mod keys;
+
 mod load;
 mod probe;
 mod processor;
