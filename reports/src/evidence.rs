@@ -5,7 +5,7 @@ use history::{Operation, Outcome};
 use serde_json::Value;
 
 use crate::op;
-use crate::text::{abridged, shortened, value};
+use crate::text::{abridged, shortened};
 
 /// How many values of an observation are named.
 const MAX_VALUES: usize = 3;
@@ -43,7 +43,7 @@ fn observes(anomaly: &Anomaly, operation: &Operation) -> Option<String> {
     let element = subject(anomaly).filter(|element| !element.ends_with('…'))?;
     let Value::Array(list) = &operation.output else { return None };
     let is_plain = list.iter().all(|item| !item.is_array() && !item.is_object());
-    let is_element = |item: &Value| item.as_str() == Some(element) || value(item) == *element;
+    let is_element = |item: &Value| item.as_str() == Some(element) || item.to_string().as_str() == element;
     let verb = if list.iter().any(is_element) { "has" } else { "lacks" };
     (is_plain && operation.outcome == Outcome::Ok)
         .then(|| format!("{verb} {}", abridged(element, VALUE_CHARACTERS)))

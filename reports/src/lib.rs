@@ -25,7 +25,7 @@ mod manual;
 mod metrics;
 mod op;
 mod page;
-mod partition;
+
 mod plots;
 mod proof;
 mod series;
@@ -46,8 +46,8 @@ use crate::load::Run;
 use crate::metrics::Metrics;
 use crate::plots::Drawing;
 
+pub use faults::{fault_words, partition_shape};
 pub use page::HistoryInfo;
-pub use partition::{fault_words, partition_shape};
 pub use proof::Proof;
 pub use summary::{headline, summary_with, summary_within};
 pub use text::{printable, wrapped};

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::evidence;
 use crate::load::outcome_word;
-use crate::text::{abridged, clip, or_dash, plural, shortened, span, stamp, unquoted, value};
+use crate::text::{abridged, clip, or_dash, plural, shortened, span, stamp, unquoted};
 
 /// The maximum length of a value in a table, in characters.
 const VALUE_CHARACTERS: usize = 160;
@@ -62,7 +62,7 @@ impl OpRow {
         let recorded = |text: Option<String>| or_dash(text.filter(|_| !is_assumed));
         let output = match operation.outcome {
             _ if is_assumed => "the initial value".to_owned(),
-            Outcome::Ok if observes(operation) => clip(&value(&operation.output), VALUE_CHARACTERS),
+            Outcome::Ok if observes(operation) => clip(&operation.output.to_string(), VALUE_CHARACTERS),
             Outcome::Ok => "acknowledged".to_owned(),
             Outcome::Fail => "no effect".to_owned(),
             Outcome::Info => "unknown".to_owned(),
@@ -74,7 +74,7 @@ impl OpRow {
             function: clip(&operation.f, 40),
             key: or_dash(operation.key.as_deref().map(|key| clip(key, 60))),
             input: or_dash(
-                (!operation.input.is_null()).then(|| clip(&value(&operation.input), VALUE_CHARACTERS)),
+                (!operation.input.is_null()).then(|| clip(&operation.input.to_string(), VALUE_CHARACTERS)),
             ),
             output,
             observed: observes(operation),
@@ -98,7 +98,7 @@ fn observes(operation: &Operation) -> bool {
 
 /// An operation and its result for a terminal: `write 15`, `read → 12`, `cas 1 → 2, not matched`.
 pub(crate) fn describe(operation: &Operation) -> String {
-    let shown = |v: &Value| if v.is_null() { "nothing".to_owned() } else { value(v) };
+    let shown = |v: &Value| if v.is_null() { "nothing".to_owned() } else { v.to_string() };
     let key = operation.key.as_deref().map_or_else(String::new, |key| format!("{}: ", shortened(key, 12)));
     let outcome = match operation.outcome {
         _ if operation.is_assumed() => ", the assumed initial value",
@@ -110,9 +110,9 @@ pub(crate) fn describe(operation: &Operation) -> String {
         Value::Array(pair) if operation.f == "cas" && pair.len() == 2 => {
             format!("cas {} → {}", shown(&pair[0]), shown(&pair[1]))
         }
-        _ if is_transaction(operation) => transaction(operation, value),
+        _ if is_transaction(operation) => transaction(operation, Value::to_string),
         Value::Null => operation.f.clone(),
-        input => format!("{} {}", operation.f, value(input)),
+        input => format!("{} {input}", operation.f),
     };
     let result = match &operation.output {
         _ if is_transaction(operation) || operation.outcome != Outcome::Ok => String::new(),
@@ -141,9 +141,9 @@ pub(crate) fn label(operation: &Operation, with_key: bool) -> String {
 fn brief(of: &Value) -> String {
     match of {
         Value::Array(items) if items.len() > BRIEF_ITEMS && !items.iter().any(Value::is_array) => {
-            format!("[…,{}]", value(&items[items.len() - 1]))
+            format!("[…,{}]", items[items.len() - 1])
         }
-        _ => value(of),
+        _ => of.to_string(),
     }
 }
 

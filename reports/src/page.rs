@@ -4,7 +4,6 @@
 //! system over time, the coverage of the run, the faults, and the environment. This module decides what is shown, and the templates
 //! format it. At the end [`printable`] escapes all invisible characters of the page.
 
-mod about;
 mod anomaly;
 mod campaign;
 mod context;

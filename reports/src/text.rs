@@ -106,11 +106,6 @@ pub(crate) fn commit(text: &str) -> &str {
     if is_hash { &text[..DIGITS] } else { text }
 }
 
-/// A JSON value in one line.
-pub(crate) fn value(value: &Value) -> String {
-    value.to_string()
-}
-
 /// A value as text, without quotation marks if it is a string.
 pub(crate) fn unquoted(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)

@@ -8,8 +8,8 @@ use askama::Template;
 use checker::run_health::NOT_STARTED;
 use history::sorting::sort_by;
 
-use super::context::Fact;
-use super::{Page, SENTENCE_CHARACTERS, about};
+use super::context::{self, Fact, about};
+use super::{Page, SENTENCE_CHARACTERS};
 use crate::campaign::finding::{self, Finding, Topic, findings};
 use crate::campaign::summary::group_by;
 use crate::campaign::{Gone, Known, Row, Status, Summary, headline, last_pass};
@@ -170,7 +170,7 @@ fn head<'a>(summary: &Summary, repro: &'a str, first: &[&List<'_>], others: &[&L
     sections.extend(others.iter().map(|list| (list.id, list.title)));
     sections.push(("environment", "Plan and builds"));
     let mut facts = vec![Fact::new("Campaign", &plan.campaign), Fact::new("Date", plan.date.to_string())];
-    facts.extend(about::facts(&plan.about, None));
+    facts.extend(about(&plan.about, None));
     facts.extend(last_pass(summary).map(|last| Fact::new("Last passing night", last)));
     facts.push(Fact::new("Seed", plan.seed.to_string()));
     let total = summary.results().map(|(_, result)| result.seconds).sum();

@@ -10,10 +10,10 @@ use history::sorting::sort_by_key;
 use history::{FaultPhase, Nanos, RunEvent};
 
 use crate::events::{describe, incident};
-use crate::faults::Fault;
+use crate::faults::{Fault, fault_words};
 use crate::load::{Run, meets};
 use crate::metrics::{FaultRow, Metrics, Quantiles};
-use crate::partition::fault_words;
+
 use crate::text::{clip, grouped, joined, or_dash, span};
 
 /// How many functions are shown.

@@ -17,8 +17,8 @@ use crate::events::leaders;
 use crate::faults::{active, fault_name};
 use crate::load::Run;
 use crate::series::{self, Buckets, Point};
-use crate::svg::paint::FAULTS;
-use crate::svg::{escape, text_width};
+
+use crate::svg::{FAULTS, escape, text_width};
 use crate::text::{grouped, printable, shortened, span};
 
 /// Plotters' units per CSS pixel. It rounds every position to whole units.
