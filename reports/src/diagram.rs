@@ -28,7 +28,6 @@ const MAX_OPERATIONS: usize = 60;
 /// Explains the part of a bar in which an answer was held.
 const HELD: &str = " Light part of a bar: its answer was under way, and was held until the fault was active.";
 
-/// A drawing and its explanation.
 pub(crate) struct Diagram {
     /// The SVG elements for both widths.
     pub(crate) wide: String,

@@ -27,7 +27,6 @@ const MAX_OPERATIONS: usize = 30;
 /// The maximum length of a message, in characters.
 const MAX_CHARACTERS: usize = 4000;
 
-/// The text of `junit.xml`.
 pub(crate) fn render(run: &Run) -> Result<String, quick_junit::SerializeError> {
     let verdict = &run.verdict;
     let cell = Cell::new(&verdict.target, &verdict.workload, verdict.nemesis.clone(), run.info.nodes.len());

@@ -52,7 +52,6 @@ pub use proof::Proof;
 pub use summary::{headline, summary_with, summary_within};
 pub use text::{printable, wrapped};
 
-/// Why a report could not be written.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct ReportError(String);

@@ -56,18 +56,15 @@ pub(crate) struct Promise {
     pub(crate) source: String,
 }
 
-/// The recorded data of a run.
 pub(crate) struct Run {
     /// `run.json`.
     pub(crate) info: RunInfo,
     pub(crate) origin: Origin,
-    /// `verdict.json`.
     pub(crate) verdict: Verdict,
     /// The history, empty when it cannot be read.
     pub(crate) history: History,
     /// `nemesis.jsonl`, empty when it cannot be read.
     pub(crate) events: Vec<RunEvent>,
-    /// The faults in `events`.
     pub(crate) faults: Vec<Fault>,
     pub(crate) logs: Vec<Log>,
     /// The messages between nodes that concern anomalies, by the value of the anomaly.

@@ -78,7 +78,6 @@ fn hash(point: &Point) -> u64 {
 pub(crate) struct Buckets {
     /// The length of an interval: 1, 2 or 5 times a power of ten nanoseconds.
     pub(crate) width: Nanos,
-    /// The number of intervals.
     pub(crate) count: usize,
 }
 

@@ -17,7 +17,6 @@ use crate::load::Run;
 use crate::svg::{Anchor, Svg, through};
 use crate::text::shortened;
 
-/// The most messages of a drawing.
 const MAX_MESSAGES: usize = 40;
 /// The most anomalies whose messages are drawn.
 const MAX_ANOMALIES: usize = 5;

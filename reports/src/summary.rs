@@ -12,7 +12,6 @@ use crate::metrics::Stored;
 use crate::proof::{self, Proof};
 use crate::text::{by_outcome, bytes, clip, grouped, more, prefixed, printable, wrapped};
 
-/// How many anomalies are shown.
 const MAX_ANOMALIES: usize = 5;
 /// How many operations are shown for each anomaly.
 const MAX_OPERATIONS: usize = 12;

@@ -11,7 +11,6 @@ const MIN_OPERATIONS: usize = 60;
 /// How many are shown for all anomalies together.
 const MAX_TOTAL: usize = 1500;
 
-/// The operations around an anomaly.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(crate) struct Surroundings {
     /// In the order of their invocations.

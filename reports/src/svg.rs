@@ -44,7 +44,6 @@ impl Svg {
         self.rounded(x, y, width, height, 0.0, class);
     }
 
-    /// Draws a rectangle with round corners.
     pub(crate) fn rounded(&mut self, x: f64, y: f64, width: f64, height: f64, radius: f64, class: &str) {
         let radius = if radius > 0.0 { format!(" rx=\"{radius}\"") } else { String::new() };
         let _ = writeln!(
@@ -212,7 +211,6 @@ fn fault(style: &str) -> (&'static str, &'static str) {
     FAULTS[number.unwrap_or_default() % FAULTS.len()]
 }
 
-/// The attributes of a text.
 fn text_paint(class: &str) -> &'static str {
     match class {
         "kind" => " fill=\"#fff\" font-weight=\"700\"",

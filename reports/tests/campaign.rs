@@ -225,7 +225,6 @@ fn night(before: Option<&Summary>, date: Date, option: &str, (build, failed, run
     Summary::of(&PlanHeader { date, about, nights, past, ..header }, &planned, results)
 }
 
-/// A result with a violation.
 fn lost_write(result: &RunResult) -> RunResult {
     let (kind, title) = (Some("lost".into()), Some("lost write".into()));
     RunResult { code: 1, outcome: RunOutcome::Violation, kind, title, ..result.clone() }

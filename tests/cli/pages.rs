@@ -29,7 +29,6 @@ const WITHOUT_TIMES: [(&str, &[&str]); 4] = [
     ),
 ];
 
-/// The report of a history.
 fn page(dir: &Folder, name: &str) -> String {
     let page = format!("{name}.html");
     assert_has(&dir.run(0, &format!("report {name}")), &[&page]);

@@ -13,7 +13,6 @@ use checker::{RunOutcome, Verdict};
 use history::{History, RunEvent, RunInfo, RunPaths, ScheduledFault};
 use rustix::process::{Pid, Signal, kill_process};
 
-/// The binary under test.
 pub(crate) const SHAKEDOWN: &str = env!("CARGO_BIN_EXE_shakedown");
 /// The repository.
 pub(crate) const ROOT: &str = env!("CARGO_MANIFEST_DIR");
@@ -101,7 +100,6 @@ pub(crate) fn within(limit: Duration, mut is_true: impl FnMut() -> bool) -> bool
     poll(limit, || is_true().then_some(())).is_some()
 }
 
-/// Waits until there is a value.
 pub(crate) fn wait_for<T>(what: &str, get: impl FnMut() -> Option<T>) -> T {
     poll(PATIENCE, get).unwrap_or_else(|| panic!("waited in vain for {what}"))
 }

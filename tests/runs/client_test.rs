@@ -125,7 +125,6 @@ class Handler(BaseHTTPRequestHandler):
 HTTPServer((sys.argv[1], 8001), Handler).serve_forever()
 "#;
 
-/// The description of that server.
 fn refusing(keys: &str) -> String {
     format!(
         r#"

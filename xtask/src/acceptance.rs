@@ -28,7 +28,6 @@ const BROWSER_STARTS: u32 = 3;
 /// The arguments of every campaign.
 const SERIAL: [&str; 4] = ["--seed", "1", "--jobs", "1"];
 
-/// Runs everything.
 pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
     Acceptance::build(root)?.carry_out(Acceptance::everything)?;
     // `kill -9` of orchestrator and guardian at 50 moments each.
@@ -44,7 +43,6 @@ pub(crate) struct Acceptance {
     shakedown: PathBuf,
     mutants: PathBuf,
     work: PathBuf,
-    /// The folder of the stores.
     stores: TempDir,
     /// How many stores there are.
     count: AtomicU32,
@@ -106,7 +104,6 @@ impl Acceptance {
         ])
     }
 
-    /// A new store.
     fn store(&self) -> PathBuf {
         self.stores.path().join(self.count.fetch_add(1, Ordering::Relaxed).to_string())
     }

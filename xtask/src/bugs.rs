@@ -23,7 +23,6 @@ const UNKNOWN: i32 = 3;
 /// The exit code if a server is missing.
 const INFRASTRUCTURE: i32 = 5;
 
-/// Which bugs, and how.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
     /// The bugs [default: all whose servers can be installed]

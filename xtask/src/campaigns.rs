@@ -22,7 +22,6 @@ pub(crate) struct Row {
     pub(crate) result: Option<Ended>,
 }
 
-/// The result of a run.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Ended {
     pub(crate) outcome: String,

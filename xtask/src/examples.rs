@@ -7,7 +7,6 @@ use anyhow::{Context, ensure};
 
 use crate::{bounded, entries, execute};
 
-/// The folders with programs in Python.
 const PYTHON: [&str; 2] = ["examples", "tests/clients"];
 /// One folder per system. Their files have the same names, so each is checked alone.
 const SYSTEMS: &str = "targets/systems";

@@ -20,7 +20,6 @@ const COMPARISONS: [&str; 2] = ["agree", "exact"];
 /// 300 runs, of the server without a mutant and of the two controls.
 const SAFE_SEEDS: &str = "100";
 
-/// How long, and what.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
     /// How long to begin further pairs of a workload and a fault
@@ -76,7 +75,6 @@ fn test_safe_servers(root: &Path, work: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Compares the checkers with their oracles.
 fn compare_checkers(root: &Path, seed: u64) -> anyhow::Result<()> {
     for test in crate::programs("checker", "test --package checker --lib --no-run")? {
         let mut command = Command::new(test);

@@ -27,7 +27,6 @@ const PERIOD: Duration = Duration::from_millis(200);
 /// What the submissions print.
 const LOG: &str = "submit.log";
 
-/// What to test.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
     /// The shakedown to test [default: build it]
@@ -121,7 +120,6 @@ fn end(mut submitted: Child, folder: &Path) -> anyhow::Result<(i32, Vec<u64>)> {
     Ok((code, missing))
 }
 
-/// Waits until there is a value.
 fn wait<T>(what: &str, mut value: impl FnMut() -> anyhow::Result<Option<T>>) -> anyhow::Result<T> {
     let end = Instant::now() + LIMIT;
     loop {

@@ -26,7 +26,6 @@ const INSTALL_LIMIT: Duration = Duration::from_secs(900);
 /// What continuous integration runs: a system that need not be compiled, also with a known-bad setting.
 const SAMPLE: [&str; 2] = ["redis-sentinel/default", "redis-sentinel/isolated-master"];
 
-/// Which systems, and how often.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
     /// The systems, as `kafka` or `kafka/acks-1` [default: all whose server can be installed]

@@ -13,7 +13,6 @@ use crate::{grpc, http};
 /// What clients that speak gRPC share at most; as many clients of one process would.
 pub(crate) const MAX_GRPC_CONNECTIONS: usize = 16;
 
-/// An open connection.
 pub(crate) enum Connection {
     Http(http::Connection),
     Grpc(grpc::Connection),

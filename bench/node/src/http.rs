@@ -11,7 +11,6 @@ use hyper_util::rt::TokioIo;
 use serde::Deserialize;
 use tokio::net::TcpStream;
 
-/// A connection that is kept.
 pub(crate) struct Connection {
     requests: SendRequest<Full<Bytes>>,
     host: String,

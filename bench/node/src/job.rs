@@ -51,7 +51,6 @@ pub(crate) enum Operation {
     Get,
 }
 
-/// The data.
 #[derive(Debug, Clone, Copy, Deserialize)]
 pub(crate) struct Space {
     pub(crate) keys: u64,

@@ -51,7 +51,6 @@ pub(crate) async fn fill(job: &Job) -> anyhow::Result<Value> {
     Ok(json!([]))
 }
 
-/// Operates, and measures.
 pub(crate) async fn run(job: &Job, load: &Load) -> anyhow::Result<Value> {
     let phase = Arc::new(AtomicU8::new(WARM_UP));
     let mut clients = JoinSet::new();
@@ -141,7 +140,6 @@ async fn client(
 }
 
 impl Space {
-    /// The key with this number.
     fn key(self, number: u64) -> String {
         format!("key-{:08}", number % self.keys)
     }

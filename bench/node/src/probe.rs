@@ -16,7 +16,6 @@ use tokio::time::{sleep, timeout};
 use crate::connection::Connection;
 use crate::job::{Job, Protocol};
 
-/// How long one attempt may take.
 const ATTEMPT_LIMIT: Duration = Duration::from_millis(30);
 /// Between two attempts at one address.
 const PAUSE: Duration = Duration::from_millis(2);
@@ -57,7 +56,6 @@ pub(crate) async fn outage(job: &Job) -> anyhow::Result<Value> {
     Ok(json!([["outage", longest.as_secs_f64(), "s"]]))
 }
 
-/// An acknowledged write.
 struct Acknowledged {
     sent: Instant,
     answered: Instant,

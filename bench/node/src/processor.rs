@@ -13,7 +13,6 @@ pub(crate) struct Spent {
 }
 
 impl Spent {
-    /// Asks the system.
     pub(crate) fn now(servers: &[u32]) -> anyhow::Result<Self> {
         let of = |process: &str| {
             let path = format!("/proc/{process}/stat");

@@ -37,7 +37,6 @@ fn command(level: &str, title: &str, message: &str) -> String {
     format!("::{level} title={title}::{}\n", data(message))
 }
 
-/// The text of a command.
 fn data(text: &str) -> String {
     printable(text).replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A")
 }

@@ -33,7 +33,6 @@ pub struct Build {
 pub enum Change {
     /// Neither the build nor the options.
     Nothing,
-    /// The build.
     Build,
     /// The two cannot be compared, for this reason.
     Unknown(&'static str),

@@ -171,7 +171,6 @@ fn started_before(summary: &Summary, row: &Row) -> Option<String> {
     Some(started.compared_with(&build, Some(summary.plan.date)))
 }
 
-/// The command that repeats a run.
 pub(crate) fn repro(row: &Row) -> String {
     match &row.result {
         Some(result) if !result.repro.is_empty() => result.repro.clone(),

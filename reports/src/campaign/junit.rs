@@ -19,7 +19,6 @@ const MAX_RUNS: usize = 10;
 /// The maximum length of a message, in characters.
 const MAX_CHARACTERS: usize = 2000;
 
-/// The text of `junit.xml`.
 pub(super) fn render(summary: &Summary, place: &str) -> Result<String, SerializeError> {
     let findings = findings(summary);
     let mut report = Report::new(printable(&summary.plan.campaign));

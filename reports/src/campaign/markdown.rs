@@ -12,7 +12,6 @@ const MAX_BYTES: usize = 65_000;
 /// The maximum length of a sentence, in characters.
 const MAX_CHARACTERS: usize = 300;
 
-/// The text of `summary.md`.
 pub(super) fn render(summary: &Summary) -> String {
     let mut text = format!("## {}\n\n{}", escaped(&super::headline(summary)), builds(summary));
     let findings = findings(summary);

@@ -24,7 +24,6 @@ use self::finding::{Topic, findings};
 use crate::text::{joined, plural, prefixed};
 use crate::{ReportError, generated};
 
-/// The files about a campaign.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Files {
     /// `index.html`, which needs no other file. It links to the reports of runs that did not pass.

@@ -47,7 +47,6 @@ pub struct Past {
 /// A kind of failure of a cell.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure {
-    /// The name of the cell.
     pub cell: String,
     /// The kind of the anomaly.
     pub kind: String,
@@ -88,14 +87,12 @@ pub struct Failure {
 pub struct Started {
     /// The date of the campaign.
     pub date: Date,
-    /// The build.
     pub build: Build,
 }
 
 /// The campaign of a run, as `run.json` names it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CampaignLink {
-    /// Its name.
     pub name: String,
     /// Its page, relative to the report of the run.
     pub page: String,
@@ -134,7 +131,6 @@ impl Started {
 }
 
 impl Past {
-    /// Whether there is nothing in it.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -187,7 +183,6 @@ impl Past {
     }
 }
 
-/// Whether the nodes of a run started.
 fn has_started(row: &Row) -> bool {
     let result = row.result.as_ref().filter(|result| result.outcome != RunOutcome::Infrastructure);
     result.is_some_and(|result| result.kind.as_deref() != Some(NOT_STARTED))

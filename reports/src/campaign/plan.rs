@@ -11,7 +11,6 @@ use super::past::Past;
 use crate::faults::fault_name;
 use crate::text::{commit, plural, prefixed};
 
-/// The version of the format.
 pub const SCHEMA: u32 = 1;
 
 /// The first line of a plan: everything that its runs have in common.
@@ -29,9 +28,7 @@ pub struct PlanHeader {
     pub seed: u64,
     /// The SHA-256 digest of the plan. Results of different plans are never merged.
     pub digest: String,
-    /// The version of the suite.
     pub suite_version: String,
-    /// The number of runs.
     pub runs: u32,
     /// The time that all runs take one after the other, in seconds.
     pub estimated_s: u64,
@@ -44,7 +41,6 @@ pub struct PlanHeader {
     /// Combinations that cannot run, with the reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
-    /// Failures that are known.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub known: Vec<Known>,
     /// Earlier campaigns of this name, the oldest first.
@@ -75,16 +71,13 @@ pub struct Cell {
     pub name: String,
     /// The name of the target, or the label of a build.
     pub target: String,
-    /// The name of the workload.
     pub workload: String,
     /// The kinds of faults.
     pub nemesis: Vec<String>,
-    /// The number of nodes.
     pub nodes: usize,
 }
 
 impl Cell {
-    /// Names a cell.
     pub fn new(target: &str, workload: &str, nemesis: Vec<String>, nodes: usize) -> Self {
         let name = format!("{target}/{workload}/{}/{nodes}", faults(&nemesis));
         Self { name, target: target.to_owned(), workload: workload.to_owned(), nemesis, nodes }
@@ -121,15 +114,12 @@ fn faults(nemesis: &[String]) -> String {
     if nemesis.is_empty() { "none".to_owned() } else { nemesis.join("+") }
 }
 
-/// A planned run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct PlannedRun {
     /// Its position in the plan, from 1.
     pub run: u32,
-    /// What it tests.
     #[serde(flatten)]
     pub cell: Cell,
-    /// Its seed.
     pub seed: u64,
     /// The arguments of `shakedown run`.
     pub arguments: Vec<String>,
@@ -196,12 +186,10 @@ impl Night {
     }
 }
 
-/// The result of a planned run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RunResult {
     /// The position of the run in the plan.
     pub run: u32,
-    /// The outcome.
     pub outcome: RunOutcome,
     /// The exit code of the run, which depends on the expected outcome.
     pub code: u8,
@@ -228,14 +216,12 @@ pub struct RunResult {
     pub directory: Option<String>,
     /// The version that the target reported.
     pub target_version: String,
-    /// The SHA-256 digest of the target's executable.
     pub target_digest: String,
     /// The SHA-256 digest of all files that the command of a node names, if they are known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub build_digest: Option<String>,
     /// The command that repeats the run.
     pub repro: String,
-    /// What the run measured.
     pub figures: Figures,
 }
 

@@ -55,15 +55,12 @@ impl Status {
 /// A planned run and what became of it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Row {
-    /// The run.
     #[serde(flatten)]
     pub planned: PlannedRun,
-    /// What became of it.
     pub status: Status,
     /// Whether it ended differently with the same seed, build and options.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub flaky: bool,
-    /// Its result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub result: Option<RunResult>,
 }
@@ -125,12 +122,10 @@ impl Summary {
         self.runs.iter().filter_map(|row| Some((row, row.result.as_ref()?)))
     }
 
-    /// The number of runs with a status.
     pub fn count(&self, status: Status) -> usize {
         self.with(status).count()
     }
 
-    /// The runs with a status.
     pub fn with(&self, status: Status) -> impl Iterator<Item = &Row> {
         self.runs.iter().filter(move |row| row.status == status)
     }

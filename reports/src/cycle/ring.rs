@@ -35,7 +35,6 @@ const CORNER: f64 = 10.0;
 /// The minimum height of an arrow that turns upwards.
 const RISE: f64 = 26.0;
 
-/// The position of a box.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Place {
     pub(super) x: f64,

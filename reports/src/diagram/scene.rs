@@ -35,7 +35,6 @@ pub(super) enum Names {
     Apart,
 }
 
-/// An operation of a drawing.
 pub(super) struct Bar<'a> {
     pub(super) operation: &'a Operation,
     pub(super) label: String,
@@ -65,7 +64,6 @@ struct Row<'a> {
     free_from: Vec<f64>,
 }
 
-/// All rows of a drawing.
 pub(super) struct Scene<'a> {
     width: f64,
     names: Names,

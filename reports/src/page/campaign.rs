@@ -82,7 +82,6 @@ struct List<'a> {
     hidden: usize,
 }
 
-/// The text of `index.html`.
 pub(crate) fn render(summary: &Summary) -> Result<String, askama::Error> {
     let findings = findings(summary);
     let (mut lists, mut anchors, mut names) = (Vec::new(), BTreeMap::new(), BTreeMap::new());

@@ -14,7 +14,6 @@ use crate::metrics::Metrics;
 use crate::summary::nemesis_words;
 use crate::text::{by_outcome, bytes, clip, commit, grouped, plural, span, span_ms, versioned, wall};
 
-/// How many files are listed.
 const MAX_FILES: usize = 300;
 /// A share of failed operations that needs an explanation: more than one in so many.
 const STRIKING: u64 = 20;
@@ -24,7 +23,6 @@ const VALUE_CHARACTERS: usize = 400;
 pub(super) struct Fact {
     pub(super) name: String,
     pub(super) value: String,
-    /// Where the value leads.
     pub(super) url: Option<String>,
 }
 
@@ -34,7 +32,6 @@ impl Fact {
         Self { name: name.to_owned(), value: clip(value.as_ref(), VALUE_CHARACTERS), url: None }
     }
 
-    /// A value that leads to a page.
     pub(super) fn link(name: &str, value: impl AsRef<str>, url: &str) -> Self {
         Self { url: Some(url.to_owned()), ..Self::new(name, value) }
     }

@@ -11,7 +11,6 @@ use crate::text::{clip, span};
 
 /// Events are shown if they are at most this far from the contradiction.
 pub(super) const RADIUS: Nanos = Nanos::from_millis(2000);
-/// How many events are shown.
 const MAX_EVENTS: usize = 8;
 
 /// The moment of the contradiction, and the nodes involved.

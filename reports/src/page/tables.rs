@@ -16,13 +16,11 @@ use crate::metrics::{FaultRow, Metrics, Quantiles};
 
 use crate::text::{clip, grouped, joined, or_dash, span};
 
-/// How many functions are shown.
 const MAX_FUNCTIONS: usize = 40;
 /// How many faults are compared.
 pub(super) const WORST: usize = 10;
 /// How many faults the log has. With more faults it has only the compared ones, and those that failed.
 const MAX_FAULTS: usize = 100;
-/// How many events are listed.
 const MAX_EVENTS: usize = 300;
 /// The maximum length of a text, in characters.
 const TEXT_CHARACTERS: usize = 500;

@@ -12,7 +12,6 @@ const WORKLOADS: [&str; 5] = ["register", "set", "list-append", "bank", "unique-
 const FAULTS: [&str; 10] =
     ["kill", "pause", "partition", "power", "clock", "wipe", "membership", "message", "disk-full", "none"];
 
-/// A campaign with as many runs.
 pub(crate) fn campaign(runs: u32) -> (PlanHeader, Vec<PlannedRun>, Vec<RunResult>) {
     let planned: Vec<PlannedRun> = (1..=runs).map(planned).collect();
     let results = planned.iter().filter_map(result).collect();

@@ -21,7 +21,6 @@ use anyhow::{Context, ensure};
 use crate::bounded::watched;
 use crate::command_line::Benchmark;
 
-/// How often a program is observed.
 const OBSERVATION_PAUSE: Duration = Duration::from_millis(100);
 
 /// Runs a benchmark, always in an optimized build.

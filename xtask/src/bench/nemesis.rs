@@ -33,7 +33,6 @@ const NODES: u8 = 5;
 /// How often every start is measured. When a leader is elected is drawn at random, so the medians of few would say little.
 const ROUNDS: usize = 15;
 
-/// Measures everything.
 pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
     let work = work_folder(root)?;
     let path = crate::build(&work)?;

@@ -19,7 +19,6 @@ use super::report::{Bound::AtLeast, Bound::AtMost, Report};
 use super::system::{growth, memory, processor_time_of_children};
 use super::{output, work_folder};
 
-/// The arguments of `cargo xtask bench recorder`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
     /// How often everything is measured
@@ -38,7 +37,6 @@ const TABLE: &str = "Loads";
 /// A loop that sends the same requests, without a harness.
 const BARE: &str = "a bare loop";
 
-/// Runs the benchmark `recorder`.
 pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let work = work_folder(root)?;
     let shakedown = crate::build(&work)?;
@@ -128,7 +126,6 @@ const CLIENTS_TABLE: &str = "Operations per second";
 /// How many clients send operations at the same time, and the goal that compares the first two programs.
 const CLIENTS: [(&str, &str); 2] = [("10", "compiled_share"), ("50", "compiled_share_50")];
 
-/// Runs the benchmark `clients`.
 pub(crate) fn run_clients(root: &Path) -> anyhow::Result<()> {
     let work = work_folder(root)?;
     let shakedown = crate::build(&work)?;

@@ -42,7 +42,6 @@ const BUDGET: Budget = Budget { time: Duration::from_secs(600), memory_bytes: 16
 const TABLE: &str = "Histories";
 const BY_CPU_TIME: &str = "per second of CPU time";
 
-/// What to measure.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
     /// How many transactions the histories have
@@ -53,7 +52,6 @@ pub(crate) struct Arguments {
     rounds: NonZeroUsize,
 }
 
-/// Runs the benchmark.
 pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let method = format!(
         "Strict serializability of simulated databases that keep it, under {CLIENTS} clients that always have a transaction open; \

@@ -23,7 +23,6 @@ const LIBRARIES: &str = "usr/lib/x86_64-linux-gnu";
 const PLUGINS: &str = "usr/lib/x86_64-linux-gnu/slurm-wlm";
 const KEY_BYTES: u64 = 128;
 
-/// The cluster.
 pub(super) struct Slurm {
     /// The unpacked packages.
     root: PathBuf,
@@ -156,7 +155,6 @@ impl Slurm {
         printed(self.command(&self.root.join("usr/bin").join(program)).args(arguments))
     }
 
-    /// The task of a shard.
     fn task(&self, shard: u64) -> anyhow::Result<Task> {
         let text = self.slurm("squeue", &["--noheader", "--array", "--format=%K %i %A %t %N"])?;
         for line in text.lines() {

@@ -27,7 +27,6 @@ fn style(status: Status) -> (char, &'static str, &'static str) {
     }
 }
 
-/// A table of results.
 pub(super) struct Matrix<'a> {
     /// The columns.
     pub(super) workloads: Vec<&'a str>,
@@ -38,7 +37,6 @@ pub(super) struct Matrix<'a> {
 
 /// The results of a cell.
 pub(super) struct Field<'a> {
-    /// The name of the cell.
     pub(super) cell: &'a str,
     pub(super) class: &'static str,
     /// `✕ 2/5`: the worst status, and how many runs have it.
@@ -47,7 +45,6 @@ pub(super) struct Field<'a> {
     pub(super) words: String,
 }
 
-/// The tables of a campaign.
 pub(super) fn matrices(summary: &Summary) -> Vec<Matrix<'_>> {
     let all = matrix(summary.runs.iter().collect());
     if all.workloads.len() <= MAX_WORKLOADS {

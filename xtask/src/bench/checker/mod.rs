@@ -50,7 +50,6 @@ const REPEAT_UNTIL: Duration = Duration::from_millis(50);
 /// The word after which this program judges one history with our checker, as a child of itself.
 pub(crate) const CHILD: &str = "bench-child";
 
-/// What to measure.
 #[derive(Debug, Default, PartialEq, Eq, clap::Args)]
 pub(crate) struct Arguments {
     /// Only the dozen small histories, which take two minutes
@@ -217,7 +216,6 @@ fn compare(report: &mut Report, subjects: &[Subject]) {
     }
 }
 
-/// How a checker answered.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Verdict {
@@ -321,7 +319,6 @@ fn build_porcupine(root: &Path, work: &Path) -> anyhow::Result<(PathBuf, String)
     Ok((program, version.context("bench/porcupine/go.mod does not name a version")?))
 }
 
-/// Lints and tests the Go program.
 pub(crate) fn test_go(root: &Path) -> anyhow::Result<()> {
     ["vet", "test"].iter().try_for_each(|verb| crate::execute(go(root, verb).arg("./...")))
 }

@@ -75,7 +75,6 @@ pub(crate) const ETCD: System = System {
     fields: ["/header/member_id", "/leader", "/raftAppliedIndex"],
 };
 
-/// A server and where its program is.
 #[derive(Debug, Clone)]
 pub(crate) struct Program {
     pub(crate) system: &'static System,
@@ -92,7 +91,6 @@ pub(crate) struct Cluster {
 }
 
 impl Program {
-    /// What the program says of its version.
     pub(crate) fn version(&self) -> anyhow::Result<String> {
         let said = version(Command::new(&self.path).arg("--version"));
         let said = said.with_context(|| format!("{} cannot be started", self.path.display()))?;
@@ -233,7 +231,6 @@ impl Drop for Process {
     }
 }
 
-/// Lints the load generator.
 pub(crate) fn lint_generator() -> anyhow::Result<()> {
     cargo(&format!("fmt --check {MANIFEST}"))?;
     cargo(&format!("clippy {MANIFEST} {TARGET} --all-targets -- -D warnings"))

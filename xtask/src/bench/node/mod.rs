@@ -42,7 +42,6 @@ const NODES: u8 = 3;
 /// The magic number of a file system in memory, from `statfs(2)`.
 const TMPFS_MAGIC: i64 = 0x0102_1994;
 
-/// What to measure.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
     /// One round of short cells: whether it works, in less than a minute; the figures mean little
