@@ -4,9 +4,13 @@
 //! kind does to a state is computed once and then remembered in a table of limited size.
 
 use std::cell::{Cell, RefCell};
+use std::hash::{BuildHasher, Hash};
 
+use hashbrown::HashTable;
 use history::{NameId, Operations, ValueId};
+use rustc_hash::FxBuildHasher;
 
+use super::antichain::{KEPT_CAPACITY, projected_bytes};
 use super::calls::{Call, call_of, calls_of};
 use super::object::{CallOf, Case, Contrast, Object, Removal, Shortcut, Step};
 use super::pieces;
@@ -14,12 +18,6 @@ use super::shrink::Core;
 use crate::CheckError;
 use crate::meter::Poller;
 use crate::model::Effect;
-
-pub(crate) use table::Table;
-pub(crate) use transitions::Transitions;
-
-mod table;
-mod transitions;
 
 /// The number of a state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -331,5 +329,140 @@ impl<O: Object> Numbered for Numbers<'_, O> {
         let mut contrast = Contrast { result, instead, ..Contrast::default() };
         self.object.contrast(&case, &mut contrast);
         contrast
+    }
+}
+
+/// Different values of any type by number, each with its hash.
+pub(crate) struct Table<T> {
+    values: Vec<(u64, T)>,
+    numbers: HashTable<u32>,
+}
+
+impl<T> Default for Table<T> {
+    fn default() -> Self {
+        Self { values: Vec::new(), numbers: HashTable::new() }
+    }
+}
+
+impl<T: Eq + Hash> Table<T> {
+    fn len(&self) -> usize {
+        self.values.len()
+    }
+
+    pub(crate) fn get(&self, number: u32) -> &T {
+        &self.values[number as usize].1
+    }
+
+    /// The number of a value, which is new if no equal value has one.
+    pub(crate) fn number(&mut self, value: T) -> u32 {
+        let Self { values, numbers } = self;
+        let hash = FxBuildHasher.hash_one(&value);
+        let is_it = |number: &u32| {
+            let (known_hash, known) = &values[*number as usize];
+            *known_hash == hash && *known == value
+        };
+        if let Some(number) = numbers.find(hash, is_it) {
+            return *number;
+        }
+        let new = u32::try_from(values.len()).expect("invariant: the memory budget ends before 2^32 values");
+        // With `dyn`, the growth of the table is compiled once for all types.
+        let hash_of: &dyn Fn(&u32) -> u64 = &|number| values[*number as usize].0;
+        numbers.insert_unique(hash, new, hash_of);
+        values.push((hash, value));
+        new
+    }
+
+    /// Forgets all values; keeps the allocations unless they are large.
+    fn clear(&mut self) {
+        if self.values.capacity() > KEPT_CAPACITY {
+            *self = Self::default();
+        }
+        self.values.clear();
+        self.numbers.clear();
+    }
+
+    /// Forgets all values but the first ones.
+    fn truncate(&mut self, len: usize) {
+        for (number, (hash, _)) in (0_u32..).zip(&self.values).skip(len) {
+            if let Ok(entry) = self.numbers.find_entry(*hash, |known| *known == number) {
+                entry.remove();
+            }
+        }
+        self.values.truncate(len);
+    }
+
+    /// The memory after `more` further values, in bytes, at the peak of a reallocation.
+    fn projected_bytes(&self, more: usize) -> u64 {
+        projected_bytes::<(u64, T)>(self.values.len(), self.values.capacity(), more)
+            + projected_bytes::<(u32, u8)>(self.numbers.len(), self.numbers.capacity(), more)
+    }
+}
+
+/// What calls do to states, as far as a table of limited size remembers it.
+pub(crate) struct Transitions<'a> {
+    object: &'a dyn Numbered,
+    table: Box<[Cell<CachedTransition>]>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct CachedTransition {
+    state: State,
+    kind: Kind,
+    after: u32,
+}
+
+/// [`CachedTransition::after`] of a call that cannot have its result.
+const IMPOSSIBLE: u32 = u32::MAX;
+
+/// No call has this kind.
+const EMPTY: CachedTransition = CachedTransition { state: State(0), kind: Kind(u32::MAX), after: 0 };
+
+/// The number of remembered transitions: at most so many for each call, and for each open call.
+const PER_CALL: usize = 4;
+const PER_OPEN_CALL: usize = 32;
+
+/// The number for which memory does not matter.
+const FEW_TRANSITIONS: usize = 512;
+
+impl<'a> Transitions<'a> {
+    /// For a number of calls, of which some are open at once.
+    pub(crate) fn new(object: &'a dyn Numbered, calls: usize, open: usize) -> Self {
+        let size = (calls * PER_CALL).min(FEW_TRANSITIONS.max(open * PER_OPEN_CALL)).next_power_of_two();
+        Self { object, table: vec![Cell::new(EMPTY); size].into_boxed_slice() }
+    }
+
+    /// The state after a call; `None` when that is impossible.
+    pub(crate) fn next(&self, state: State, kind: Kind) -> Option<State> {
+        let place = self.place(state, kind);
+        let known = place.get();
+        let is_known = known.state == state && known.kind == kind && known.after != CHANGED.0;
+        let after = if is_known { known.after } else { self.look_up(place, state, kind, true) };
+        (after != IMPOSSIBLE).then_some(State(after))
+    }
+
+    /// Whether a call is possible and changes nothing.
+    pub(crate) fn keeps(&self, state: State, kind: Kind) -> bool {
+        let place = self.place(state, kind);
+        let known = place.get();
+        let is_known = known.state == state && known.kind == kind;
+        let after = if is_known { known.after } else { self.look_up(place, state, kind, false) };
+        after == state.0
+    }
+
+    /// Calls that are open at the same time mostly have similar kinds, so their places are close to each other.
+    fn place(&self, State(state): State, Kind(kind): Kind) -> &Cell<CachedTransition> {
+        &self.table[(state.wrapping_mul(0x9E37_79B1) ^ kind) as usize & (self.table.len() - 1)]
+    }
+
+    #[cold]
+    fn look_up(&self, place: &Cell<CachedTransition>, state: State, kind: Kind, is_wanted: bool) -> u32 {
+        let after = self.object.step(state, kind, is_wanted).map_or(IMPOSSIBLE, |after| after.0);
+        place.set(CachedTransition { state, kind, after });
+        after
+    }
+
+    /// The memory after `more` further states, in bytes.
+    pub(crate) fn projected_bytes(&self, more: usize) -> u64 {
+        size_of_val(&*self.table) as u64 + self.object.projected_bytes(more)
     }
 }
