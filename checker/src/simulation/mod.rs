@@ -7,7 +7,7 @@
 //!
 //! A violation is one false result, and nothing else: without violations the same seed gives the same history except for these
 //! results. Most are right answers to an earlier operation, and each is certainly false, whatever the operations of unknown outcome
-//! did; `evidence.rs` says why.
+//! did; `Evidence` in `objects.rs` says why.
 //!
 //! | model | operations | violation |
 //! |---|---|---|
@@ -30,9 +30,7 @@
 //! Start reading at [`simulate`], then `clients.rs`, then `objects.rs`.
 
 mod clients;
-mod evidence;
 mod objects;
-mod random;
 #[cfg(test)]
 mod steps;
 #[cfg(test)]
@@ -50,7 +48,6 @@ use clients::{Clients, EARLIEST, Model};
 use objects::Objects;
 use transactions::Transactions;
 
-pub(crate) use random::Random;
 #[cfg(test)]
 pub(crate) use steps::{
     Draw, Step, StepSimulation, cases, corrupt, corrupted, corruption, invocation, long, play, script,
@@ -299,4 +296,21 @@ fn run<M: Model, E>(
     let can_retry = simulation.violations > 0 && simulation.operations <= SHORT_OPERATIONS;
     let earlier = if can_retry { (0..EARLIEST).find(has_all).unwrap_or(EARLIEST) } else { 0 };
     clients(earlier).run(&mut sink)
+}
+
+/// A generator of pseudo-random numbers (xorshift64*): a seed gives the same numbers on every machine.
+pub(crate) struct Random(u64);
+
+impl Random {
+    pub(crate) fn new(seed: u64) -> Self {
+        Self(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1)
+    }
+
+    /// A number below `bound`, which is at most 2^31.
+    pub(crate) fn below(&mut self, bound: u64) -> u64 {
+        self.0 ^= self.0 >> 12;
+        self.0 ^= self.0 << 25;
+        self.0 ^= self.0 >> 27;
+        (self.0.wrapping_mul(0x2545_F491_4F6C_DD1D) >> 33) % bound
+    }
 }

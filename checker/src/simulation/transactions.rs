@@ -12,21 +12,15 @@
 //! Guarantees: the history satisfies [`Database::claim`], except for databases with a bug. Predicates, deletions and lock queues
 //! are not simulated: a transaction that finds a key locked is refused.
 
-mod database;
-mod row;
-
 use std::cell::RefCell;
 use std::rc::Rc;
+use std::str::FromStr;
 
 use serde_json::{Value, json};
 
 use super::clients::{Effect, Falsified, Model, Turn};
-use super::{Random, Simulation};
-use crate::Spec;
-use row::{Commit, Row, SITES, View};
-
-pub use database::Database;
-use database::Scheme;
+use super::{Random, Simulation, UnknownName, find};
+use crate::{Isolation, Spec};
 
 /// The longest transaction.
 const STATEMENTS_LIMIT: u64 = 4;
@@ -36,6 +30,85 @@ const WRITES_PER_KEY: u64 = 32;
 const LAG_COMMITS: u64 = 64;
 /// The share of transactions that their client aborts, in percent.
 const ABORTED_PERCENT: u64 = 3;
+
+history::named_enum! {
+    /// How a simulated database isolates transactions.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+    pub enum Database {
+        /// A transaction takes effect atomically between its invocation and its completion: no anomalies.
+        #[default]
+        StrictSerializable = "strict-serializable",
+        /// Transactions that only read may be stale, but never older than their own session.
+        StrongSessionSerializable = "strong-session-serializable",
+        /// Transactions that only read may be stale.
+        Serializable = "serializable",
+        /// Reads see a snapshot of the start of the transaction; of two concurrent writers of a key one is refused. Write skew is
+        /// possible.
+        StrongSnapshotIsolation = "strong-snapshot-isolation",
+        /// The snapshot may be older, but not older than the session.
+        StrongSessionSnapshotIsolation = "strong-session-snapshot-isolation",
+        /// The snapshot may be older.
+        SnapshotIsolation = "snapshot-isolation",
+        /// Two sites, each with snapshot isolation, that replicate with a delay (parallel snapshot isolation): long forks.
+        Causal = "causal",
+        /// Locks for writes; each read sees the data that is committed at its time. Updates get lost.
+        ReadCommitted = "read-committed",
+        /// Locks for writes; reads see everything, also aborted and intermediate writes.
+        ReadUncommitted = "read-uncommitted",
+        /// A bug: snapshot isolation without detection of write conflicts.
+        LostUpdate = "lost-update",
+        /// A bug: some reads go to a replica that lags behind.
+        StaleReplica = "stale-replica",
+        /// A bug: no isolation, and aborted writes stay.
+        DirtyWrite = "dirty-write",
+    }
+}
+
+/// When a transaction reads and writes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Scheme {
+    /// All statements when it takes effect.
+    AtOnce,
+    /// It reads a snapshot of its invocation, and writes when it takes effect.
+    Snapshot,
+    /// Half of its statements are executed at its invocation, the others when it takes effect.
+    Statements,
+}
+
+impl Database {
+    /// The consistency model that the database claims; one with a bug does not keep it.
+    pub fn claim(self) -> Isolation {
+        match self {
+            Self::StrictSerializable | Self::StaleReplica => Isolation::StrictSerializable,
+            Self::StrongSessionSerializable => Isolation::StrongSessionSerializable,
+            Self::Serializable => Isolation::Serializable,
+            Self::StrongSnapshotIsolation => Isolation::StrongSnapshotIsolation,
+            Self::StrongSessionSnapshotIsolation => Isolation::StrongSessionSnapshotIsolation,
+            Self::SnapshotIsolation | Self::LostUpdate => Isolation::SnapshotIsolation,
+            Self::Causal => Isolation::Causal,
+            Self::ReadCommitted => Isolation::ReadCommitted,
+            Self::ReadUncommitted | Self::DirtyWrite => Isolation::ReadUncommitted,
+        }
+    }
+
+    fn scheme(self) -> Scheme {
+        match self.claim() {
+            Isolation::ReadCommitted | Isolation::ReadUncommitted => Scheme::Statements,
+            Isolation::StrictSerializable
+            | Isolation::StrongSessionSerializable
+            | Isolation::Serializable => Scheme::AtOnce,
+            _ => Scheme::Snapshot,
+        }
+    }
+}
+
+impl FromStr for Database {
+    type Err = UnknownName;
+
+    fn from_str(name: &str) -> Result<Self, UnknownName> {
+        find("isolation", &Self::ALL, name)
+    }
+}
 
 /// A database, empty at first.
 pub(super) struct Transactions {
@@ -287,5 +360,114 @@ impl Model for Transactions {
 
     fn returned(&mut self, call: &Call, _result: &Value, _times: (u64, u64)) {
         call.writes().for_each(|(row, element)| row.borrow_mut().acknowledged = Some(element));
+    }
+}
+
+/// The sites of a database. Only causal consistency uses more than one.
+const SITES: usize = 2;
+
+/// A set of visible commits: the first so many of each site.
+#[derive(Debug, Clone, Copy, Default)]
+struct View([u64; SITES]);
+
+impl View {
+    /// All versions, even uncommitted ones.
+    const DIRTY: Self = Self([u64::MAX; SITES]);
+
+    /// The view some commits earlier.
+    fn before(self, commits: u64) -> Self {
+        Self(self.0.map(|number| number.saturating_sub(commits)))
+    }
+
+    /// The union of both views.
+    fn and(self, other: Self) -> Self {
+        Self(std::array::from_fn(|site| self.0[site].max(other.0[site])))
+    }
+
+    fn sees(self, commit: Commit) -> bool {
+        commit.number <= self.0[commit.site]
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Commit {
+    site: usize,
+    number: u64,
+}
+
+impl Commit {
+    /// Marks uncommitted versions, which only the dirty view contains.
+    const OPEN: Self = Self { site: 0, number: u64::MAX };
+}
+
+#[derive(Debug)]
+struct Version {
+    element: u64,
+    commit: Commit,
+}
+
+/// A key: its versions in the order of their installation, and the lock for adding to them.
+///
+/// Lists and registers have the same representation: a list contains all versions, a register the latest. A reader always sees a
+/// prefix of the versions.
+#[derive(Debug, Default)]
+struct Row {
+    /// Its name in the history.
+    name: u64,
+    /// The number of writes, and the element of the last one.
+    writes: u64,
+    /// The element of the write that was acknowledged last.
+    acknowledged: Option<u64>,
+    versions: Vec<Version>,
+    /// The transaction that holds the write lock.
+    holder: Option<u64>,
+}
+
+impl Row {
+    /// An empty key, for all transactions that use it.
+    fn shared(name: u64) -> Rc<RefCell<Self>> {
+        Rc::new(RefCell::new(Self { name, ..Self::default() }))
+    }
+
+    /// The result of a read, including earlier writes of its own transaction.
+    fn read(&self, is_list: bool, view: View, own: impl Iterator<Item = u64>) -> Value {
+        let seen = self.versions.iter().take_while(|version| view.sees(version.commit));
+        let elements = seen.map(|version| version.element).chain(own);
+        if is_list { elements.collect() } else { elements.last().into() }
+    }
+
+    /// Whether the view contains all committed versions.
+    fn is_current(&self, view: View) -> bool {
+        self.versions.last().is_none_or(|version| view.sees(version.commit))
+    }
+
+    /// Adds a version.
+    fn install(&mut self, element: u64, commit: Commit) {
+        self.versions.push(Version { element, commit });
+    }
+
+    /// Acquires the write lock for a transaction, unless another one holds it.
+    fn lock(&mut self, transaction: u64) -> bool {
+        *self.holder.get_or_insert(transaction) == transaction
+    }
+
+    /// Whether the transaction holds the write lock.
+    fn is_locked_by(&self, transaction: u64) -> bool {
+        self.holder == Some(transaction)
+    }
+
+    /// Ends a transaction: commits its versions or removes them, and releases its lock.
+    fn unlock(&mut self, transaction: u64, commit: Option<Commit>) {
+        if !self.is_locked_by(transaction) {
+            return;
+        }
+        let first_open = self.versions.partition_point(|version| version.commit.number < Commit::OPEN.number);
+        match commit {
+            Some(commit) => {
+                self.versions[first_open..].iter_mut().for_each(|version| version.commit = commit)
+            }
+            None => self.versions.truncate(first_open),
+        }
+        self.holder = None;
     }
 }
