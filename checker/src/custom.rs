@@ -313,7 +313,7 @@ impl<M: CustomModel> Object for CustomObject<'_, M> {
         if !calls.iter().any(is_open) {
             return None;
         }
-        let parts = |result| iter::once(result).chain(values.list(result).into_iter().flatten().copied());
+        let parts = |result| iter::once(result).chain(values.elements(result).iter().copied());
         let seen: FxHashSet<ValueId> = calls.iter().filter_map(|call| call.ret).flat_map(parts).collect();
         let mut likely = calls.to_vec();
         likely.retain(|call| !is_open(call) || seen.contains(&call.op.argument));

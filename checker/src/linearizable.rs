@@ -27,7 +27,7 @@
 
 use history::{History, Operations, Outcome};
 
-use crate::meter::{Limit, Meter, Poller};
+use crate::meter::{ALLOCATION_BYTES, Limit, Meter, Poller};
 use crate::parallel::{OPERATIONS_PER_THREAD, in_parallel};
 use crate::sorting::sort_by_key;
 use crate::spec::Spec;
@@ -138,8 +138,9 @@ pub(crate) fn check(
 
 /// The memory of the partitions and their results, in bytes.
 fn held_by(partitions: &[Partition]) -> u64 {
-    let lists: u64 = partitions.iter().map(Partition::bytes_of_positions).sum();
-    lists + (partitions.len() * (size_of::<Partition>() + size_of::<PartitionResult<'_>>())) as u64
+    let positions: usize = partitions.iter().map(|partition| partition.positions.capacity()).sum();
+    let each = size_of::<Partition>() + ALLOCATION_BYTES + size_of::<PartitionResult<'_>>();
+    (positions * size_of::<u32>() + partitions.len() * each) as u64
 }
 
 /// Explains violated partitions. Short proofs come first, and of equal ones those [`without_reads`].

@@ -16,13 +16,13 @@
 //! a general search decides these. Start reading at [`decide`].
 
 use history::ValueId;
-use rustc_hash::FxHashMap;
 
 use super::objects::collection::CollectionCall;
+use crate::grouping::Keyed;
 use crate::meter::{Limit, Poller};
 use crate::model::collection::Kind;
 use crate::model::{CollectionOp, CollectionRet};
-use crate::sorting::{sort_by_key, sort_by_number};
+use crate::sorting::{distinct, sort_by_key, sort_by_number};
 
 mod stack;
 
@@ -59,10 +59,8 @@ pub(super) enum Decision {
     Illegal(Vec<u32>),
 }
 
-fn illegal(mut ids: Vec<u32>) -> Decision {
-    ids.sort_unstable();
-    ids.dedup();
-    Decision::Illegal(ids)
+fn illegal(ids: Vec<u32>) -> Decision {
+    Decision::Illegal(distinct(ids))
 }
 
 /// Decides whether some order of the operations explains every result.
@@ -106,8 +104,8 @@ struct Lifetimes {
 impl Lifetimes {
     /// `None` when a value was inserted twice.
     fn of(calls: &[CollectionCall]) -> Option<Self> {
-        let mut numbers: FxHashMap<ValueId, usize> = FxHashMap::default();
-        let mut lifetimes = Self { values: Vec::with_capacity(calls.len() / 2), ..Self::default() };
+        let (mut lifetimes, mut by_value) = (Self::default(), Keyed::<ValueId, Lifetime>::new());
+        by_value.values.reserve(calls.len() / 2);
         for call in calls {
             assert!(
                 call.ret.is_none() || call.is_certain(),
@@ -116,12 +114,13 @@ impl Lifetimes {
             let interval = Interval { start: call.start.0, end: call.end_or_never().0, id: call.position };
             match (call.op, call.ret) {
                 (CollectionOp::Insert(value), _) => {
-                    if lifetimes.value(&mut numbers, value).1.insert.replace(interval).is_some() {
+                    if by_value.entry(value).insert.replace(interval).is_some() {
                         return None;
                     }
                 }
                 (CollectionOp::Remove, Some(CollectionRet::Removed(value))) => {
-                    let (number, lifetime) = lifetimes.value(&mut numbers, value);
+                    let number = by_value.number(value) as usize;
+                    let lifetime = &mut by_value.values[number];
                     match lifetime.remove {
                         None => lifetime.remove = Some(interval),
                         Some(_) => lifetimes.second_removes.push((number, interval)),
@@ -131,16 +130,7 @@ impl Lifetimes {
                 (CollectionOp::Remove, None) => lifetimes.pending_removes.push(interval),
             }
         }
-        Some(lifetimes)
-    }
-
-    /// The number of a value, and its lifetime so far.
-    fn value(&mut self, numbers: &mut FxHashMap<ValueId, usize>, value: ValueId) -> (usize, &mut Lifetime) {
-        let number = *numbers.entry(value).or_insert(self.values.len());
-        if number == self.values.len() {
-            self.values.push(Lifetime::default());
-        }
-        (number, &mut self.values[number])
+        Some(Self { values: by_value.values, ..lifetimes })
     }
 
     /// A value that was removed without an insert, before its insert, or twice.
@@ -251,10 +241,6 @@ impl<'a> Spans<'a> {
         self.unremoved = unremoved;
     }
 
-    fn empty_removes(&self) -> &'a [Interval] {
-        &self.lifetimes.empty_removes
-    }
-
     /// Whether some pending remove may have taken some value.
     fn has_choice(&self) -> bool {
         !self.unremoved.is_empty() && !self.pending_removes.is_empty()
@@ -308,7 +294,7 @@ impl<'a> Spans<'a> {
 /// removes start by the `k`-th deadline, so assigning the `k`-th pending remove to the `k`-th value meets them
 /// as well. That assignment is therefore sufficient.
 fn filled(spans: &Spans<'_>, some: &[Span], poller: &mut Poller<'_>) -> Result<Option<Vec<u32>>, Limit> {
-    let empty_removes = spans.empty_removes();
+    let empty_removes = &spans.lifetimes.empty_removes;
     if empty_removes.is_empty() {
         return Ok(None);
     }

@@ -178,12 +178,12 @@ impl Explanation<'_> {
     fn loss(&self, write: &NumberedCall) -> String {
         let (operations, values) = (self.operations, self.operations.values());
         let input = operations.input(write.position as usize);
-        let value = values.list(input).and_then(<[ValueId]>::last).copied().unwrap_or(input);
+        let value = values.elements(input).last().copied().unwrap_or(input);
         let is_change = self.object.effect(write.op) != Effect::Pure && self.seen.is_some();
         let returns = |at: usize| {
             let (output, input) = (operations.output(at), operations.input(at));
-            let is_swap = output == ValueId::TRUE
-                && (input == value || values.list(input).and_then(<[ValueId]>::first) == Some(&value));
+            let is_swap =
+                output == ValueId::TRUE && (input == value || values.elements(input).first() == Some(&value));
             operations.outcome(at) == Outcome::Ok && (is_swap || contains(operations, output, value))
         };
         if !is_change || value.is_absent() || self.of_key().any(returns) {
@@ -250,12 +250,12 @@ fn writes(operations: &Operations, at: usize, value: ValueId) -> bool {
     let (values, input) = (operations.values(), operations.input(at));
     let is_part = || function(operations, at) == "append" && contains(operations, value, input);
     let changes = function(operations, at) != "contains";
-    changes && (input == value || values.list(input).and_then(<[ValueId]>::last) == Some(&value) || is_part())
+    changes && (input == value || values.elements(input).last() == Some(&value) || is_part())
 }
 
 /// Whether a value is another one, an element of that, or a part of its text.
 fn contains(operations: &Operations, whole: ValueId, part: ValueId) -> bool {
     let values = operations.values();
     let is_in_text = || Some(values.str(whole)?.contains(values.str(part)?));
-    whole == part || values.list(whole).is_some_and(|list| list.contains(&part)) || is_in_text() == Some(true)
+    whole == part || values.elements(whole).contains(&part) || is_in_text() == Some(true)
 }

@@ -18,6 +18,7 @@ use super::numbers::AnyObject;
 use super::object::{function, malformed_input, unknown_function};
 use crate::Spec;
 use crate::model::collection::Kind;
+use crate::text::joined;
 
 /// The object of a model; `None` for transactions.
 pub(crate) fn object(spec: Spec, operations: &Operations) -> Option<Box<dyn AnyObject + '_>> {
@@ -61,7 +62,7 @@ pub(super) use specified_by;
 
 /// Several possible states in words: `held 3 or 5`.
 fn any_of(verb: &str, states: impl Iterator<Item = String>) -> String {
-    format!("{verb} {}", states.collect::<Vec<_>>().join(" or "))
+    format!("{verb} {}", joined(states, " or "))
 }
 
 /// A version, a token or another integer that is not negative.

@@ -12,7 +12,7 @@ use super::numbers::{Numbered, NumberedCall, State, Transitions};
 use crate::sorting::sort_by_key;
 
 /// The maximum number of operations.
-pub(super) const MAX_CALLS: usize = u128::BITS as usize;
+const MAX_CALLS: usize = u128::BITS as usize;
 
 /// The maximum number of (linearized operations, state) pairs, about 10 MB.
 const MAX_NODES: usize = 100_000;

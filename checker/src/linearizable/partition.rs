@@ -10,7 +10,6 @@ use super::calls::completion;
 use super::numbers::{Numbered, NumberedCall};
 use super::time_slices::TimeSlice;
 use crate::CheckError;
-use crate::meter::ALLOCATION_BYTES;
 
 /// The operations on one key, or on one part of it.
 #[derive(Debug)]
@@ -30,11 +29,6 @@ impl Partition {
         let call = |at: &u32| object.call(operations, *at as usize);
         let calls = self.positions.iter().map(call).filter_map(Result::transpose).collect::<Result<_, _>>();
         calls.expect("invariant: every operation was translated when the history was split")
-    }
-
-    /// The memory that the list of its positions uses, in bytes.
-    pub(crate) fn bytes_of_positions(&self) -> u64 {
-        (self.positions.capacity() * size_of::<u32>() + ALLOCATION_BYTES) as u64
     }
 
     /// The memory that its calls use, in bytes.

@@ -64,7 +64,7 @@ pub struct Stream {
     counts: Counts,
     clock: HeldBack,
     meter: Meter,
-    memory_bytes: u64,
+    budget: Budget,
 }
 
 /// Why an event is rejected.
@@ -121,7 +121,7 @@ impl Stream {
             counts: Counts::default(),
             clock: HeldBack::default(),
             meter: Meter::start(budget),
-            memory_bytes: budget.memory_bytes,
+            budget: budget.clone(),
         })
     }
 
@@ -133,8 +133,8 @@ impl Stream {
         self.clock.see(event.time);
         let Some(at) = self.pairing.push(event)? else { return Ok(()) };
         self.counts.add(self.pairing.operations().outcome(at));
-        if self.keys.take(self.pairing.operations(), at)? {
-            self.keys.judge_due(self.settled_until());
+        if let Some(due) = self.keys.take(self.pairing.operations(), at)? {
+            self.keys.judge(due, self.settled_until());
         }
         let len = self.pairing.operations().len();
         if len >= DISCARD_AT_ONCE && len >= 2 * self.pairing.open().len() {
@@ -191,10 +191,8 @@ impl Stream {
 
     fn judge_until(&mut self, until: Nanos) {
         self.keys.judge_all(until);
-        let held = self.keys.standing().held_bytes;
-        if self.meter.check_memory(held).is_err() {
-            let limit = self.memory_bytes;
-            self.keys.mark_all_lost(&format!("the memory budget of {limit} bytes is exhausted"));
+        if let Err(limit) = self.meter.check_memory(self.keys.standing().held_bytes) {
+            self.keys.mark_all_lost(&limit.note(&self.budget));
         }
     }
 
@@ -244,14 +242,13 @@ impl HeldBack {
 
 /// The keys of any object.
 trait Judge {
-    /// Adds an operation that completed or never will; `true` when its key should be checked.
+    /// Adds an operation that completed or never will; returns the number of its key when that should be checked.
     ///
     /// # Errors
     /// When it is not one of the object's.
-    fn take(&mut self, operations: &Operations, at: usize) -> Result<bool, CheckError>;
+    fn take(&mut self, operations: &Operations, at: usize) -> Result<Option<usize>, CheckError>;
 
-    /// Checks the key of the last operation.
-    fn judge_due(&mut self, until: Nanos);
+    fn judge(&mut self, key: usize, until: Nanos);
 
     fn judge_all(&mut self, until: Nanos);
 
@@ -268,30 +265,29 @@ struct Keys<O: Object> {
     object: O,
     keys: Vec<Key<O>>,
     places: FxHashMap<Option<String>, usize>,
-    last: usize,
     until: Nanos,
 }
 
 impl<O: Object> Keys<O> {
     fn new(object: O) -> Self {
-        Self { object, keys: Vec::new(), places: FxHashMap::default(), last: 0, until: Nanos(0) }
+        Self { object, keys: Vec::new(), places: FxHashMap::default(), until: Nanos(0) }
     }
 }
 
 impl<O: Object> Judge for Keys<O> {
-    fn take(&mut self, operations: &Operations, at: usize) -> Result<bool, CheckError> {
-        let Some(mut call) = call_of(&self.object, operations, at)? else { return Ok(false) };
+    fn take(&mut self, operations: &Operations, at: usize) -> Result<Option<usize>, CheckError> {
+        let Some(mut call) = call_of(&self.object, operations, at)? else { return Ok(None) };
         call.position = u32::try_from(operations.index(at)).expect("invariant: fewer than 2^32 events");
         let name = operations.names().get(operations.key(at)).map(str::to_owned);
-        self.last = *self.places.entry(name).or_insert_with_key(|name| {
+        let key = *self.places.entry(name).or_insert_with_key(|name| {
             self.keys.push(Key::new(name.clone(), &self.object));
             self.keys.len() - 1
         });
-        Ok(self.keys[self.last].take(call))
+        Ok(self.keys[key].take(call).then_some(key))
     }
 
-    fn judge_due(&mut self, until: Nanos) {
-        self.keys[self.last].judge(&self.object, until);
+    fn judge(&mut self, key: usize, until: Nanos) {
+        self.keys[key].judge(&self.object, until);
     }
 
     fn judge_all(&mut self, until: Nanos) {

@@ -162,7 +162,7 @@ fn necessary_deadlines(spans: &Spans<'_>, poller: &mut Poller<'_>) -> Result<Vec
     let mut removed = removed.iter().peekable();
     // The removes of the values that are certainly below the next push, and those that found nothing.
     let (mut below, mut empty) = (Removes::default(), Removes::default());
-    spans.empty_removes().iter().for_each(|remove| empty.add(remove.start, remove.end, remove.id));
+    spans.lifetimes.empty_removes.iter().for_each(|remove| empty.add(remove.start, remove.end, remove.id));
     let mut deadlines = Vec::with_capacity(unremoved.len());
     for at in unremoved {
         while let Some(removed) = removed.next_if(|removed| span(removed).insert_end < span(&at).insert_start)

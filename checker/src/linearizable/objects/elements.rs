@@ -5,7 +5,7 @@ use history::{Operations, ValueId, Values};
 use super::super::object::{CallOf, Contrast, Object, Shortcut, ShortcutOf};
 use crate::Observation;
 use crate::sorting::distinct;
-use crate::text::{count, show_value};
+use crate::text::{count, joined, show_value};
 
 /// The maximum number of elements that are shown.
 const SHOWN_ELEMENTS: usize = 12;
@@ -69,17 +69,14 @@ pub(super) fn describe(values: &Values, read: &[ValueId], states: &[&[ValueId]],
 /// A list as text; of a long list only the end.
 pub(super) fn show_list(values: &Values, list: &[ValueId]) -> String {
     let hidden = list.len().saturating_sub(SHOWN_ELEMENTS);
-    let shown: Vec<String> = list[hidden..].iter().map(|element| show_value(values, *element)).collect();
-    match hidden {
-        0 => format!("[{}]", shown.join(", ")),
-        _ => format!("[{hidden} more, {}]", shown.join(", ")),
-    }
+    let shown = joined(list[hidden..].iter().map(|element| show_value(values, *element)), ", ");
+    if hidden == 0 { format!("[{shown}]") } else { format!("[{hidden} more, {shown}]") }
 }
 
 /// A read as text. An explanation may concern only some of the elements; the others are counted.
 pub(super) fn show_read(operations: &Operations, position: u32, list: &[ValueId]) -> String {
     let values = operations.values();
-    let read = values.list(operations.output(position as usize)).map_or(0, <[ValueId]>::len);
+    let read = values.elements(operations.output(position as usize)).len();
     let others = match read.saturating_sub(list.len()) {
         0 => return format!("read {}", show_list(values, list)),
         1 => "another element".to_owned(),

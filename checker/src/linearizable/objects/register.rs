@@ -204,8 +204,7 @@ fn is_mismatch(call: &RegisterCall) -> bool {
 /// none.
 fn give_ends(calls: &mut [RegisterCall], start: ValueId) {
     let mut first_reads: FxHashMap<ValueId, Nanos> = FxHashMap::default();
-    let mut writers: FxHashMap<ValueId, u32> = FxHashMap::default();
-    writers.insert(start, 1);
+    let mut writers: FxHashMap<ValueId, u32> = FxHashMap::from_iter([(start, 1)]);
     for call in calls.iter() {
         if let (Some(value), Some(end), true) = (observes(call), call.end(), call.is_certain()) {
             first_reads.entry(value).and_modify(|at| *at = end.min(*at)).or_insert(end);
@@ -308,8 +307,7 @@ struct Source {
 
 /// The sources of all values that were written, and of the initial one.
 fn sources(calls: &[RegisterCall], start: ValueId) -> FxHashMap<ValueId, Source> {
-    let mut sources: FxHashMap<ValueId, Source> = FxHashMap::default();
-    sources.insert(start, Source { first: None, over: Some(None), writes: 1 });
+    let mut sources = FxHashMap::from_iter([(start, Source { first: None, over: Some(None), writes: 1 })]);
     for call in calls {
         let Some(value) = written(call) else { continue };
         let end = call.end().filter(|_| call.is_certain()).map(Some);

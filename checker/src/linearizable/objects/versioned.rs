@@ -70,9 +70,8 @@ impl Object for VersionedObject<'_> {
     /// A write of unknown outcome has the version that was read with its value, when no other operation can
     /// have written that value.
     fn simplify(&self, calls: &mut Vec<VersionedCall>, start: &VersionedRegister) {
-        let mut writers: FxHashMap<ValueId, u32> = FxHashMap::default();
+        let mut writers: FxHashMap<ValueId, u32> = FxHashMap::from_iter([(start.value, 1)]);
         let mut versions: FxHashMap<ValueId, u64> = FxHashMap::default();
-        writers.insert(start.value, 1);
         for call in calls.iter() {
             if let Some(value) = written(call) {
                 *writers.entry(value).or_insert(0) += 1;
