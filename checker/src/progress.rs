@@ -118,7 +118,7 @@ mod tests {
         let mut rows = Rows::default();
         for (time, (key, f, input, output)) in (0..).zip(operations) {
             rows.push(1, (f, input), (Outcome::Ok, output), (2 * time, 2 * time + 1));
-            rows.operations.last_mut().expect("it was pushed").key = Some(format!("k{key}"));
+            rows.last().key = Some(format!("k{key}"));
         }
         rows.history()
     }

@@ -236,7 +236,7 @@ pub(crate) fn sequence(operations: Value) -> Rows {
         let call = (written[0].as_str().unwrap(), written[1].clone());
         let outcome = if written[2] == "?" { Outcome::Info } else { Outcome::Ok };
         rows.push(at as u32, call, (outcome, written[2].clone()), (10 * at, 10 * at + 5));
-        rows.operations[at as usize].key = written[3].as_str().map(str::to_owned);
+        rows.last().key = written[3].as_str().map(str::to_owned);
     }
     rows
 }

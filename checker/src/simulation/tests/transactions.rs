@@ -1,15 +1,15 @@
 //! The checkers of transactions find exactly the anomalies that each simulated database allows.
 
 use std::ops::Range;
-use std::time::Duration;
 
 use history::{EventKind, History, Nanos};
 use serde_json::Value;
 
 use super::{history, record};
+use crate::rows::assert_limits_are_named;
 use crate::simulation::{Database, SimulatedModel, Simulation, cases};
 use crate::transactions::{list_append, rw_register};
-use crate::{Budget, CheckOutcome, CheckResult, Isolation, Spec};
+use crate::{Budget, CheckOutcome, Finding, Isolation, Spec};
 
 /// The consistency models that each database satisfies in every history, and those that it violates in some.
 const PROMISES: [(Database, &str, &str); 12] = [
@@ -81,14 +81,14 @@ fn simulation(model: &str, database: Database, seed: u64) -> Simulation {
     }
 }
 
-fn check(isolation: Isolation, model: SimulatedModel, history: &History, budget: &Budget) -> CheckResult {
+fn check(isolation: Isolation, model: SimulatedModel, history: &History, budget: &Budget) -> Finding {
     let check = if model == SimulatedModel::Of(Spec::ListAppend) { list_append } else { rw_register };
-    check(isolation, history, budget).unwrap().result
+    check(isolation, history, budget).unwrap()
 }
 
 fn is_violated(claim: &str, model: SimulatedModel, history: &History) -> bool {
     let isolation = Isolation::ALL.into_iter().find(|isolation| isolation.name() == claim).unwrap();
-    check(isolation, model, history, &Budget::default()).outcome == CheckOutcome::Violation
+    check(isolation, model, history, &Budget::default()).result.outcome == CheckOutcome::Violation
 }
 
 /// The seeds for each database.
@@ -125,15 +125,11 @@ fn databases_violate_stronger_consistency_models() {
 fn check_without_budget_is_unknown() {
     for datatype in DATATYPES {
         let simulation = simulation(datatype, Database::StrictSerializable, 6);
-        for budget in [
-            Budget { memory_bytes: 1000, ..Budget::default() },
-            Budget { time: Duration::ZERO, ..Budget::default() },
-        ] {
-            let result = check(Isolation::Serializable, simulation.model, &history(&simulation).0, &budget);
-            assert_eq!(result.outcome, CheckOutcome::Unknown, "{budget:?}");
-            assert!(result.note.unwrap().contains("budget"));
-            assert!(result.peak_memory_bytes <= budget.memory_bytes);
-        }
+        assert_limits_are_named(1000, |budget| {
+            let finding = check(Isolation::Serializable, simulation.model, &history(&simulation).0, budget);
+            assert!(finding.result.peak_memory_bytes <= budget.memory_bytes);
+            vec![finding]
+        });
     }
 }
 
@@ -150,7 +146,7 @@ fn memory_per_transaction_is_bounded() {
             ..simulation(datatype, Database::StrictSerializable, 0)
         };
         let claim = Isolation::StrictSerializable;
-        let result = check(claim, simulation.model, &history(&simulation).0, &Budget::default());
+        let result = check(claim, simulation.model, &history(&simulation).0, &Budget::default()).result;
         assert_eq!(result.outcome, CheckOutcome::Valid);
         let each = result.peak_memory_bytes / simulation.operations;
         assert!(each <= BYTES_PER_TRANSACTION, "{each} bytes, {datatype}");
