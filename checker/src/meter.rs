@@ -69,7 +69,6 @@ impl Meter {
         }
     }
 
-    /// Where the progress of the check is reported.
     pub(crate) fn progress(&self) -> &Progress {
         &self.progress
     }

@@ -17,7 +17,6 @@ const MAX_CALLS: usize = u128::BITS as usize;
 /// The maximum number of (linearized operations, state) pairs, about 10 MB.
 const MAX_NODES: usize = 100_000;
 
-/// The result of trying all orders.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Orders {
     /// An order explains every result.

@@ -51,7 +51,6 @@ pub(super) type Falsified = (Value, &'static str);
 
 /// Sequential objects with many keys.
 pub(super) trait Model {
-    /// An operation.
     type Call;
 
     /// The operation that a client invokes next.

@@ -441,7 +441,6 @@ impl Row {
         self.versions.last().is_none_or(|version| view.sees(version.commit))
     }
 
-    /// Adds a version.
     fn install(&mut self, element: u64, commit: Commit) {
         self.versions.push(Version { element, commit });
     }
@@ -451,7 +450,6 @@ impl Row {
         *self.holder.get_or_insert(transaction) == transaction
     }
 
-    /// Whether the transaction holds the write lock.
     fn is_locked_by(&self, transaction: u64) -> bool {
         self.holder == Some(transaction)
     }

@@ -138,7 +138,6 @@ struct Deadline {
 /// What causes a deadline.
 #[derive(Debug)]
 enum Reason {
-    /// There is no deadline.
     None,
     /// The remove at this position found nothing.
     Empty(u32),

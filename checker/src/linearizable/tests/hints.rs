@@ -27,7 +27,6 @@ use crate::model::collection::Kind;
 use crate::simulation::{cases, corrupted, corruption, play, script, sequence};
 use crate::{Budget, Spec};
 
-/// The maximum number of operations per history.
 const MAX_OPERATIONS: usize = 9;
 
 /// The maximum number of reached states per object.
@@ -85,7 +84,6 @@ fn test<O: Object>(object: &O, operations: &Operations, seen: &mut Seen) -> Test
     Ok(())
 }
 
-/// The information of an object.
 struct Hints<'a> {
     object: &'a dyn Numbered,
     seen: &'a mut Seen,
