@@ -6,7 +6,6 @@ pub mod broadcast;
 pub mod causal_reverse;
 pub mod check;
 pub mod delivery_order;
-mod each_key;
 pub mod echo;
 pub mod etcd;
 pub mod insert_order;
@@ -28,7 +27,6 @@ pub mod write_skew;
 
 mod final_reads;
 pub(crate) mod inspection;
-mod row;
 mod version_order;
 mod visibility;
 mod writer_index;

@@ -4,6 +4,3 @@ pub mod coverage;
 pub mod decide;
 pub mod expect;
 pub mod verdict;
-
-pub(crate) mod anomaly;
-mod clarity;

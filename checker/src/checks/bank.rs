@@ -29,9 +29,7 @@ use history::{History, Operations, Outcome, ValueId};
 use rustc_hash::FxHashMap;
 use serde_json::{Value, json};
 
-use crate::checks::each_key::each_key;
-use crate::checks::inspection::{Doubt, Inspection, Proof, doubt_if, inspect};
-use crate::checks::row::Row;
+use crate::checks::inspection::{Doubt, Inspection, Proof, Row, doubt_if, each_key, inspect};
 use crate::checks::writer_index::WriterIndex;
 use crate::grouping::Keyed;
 use crate::text::{Text, capitalized, count};

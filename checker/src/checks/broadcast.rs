@@ -15,10 +15,8 @@
 use history::{History, Operations, ValueId};
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::checks::each_key::each_key;
 use crate::checks::final_reads::{FinalReads, NONE_COMPLETED};
-use crate::checks::inspection::{Inspection, Proof, inspect};
-use crate::checks::row::Row;
+use crate::checks::inspection::{Inspection, Proof, Row, each_key, inspect};
 use crate::checks::writer_index::{PerValue, WriterIndex};
 use crate::linearizable::object::function;
 use crate::text::{Text, count, notes};

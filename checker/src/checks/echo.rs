@@ -4,8 +4,7 @@
 
 use history::History;
 
-use crate::checks::inspection::{Inspection, Proof, doubt_if};
-use crate::checks::row::Row;
+use crate::checks::inspection::{Inspection, Proof, Row, doubt_if};
 use crate::{Budget, CheckError, Finding};
 
 /// Checks echoes.

@@ -34,21 +34,21 @@
 //! Compactions are not checked. If the first answers show that the store was not empty at the beginning, the outcome
 //! is never `valid`, because revisions may also be missing.
 
-use history::{History, Nanos};
+use history::{History, Nanos, ValueId};
+use serde_json::json;
 
 use crate::checks::inspection::{Doubt, Inspection, Proof, inspect};
 use crate::meter::{Limit, Meter};
 use crate::monotonicity::{Numbered, nonmonotonic_pairs};
-use crate::text::Text;
+use crate::text::{Text, count, shorten};
 use crate::verdict::NOT_CHECKED;
 use crate::{Budget, CheckError, Finding};
 
-use request::{Answer, Lease, Request, Revision};
+use request::{Answer, Condition, Expected, Found, Lease, Request, Revision};
 use search::{DeadEnd, Outcome, Search, Start};
 use store::{Mismatch, Problem};
-use timeline::Timeline;
+use timeline::{Conflict, Timeline};
 
-mod explain;
 mod request;
 mod search;
 mod store;
@@ -90,7 +90,7 @@ fn judge(requests: Vec<Request<'_>>, inspection: &mut Inspection) -> Doubt {
     }
     let mut timeline = Timeline::new(requests, inspection.text.operations);
     for conflict in &timeline.conflicts {
-        inspection.report("unexpected", conflict.at, |text| explain::conflict(text, &timeline, conflict));
+        inspection.report("unexpected", conflict.at, |text| proof_of_conflict(text, &timeline, conflict));
     }
     if !timeline.conflicts.is_empty() {
         return Ok(None);
@@ -182,8 +182,8 @@ fn report_contradictions(
         }
     }
     while let Some(DeadEnd { reached, mismatch, .. }) = found {
-        let (kind, _) = explain::mismatch(inspection.text, timeline, &mismatch);
-        inspection.report(kind, mismatch.at, |text| explain::mismatch(text, timeline, &mismatch).1);
+        let (kind, _) = proof_of_mismatch(inspection.text, timeline, &mismatch);
+        inspection.report(kind, mismatch.at, |text| proof_of_mismatch(text, timeline, &mismatch).1);
         if reached >= timeline.newest() {
             break;
         }
@@ -210,6 +210,136 @@ fn contradiction<'a>(timeline: &Timeline<'a>, start: Start, meter: &Meter) -> Ou
         patience *= MORE_PATIENCE;
     }
     Ok(None)
+}
+
+/// The anomaly that an answer shows, and a sentence that says what contradicts it.
+fn proof_of_mismatch(text: Text, timeline: &Timeline, mismatch: &Mismatch) -> (&'static str, Proof) {
+    let Mismatch { at, revision, problem } = *mismatch;
+    let (who, place) = (text.who(at), format!("at revision {revision}, {}", text.ended(at)));
+    let last = |key: &str| timeline.last_change(key, revision);
+    let (kind, sentence, key) = match problem {
+        Problem::Returned(found) => {
+            let is_replaced = last(found.key).is_some_and(|(changed, ..)| changed > found.modified);
+            let kind = if is_replaced { "stale" } else { "unexpected" };
+            (kind, format!("{who} read {} {place}", shown(text, &found)), found.key)
+        }
+        Problem::Missing(key) => ("lost", format!("{who} did not find {} {place}", named(key)), key),
+        Problem::Condition(Some(Condition { key, expected }), matched) => {
+            let result = if matched { "matched" } else { "did not match" };
+            let asked = match expected {
+                Expected::ModRevision(asked) => format!("has mod revision {asked}"),
+                Expected::Version(asked) => format!("has version {asked}"),
+                Expected::Other => "has some property".to_owned(),
+            };
+            let sentence = format!("a condition of {who} that {} {asked} {result} {place}", named(key));
+            ("wrong-compare", sentence, key)
+        }
+        Problem::Deleted(key, deleted) => {
+            let answered = format!("was answered that this deleted {}", count(deleted as usize, "key"));
+            ("wrong-delete", format!("{who} deleted {} {place}, and {answered}", named(key)), key)
+        }
+        _ => return of_store(text, timeline, mismatch),
+    };
+    let read = if let Problem::Returned(found) = problem { found.modified } else { 0 };
+    let (contrary, other) = match last(key) {
+        Some((changed, true, _)) if changed == read => ("it must have been changed by then".to_owned(), None),
+        Some((changed, is_put, request)) if changed >= read => {
+            let request = &timeline.requests[request];
+            let value = request.puts().filter(|(put, _)| *put == key).last().map(|(_, value)| value);
+            let action = match value.filter(|_| is_put) {
+                Some(value) => format!("put {}", text.show(value)),
+                None => "deleted it".to_owned(),
+            };
+            (format!("{} {action} at revision {changed}", text.who(request.at)), Some(request.at))
+        }
+        _ if read > 0 => ("no request can have put it there at that revision".to_owned(), None),
+        _ => (format!("no request put {} before", named(key)), None),
+    };
+    let operations: Vec<usize> = other.into_iter().chain([at]).collect();
+    let damage = match kind {
+        "stale" => "an old value was read",
+        "lost" => "a key is missing",
+        "wrong-compare" => "a condition had the wrong result",
+        "wrong-delete" => "a delete had the wrong result",
+        _ => "a value was read that cannot have been there",
+    };
+    (kind, Proof::by(&operations, format!("{damage}: {sentence}, but {contrary}")))
+}
+
+/// The proof that a read contradicts a put, or another read of it.
+fn proof_of_conflict(text: Text, timeline: &Timeline, conflict: &Conflict) -> Proof {
+    let Conflict { at, read, other_at, other } = conflict;
+    let put =
+        timeline.last_change(read.key, read.modified).map(|(.., request)| timeline.requests[request].at);
+    let contrary = if put == Some(*other_at) {
+        format!("{} put {} at that revision", text.who(*other_at), text.show(other.value))
+    } else {
+        format!("{} read {}", text.who(*other_at), shown(text, other))
+    };
+    let sentence =
+        format!("{} read {} at {}, but {contrary}", text.who(*at), shown(text, read), text.ended(*at));
+    Proof::by(&[*other_at, *at], format!("one revision was answered in two ways: {sentence}"))
+}
+
+/// Anomalies that do not concern a single key.
+fn of_store(text: Text, timeline: &Timeline, mismatch: &Mismatch) -> (&'static str, Proof) {
+    let Mismatch { at, revision, problem } = *mismatch;
+    let (who, end) = (text.who(at), text.ended(at));
+    let read = |found| format!("{who} read {} at revision {revision} ({end})", shown(text, &found));
+    let unmade = |gap| format!("no request can have created revision {gap}");
+    let answered = format!("{who} was answered at {end}");
+    let (kind, sentence) = match problem {
+        Problem::Unsorted => {
+            let wrong = "keys that are not sorted, not in the range, or too many";
+            ("unexpected", format!("{answered} with {wrong}"))
+        }
+        Problem::Count(found, right) => {
+            let keys = if found == 1 { "1 key was".to_owned() } else { format!("{found} keys were") };
+            let range = format!("{keys} in the range at revision {revision}");
+            ("wrong-count", format!("{answered} that {range}, but there were {right}"))
+        }
+        Problem::Version(found, right) => {
+            ("unexpected", format!("{}, but its version was {right}", read(found)))
+        }
+        Problem::Condition(..) => {
+            let failed = format!("a transaction of {who} failed at {end}");
+            ("wrong-compare", format!("{failed}, although it had no conditions"))
+        }
+        Problem::Lease(lease) => {
+            let put = format!("{who} put a key with lease {} at {end}", text.show(lease));
+            ("unexpected", format!("{put}, but this lease did not exist"))
+        }
+        Problem::Future => {
+            let keys = format!("the keys of revision {revision}");
+            ("unexpected", format!("{answered} with {keys}, which the store had not reached"))
+        }
+        Problem::Unmade => {
+            let request = timeline.requests.iter().find(|request| request.at == at);
+            let answer = request.and_then(|request| request.answer.as_ref());
+            let newest = answer.map_or(revision, |answer| answer.revision);
+            ("skipped-revision", format!("{answered} with revision {newest}, but {}", unmade(revision)))
+        }
+        Problem::Unchanged(found, gap) => {
+            ("stale", format!("{}, but if that is right, {}", read(found), unmade(gap)))
+        }
+        _ => {
+            let revoked = format!("{who} revoked the lease of a key, but was answered at {end}");
+            let other = format!("revision {revision}, which another request created");
+            ("old-revision", format!("{revoked} with {other}"))
+        }
+    };
+    (kind, Proof::by(&[at], sentence))
+}
+
+fn named(key: &str) -> String {
+    shorten(&json!(key))
+}
+
+/// `"1" of mod revision 2 from "a"`.
+fn shown(text: Text, found: &Found) -> String {
+    let what = if found.value == ValueId::ABSENT { "a key".to_owned() } else { text.show(found.value) };
+    let version = if found.version > 0 { format!(" and version {}", found.version) } else { String::new() };
+    format!("{what} of mod revision {}{version} from {}", found.modified, named(found.key))
 }
 
 #[cfg(test)]

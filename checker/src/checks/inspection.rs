@@ -1,16 +1,21 @@
-//! The common frame of checks that pass over a history a few times: budget, anomalies by kind, and the finding.
+//! The common frame of checks that pass over a history a few times: operations, budget, anomalies by kind, and the
+//! finding.
 //!
 //! The first case of every kind of anomaly is explained with its proof. Further cases are counted, and listed
 //! by the operation that shows them, so that the verdict of a badly broken system stays short.
 
-use history::{History, NameId, Nanos, ValueId};
+use std::time::Instant;
+
+use history::{History, NameId, Nanos, Operations, Outcome, ValueId, Values};
 use rustc_hash::FxHashSet;
 
+use crate::grouping::Keyed;
+use crate::linearizable::{completion, object};
 use crate::meter::{Limit, Meter};
 use crate::monotonicity::{Numbered, nonmonotonic_pairs};
 use crate::text::{Text, capitalized, count, grouped};
 use crate::verdict::LOSSES;
-use crate::{Affected, Anomaly, Budget, Finding, Observation};
+use crate::{Affected, Anomaly, Budget, CheckError, CheckOutcome, Finding, Observation};
 
 /// The maximum number of listed operations for further cases of an anomaly.
 const MAX_NAMED: usize = 20;
@@ -31,6 +36,104 @@ pub(crate) fn inspect(
     let mut inspection = Inspection::start(name, history, budget);
     let doubt = judge(&mut inspection);
     inspection.finish(doubt)
+}
+
+/// Further keys are not checked after so many anomalies.
+const MAX_ANOMALIES: usize = 25;
+
+/// Applies a check of a single object to each key on its own. If an operation has no key it concerns all of them, and so
+/// there is one object.
+pub(super) fn each_key(
+    history: &History,
+    budget: &Budget,
+    check: fn(&History, &Budget) -> Result<Finding, CheckError>,
+) -> Result<Finding, CheckError> {
+    let (operations, start) = (&history.operations, Instant::now());
+    let keys = (0..operations.len()).map(|at| operations.key(at));
+    if keys.clone().any(|key| key == NameId::NONE) || keys.clone().all(|key| key == operations.key(0)) {
+        return check(history, budget);
+    }
+    let mut positions = Keyed::<NameId, Vec<usize>>::new();
+    keys.enumerate().for_each(|(at, key)| positions.entry(key).push(at));
+    let (mut anomalies, mut results) = (Vec::new(), Vec::new());
+    for (key, positions) in positions.into_entries() {
+        let key = operations.names().get(key).unwrap_or_default();
+        let part = History {
+            header: history.header.clone(),
+            operations: positions.iter().map(|at| operations.get(*at)).collect(),
+        };
+        let mut finding =
+            check(&part, &Budget { time: budget.time.saturating_sub(start.elapsed()), ..budget.clone() })?;
+        finding.result.note = finding.result.note.map(|note| format!("key {key}: {note}"));
+        anomalies.extend(finding.anomalies.into_iter().map(|found| Anomaly {
+            key: Some(key.to_owned()),
+            explanation: format!("Key {key}: {}", found.explanation),
+            ..found
+        }));
+        results.push(finding.result);
+        if anomalies.len() >= MAX_ANOMALIES {
+            break;
+        }
+    }
+    let doubt = results
+        .iter()
+        .find(|result| result.outcome == CheckOutcome::Unknown)
+        .and_then(|result| result.note.clone());
+    let examined = results.iter().map(|result| result.examined).sum();
+    let mut finding = Finding::new(&results[0].name, examined, anomalies, doubt);
+    finding.result.duration_ms = start.elapsed().as_millis() as u64;
+    finding.result.peak_memory_bytes =
+        results.iter().map(|result| result.peak_memory_bytes).max().unwrap_or(0);
+    Ok(finding.with_remark(results.into_iter().find_map(|result| result.note)))
+}
+
+/// An operation whose times are valid, as checks read it: one after another, with errors that name the operation.
+pub(super) struct Row<'a> {
+    pub operations: &'a Operations,
+    pub values: &'a Values,
+    /// Its position.
+    pub at: usize,
+    pub function: &'a str,
+    pub key: NameId,
+    pub input: ValueId,
+    pub output: ValueId,
+    pub outcome: Outcome,
+    pub is_ok: bool,
+}
+
+impl<'a> Row<'a> {
+    #[inline]
+    pub(super) fn read(operations: &'a Operations, at: usize) -> Result<Self, CheckError> {
+        let is_ok = completion(operations, at)?.is_some();
+        let (function, key) = (object::function(operations, at), operations.key(at));
+        let (input, output, outcome) = (operations.input(at), operations.output(at), operations.outcome(at));
+        Ok(Self { operations, values: operations.values(), at, function, key, input, output, outcome, is_ok })
+    }
+
+    /// What was parsed of the input, or an error with the expected shape.
+    pub(super) fn takes<T>(&self, parsed: Option<T>, expected: &'static str) -> Result<T, CheckError> {
+        parsed.ok_or_else(|| object::malformed_input(self.operations, self.at, expected))
+    }
+
+    /// The same for the output.
+    pub(super) fn observes<T>(&self, parsed: Option<T>, expected: &'static str) -> Result<T, CheckError> {
+        parsed.ok_or_else(|| object::malformed_output(self.operations, self.at, expected))
+    }
+
+    /// The error for a function that an object does not have.
+    pub(super) fn unknown(&self, object: &'static str, known: &'static str) -> CheckError {
+        object::unknown_function(self.operations, self.at, object, known)
+    }
+
+    /// The elements of a list, if it has exactly so many.
+    pub(super) fn tuple<const N: usize>(&self, list: ValueId) -> Option<[ValueId; N]> {
+        self.values.list(list)?.try_into().ok()
+    }
+
+    /// An integer, or `Some(None)` for `null`.
+    pub(super) fn integer_or_null(&self, value: ValueId) -> Option<Option<i64>> {
+        if value.is_absent() { Some(None) } else { self.values.integer(value).map(Some) }
+    }
 }
 
 /// A running check.

@@ -20,8 +20,7 @@ use std::time::Duration;
 
 use history::{History, NameId, Nanos, Operations};
 
-use crate::checks::inspection::{Inspection, Proof, doubt_if, inspect};
-use crate::checks::row::Row;
+use crate::checks::inspection::{Inspection, Proof, Row, doubt_if, inspect};
 use crate::grouping::Keyed;
 use crate::text::{capitalized, duration};
 use crate::{Budget, CheckError, Finding};

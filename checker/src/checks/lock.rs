@@ -20,8 +20,7 @@
 use history::{History, NameId, Nanos, Outcome, Process, ValueId};
 use rustc_hash::FxHashMap;
 
-use crate::checks::inspection::{Inspection, Proof, doubt_if, inspect};
-use crate::checks::row::Row;
+use crate::checks::inspection::{Inspection, Proof, Row, doubt_if, inspect};
 use crate::grouping::Keyed;
 use crate::meter::Limit;
 use crate::monotonicity::Numbered;

@@ -21,7 +21,7 @@
 //! * `inconsistent-offsets`: two messages have the same offset;
 //! * `duplicate`: one message has two offsets;
 //! * `lost-write`: a message was acknowledged or delivered, and final polls passed its offset without returning
-//!   it; or, without complete final polls, consumers certainly passed it (`log/passed.rs`);
+//!   it; or, without complete final polls, consumers certainly passed it (`log/missing.rs`);
 //! * `unseen`: the same, and final polls reached the end before it; or another message of its transaction was
 //!   delivered;
 //! * `nonmonotonic-send`: a message sent after another was acknowledged has the smaller offset, or the messages
@@ -37,24 +37,19 @@
 //! unknown outcome may have consumed messages. Producers can get offsets although the outcome is unknown; these
 //! count if the transaction was committed.
 
-use history::{History, NameId, Process, ValueId};
-use rustc_hash::FxHashMap;
+use history::{History, NameId, Operations, Outcome, Process, ValueId};
+use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::checks::each_key::each_key;
-use crate::checks::inspection::{Doubt, Inspection, Proof, inspect};
+use crate::checks::inspection::{Doubt, Inspection, Proof, Row, each_key, inspect};
 use crate::checks::version_order::{Entry, VersionOrder};
-use crate::checks::writer_index::{PerValue, Unwritten};
+use crate::checks::writer_index::{PerValue, Unwritten, WriterIndex};
 use crate::grouping::Keyed;
 use crate::monotonicity::Numbered;
 use crate::text::Text;
 use crate::{Budget, CheckError, Finding};
 
-use trace::{Send, Step, Trace};
-
 mod cycles;
 mod missing;
-mod passed;
-mod trace;
 
 /// Checks a log.
 ///
@@ -68,6 +63,170 @@ fn one_log(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
     let trace = Trace::read(&history.operations)?;
     Ok(inspect("log", history, budget, |inspection| judge(trace, inspection)))
 }
+
+/// A message that an operation sent, or tried to send.
+#[derive(Debug, Clone, Copy)]
+struct Send {
+    /// The position of the operation.
+    at: usize,
+    partition: ValueId,
+    value: ValueId,
+    /// The offset of an acknowledged message, if the system returned it.
+    offset: Option<i64>,
+    /// The number of consumer steps before it.
+    steps_before: usize,
+}
+
+/// What a consumer did in the operation at the position `at`.
+#[derive(Debug, Clone, Copy)]
+enum Step {
+    /// A message was delivered; the partition is the sequence.
+    Polled(Entry),
+    /// The position was reset. Shared partitions can move to other consumers and back at any time.
+    Moved { at: usize, is_shared: bool },
+    /// A poll of the final phase returned nothing.
+    AtEnd { at: usize },
+    /// Another poll of the same transaction. Partitions that are shared can move between two polls.
+    PolledAgain { at: usize },
+}
+
+/// All sends and consumer steps, one message after another in the order of the history.
+#[derive(Debug, Default)]
+struct Trace {
+    sends: Vec<Send>,
+    consumers: Vec<Step>,
+    writers: WriterIndex,
+    /// The known offsets. The check adds them, because it reports those that are left out.
+    order: VersionOrder,
+}
+
+impl Step {
+    /// The position of the operation.
+    fn at(&self) -> usize {
+        match self {
+            Self::Polled(entry) => entry.at,
+            Self::Moved { at, .. } | Self::AtEnd { at } | Self::PolledAgain { at } => *at,
+        }
+    }
+}
+
+impl Send {
+    /// The entry of the log that the send shows.
+    fn entry(&self) -> Option<Entry> {
+        self.offset.map(|number| Entry { number, ..self.message() })
+    }
+
+    /// The message without its offset.
+    fn message(&self) -> Entry {
+        Entry { sequence: self.partition.0, number: 0, value: self.value, at: self.at }
+    }
+}
+
+impl Trace {
+    fn read(operations: &Operations) -> Result<Self, CheckError> {
+        let mut trace = Self::default();
+        for at in 0..operations.len() {
+            let row = Row::read(operations, at)?;
+            match row.function {
+                "send" => trace.send(&row, row.tuple(row.input), row.output)?,
+                "poll" => trace.poll(&row, row.output)?,
+                "txn" => trace.transaction(&row)?,
+                "assign" | "crash" | "subscribe" if row.outcome == Outcome::Fail => {}
+                "assign" | "crash" => trace.consumers.push(Step::Moved { at, is_shared: false }),
+                "subscribe" => trace.consumers.push(Step::Moved { at, is_shared: true }),
+                _ => return Err(row.unknown("log", FUNCTIONS)),
+            }
+        }
+        trace.forget_uncommitted(operations);
+        Ok(trace)
+    }
+
+    fn transaction(&mut self, row: &Row) -> Result<(), CheckError> {
+        let parts = row.takes(row.values.list(row.input), PARTS)?;
+        let seen = row.values.list(row.output).filter(|seen| seen.len() == parts.len());
+        if row.is_ok {
+            row.observes(seen, "as many results as the transaction has parts")?;
+        }
+        for (position, part) in parts.iter().enumerate() {
+            let output = seen.map_or(ValueId::ABSENT, |seen| seen[position]);
+            let (function, rest) = row.takes(row.values.list(*part).and_then(<[_]>::split_first), PARTS)?;
+            match row.values.str(*function) {
+                Some("send") => self.send(row, rest.try_into().ok(), output)?,
+                Some("poll") if rest.is_empty() => self.poll(row, output)?,
+                _ => return row.takes(None, PARTS),
+            }
+        }
+        Ok(())
+    }
+
+    fn send(&mut self, row: &Row, message: Option<[ValueId; 2]>, output: ValueId) -> Result<(), CheckError> {
+        let ([partition, value], offset) = (row.takes(message, MESSAGE)?, row.integer_or_null(output));
+        let offset = if row.is_ok { row.observes(offset, "an offset, or null")? } else { offset.flatten() };
+        self.sends.push(Send { at: row.at, partition, value, offset, steps_before: self.consumers.len() });
+        row.takes(self.writers.add(row, partition.0, value), MESSAGE)
+    }
+
+    fn poll(&mut self, row: &Row, output: ValueId) -> Result<(), CheckError> {
+        if !row.is_ok {
+            return Ok(());
+        }
+        let (at, expected) = (row.at, "a list of [partition, offset, value]");
+        let messages = row.observes(row.values.list(output), expected)?;
+        if self.consumers.last().is_some_and(|step| step.at() == at) {
+            self.consumers.push(Step::PolledAgain { at });
+        }
+        if messages.is_empty() && row.operations.is_final(at) {
+            self.consumers.push(Step::AtEnd { at });
+        }
+        for message in messages {
+            let [partition, offset, value] = row.observes(row.tuple(*message), expected)?;
+            let number = row.observes(row.values.integer(offset), expected)?;
+            self.consumers.push(Step::Polled(Entry { sequence: partition.0, number, value, at }));
+        }
+        Ok(())
+    }
+
+    /// The operation that sent a message.
+    fn sender(&self, message: &Entry) -> Option<usize> {
+        self.writers.of(message.sequence, message.value)
+    }
+
+    /// The messages of an operation.
+    fn sent_by(&self, at: usize) -> impl Iterator<Item = &Send> {
+        self.sends[self.sends.partition_point(|send| send.at < at)..]
+            .iter()
+            .take_while(move |send| send.at == at)
+    }
+
+    /// A producer can get offsets although the outcome is unknown. They count only if the transaction was committed, which a
+    /// poll of one of its messages shows, because offsets of aborted messages can be used again.
+    fn forget_uncommitted(&mut self, operations: &Operations) {
+        let is_open = |send: &Send| operations.outcome(send.at) != Outcome::Ok && send.offset.is_some();
+        if !self.sends.iter().any(is_open) {
+            return;
+        }
+        let committed: FxHashSet<usize> = self.polled().filter_map(|polled| self.sender(&polled)).collect();
+        // The poll of a message is a better witness of its offset, because it also shows the commit.
+        let place = |entry: Entry| (entry.sequence, entry.number, entry.value);
+        let polled: FxHashSet<_> = self.polled().map(place).collect();
+        for send in self.sends.iter_mut().filter(|send| is_open(send)) {
+            let is_polled = send.entry().is_some_and(|entry| polled.contains(&place(entry)));
+            send.offset = send.offset.filter(|_| committed.contains(&send.at) && !is_polled);
+        }
+    }
+
+    /// All delivered messages.
+    fn polled(&self) -> impl Iterator<Item = Entry> {
+        self.consumers.iter().filter_map(|step| match step {
+            Step::Polled(entry) => Some(*entry),
+            _ => None,
+        })
+    }
+}
+
+const FUNCTIONS: &str = "`send`, `poll`, `txn`, `assign`, `subscribe` and `crash`";
+const MESSAGE: &str = "a partition and a value that is unique within it";
+const PARTS: &str = r#"a list of ["send", partition, value] and ["poll"]"#;
 
 fn judge(mut trace: Trace, inspection: &mut Inspection) -> Doubt {
     inspection.room_for::<(Send, PerValue, Numbered)>(trace.sends.len())?;
@@ -86,7 +245,7 @@ fn judge(mut trace: Trace, inspection: &mut Inspection) -> Doubt {
     cycles::of_transactions(trace, inspection)?;
     let Some(doubt) = doubt? else { return Ok(None) };
     // Without final polls, other polls can still show that a message is lost.
-    Ok(passed::by_consumers(trace, &runs, inspection)?.or(Some(doubt)))
+    Ok(missing::passed_by_consumers(trace, &runs, inspection)?.or(Some(doubt)))
 }
 
 /// The entries of the log: acknowledged offsets, and delivered messages that can have been sent. Other messages

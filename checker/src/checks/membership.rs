@@ -21,8 +21,7 @@
 use history::{FaultPhase, History, NameId, RunEvent, ValueId};
 use rustc_hash::FxHashMap;
 
-use crate::checks::inspection::{Inspection, Proof, doubt_if, inspect};
-use crate::checks::row::Row;
+use crate::checks::inspection::{Inspection, Proof, Row, doubt_if, inspect};
 use crate::events::{FaultEvent, fault_events};
 use crate::grouping::Keyed;
 use crate::monotonicity::Numbered;

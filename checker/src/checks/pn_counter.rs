@@ -12,10 +12,8 @@
 
 use history::{History, Outcome};
 
-use crate::checks::each_key::each_key;
 use crate::checks::final_reads::{FinalReads, NONE_COMPLETED};
-use crate::checks::inspection::{Inspection, Proof, inspect};
-use crate::checks::row::Row;
+use crate::checks::inspection::{Inspection, Proof, Row, each_key, inspect};
 use crate::meter::Limit;
 use crate::sorting::{merge_ranges, sort_by_key};
 use crate::text::{Text, count};

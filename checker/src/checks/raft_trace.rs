@@ -28,7 +28,6 @@
 //!
 //! The check needs no clocks of the nodes, because terms provide the necessary order.
 
-mod node_state;
 mod replay;
 
 use std::collections::BTreeMap;
@@ -38,8 +37,7 @@ use std::mem::take;
 use history::NodeId;
 use serde::Deserialize;
 
-use self::node_state::{Evidence, Log};
-use self::replay::Judge;
+use self::replay::{Evidence, Judge, Log};
 use crate::Finding;
 
 /// The name of the check.

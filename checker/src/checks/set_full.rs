@@ -20,19 +20,16 @@
 //! elements and reads, not with the size of the reads. Without a completed final read the outcome is at best
 //! `unknown`.
 
-use history::{History, NameId, Operations};
+use history::{History, NameId, Nanos, Operations, Outcome, ValueId};
+use rustc_hash::FxHashSet;
 
-use crate::checks::row::Row;
+use crate::checks::inspection::{Proof, Row};
 use crate::grouping::Keyed;
-use crate::meter::Meter;
+use crate::linearizable::object::function;
+use crate::meter::{Limit, Meter};
 use crate::sorting::sort_by_key;
-use crate::{Budget, CheckError, Finding};
-
-use ledger::{Ledger, reads};
-
-mod explain;
-mod ledger;
-mod order;
+use crate::text::{Text, capitalized, grouped, joined};
+use crate::{Affected, Anomaly, Budget, CheckError, Finding};
 
 /// The name of the check in verdicts.
 const NAME: &str = "set-full";
@@ -94,6 +91,409 @@ fn doubt(operations: &Operations, sets: &[Set]) -> Option<String> {
         (all, unread) => format!(" of {unread} of {all} sets"),
     };
     Some(format!("no final read{which} completed, so lost elements cannot be excluded"))
+}
+
+/// The position of an operation in the history.
+type Position = usize;
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Element {
+    /// The first add that may have taken effect: its invocation and position.
+    added: Option<(Nanos, Position)>,
+    /// An add that failed.
+    failed: Option<Position>,
+    /// When the element was known to be in the set, and the operation that shows it.
+    known: Option<(Nanos, Position)>,
+    /// The last read, by its end, that returned it.
+    last_seen: Option<(Nanos, Position)>,
+    /// The first read, by its end, that returned it although it cannot have been in the set.
+    unexpected: Option<(Nanos, Position)>,
+    /// The first read that should have returned it.
+    missing: Option<(Nanos, Position)>,
+    /// The first read that should have returned it and was invoked after the end of all reads that did.
+    gone: Option<(Nanos, Position)>,
+    /// The first read that returned it more than once, and how often.
+    duplicated: Option<(Position, usize)>,
+    /// The position of the last examined read that returned it, plus one.
+    seen_by: usize,
+}
+
+/// The data of every element, collected in three passes over the operations: adds, elements that reads
+/// returned, and elements that reads should have returned.
+///
+/// Operations and elements are identified by the numbers of the history, without copies.
+struct Ledger<'a> {
+    operations: &'a Operations,
+    positions: &'a [u32],
+    elements: Keyed<ValueId, Element>,
+}
+
+impl<'a> Ledger<'a> {
+    fn new(operations: &'a Operations, positions: &'a [u32], meter: &mut Meter) -> Result<Self, Limit> {
+        let mut ledger = Self { operations, positions, elements: Keyed::new() };
+        ledger.take_adds(meter)?;
+        ledger.take_observations(meter)?;
+        ledger.take_absences(meter)?;
+        Ok(ledger)
+    }
+
+    /// First pass: the times at which elements were added, and acknowledged.
+    fn take_adds(&mut self, meter: &mut Meter) -> Result<(), Limit> {
+        let operations = self.operations;
+        let mut next_check = 0;
+        for at in calls_of(operations, self.positions, "add") {
+            if self.elements.values.len() >= next_check {
+                self.check(0, meter)?;
+                next_check = self.elements.values.len() + ELEMENTS_PER_CHECK;
+            }
+            let element = self.elements.entry(operations.input(at));
+            if operations.outcome(at) == Outcome::Fail {
+                element.failed.get_or_insert(at);
+                continue;
+            }
+            keep_earliest(&mut element.added, operations.call(at), at);
+            if let (Outcome::Ok, Some(end)) = (operations.outcome(at), operations.ret(at)) {
+                keep_earliest(&mut element.known, end, at);
+            }
+        }
+        self.check(0, meter)
+    }
+
+    /// Second pass: the elements that reads returned.
+    fn take_observations(&mut self, meter: &mut Meter) -> Result<(), Limit> {
+        for read in self.reads() {
+            for value in read.values {
+                let element = self.elements.entry(*value);
+                if element.seen_by == read.at + 1 {
+                    let (first, times) = element.duplicated.get_or_insert((read.at, 1));
+                    *times += usize::from(*first == read.at);
+                    continue;
+                }
+                element.seen_by = read.at + 1;
+                if element.added.is_none_or(|(call, _)| read.end < call) {
+                    keep_earliest(&mut element.unexpected, read.end, read.at);
+                }
+                keep_earliest(&mut element.known, read.end, read.at);
+                if element.last_seen.is_none_or(|(end, _)| end < read.end) {
+                    element.last_seen = Some((read.end, read.at));
+                }
+            }
+            self.check(0, meter)?;
+        }
+        self.elements.values.iter_mut().for_each(|element| element.seen_by = 0);
+        Ok(())
+    }
+
+    /// Third pass: the elements that reads should have returned.
+    fn take_absences(&mut self, meter: &mut Meter) -> Result<(), Limit> {
+        for read in self.reads() {
+            for value in read.values {
+                let id = self.element_of(*value);
+                self.elements.values[id].seen_by = read.at + 1;
+            }
+            for element in &mut self.elements.values {
+                let is_due =
+                    element.added.is_some() && element.known.is_some_and(|(known, _)| known < read.call);
+                if !is_due || element.seen_by == read.at + 1 {
+                    continue;
+                }
+                keep_earliest(&mut element.missing, read.call, read.at);
+                if element.last_seen.is_none_or(|(end, _)| end < read.call) {
+                    keep_earliest(&mut element.gone, read.call, read.at);
+                }
+            }
+            self.check(0, meter)?;
+        }
+        Ok(())
+    }
+
+    fn reads(&self) -> impl Iterator<Item = Read<'a>> + use<'a> {
+        reads(self.operations, self.positions)
+    }
+
+    /// The index of an element that occurred in an earlier pass.
+    fn element_of(&self, value: ValueId) -> usize {
+        self.elements.numbers[&value] as usize
+    }
+
+    /// Checks the limits, with additional memory beside the ledger.
+    fn check(&self, more_bytes: usize, meter: &mut Meter) -> Result<(), Limit> {
+        let per_element = size_of::<Element>() + 2 * size_of::<(ValueId, usize)>();
+        let elements = self.elements.values.capacity().max(self.elements.values.len() + ELEMENTS_PER_CHECK);
+        meter.check((elements * per_element + more_bytes) as u64)
+    }
+}
+
+/// A completed read.
+struct Read<'a> {
+    at: Position,
+    call: Nanos,
+    end: Nanos,
+    values: &'a [ValueId],
+}
+
+fn reads<'a>(operations: &'a Operations, positions: &'a [u32]) -> impl Iterator<Item = Read<'a>> {
+    calls_of(operations, positions, "read").filter_map(|at| {
+        let (end, values) = (operations.ret(at)?, operations.values().list(operations.output(at))?);
+        let read = Read { at, call: operations.call(at), end, values };
+        (operations.outcome(at) == Outcome::Ok).then_some(read)
+    })
+}
+
+/// The positions of the calls of a function.
+fn calls_of<'a>(
+    operations: &'a Operations,
+    positions: &'a [u32],
+    function: &str,
+) -> impl Iterator<Item = Position> + use<'a> {
+    let function = operations.names().find(function);
+    let all = positions.iter().map(|position| *position as usize);
+    all.filter(move |at| Some(operations.function(*at)) == function)
+}
+
+/// The number of new elements between two checks of the limits.
+const ELEMENTS_PER_CHECK: usize = 1024;
+
+fn keep_earliest(place: &mut Option<(Nanos, Position)>, time: Nanos, at: Position) {
+    if place.is_none_or(|(earliest, _)| time < earliest) {
+        *place = Some((time, at));
+    }
+}
+
+/// The position of elements that no read returned.
+const NEVER: usize = usize::MAX;
+
+/// The first anomaly of several elements, when every single element is correct.
+///
+/// * `long-fork`: each of two reads contains an element that the other lacks, so neither can come first;
+/// * `causal-reverse`: a read contains an element, and lacks one that was known before the add of the first was
+///   invoked.
+///
+/// There are no others. Without a long fork every read is contained in the next larger one. Let the reads take
+/// effect in that order, each element directly before the smallest read that contains it, and elements with the
+/// same position in the order of their invocations. This explains every read. It also keeps real time: two
+/// reads, or a read and an add, in the wrong order would mean a stale or unexpected element, and two adds a
+/// causal reverse. The tests compare this with an exhaustive search.
+fn anomaly_of_order(ledger: &Ledger<'_>, meter: &mut Meter) -> Result<Option<Anomaly>, Limit> {
+    let elements = ledger.elements.values.len();
+    let per_element = size_of::<usize>() + 2 * size_of::<(Nanos, usize)>();
+    let count = ledger.reads().count();
+    ledger.check(count * size_of::<Read<'_>>() + elements * per_element, meter)?;
+
+    let mut reads = Vec::with_capacity(count);
+    reads.extend(ledger.reads());
+    sort_by_key(&mut reads, |read| (read.values.len(), read.at));
+    let mut places = vec![NEVER; elements];
+    let mut smaller: &[_] = &[];
+    for (place, read) in reads.iter().enumerate() {
+        meter.check_time()?;
+        let mut known = 0;
+        for value in read.values {
+            let first = &mut places[ledger.element_of(*value)];
+            if *first == NEVER {
+                *first = place;
+            } else {
+                known += 1;
+            }
+        }
+        if known < smaller.len() {
+            return Ok(long_fork(ledger, &reads[place - 1], read));
+        }
+        smaller = read.values;
+    }
+    Ok(causal_reverse(ledger, &places, &reads))
+}
+
+fn long_fork(ledger: &Ledger<'_>, one: &Read<'_>, other: &Read<'_>) -> Option<Anomaly> {
+    let only_in = |has: &Read<'_>, lacks: &Read<'_>| {
+        let lacks: FxHashSet<_> = lacks.values.iter().collect();
+        let value = has.values.iter().find(|value| !lacks.contains(value))?;
+        Some((has.at, ledger.element_of(*value)))
+    };
+    ledger.explain_long_fork([only_in(one, other)?, only_in(other, one)?])
+}
+
+/// Processes elements by the invocation of their adds, and keeps the known element that was first read last.
+fn causal_reverse(ledger: &Ledger<'_>, places: &[usize], reads: &[Read<'_>]) -> Option<Anomaly> {
+    let in_order = |time: fn(&Element) -> Option<(Nanos, Position)>| {
+        let mut times: Vec<(Nanos, usize)> = Vec::with_capacity(ledger.elements.values.len());
+        let elements = ledger.elements.values.iter().enumerate();
+        times.extend(elements.filter_map(|(at, element)| Some((time(element)?.0, at))));
+        times.sort_unstable();
+        times
+    };
+    let mut known = in_order(|element| element.known).into_iter().peekable();
+    let mut latest: Option<usize> = None;
+    for (invoked, later) in in_order(|element| element.added) {
+        while let Some((_, element)) = known.next_if(|(time, _)| *time < invoked) {
+            latest = latest.filter(|latest| places[*latest] >= places[element]).or(Some(element));
+        }
+        if let Some(earlier) = latest.filter(|earlier| places[*earlier] > places[later]) {
+            return ledger.explain_causal_reverse(reads[places[later]].at, earlier, later);
+        }
+    }
+    None
+}
+
+/// The maximum number of elements that are listed in one line.
+const MAX_NAMED: usize = 20;
+
+/// The name and the data of an element.
+type Named<'a> = (ValueId, &'a Element);
+
+/// The proof for an element, without the sentence that says what is wrong; `None` if it has no anomaly of this kind.
+type Prove = fn(Text, ValueId, &Element) -> Option<Proof>;
+
+/// Explains anomalies of sets: one per kind, with the operations that prove one case, and the names of
+/// the others.
+impl Ledger<'_> {
+    /// All anomalies, the most severe first.
+    fn anomalies(&self, meter: &mut Meter) -> Result<Vec<Anomaly>, Limit> {
+        let affected = |is_affected: fn(&Element) -> bool| -> Vec<Named> {
+            let all = self.elements.keys.iter().copied().zip(&self.elements.values);
+            all.filter(|(_, element)| is_affected(element)).collect()
+        };
+        let kinds: [(_, _, Prove); 4] = [
+            ("lost", affected(|element| element.gone.is_some()), lost),
+            ("stale", affected(|element| element.missing.is_some() && element.gone.is_none()), stale),
+            ("duplicated", affected(|element| element.duplicated.is_some()), duplicated),
+            ("unexpected", affected(|element| element.unexpected.is_some()), unexpected),
+        ];
+        let found =
+            Vec::from_iter(kinds.iter().filter_map(|(kind, all, prove)| self.of_kind(kind, all, *prove)));
+        Ok(if found.is_empty() { Vec::from_iter(anomaly_of_order(self, meter)?) } else { found })
+    }
+
+    fn of_kind(&self, kind: &str, all: &[Named], prove: Prove) -> Option<Anomaly> {
+        let is_ok_add =
+            |at| self.operations.outcome(at) == Outcome::Ok && function(self.operations, at) == "add";
+        let is_acknowledged = |by: Option<(Nanos, Position)>| by.is_some_and(|(_, at)| is_ok_add(at));
+        // The best example of a missing element is known by its acknowledgement, or else was acknowledged after a read.
+        let doubt = |(_, element): &&Named| [element.known, element.added].map(|by| !is_acknowledged(by));
+        let is_missing = matches!(kind, "lost" | "stale");
+        let &(name, element) = if is_missing { all.iter().min_by_key(doubt)? } else { all.first()? };
+        let are_acknowledged =
+            kind == "lost" && all.iter().all(|(_, element)| is_acknowledged(element.known));
+        let what = if are_acknowledged { "acknowledged element" } else { "element" };
+        let [is, was, it] = if all.len() == 1 { ["is", "was", "it"] } else { ["are", "were", "they"] };
+        let wrong = match kind {
+            "stale" => format!("{was} missing for a while"),
+            "unexpected" => format!("{was} read although {it} {was} not there"),
+            _ => format!("{is} {kind}"),
+        };
+        let which = if name == all[0].0 { "the first of them" } else { "among them" };
+        Some(self.anomaly(kind, all, &|text| {
+            let damage = match all.len() {
+                1 => format!("{what} {} {wrong}", text.show(name)),
+                number => format!("{} {what}s {wrong}, {which} {}", grouped(number as u64), text.show(name)),
+            };
+            let mut proof = prove(text, name, element).expect("invariant: the element has this anomaly");
+            proof.explanation = format!("{damage}. {}", capitalized(&proof.explanation));
+            proof
+        }))
+    }
+
+    /// Two reads, each with the number of an element that the other lacks.
+    fn explain_long_fork(&self, reads: [(Position, usize); 2]) -> Option<Anomaly> {
+        let [(one, first), (other, second)] = reads;
+        let both @ [(first, _), (second, _)] = [first, second].map(|id| self.element(id));
+        let operations = [both[0].1.added?.1, both[1].1.added?.1, one, other];
+        Some(self.anomaly("long-fork", &both, &|text| {
+            let saw = |at, has, lacks| {
+                format!("{} saw {} but not {}", text.who(at), text.show(has), text.show(lacks))
+            };
+            let reads = format!("{}, and {}", saw(one, first, second), saw(other, second, first));
+            Proof::by(&operations, format!("two reads saw two adds in opposite orders: {reads}"))
+                .showing(text, one, &[first], &[second])
+                .showing(text, other, &[second], &[first])
+        }))
+    }
+
+    /// The read contains the element with the number `later`, and lacks `earlier`.
+    fn explain_causal_reverse(&self, read: Position, earlier: usize, later: usize) -> Option<Anomaly> {
+        let [earlier, later] = [earlier, later].map(|id| self.element(id));
+        let (known, add) = (earlier.1.known?.1, later.1.added?.1);
+        Some(self.anomaly("causal-reverse", &[earlier, later], &|text| {
+            let (old, new) = (text.show(earlier.0), text.show(later.0));
+            let saw = format!("{} saw {new} but not the earlier {old}", text.who(read));
+            let began = format!("before {} began to add {new} at {}", text.who(add), text.began(add));
+            let sentence = format!("{saw}. {}, {began}", was_known(text, &old, known));
+            Proof::by(&[known, add, read], sentence).showing(text, read, &[later.0], &[earlier.0])
+        }))
+    }
+
+    fn element(&self, id: usize) -> Named<'_> {
+        (self.elements.keys[id], &self.elements.values[id])
+    }
+
+    fn anomaly(&self, kind: &str, affected: &[Named], proof: &dyn Fn(Text) -> Proof) -> Anomaly {
+        let text = Text::about(self.operations);
+        let named = joined(affected.iter().take(MAX_NAMED).map(|(name, _)| text.show(*name)), ", ");
+        let more = affected.len().saturating_sub(MAX_NAMED);
+        let more = if more == 0 { String::new() } else { format!(" and {more} more") };
+        let known = affected.iter().filter_map(|(_, element)| element.known.map(|(known, _)| known));
+        let proof = Proof::of(text, proof);
+        let key = self.operations.key(proof.operations[0]);
+        Anomaly {
+            details: vec![format!("{kind}: {named}{more}")],
+            affected: (affected.len() > 1).then(|| Affected::at(known.collect())),
+            ..proof.of_key(key).anomaly(text, kind)
+        }
+    }
+}
+
+fn lost(text: Text, name: ValueId, element: &Element) -> Option<Proof> {
+    let ((_, gone), (_, known)) = (element.gone?, element.known?);
+    let mut sentence = format!("{}, and so do all later ones", missed(text, name, known, gone));
+    let Some((_, seen)) = element.last_seen else {
+        let proof = Proof::by(&[known, gone], sentence + ". No read ever returned it");
+        return Some(proof.showing(text, gone, &[], &[name]));
+    };
+    if seen != known {
+        sentence +=
+            &format!(". {} was the last to read it, at {}", capitalized(&text.who(seen)), text.ended(seen));
+    }
+    let proof = Proof::by(&[known, seen, gone], sentence);
+    Some(proof.showing(text, seen, &[name], &[]).showing(text, gone, &[], &[name]))
+}
+
+fn stale(text: Text, name: ValueId, element: &Element) -> Option<Proof> {
+    let ((_, missing), (_, seen), (_, known)) = (element.missing?, element.last_seen?, element.known?);
+    let back = format!("{} read it at {}", capitalized(&text.who(seen)), text.ended(seen));
+    let proof = Proof::by(&[known, seen, missing], format!("{}. {back}", missed(text, name, known, missing)));
+    Some(proof.showing(text, missing, &[], &[name]).showing(text, seen, &[name], &[]))
+}
+
+fn duplicated(text: Text, _: ValueId, element: &Element) -> Option<Proof> {
+    let (at, times) = element.duplicated?;
+    Some(Proof::by(&[at], format!("{} read it {times} times in one set at {}", text.who(at), text.ended(at))))
+}
+
+fn unexpected(text: Text, _: ValueId, element: &Element) -> Option<Proof> {
+    let ((_, seen), added) = (element.unexpected?, element.added.map(|(_, add)| add));
+    let reason = match (added, element.failed) {
+        (Some(add), _) => format!("{} began to add it only at {}", text.who(add), text.began(add)),
+        (None, Some(add)) => format!("the add by {} at {} had failed", text.who(add), text.began(add)),
+        (None, None) => "no operation ever added it".to_owned(),
+    };
+    let sentence = format!("{reason}. {} read it at {}", capitalized(&text.who(seen)), text.ended(seen));
+    Some(Proof::by(&[added.or(element.failed).as_slice(), &[seen]].concat(), sentence))
+}
+
+/// The operation that shows that an element was in the set.
+fn was_known(text: Text, element: &str, known: Position) -> String {
+    let (who, end) = (text.who(known), text.ended(known));
+    match text.operations.get(known).f == "add" {
+        true => format!("The add of {element} by {who} was acknowledged at {end}"),
+        false => format!("{} had read {element} at {end}", capitalized(&who)),
+    }
+}
+
+/// A read that lacks an element which was there before.
+fn missed(text: Text, element: ValueId, known: Position, read: Position) -> String {
+    let (known, who, begin) = (was_known(text, &text.show(element), known), text.who(read), text.began(read));
+    let kind = if text.operations.is_final(read) { "final read" } else { "read" };
+    format!("{known}, but the {kind} that {who} began at {begin} lacks it")
 }
 
 #[cfg(test)]

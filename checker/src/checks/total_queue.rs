@@ -34,8 +34,7 @@ mod tests;
 use history::{History, NameId, Nanos, Operations, Outcome, ValueId};
 use rustc_hash::FxHashMap;
 
-use crate::checks::inspection::{Doubt, Inspection, Proof, inspect};
-use crate::checks::row::Row;
+use crate::checks::inspection::{Doubt, Inspection, Proof, Row, inspect};
 use crate::checks::writer_index::{PerValue, WriterIndex};
 use crate::grouping::Keyed;
 use crate::linearizable::object::function;

@@ -9,8 +9,7 @@
 
 use history::{History, NameId, Operations, ValueId};
 
-use crate::checks::inspection::{Doubt, Inspection, Proof, doubt_if, inspect};
-use crate::checks::row::Row;
+use crate::checks::inspection::{Doubt, Inspection, Proof, Row, doubt_if, inspect};
 use crate::linearizable::object::malformed_output;
 use crate::monotonicity::Numbered;
 use crate::{Budget, CheckError, Finding};

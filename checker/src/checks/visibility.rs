@@ -7,8 +7,7 @@
 use history::{Operations, Outcome, ValueId};
 
 use crate::CheckError;
-use crate::checks::inspection::Inspection;
-use crate::checks::row::Row;
+use crate::checks::inspection::{Inspection, Row};
 use crate::checks::writer_index::WriterIndex;
 use crate::text::Text;
 

@@ -30,8 +30,7 @@ use std::ops::Range;
 use history::{History, NameId, Outcome, ValueId};
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::checks::inspection::{Doubt, Inspection, Proof, inspect};
-use crate::checks::row::Row;
+use crate::checks::inspection::{Doubt, Inspection, Proof, Row, inspect};
 use crate::checks::version_order::{Entry, VersionOrder};
 use crate::checks::writer_index::{PerValue, Unwritten, WriterIndex};
 use crate::grouping::Keyed;

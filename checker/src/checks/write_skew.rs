@@ -13,8 +13,7 @@
 use history::{History, NameId, ValueId};
 use rustc_hash::FxHashMap;
 
-use crate::checks::inspection::{Proof, doubt_if, inspect};
-use crate::checks::row::Row;
+use crate::checks::inspection::{Proof, Row, doubt_if, inspect};
 use crate::text::Text;
 use crate::{Budget, CheckError, Finding};
 

@@ -3,8 +3,7 @@
 use history::{Outcome, ValueId};
 use rustc_hash::FxHashMap;
 
-use crate::checks::inspection::Proof;
-use crate::checks::row::Row;
+use crate::checks::inspection::{Proof, Row};
 use crate::text::Text;
 
 /// The writer of each value, by place, such as a key or a partition.

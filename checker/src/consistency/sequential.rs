@@ -18,16 +18,18 @@
 //! and may or may not have taken effect. Time and memory limits are strict. The problem is NP-complete (Gibbons
 //! and Korach, *Testing Shared Memories*), so some histories end as `unknown`; the note names the limit.
 
-use history::{History, Operations, Outcome};
+use history::{History, NameId, Operations, Outcome, Process};
 
+use crate::grouping::Keyed;
 use crate::linearizable::NOTHING_COMPLETED;
+use crate::linearizable::numbers::{Numbered, NumberedCall, State, Transitions};
 use crate::linearizable::objects::object;
 use crate::meter::{Limit, Meter};
+use crate::model::Effect;
 use crate::transactions::{self, Isolation};
 use crate::{Anomaly, Budget, CheckError, CheckOutcome, Finding, Spec, linearizable};
 
 use access::Accesses;
-use problem::{Item, Problem};
 use saturation::Saturation;
 use search::search;
 
@@ -35,7 +37,6 @@ mod access;
 mod explain;
 mod growing;
 mod nodes;
-mod problem;
 mod saturation;
 mod search;
 mod witness;
@@ -150,6 +151,132 @@ fn has_ties(operations: &Operations) -> bool {
         let before = ends.insert(operations.process(at), operations.ret(at));
         before.is_some_and(|end| end.is_none_or(|end| end >= operations.call(at)))
     })
+}
+
+/// An operation by its process and its index there.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+struct Place {
+    session: u32,
+    index: u32,
+}
+
+/// One operation of a process.
+#[derive(Clone)]
+struct Item {
+    call: NumberedCall,
+    /// The index of its key in [`Problem::keys`].
+    key: u32,
+    /// Whether it changes nothing wherever it is possible.
+    is_pure: bool,
+}
+
+/// The operations of every process of a history as calls of an object, in order.
+struct Problem<'a> {
+    object: &'a dyn Numbered,
+    /// The whole history.
+    operations: &'a Operations,
+    /// The operations of every process, without those that cannot matter. One of unknown outcome is the last.
+    sessions: Vec<Vec<Item>>,
+    keys: Vec<NameId>,
+}
+
+impl<'a> Problem<'a> {
+    fn read(object: &'a dyn Numbered, operations: &'a Operations) -> Result<Self, CheckError> {
+        let (mut sessions, mut keys) = (Keyed::<_, Vec<Item>>::new(), Keyed::<NameId>::new());
+        for at in 0..operations.len() {
+            let Some(call) = object.call(operations, at)? else { continue };
+            let (key, is_pure) = (keys.number(operations.key(at)), object.effect(call.op) == Effect::Pure);
+            sessions.entry(operations.process(at)).push(Item { call, key, is_pure });
+            if operations.outcome(at) == Outcome::Info {
+                sessions.numbers.remove(&operations.process(at));
+            }
+        }
+        Ok(Self { object, operations, sessions: sessions.values, keys: keys.keys })
+    }
+
+    /// All operations, process by process.
+    fn items(&self) -> impl Iterator<Item = (Place, &Item)> {
+        (0..).zip(&self.sessions).flat_map(|(session, items)| {
+            (0..).zip(items).map(move |(index, item)| (Place { session, index }, item))
+        })
+    }
+
+    fn item(&self, place: Place) -> &Item {
+        &self.sessions[place.session as usize][place.index as usize]
+    }
+
+    /// The operations of every key.
+    fn places_by_key(&self) -> Vec<Vec<Place>> {
+        let mut places = vec![Vec::new(); self.keys.len()];
+        self.items().for_each(|(place, item)| places[item.key as usize].push(place));
+        places
+    }
+
+    /// The operations of one key, given their places.
+    fn of_key(&self, key: usize, places: &[Place]) -> Self {
+        let item = |place: &Place| Item { key: 0, ..self.item(*place).clone() };
+        let sessions = places.chunk_by(|one, other| one.session == other.session);
+        let sessions = sessions.map(|places| places.iter().map(item).collect()).collect();
+        Self { sessions, keys: vec![self.keys[key]], ..*self }
+    }
+
+    /// The session that writes the initial state. Its operations come before all others.
+    fn assumed(&self) -> Option<usize> {
+        let is_assumed =
+            |item: &Item| self.operations.process(item.call.position as usize) == Process::ASSUMED;
+        self.sessions.iter().position(|items| items.first().is_some_and(is_assumed))
+    }
+
+    fn len(&self) -> usize {
+        self.sessions.iter().map(Vec::len).sum()
+    }
+
+    /// The memory that it uses, in bytes, including the object and the positions by key.
+    fn bytes(&self) -> u64 {
+        let items: usize = self.sessions.iter().map(Vec::capacity).sum();
+        let keys = self.keys.capacity() * size_of::<NameId>();
+        (items * (size_of::<Item>() + 2 * size_of::<Place>()) + keys) as u64 + self.object.object_bytes()
+    }
+}
+
+/// The beginning of an order.
+#[derive(Clone)]
+struct Prefix {
+    /// The number of completed operations of every process.
+    done: Vec<u32>,
+    /// The state of every key, and the operation that left it.
+    states: Vec<State>,
+    holders: Vec<Option<Place>>,
+    /// The number of completed operations that certainly took effect.
+    certain: usize,
+}
+
+impl Prefix {
+    /// The prefix with nothing but the initial state.
+    fn initial(problem: &Problem, transitions: &Transitions) -> Self {
+        let Problem { object, sessions, keys, .. } = problem;
+        let (states, holders) = (vec![object.initial(); keys.len()], vec![None; keys.len()]);
+        let mut prefix = Self { done: vec![0; sessions.len()], states, holders, certain: 0 };
+        let Some(session) = problem.assumed() else { return prefix };
+        for Item { call, key, .. } in sessions[session].iter().take_while(|item| item.call.is_certain()) {
+            let key = *key as usize;
+            let Some(state) = transitions.next(prefix.states[key], call.op) else { break };
+            (prefix.states[key], prefix.holders[key]) = (state, Some(prefix.place(session)));
+            prefix.done[session] += 1;
+            prefix.certain += 1;
+        }
+        prefix
+    }
+
+    /// The next operation of a process.
+    fn place(&self, session: usize) -> Place {
+        Place { session: session as u32, index: self.done[session] }
+    }
+
+    /// The positions and the states, which decide what can follow.
+    fn node(&self) -> Vec<u32> {
+        self.done.iter().copied().chain(self.states.iter().map(|state| state.0)).collect()
+    }
 }
 
 #[cfg(test)]

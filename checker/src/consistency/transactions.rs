@@ -6,7 +6,7 @@
 //!
 //! Reads and writes show dependencies between transactions (`lists`, `registers`), and so do processes and real
 //! time. Cycles of dependencies (`crate::cycles`) rule out models, depending on the kinds of dependencies
-//! (`cycle`). Other anomalies already show at one key or in one transaction. Definitions are in
+//! (`evidence`). Other anomalies already show at one key or in one transaction. Definitions are in
 //! [`Phenomenon`] and [`Isolation`]; they are those of Adya's thesis and of Kingsbury and Alvaro, *Elle:
 //! Inferring Isolation Anomalies from Experimental Observations* (2020).
 //!
@@ -32,7 +32,6 @@ pub use crate::cycles::{Cycle, CycleReason, CycleStep, MicroOperation, Order, Tr
 pub use isolation::Isolation;
 pub use phenomenon::Phenomenon;
 
-mod cycle;
 mod evidence;
 mod explain;
 mod isolation;
@@ -41,7 +40,6 @@ mod log;
 mod order;
 mod phenomenon;
 mod registers;
-mod versions;
 mod visibility;
 
 /// Checks transactions over append-only lists.

@@ -2,10 +2,9 @@
 
 use history::ValueId;
 
-use super::edges::Dependency;
-use super::graph::Timeline;
-use super::proof::{CycleReason, CycleStep, MicroOperation, TransactionCycle, Versions};
-use super::search::Step;
+use super::cyclic_graph::Step;
+use super::graph::{Dependency, Timeline};
+use super::{CycleReason, CycleStep, MicroOperation, TransactionCycle, Versions};
 use crate::Anomaly;
 use crate::sorting::best_places;
 use crate::text::{Precision, capitalized, joined};

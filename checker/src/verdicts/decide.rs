@@ -6,13 +6,14 @@
 use std::borrow::Cow;
 
 use history::text::DISK_IS_FULL;
-use history::{FaultPhase, Header, History, Nanos, RunEvent, RunInfo};
+use history::{FaultPhase, Header, History, Nanos, Operations, RunEvent, RunInfo};
 
-use crate::coverage::{Requirements, advice, measure, tallies};
+use crate::coverage::{Requirements, advice, measure, tallies, windows};
 use crate::events::{faults, phase};
-use crate::text::{count, joined};
-use crate::verdicts::clarity;
-use crate::{CheckError, CheckOutcome, Counts, Coverage, Finding, RunOutcome, Verdict, run_health};
+use crate::sorting::sort_by_key;
+use crate::text::{Precision, count, joined};
+use crate::verdict::LOSSES;
+use crate::{Anomaly, CheckError, CheckOutcome, Counts, Coverage, Finding, RunOutcome, Verdict, run_health};
 
 /// The verdict on a run, from the findings in its history and the events of its nodes and faults.
 pub fn decide(
@@ -41,7 +42,7 @@ pub fn decide(
     }
     let measured = measure(info, history, events, required);
     for anomaly in found.iter_mut().flat_map(|finding| &mut finding.anomalies) {
-        clarity::compare_with_leaders(anomaly, history, events);
+        compare_with_leaders(anomaly, history, events);
     }
     let context = Context {
         recorded: Some((history, events)),
@@ -131,7 +132,7 @@ fn conclude(mut verdict: Verdict, found: Vec<Finding>, context: &Context<'_>) ->
         verdict.anomalies.extend(finding.anomalies);
     }
     if let Some((history, events)) = context.recorded {
-        clarity::sort(&mut verdict.anomalies, history, events);
+        sort_by_clarity(&mut verdict.anomalies, history, events);
     }
     for (i, anomaly) in verdict.anomalies.iter_mut().enumerate() {
         anomaly.id = format!("A{}", i + 1);
@@ -216,12 +217,69 @@ fn infrastructure(info: &RunInfo, events: &[RunEvent]) -> Option<String> {
     })
 }
 
+/// Sorts anomalies: the worst and clearest comes first, because some readers see only that one.
+///
+/// Lost writes come first, because others may be their consequence, and those without operations last. Only
+/// unavailability comes behind these, because it often is a consequence of a crash.
+///
+/// Every operation, every fault at that time and every second between them makes a proof harder to follow. Equally clear
+/// ones keep their order.
+fn sort_by_clarity(anomalies: &mut Vec<Anomaly>, history: &History, events: &[RunEvent]) {
+    if anomalies.len() < 2 {
+        return;
+    }
+    let faults = windows(&history.operations, events);
+    let rank = |anomaly: &Anomaly| {
+        let times = times(anomaly, &history.operations);
+        let (first, last) = (times.iter().min().copied(), times.iter().max().copied());
+        let (first, last) = (first.unwrap_or_default(), last.unwrap_or_default());
+        let is_active = |from: Nanos, to: Nanos| from <= last && first <= to;
+        let faults = faults.iter().filter(|fault| is_active(fault.from, fault.to)).count();
+        let seconds = if first.line().is_some() { 0 } else { (last - first).as_secs_f64() as usize };
+        let is_loss = LOSSES.contains(&&*anomaly.kind);
+        let is_unavailable = anomaly.kind == "unavailable";
+        (is_unavailable, times.is_empty(), !is_loss, anomaly.operations.len() + faults + seconds)
+    };
+    let mut ranked = Vec::from_iter(anomalies.drain(..).map(|anomaly| (rank(&anomaly), anomaly)));
+    sort_by_key(&mut ranked, |(rank, _)| *rank);
+    anomalies.extend(ranked.into_iter().map(|(_, anomaly)| anomaly));
+}
+
+/// When the operations of an anomaly began and ended.
+fn times(anomaly: &Anomaly, operations: &Operations) -> Vec<Nanos> {
+    let positions = anomaly.operations.iter().filter_map(|index| operations.position_of(*index));
+    let recorded = positions.filter(|at| !operations.get(*at).is_assumed());
+    recorded.flat_map(|at| [Some(operations.call(at)), operations.ret(at)]).flatten().collect()
+}
+
+/// Adds that all lost writes come before a change of the leader, if it happened before a read that lacks them.
+fn compare_with_leaders(anomaly: &mut Anomaly, history: &History, events: &[RunEvent]) {
+    let (Some(affected), true) = (&anomaly.affected, LOSSES.contains(&&*anomaly.kind)) else { return };
+    let missed = times(anomaly, &history.operations).into_iter().max();
+    let (Some(last), Some(missed)) = (affected.times.last(), missed) else { return };
+    let mut leader = None;
+    for event in events {
+        let RunEvent::Leader { time, node: Some(node), .. } = event else { continue };
+        if let Some(before) = leader.replace(node).filter(|before| *before != node && *time > *last) {
+            if *time <= missed {
+                let all = if affected.number == 1 { "It was" } else { "All were" };
+                let [time, _] = Precision::show_all([*time, *last]);
+                anomaly.explanation +=
+                    &format!(" {all} written before {node} replaced {before} as leader at {time}.");
+            }
+            return;
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use history::NodeId;
+    use history::{NodeId, Outcome};
+    use serde_json::{Value, json};
 
     use super::*;
-    use crate::rows::{self, phase};
+    use crate::Affected;
+    use crate::rows::{self, Rows, phase};
 
     fn info() -> RunInfo {
         let (nemesis, nodes) =
@@ -326,5 +384,55 @@ mod tests {
         let missing = "only 0 `transfer` faults were verified to be active (skipped: transfer: no leader is known), at \
                        least 1 needed";
         assert!(verdict.coverage.missing.contains(&missing.to_owned()), "{:#?}", verdict.coverage);
+    }
+
+    /// Writes of a millisecond, one every second.
+    fn history() -> History {
+        let mut rows = Rows::default();
+        for second in 0..10 {
+            let begin = Nanos::from_millis(1000 * second).0;
+            rows.push(1, ("write", json!(second)), (Outcome::Ok, Value::Null), (begin, begin + 1_000_000));
+        }
+        rows.history()
+    }
+
+    fn anomaly(id: &str, kind: &str, operations: &[u64]) -> Anomaly {
+        Anomaly { id: id.to_owned(), ..Anomaly::new(kind, None, "it is wrong.", operations.to_vec()) }
+    }
+
+    #[test]
+    fn lost_writes_come_first_and_then_what_is_easy_to_follow() {
+        let events = [(FaultPhase::Injected, 4000), (FaultPhase::Healed, 6000)]
+            .map(|(phase, millis)| rows::fault(Nanos::from_millis(millis), (0, "kill"), phase, (1, None)));
+        let mut anomalies = vec![
+            anomaly("unavailable", "unavailable", &[3]),
+            anomaly("crash", "crash", &[]),
+            anomaly("long", "stale", &[0, 9]),
+            anomaly("under a fault", "stale", &[4, 5]),
+            anomaly("clear", "stale", &[7, 8]),
+            anomaly("lost", "lost", &[0, 2, 9]),
+        ];
+        sort_by_clarity(&mut anomalies, &history(), &events);
+        let ids: Vec<&str> = anomalies.iter().map(|anomaly| &*anomaly.id).collect();
+        assert_eq!(ids, ["lost", "clear", "under a fault", "long", "crash", "unavailable"]);
+    }
+
+    #[test]
+    fn change_of_the_leader_between_lost_writes_and_the_read_is_named() {
+        let leader = |second: u64, node| RunEvent::Leader {
+            time: Nanos::from_millis(1000 * second + 600),
+            node: Some(NodeId::numbered(node)),
+            term: 0,
+        };
+        let explain = |events: &[RunEvent]| {
+            let affected = Some(Affected::at(vec![Nanos::from_millis(1001), Nanos::from_millis(3001)]));
+            let mut lost = Anomaly { affected, ..anomaly("", "lost", &[1, 8]) };
+            compare_with_leaders(&mut lost, &history(), events);
+            lost.explanation
+        };
+        let after = "It is wrong. All were written before n3 replaced n1 as leader at 5.6 s.";
+        assert_eq!(explain(&[leader(0, 1), leader(5, 3)]), after);
+        assert_eq!(explain(&[leader(0, 1), leader(2, 3)]), "It is wrong.", "some were written later");
+        assert_eq!(explain(&[leader(0, 1), leader(9, 3)]), "It is wrong.", "the read came before");
     }
 }

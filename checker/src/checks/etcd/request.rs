@@ -3,7 +3,7 @@
 use history::{Operations, Outcome, ValueId, Values};
 
 use crate::CheckError;
-use crate::checks::row::Row;
+use crate::checks::inspection::Row;
 
 /// A revision of the store. Every transaction with a change creates the next one.
 pub(super) type Revision = i64;

@@ -25,7 +25,7 @@
 
 use history::ValueId;
 
-use super::trace::{Step, Trace};
+use super::{Step, Trace};
 use crate::checks::inspection::Inspection;
 use crate::checks::version_order::Entry;
 use crate::cycles::{

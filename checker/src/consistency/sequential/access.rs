@@ -6,7 +6,7 @@
 use history::{Operations, ValueId};
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::problem::{Place, Problem};
+use super::{Place, Problem};
 use crate::sessions::trace::{AccessNames, access_names};
 use crate::text::{show_value, who};
 use crate::{Anomaly, Spec};

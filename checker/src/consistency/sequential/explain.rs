@@ -1,7 +1,7 @@
 //! Explains a violation: by a cycle of operations, or by the longest possible order.
 
-use super::problem::{Item, Prefix, Problem};
 use super::saturation::{Edge, Node, Reason, Saturation};
+use super::{Item, Prefix, Problem};
 use crate::Anomaly;
 use crate::meter::Meter;
 use crate::sorting::distinct;

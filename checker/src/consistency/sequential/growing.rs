@@ -7,8 +7,8 @@
 use history::{Operations, ValueId};
 use rustc_hash::FxHashMap;
 
-use super::problem::{Place, Problem};
 use super::saturation::{Known, Reason};
+use super::{Place, Problem};
 use crate::linearizable::object::function;
 use crate::sorting::sort_by_key;
 

@@ -13,7 +13,7 @@
 use rustc_hash::FxHashMap;
 
 use super::access::{Access, Accesses, KeyAccesses};
-use super::problem::{Place, Prefix};
+use super::{Place, Prefix};
 use crate::cycles::shortest_path;
 use crate::meter::{Limit, Meter, Poller};
 

@@ -5,10 +5,9 @@
 //! the order of their invocations, because most histories are nearly linearizable. Dead ends are remembered as
 //! numbers, positions and states, and compared exactly.
 
-use super::explain;
 use super::nodes::Nodes;
-use super::problem::{Item, Place, Prefix, Problem};
 use super::saturation::Saturation;
+use super::{Item, Place, Prefix, Problem, explain};
 use crate::Anomaly;
 use crate::linearizable::bits::{Bits, WORD_BITS, slots};
 use crate::linearizable::numbers::{Kind, State, Transitions};

@@ -14,8 +14,8 @@ use history::Nanos;
 
 use super::access::{Accesses, KeyAccesses};
 use super::nodes::Nodes;
-use super::problem::{Item, Place, Prefix, Problem};
 use super::saturation::{Known, Reason, Saturation};
+use super::{Item, Place, Prefix, Problem};
 use crate::linearizable::numbers::{Kind, State, Transitions};
 use crate::meter::{Limit, Meter};
 use crate::model::Effect;

@@ -3,7 +3,7 @@
 //! A transaction that reads from another one must see all its writes. Under causal consistency it must also see
 //! everything that was visible to the other one, and earlier transactions of its process. A list contains
 //! everything that was appended before. A register does not, so only a read of its initial value certainly
-//! misses a write; `versions` covers the other cases.
+//! misses a write; `registers` covers the other cases.
 //!
 //! The visible transactions are kept as a vector clock: for every process the latest visible transaction. A
 //! process writes a key in the order of its transactions, so only the latest write must be checked. This is the

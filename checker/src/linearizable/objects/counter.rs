@@ -10,7 +10,7 @@ use super::super::object::{CallOf, Case, Contrast, Object, Shape, Shortcut, Shor
 use super::{any_of, function, malformed_input, specified_by, unknown_function};
 use crate::meter::Poller;
 use crate::model::{Counter, CounterOp, CounterRet};
-use crate::verdicts::anomaly::MAX_TIMES;
+use crate::verdict::MAX_TIMES;
 use crate::{CheckError, CounterRange, RangeStep};
 
 type CounterCall = Call<CounterOp, CounterRet>;
