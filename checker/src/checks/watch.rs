@@ -144,12 +144,11 @@ fn judge(trace: &Trace, inspection: &mut Inspection) -> Doubt {
     let read: FxHashSet<_> = trace.reads.iter().map(|read| (read.sequence, read.value)).collect();
     let is_seen = |change| numbers.contains_key(&change) || read.contains(&change);
     let undelivered = trace.unnumbered.iter().find(|write| !is_seen((write.sequence, write.value)));
-    Ok(doubt(trace, &version_order, text).or(undelivered.map(|write| {
-        format!(
-            "no watch delivered {}, whose revision is unknown, so lost changes cannot be excluded",
-            text.show(write.value)
-        )
-    })))
+    let undelivered = undelivered.map(|write| {
+        let value = text.show(write.value);
+        format!("no watch delivered {value}, whose revision is unknown, so lost changes cannot be excluded")
+    });
+    Ok(doubt(trace, &version_order, text).or(undelivered))
 }
 
 /// The revisions of values, by key and value.

@@ -1,17 +1,18 @@
 //! The expected outcome of a run: `valid`, `violation` or `violation:KIND`. Known-bad configurations expect a
 //! violation.
 
-use std::fmt;
 use std::str::FromStr;
 
 use crate::{CheckOutcome, CheckResult, RunOutcome, Verdict};
 
 /// The expected outcome.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub enum Expect {
     /// No violation.
+    #[display("valid")]
     Valid,
     /// A violation, of the given kind if there is one.
+    #[display("violation{}", _0.as_ref().map_or_else(String::new, |kind| format!(":{kind}")))]
     Violation(Option<String>),
 }
 
@@ -48,16 +49,6 @@ impl FromStr for Expect {
             None if text == "violation" => Ok(Self::Violation(None)),
             Some(("violation", kind)) if !kind.is_empty() => Ok(Self::Violation(Some(kind.to_owned()))),
             _ => Err(UnknownExpectation),
-        }
-    }
-}
-
-impl fmt::Display for Expect {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Valid => f.write_str("valid"),
-            Self::Violation(None) => f.write_str("violation"),
-            Self::Violation(Some(kind)) => write!(f, "violation:{kind}"),
         }
     }
 }

@@ -38,8 +38,6 @@ pub(super) struct Group {
     pub(super) request: usize,
     /// The times of their invocations, ascending.
     pub(super) begins: Vec<Nanos>,
-    /// Whether every one of them is needed for a revision that was read.
-    is_reserved: bool,
 }
 
 #[derive(Default)]
@@ -59,7 +57,7 @@ pub(super) struct Timeline<'a> {
     seen_gaps: FxHashMap<Revision, Vec<&'a str>>,
     /// The groups that may put a key.
     by_key: FxHashMap<&'a str, Vec<usize>>,
-    /// The groups that may fill a gap that was not read.
+    /// The groups that may fill a gap that was not read: not all of their requests are needed for revisions that were read.
     unreserved: Vec<usize>,
 }
 
@@ -235,7 +233,8 @@ impl<'a> Timeline<'a> {
             };
             let place = *places.entry(identity).or_insert(self.groups.len());
             if place == self.groups.len() {
-                self.groups.push(Group { request: index, begins: Vec::new(), is_reserved });
+                self.groups.push(Group { request: index, begins: Vec::new() });
+                self.unreserved.extend((!is_reserved).then_some(place));
             }
             self.groups[place].begins.push(operations.call(request.at));
         }
@@ -245,7 +244,6 @@ impl<'a> Timeline<'a> {
                 let groups = self.by_key.entry(key).or_default();
                 groups.extend((groups.last() != Some(&place)).then_some(place));
             }
-            self.unreserved.extend((!group.is_reserved).then_some(place));
         }
     }
 

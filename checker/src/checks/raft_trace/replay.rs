@@ -170,9 +170,8 @@ impl Judge {
         }
         if let Some(from) = from {
             if from <= node.commit {
-                let commit = node.commit;
-                let what =
-                    format!("truncated its log at {from}, although it knew that {commit} is committed");
+                let known = format!("although it knew that {} is committed", node.commit);
+                let what = format!("truncated its log at {from}, {known}");
                 self.report_event(node, "committed-truncated", &what);
             } else if node.leads == Some(node.term) {
                 let what = format!("truncated its log at {from} while it led term {}", node.term);
@@ -211,7 +210,7 @@ impl Judge {
             let what = format!("moved its commit index from {before} to {index} with a log up to {last}");
             return self.report_event(node, "out-of-order", &what);
         }
-        for index in node.commit + 1..=index {
+        for index in before + 1..=index {
             let Some(content) = node.log.get(index) else { continue };
             let known = self.committed.entry(index).or_insert(Committed { content, term });
             known.term = known.term.min(term);
@@ -315,13 +314,13 @@ impl Log {
     }
 }
 
-/// A line with the reasons for a step. [`super::TraceEvent`] has all others.
+/// A line with the reasons for a step. [`TraceEvent`] has all others.
 #[derive(Deserialize)]
 #[serde(tag = "event", rename_all = "lowercase", deny_unknown_fields)]
 pub(super) enum Evidence {
     /// An entry or a snapshot sets the members. Follows the event that has the entry.
     Members(Members),
-    /// These nodes elected the leader of `term`, besides itself. Comes before [`super::TraceEvent::Lead`].
+    /// These nodes elected the leader of `term`, besides itself. Comes before [`TraceEvent::Lead`].
     Elected { term: u64, votes: Vec<String> },
     /// The leader of `term` answers reads at this commit index.
     Read {
@@ -332,7 +331,7 @@ pub(super) enum Evidence {
         /// The latest heartbeats that other nodes have answered.
         answered: Vec<(String, u64)>,
     },
-    /// The leader of `term` commits its log up to `index`. Comes before [`super::TraceEvent::Commit`].
+    /// The leader of `term` commits its log up to `index`. Comes before [`TraceEvent::Commit`].
     Counted {
         term: u64,
         index: u64,

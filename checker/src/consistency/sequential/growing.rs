@@ -105,9 +105,9 @@ impl Group {
 
     /// The reads come before these additions.
     fn precedes(&self, added: &[Place], relations: &mut Vec<Known>) {
-        let before =
-            |add: &Place| self.reads.iter().map(|read| (*read, *add, Reason::Missed)).collect::<Vec<_>>();
-        relations.extend(added.iter().flat_map(before));
+        for add in added {
+            relations.extend(self.reads.iter().map(|read| (*read, *add, Reason::Missed)));
+        }
     }
 }
 

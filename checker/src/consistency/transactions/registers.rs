@@ -91,8 +91,8 @@ impl Attribution<'_> {
             self.key_anomalies.add(Phenomenon::AbortedRead, key, read.value, &[reader, writer]);
             return UNKNOWN;
         }
-        let mut rest = accesses[*write as usize + 1..].iter();
-        if rest.by_ref().take_while(|later| later.transaction() == writer).any(|later| later.is_write()) {
+        let rest = accesses[*write as usize + 1..].iter();
+        if rest.take_while(|later| later.transaction() == writer).any(|later| later.is_write()) {
             self.key_anomalies.add(Phenomenon::IntermediateRead, key, read.value, &[reader, writer]);
         }
         writer
