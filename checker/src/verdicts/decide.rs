@@ -328,6 +328,7 @@ mod tests {
         let restart =
             |time| RunEvent::RestartFailed { time, node: NodeId::numbered(1), detail: String::new() };
         let searched = || RunEvent::LogsSearched { time, lines: 1 };
+        let full_disk = RunEvent::Infrastructure { time, detail: DISK_IS_FULL.into() };
         for (mut events, outcome) in [
             // Nodes that ran before the test have no logs to search.
             (vec![], RunOutcome::Valid),
@@ -335,15 +336,11 @@ mod tests {
             (vec![RunEvent::Interrupted { time }], RunOutcome::Valid),
             (vec![RunEvent::Bypass { time, detail: String::new() }], RunOutcome::Infrastructure),
             (vec![fault(3, "kill", FaultPhase::Injected, "")], RunOutcome::Infrastructure),
+            (vec![searched()], RunOutcome::Valid),
+            // The load ended at a violation that the checks do not confirm.
+            (vec![searched(), RunEvent::FailedFast { time }], RunOutcome::Unknown),
             (vec![searched(), restart(time)], RunOutcome::Violation),
-            (
-                vec![
-                    searched(),
-                    restart(time),
-                    RunEvent::Infrastructure { time, detail: DISK_IS_FULL.into() },
-                ],
-                RunOutcome::Infrastructure,
-            ),
+            (vec![searched(), restart(time), full_disk], RunOutcome::Infrastructure),
         ] {
             events.extend([RunEvent::FirstAcknowledged { time }, RunEvent::Recovered { time, after: time }]);
             let verdict =
@@ -354,20 +351,6 @@ mod tests {
             assert_eq!(is_met("violation:restart-failed"), outcome == RunOutcome::Violation);
             assert!(!is_met("violation:forbidden-log"));
         }
-    }
-
-    #[test]
-    fn load_that_ended_at_an_unconfirmed_violation_is_not_valid() {
-        let (time, info) = (Nanos::default(), RunInfo { nemesis: Vec::new(), ..info() });
-        let events = [
-            RunEvent::Recovered { time, after: time },
-            RunEvent::LogsSearched { time, lines: 1 },
-            RunEvent::FailedFast { time },
-        ];
-        let outcome = |events| {
-            decide(&info, &History::default(), events, Ok(Vec::new()), &Requirements::default()).outcome
-        };
-        assert_eq!((outcome(&events[..2]), outcome(&events)), (RunOutcome::Valid, RunOutcome::Unknown));
     }
 
     #[test]

@@ -425,14 +425,8 @@ mod tests {
 
     #[test]
     fn files_have_the_name_of_the_checker_and_the_workload_in_two_fields() {
-        let of = |name: &str| CheckResult {
-            name: name.to_owned(),
-            outcome: CheckOutcome::Valid,
-            examined: 7,
-            duration_ms: 1,
-            peak_memory_bytes: 2,
-            note: None,
-        };
+        let valid = |name| Finding::new(name, 7, Vec::new(), None).result;
+        let of = |name| CheckResult { duration_ms: 1, peak_memory_bytes: 2, ..valid(name) };
         let stored = r#"{"name":"strict-serializable","workload":"exactly-once","outcome":"valid","examined":7,"duration_ms":1,"peak_memory_bytes":2}"#;
         for (name, text) in [
             ("strict-serializable of exactly-once", stored.to_owned()),

@@ -245,7 +245,5 @@ fn members_have_converged_if_the_answered_final_reads_agree() {
 
 #[test]
 fn read_of_a_value_that_was_never_written_is_not_stale() {
-    let cases = "
-        [write 1] [write 2] [write 3] [read = 4] => unexpected";
-    assert_verdicts("stale-reads", cases);
+    assert_verdicts("stale-reads", "[write 1] [write 2] [write 3] [read = 4] => unexpected");
 }

@@ -184,17 +184,10 @@ fn only_requests_to_the_system_count() {
     {
         rows.push(process, (function, Value::Null), (outcome, Value::Null), (time(end - 1), time(end)));
     }
-    let (mut history, events, budget) = (rows.history(), events(true, &[]), Budget::default());
-    let declined = Operation {
-        index: 99,
-        outcome: Outcome::Fail,
-        error: Some(format!("{DECLINED}not held")),
-        ..history.operations.get(0)
-    };
-    history.operations.push(&declined);
+    push(&mut rows, 1, Outcome::Fail, (0, 1000));
+    rows.last().error = Some(format!("{DECLINED}not held"));
+    let (history, events, budget) = (rows.history(), events(true, &[]), Budget::default());
     assert_eq!(successful_share(1.0, &history, &events, &budget).result.outcome, CheckOutcome::Valid);
-    assert_eq!(
-        availability(LIMITS, &history, &events, &budget).unwrap().result.outcome,
-        CheckOutcome::Violation
-    );
+    let finding = availability(LIMITS, &history, &events, &budget).unwrap();
+    assert_eq!(finding.result.outcome, CheckOutcome::Violation);
 }

@@ -162,10 +162,8 @@ fn keys_of_a_used_store_are_unknown_until_an_answer_shows_them() {
 fn valid_outcome_names_what_was_not_checked() {
     let compact = ("compact", json!(1), json!(null), 20);
     let finding = judged(&[get(1, json!([]), 0), compact]);
-    assert_eq!(
-        (finding.result.outcome, finding.result.unchecked()),
-        (CheckOutcome::Valid, Some("compaction was not checked"))
-    );
+    assert_eq!(finding.result.outcome, CheckOutcome::Valid);
+    assert_eq!(finding.result.unchecked(), Some("compaction was not checked"));
 }
 
 #[test]

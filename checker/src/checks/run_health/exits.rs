@@ -199,12 +199,8 @@ mod tests {
 
     #[test]
     fn early_or_expected_exit_is_no_crash() {
-        let events = [
-            exited(4, 1, false),
-            RunEvent::FirstAcknowledged { time: Nanos::from_millis(5) },
-            exited(6, 1, true),
-        ];
-        let finding = crash(&events);
+        let first = RunEvent::FirstAcknowledged { time: Nanos::from_millis(5) };
+        let finding = crash(&[exited(4, 1, false), first, exited(6, 1, true)]);
         assert_eq!(finding.result.outcome, CheckOutcome::Valid);
         assert_eq!(finding.result.examined, 2);
     }
@@ -212,14 +208,12 @@ mod tests {
     #[test]
     fn unsearched_logs_are_unknown() {
         let searched = RunEvent::LogsSearched { time: Nanos(1), lines: 3 };
-        assert_eq!(forbidden_log(&[]).result.outcome, CheckOutcome::Unknown);
-        assert_eq!(forbidden_log(std::slice::from_ref(&searched)).result.outcome, CheckOutcome::Valid);
-        let logged = [forbidden(1, 2, "panicked"), searched];
-        assert_eq!(forbidden_log(&logged).result.outcome, CheckOutcome::Violation);
         let never_answered = RunEvent::Infrastructure { time: Nanos(1), detail: "no write succeeded".into() };
-        assert_eq!(
-            forbidden_log(&[&logged[..], &[never_answered]].concat()).result.outcome,
-            CheckOutcome::Unknown
-        );
+        let events = [searched, forbidden(1, 2, "panicked"), never_answered];
+        let outcome = |first: usize| forbidden_log(&events[..first]).result.outcome;
+        assert_eq!(outcome(0), CheckOutcome::Unknown);
+        assert_eq!(outcome(1), CheckOutcome::Valid);
+        assert_eq!(outcome(2), CheckOutcome::Violation);
+        assert_eq!(outcome(3), CheckOutcome::Unknown);
     }
 }

@@ -100,12 +100,8 @@ fn every_object_agrees_with_all_interleavings() {
 #[test]
 fn registers_agree_with_stateright() {
     let is_accepted = |rows: &Rows| outcome(Spec::Register, rows) != CheckOutcome::Violation;
-    run(
-        Spec::Register,
-        (9, 1),
-        |_| (),
-        |rows, _| assert_eq!(is_accepted(rows), stateright(rows), "{rows:#?}"),
-    );
+    let compare = |rows: &Rows, _| assert_eq!(is_accepted(rows), stateright(rows), "{rows:#?}");
+    run(Spec::Register, (9, 1), |_| (), compare);
 }
 
 /// Registers with unique values, which are mostly decided by inference.
