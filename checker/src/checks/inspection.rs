@@ -177,7 +177,6 @@ impl Proof {
         proof(text.with_times_of(&proof(text).operations))
     }
 
-    /// The anomaly that it proves.
     pub(crate) fn anomaly(self, text: Text, kind: &str) -> Anomaly {
         let mut listed = FxHashSet::default();
         // Of an operation that occurs twice, the last place counts.
@@ -247,7 +246,6 @@ impl<'a> Inspection<'a> {
         self.meter.hold((items * size_of::<T>()) as u64)
     }
 
-    /// Whether an anomaly of a kind was reported.
     pub(crate) fn has_reported(&self, kind: &str) -> bool {
         self.cases.iter().any(|case| case.anomaly.kind == kind)
     }

@@ -215,7 +215,6 @@ impl Trace {
         }
     }
 
-    /// All delivered messages.
     fn polled(&self) -> impl Iterator<Item = Entry> {
         self.consumers.iter().filter_map(|step| match step {
             Step::Polled(entry) => Some(*entry),

@@ -31,7 +31,6 @@ use crate::sorting::sort_by_key;
 use crate::text::{Text, capitalized, grouped, joined};
 use crate::{Affected, Anomaly, Budget, CheckError, Finding};
 
-/// The name of the check in verdicts.
 const NAME: &str = "set-full";
 
 /// Checks sets, one per key, with the functions `add` (an element) and `read` (returning the list of all
@@ -338,7 +337,6 @@ fn causal_reverse(ledger: &Ledger<'_>, places: &[usize], reads: &[Read<'_>]) -> 
 /// The maximum number of elements that are listed in one line.
 const MAX_NAMED: usize = 20;
 
-/// The name and the data of an element.
 type Named<'a> = (ValueId, &'a Element);
 
 /// The proof for an element, without the sentence that says what is wrong; `None` if it has no anomaly of this kind.

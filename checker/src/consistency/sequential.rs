@@ -41,7 +41,6 @@ mod saturation;
 mod search;
 mod witness;
 
-/// The name of the check in verdicts.
 const NAME: &str = "sequential";
 
 /// The percentage of the time for checking linearizability, which would be sufficient.

@@ -75,7 +75,6 @@ pub(crate) struct View<'a> {
 }
 
 impl View<'_> {
-    /// Whether a state is that of a transaction.
     pub(crate) fn is_transaction(&self, state: u32) -> bool {
         self.name(state) < self.cyclic_graph.transactions
     }

@@ -22,8 +22,8 @@ const MAX_MICRO_OPS: usize = 30;
 const MAX_DRAWN: usize = 24;
 const MAX_DRAWN_MICRO_OPS: usize = 8;
 
-/// What a cycle proves.
-const CYCLE: &str = "Each transaction must come before the next one, so the first would come before itself.";
+const DEFINITION: &str =
+    "Each transaction must come before the next one, so the first would come before itself.";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct MicroOp {
@@ -43,7 +43,6 @@ pub(crate) struct Link {
     pub(crate) witnesses: Option<[u32; 2]>,
 }
 
-/// Explains the transactions of a check.
 pub(crate) trait Explain {
     fn timeline(&self) -> &Timeline<'_>;
 
@@ -96,7 +95,7 @@ impl dyn Explain + '_ {
         Anomaly {
             cycle: Some(TransactionCycle { steps, omitted: links.len().saturating_sub(MAX_DRAWN) }),
             contradiction: Some(timeline.index(wrong)),
-            definition: Some(CYCLE.to_owned()),
+            definition: Some(DEFINITION.to_owned()),
             ..self.anomaly(kind, &explanation, &transactions)
         }
     }

@@ -108,7 +108,6 @@ pub(crate) const fn bits(dependencies: &[Dependency]) -> u16 {
 /// The bits of an arrow for its head; the others hold the dependency.
 const NODE_BITS: u32 = 28;
 
-/// The maximum number of nodes of a graph.
 const MAX_NODES: usize = 1 << NODE_BITS;
 
 /// The head of an edge, and its reason.

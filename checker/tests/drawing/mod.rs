@@ -22,10 +22,8 @@ use serde_json::{Value, json};
 
 mod rules;
 
-/// Nanoseconds per column.
-const COLUMN: u64 = 100_000_000;
+const COLUMN_NS: u64 = 100_000_000;
 
-/// A parsed drawing.
 pub(crate) struct Drawing {
     pub(crate) check: String,
     pub(crate) history: History,
@@ -62,8 +60,8 @@ fn parse_row(name: &str, row: &str) -> Vec<Operation> {
         let mut operation = parse_operation(row[begin + 1..end].trim());
         operation.process = Process(process);
         operation.node = node.map(|node| NodeId(node.to_owned()));
-        operation.call = Nanos(begin as u64 * COLUMN);
-        operation.ret = Some(Nanos(end as u64 * COLUMN));
+        operation.call = Nanos(begin as u64 * COLUMN_NS);
+        operation.ret = Some(Nanos(end as u64 * COLUMN_NS));
         operation.outcome = match row.as_bytes()[end] {
             b']' => Outcome::Ok,
             b'!' => Outcome::Fail,

@@ -134,7 +134,6 @@ impl<'a> Store<'a> {
         self.changes.push(Change::Key(key, before));
     }
 
-    /// Whether the state of a key is unknown.
     fn is_unknown(&self, key: &str) -> bool {
         let is_absent = |known: Scope<'_>| known.contains(key);
         self.since.is_some() && !self.keys.contains_key(key) && !self.known.is_some_and(is_absent)

@@ -9,8 +9,7 @@ use serde::Deserialize;
 use super::{Line, Lines, Position, Trace, TraceEntry, TraceEvent, file};
 use crate::Anomaly;
 
-/// The maximum number of anomalies per kind.
-const ANOMALIES_PER_KIND: usize = 3;
+const MAX_PER_KIND: usize = 3;
 
 struct Committed {
     content: Content,
@@ -262,7 +261,7 @@ impl Judge {
     }
 
     fn report(&mut self, anomaly: Anomaly) {
-        if self.anomalies.iter().filter(|known| known.kind == anomaly.kind).count() < ANOMALIES_PER_KIND {
+        if self.anomalies.iter().filter(|known| known.kind == anomaly.kind).count() < MAX_PER_KIND {
             self.anomalies.push(anomaly);
         }
     }

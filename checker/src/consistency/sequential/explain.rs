@@ -7,16 +7,13 @@ use crate::meter::Meter;
 use crate::sorting::distinct;
 use crate::text::{count, joined, number, who};
 
-/// The kind of the anomalies.
 pub(super) const KIND: &str = "nonsequential";
 
 /// The maximum number of operations, and of lines, of an explanation.
 const MAX_LISTED: usize = 40;
 
-/// What is wrong.
 const DAMAGE: &str = "the results contradict each other";
 
-/// What the operations prove.
 const DEFINITION: &str =
     "No order of all operations that keeps the order of every process explains all results.";
 

@@ -15,7 +15,6 @@ pub(super) type WriteId = u32;
 /// No operation.
 pub(super) const NONE: u32 = u32::MAX;
 
-/// The end of time.
 const NEVER: Nanos = Nanos(u64::MAX);
 
 /// A value of a key: that of a write, or the initial one.
@@ -261,7 +260,7 @@ pub(crate) fn access_names(
             (Some(&[_, _]), _) => (None, None),
             _ => return Err(malformed_input(operations, at, "a pair [expected, new]")),
         },
-        _ => return Err(unknown_function(operations, at, "register", KNOWN)),
+        _ => return Err(unknown_function(operations, at, "register", FUNCTIONS)),
     };
     let is_known = outcome == Outcome::Ok;
     let has_effect = outcome != Outcome::Fail;
@@ -279,5 +278,4 @@ fn versioned_access(operations: &Operations, at: usize) -> Result<AccessNames, C
     })
 }
 
-/// The functions of a register.
-const KNOWN: &str = "`read` (or `get`), `write` (or `put`), `cas` and `delete`";
+const FUNCTIONS: &str = "`read` (or `get`), `write` (or `put`), `cas` and `delete`";

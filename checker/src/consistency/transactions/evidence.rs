@@ -26,7 +26,6 @@ use crate::meter::{Limit, Meter, Poller};
 use crate::parallel::{OPERATIONS_PER_THREAD, in_parallel};
 use crate::sorting::best_places;
 
-/// The number of accesses between two checks of the budget.
 const ACCESSES_PER_CHECK: usize = 1 << 16;
 
 /// The maximum number of explained anomalies.
@@ -169,8 +168,7 @@ const PROCESS: u16 = bits(&[Process, WwProcess, WwCausal, RwProcess]);
 /// Additional dependencies from real time.
 const REALTIME: u16 = bits(&[Realtime, WwRealtime, RwRealtime]);
 
-/// Anti-dependencies.
-const ANTI: u16 = bits(&[Rw, RwProcess, RwRealtime]);
+const ANTI_DEPENDENCIES: u16 = bits(&[Rw, RwProcess, RwRealtime]);
 
 /// Dependencies that were inferred, not observed. Cycles without them are more convincing.
 const INFERRED: u16 = bits(&[WwUnseen, WwAtomic, WwProcess, WwCausal, WwRealtime]);
@@ -195,7 +193,7 @@ const RULES: [(Isolation, u16); 10] = [
 fn find_forbidden(evidence: &mut Evidence, graph: &CyclicGraph, poller: &mut Poller) -> Result<(), Limit> {
     for (at, (model, counted)) in RULES.into_iter().enumerate() {
         // Snapshots allow cycles with adjacent anti-dependencies.
-        let apart = model.has_snapshots().then_some([ANTI; 2]);
+        let apart = model.has_snapshots().then_some([ANTI_DEPENDENCIES; 2]);
         let is_needed = RULES[at..].iter().any(|(model, _)| evidence.claim.implies(*model));
         for counted in [counted & !INFERRED, counted] {
             if evidence.cycles.iter().any(|(phenomenon, _)| phenomenon.is_forbidden_by(model)) {

@@ -13,8 +13,7 @@ use crate::linearizable::object::{function, malformed_input, malformed_output, u
 use crate::meter::{Limit, Meter};
 use crate::{CheckError, Spec};
 
-/// The bit that marks a write.
-const WRITE: u32 = 1 << 31;
+const WRITE_BIT: u32 = 1 << 31;
 
 /// A read or a write of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,11 +25,11 @@ pub(super) struct Access {
 
 impl Access {
     pub(super) fn transaction(self) -> u32 {
-        self.owner & !WRITE
+        self.owner & !WRITE_BIT
     }
 
     pub(super) fn is_write(self) -> bool {
-        self.owner & WRITE != 0
+        self.owner & WRITE_BIT != 0
     }
 }
 
@@ -89,7 +88,7 @@ impl<'a> Log<'a> {
         let timeline = Timeline::new(self.timeline.operations, positions);
         let renumbered = |access: &Access| {
             let number = numbers[access.transaction() as usize];
-            let owner = number | access.owner & WRITE;
+            let owner = number | access.owner & WRITE_BIT;
             ((number as usize) < members.len()).then_some(Access { owner, ..*access })
         };
         let (mut keys, mut accesses) = (Vec::new(), Groups::empty());
@@ -144,7 +143,7 @@ impl<'a> Log<'a> {
 
     /// The last value that a transaction wrote to a key; absent when it wrote none.
     pub(super) fn written_to(&self, key: usize, transaction: u32) -> ValueId {
-        let last = self.accesses[key].iter().rfind(|access| access.owner == transaction | WRITE);
+        let last = self.accesses[key].iter().rfind(|access| access.owner == transaction | WRITE_BIT);
         last.map_or(ValueId::ABSENT, |access| access.value)
     }
 }
@@ -222,7 +221,7 @@ impl Reader<'_> {
             if !is_write && end > first && !self.agrees(number, &self.accesses[first..end], *value) {
                 self.key_anomalies.add(Phenomenon::Internal, *key, *value, &[transaction]);
             }
-            let owner = if is_write { transaction | WRITE } else { transaction };
+            let owner = if is_write { transaction | WRITE_BIT } else { transaction };
             self.accesses.push((number, Access { owner, value: *value }));
         }
         Some(())

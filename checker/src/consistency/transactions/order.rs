@@ -112,7 +112,6 @@ impl<'a> Facts<'a> {
 /// Why a search ended without an order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::From)]
 pub(super) enum Stop {
-    /// There is no order.
     Impossible,
     #[from]
     Limit(Limit),

@@ -21,7 +21,6 @@ use crate::{Anomaly, Isolation, delta_debugging};
 /// The step limit of one check. A check that exceeds it counts as possible.
 const STEPS_PER_CHECK: u64 = 1 << 22;
 
-/// What is wrong.
 const NO_ORDER: &str = "the reads contradict each other in every order of the transactions";
 
 /// The maximum number of conclusions that are explained individually.
