@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::bail;
 use nemesis::Kind;
 use reports::campaign::Known;
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 use toml::Value;
 
 use crate::exit::usage;
@@ -32,12 +32,16 @@ pub(crate) struct Campaign {
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub(crate) struct Block {
-    pub(crate) target: Names<String>,
-    pub(crate) workload: Names<String>,
+    #[serde(deserialize_with = "names")]
+    pub(crate) target: Vec<String>,
+    #[serde(deserialize_with = "names")]
+    pub(crate) workload: Vec<String>,
     /// Each entry is a run's set of faults: `kill`, `kill+pause`, `none`; or `all` and `scenario:all`, which are one entry per fault
     /// and scenario.
-    pub(crate) nemesis: Names<String>,
-    pub(crate) nodes: Names<usize>,
+    #[serde(deserialize_with = "names")]
+    pub(crate) nemesis: Vec<String>,
+    #[serde(deserialize_with = "names")]
+    pub(crate) nodes: Vec<usize>,
     pub(crate) seeds: Option<u32>,
     /// How many times as many runs a cell gets.
     pub(crate) weight: Option<u32>,
@@ -49,27 +53,18 @@ pub(crate) struct Block {
     pub(crate) options: BTreeMap<String, Value>,
 }
 
-/// One name or a list.
-#[derive(Debug, Clone, Deserialize)]
-#[serde(untagged, expecting = "one value or a list of them")]
-pub(crate) enum Names<T> {
-    One(T),
-    Many(Vec<T>),
-}
-
-impl<T> Default for Names<T> {
-    fn default() -> Self {
-        Self::Many(Vec::new())
+/// Reads one name, or a list of them.
+fn names<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Vec<T>, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(untagged, expecting = "one value or a list of them")]
+    enum Names<T> {
+        One(T),
+        Many(Vec<T>),
     }
-}
-
-impl<T: Clone> Names<T> {
-    pub(crate) fn list(&self) -> Vec<T> {
-        match self {
-            Self::One(one) => vec![one.clone()],
-            Self::Many(many) => many.clone(),
-        }
-    }
+    Ok(match Names::deserialize(from)? {
+        Names::One(one) => vec![one],
+        Names::Many(many) => many,
+    })
 }
 
 impl Campaign {

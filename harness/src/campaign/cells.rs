@@ -121,12 +121,12 @@ impl Cells {
 
 /// All combinations of a block, with their arguments.
 fn combinations(campaign: &Campaign, block: &Block) -> anyhow::Result<Vec<(Names, Vec<String>)>> {
-    let nodes: Vec<String> = block.nodes.list().iter().map(usize::to_string).collect();
+    let nodes: Vec<String> = block.nodes.iter().map(usize::to_string).collect();
     let mut all = Vec::new();
-    for target in or_default(&block.target.list()) {
+    for target in or_default(&block.target) {
         let target = target.unwrap_or(TARGET);
         let common = common(campaign, block, target)?;
-        let workloads = match &block.workload.list()[..] {
+        let workloads = match &block.workload[..] {
             [all] if all == "all" => {
                 let parsed: Named<dyn Target> = target.parse().map_err(usage)?;
                 let all = own_workload::all_of(&*parsed);
@@ -138,7 +138,7 @@ fn combinations(campaign: &Campaign, block: &Block) -> anyhow::Result<Vec<(Names
         for nodes in or_default(&nodes) {
             for workload in or_default(&workloads) {
                 let base = [common.clone(), option("workload", workload), option("nodes", nodes)].concat();
-                for set in or_default(&block.nemesis.list()) {
+                for set in or_default(&block.nemesis) {
                     let names = [Some(target), workload, set, nodes].map(|name| name.unwrap_or("").into());
                     all.extend(sets(&base, set).into_iter().map(|nemesis| {
                         (names.clone(), [&base[..], &option("nemesis", nemesis.as_deref())].concat())

@@ -124,8 +124,8 @@ pub(crate) fn broken(campaign: &Path, planned: &PlannedRun, elapsed: Duration, h
 }
 
 /// Removes what an interrupted run has left.
-pub(crate) fn clear(store: PathBuf) {
-    for entry in files::entries(&store) {
+pub(crate) fn clear(store: &Path) {
+    for entry in files::entries(store) {
         // What cannot be removed does no harm: the next run has a directory of its own.
         let _kept = fs::remove_dir_all(&entry).or_else(|_| fs::remove_file(&entry));
     }

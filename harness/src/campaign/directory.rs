@@ -38,10 +38,7 @@ impl Directory {
     /// unless this one `waits` for its end.
     pub(crate) fn open(path: &Path, plan: CampaignPlan, waits: bool) -> anyhow::Result<Self> {
         let file = path.join(PLAN);
-        if file.exists() && CampaignPlan::read(&file)? != plan {
-            let path = path.display();
-            return Err(usage(format!("{path} has another campaign; choose another directory with --out")));
-        }
+        ensure!(!file.exists() || CampaignPlan::read(&file)? == plan, has_another(path));
         plan.write(&file)?;
         let results = path.join(RESULTS);
         let cannot = || format!("cannot write {}", results.display());
@@ -77,6 +74,11 @@ impl Directory {
     pub(crate) fn store(&self, run: &PlannedRun) -> PathBuf {
         self.path.join(store(run))
     }
+}
+
+/// The error for a directory that is taken.
+pub(super) fn has_another(path: &Path) -> anyhow::Error {
+    usage(format!("{} has another campaign; choose another directory with --out", path.display()))
 }
 
 /// The store of a run, relative to the directory of its campaign.

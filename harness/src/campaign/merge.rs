@@ -46,10 +46,7 @@ pub(crate) fn summary(directories: &[PathBuf]) -> anyhow::Result<Summary> {
 /// Writes the report to a directory, with the reports of all runs that did not pass.
 pub(crate) fn write(summary: &Summary, directories: &[PathBuf], out: &Path) -> anyhow::Result<()> {
     if CampaignPlan::read(&out.join(PLAN)).is_ok_and(|plan| plan.header.digest != summary.plan.digest) {
-        return Err(usage(format!(
-            "{} has another campaign; choose another directory with --out",
-            out.display()
-        )));
+        return Err(directory::has_another(out));
     }
     files::create_folder(out)?;
     let shown = summary.runs.iter().filter(|row| row.status != Status::Passed || row.flaky);

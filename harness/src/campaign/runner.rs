@@ -168,7 +168,7 @@ impl<'a> Work<'a> {
         let result = match collect::result(&self.directory.path, run, Some(elapsed)) {
             Some(result) if was_stopped && is_decided(&result) => return self.add(run, &result),
             _ if was_stopped => {
-                collect::clear(self.directory.store(run));
+                collect::clear(&self.directory.store(run));
                 self.state.lock().pending.push_back(run);
                 return Ok(());
             }
@@ -184,7 +184,7 @@ impl<'a> Work<'a> {
 
     fn start(&self, run: &PlannedRun, spare: Duration) -> anyhow::Result<Child> {
         let store = self.directory.store(run);
-        collect::clear(store.clone());
+        collect::clear(&store);
         files::create_folder(&store)?;
         let output = File::create(store.join("output.log")).context("cannot create the log of a run")?;
         let mut command = Command::new(files::this_executable()?);

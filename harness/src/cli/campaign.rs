@@ -9,7 +9,7 @@ use history::text::count;
 use jiff::civil::Date;
 use reports::campaign::{PlanHeader, Summary};
 
-use crate::campaign::blocks::{Block, Campaign, Names};
+use crate::campaign::blocks::{Block, Campaign};
 use crate::campaign::cells::Cells;
 use crate::campaign::directory::{Directory, SHARD, results};
 use crate::campaign::plan::{CampaignPlan, Inputs, today};
@@ -260,9 +260,8 @@ fn run_and_merge(
 /// The inputs of the plan, without earlier campaigns.
 fn inputs(what: &PlanOptions) -> anyhow::Result<Inputs> {
     let [target, workload, nemesis] =
-        [&what.target, &what.workload, &what.nemesis].map(|names| Names::Many(separated(names)));
-    let block =
-        Block { target, workload, nemesis, nodes: Names::Many(what.nodes.clone()), ..Block::default() };
+        [&what.target, &what.workload, &what.nemesis].map(|names| separated(names));
+    let block = Block { target, workload, nemesis, nodes: what.nodes.clone(), ..Block::default() };
     let mut campaign = match &what.config {
         Some(path) => Campaign::read(path)?,
         None => Campaign { cells: vec![block], ..Campaign::default() },

@@ -139,7 +139,7 @@ impl Score {
             let scored =
                 runs[run.run as usize - 1].scored(&RunPaths::new(folder.path().join(dir)), result)?;
             // A thousand run directories would fill the disk.
-            collect::clear(directory.store(run));
+            collect::clear(&directory.store(run));
             let mut score = score.lock();
             score.runs.push(scored);
             write_json(file, &**score)
