@@ -4,7 +4,6 @@
 
 use std::cmp::Reverse;
 use std::ffi::{OsStr, OsString};
-use std::io::{self, Write};
 use std::path::Path;
 
 use clap::{Arg, Command, CommandFactory};
@@ -24,6 +23,8 @@ use crate::{exit, files};
 /// The variable with which the scripts ask for completions.
 const VARIABLE: &str = "SHAKEDOWN_COMPLETE";
 const NAME: &str = "shakedown";
+/// The function `_shakedown` for Bash, which takes the parts of a word around `=` and `:` for words of their own.
+const WHOLE_WORDS: &str = include_str!("completions/whole_words.bash");
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -43,7 +44,7 @@ enum Shell {
 
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let shell: &dyn EnvCompleter = match args.shell {
-        Shell::Bash => &WholeWords,
+        Shell::Bash => &Bash,
         Shell::Zsh => &Zsh,
         Shell::Fish => &Fish,
     };
@@ -55,20 +56,23 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     };
     let mut script = Vec::new();
     shell.write_registration(VARIABLE, NAME, NAME, &program, &mut script)?;
-    print!("{}", String::from_utf8_lossy(&script));
+    let script = String::from_utf8_lossy(&script);
+    match args.shell {
+        Shell::Bash => {
+            print!("{}{WHOLE_WORDS}", script.replace("-F _clap_complete_shakedown", "-F _shakedown"))
+        }
+        Shell::Zsh | Shell::Fish => print!("{script}"),
+    }
     Ok(exit::VALID)
 }
 
 /// Completes a command line if a shell asks for it, and then ends the process.
 pub(super) fn answer_shell() {
-    CompleteEnv::with_factory(command).var(VARIABLE).shells(Shells(&[&WholeWords, &Zsh, &Fish])).complete();
+    let command = || with_names(Cli::command());
+    CompleteEnv::with_factory(command).var(VARIABLE).shells(Shells(&[&Bash, &Zsh, &Fish])).complete();
 }
 
-/// The command line together with the names that its arguments accept.
-fn command() -> Command {
-    with_names(Cli::command())
-}
-
+/// A command together with the names that its arguments accept.
 fn with_names(command: Command) -> Command {
     command.mut_args(argument_with_names).mut_subcommands(with_names)
 }
@@ -158,42 +162,4 @@ fn run(typed: &OsStr) -> Vec<CompletionCandidate> {
     let mut others = PathCompleter::any().complete(typed);
     others.retain(|other| !RunPaths::new(other.get_value()).run().exists());
     joined(beginning_with(typed, runs.iter().map(row)), others)
-}
-
-/// Bash, which takes the parts of a word around `=` and `:` for words of their own.
-struct WholeWords;
-
-impl EnvCompleter for WholeWords {
-    fn name(&self) -> &'static str {
-        Bash.name()
-    }
-
-    fn is(&self, name: &str) -> bool {
-        Bash.is(name)
-    }
-
-    fn write_registration(
-        &self,
-        variable: &str,
-        name: &str,
-        program: &str,
-        completer: &str,
-        script: &mut dyn Write,
-    ) -> io::Result<()> {
-        let mut original = Vec::new();
-        Bash.write_registration(variable, name, program, completer, &mut original)?;
-        let original = String::from_utf8_lossy(&original);
-        script.write_all(original.replace("-F _clap_complete_shakedown", "-F _shakedown").as_bytes())?;
-        script.write_all(include_bytes!("completions/whole_words.bash"))
-    }
-
-    fn write_complete(
-        &self,
-        command: &mut Command,
-        words: Vec<OsString>,
-        directory: Option<&Path>,
-        answer: &mut dyn Write,
-    ) -> io::Result<()> {
-        Bash.write_complete(command, words, directory, answer)
-    }
 }
