@@ -51,8 +51,8 @@ pub(super) struct Args {
 }
 
 fn positive_duration(text: &str) -> Result<Duration, String> {
-    duration(text)
-        .and_then(|time| if time.is_zero() { Err("it must be more than 0".into()) } else { Ok(time) })
+    let time = duration(text)?;
+    if time.is_zero() { Err("it must be more than 0".into()) } else { Ok(time) }
 }
 
 impl Args {
@@ -72,11 +72,11 @@ impl Args {
 
     /// Checks a history for its report. The history of a run is also checked without the run if its format is named.
     pub(super) fn judge_alone(&self, file: &Path) -> anyhow::Result<CheckReport> {
-        let (mut reading, budget) = (self.reading.clone(), self.budget());
+        let mut reading = self.reading.clone();
         if RunPaths::containing(file).is_some() {
             reading.format = reading.format.or(Some(Format::Jsonl));
         }
-        check(&[file.to_owned()], &reading, &budget).map_err(usage)
+        check(&[file.to_owned()], &reading, self.budget()).map_err(usage)
     }
 
     fn budget(&self) -> Budget {
@@ -99,14 +99,14 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let files: Vec<PathBuf> = args.files.iter().map(file).collect::<Result<_, _>>()?;
     match &files[..] {
         [file] if args.follow => follow(file, args),
-        _ if args.follow => Err(usage("--follow takes a single file".to_owned())),
+        _ if args.follow => Err(usage("--follow takes a single file")),
         files if files.len() == 1 || args.reading.merge => {
-            let checked = check(files, &args.reading, &args.budget()).map_err(usage)?;
+            let checked = check(files, &args.reading, args.budget()).map_err(usage)?;
             args.draw.as_ref().map_or(Ok(()), |folder| draw(&checked.verdict, folder))?;
             show(&checked, args.json)
         }
-        _ if args.draw.is_some() => Err(usage("--draw takes a single file".to_owned())),
-        files => Ok(many(files, &args.reading, &args.budget(), args.json)),
+        _ if args.draw.is_some() => Err(usage("--draw takes a single file")),
+        files => Ok(many(files, args)),
     }
 }
 
@@ -146,27 +146,25 @@ fn show(checked: &CheckReport, as_json: bool) -> anyhow::Result<u8> {
     Ok(exit::of(checked.verdict.outcome))
 }
 
-fn check(files: &[PathBuf], reading: &Reading, budget: &Budget) -> anyhow::Result<CheckReport> {
-    check_progress::with_progress(&Progress::new(), budget.clone(), |budget| {
-        judge::files(files, reading, budget)
-    })
+fn check(files: &[PathBuf], reading: &Reading, budget: Budget) -> anyhow::Result<CheckReport> {
+    check_progress::with_progress(&Progress::new(), budget, |budget| judge::files(files, reading, budget))
 }
 
 /// Prints one line per file. A file that cannot be read does not stop the others.
-fn many(files: &[PathBuf], reading: &Reading, budget: &Budget, as_json: bool) -> u8 {
+fn many(files: &[PathBuf], args: &Args) -> u8 {
     let mut codes = Vec::new();
     for file in files {
         let start = Instant::now();
-        let checked = check(std::slice::from_ref(file), reading, budget);
+        let checked = check(std::slice::from_ref(file), &args.reading, args.budget());
         let took = start.elapsed();
         let code = checked.as_ref().map_or(exit::USAGE, |checked| exit::of(checked.verdict.outcome));
         codes.push(code);
         match checked {
             Ok(checked) => {
                 tell_remarks(&checked);
-                println!("{}", line(file, &checked, reading.consistency, took, as_json));
+                println!("{}", line(file, &checked, args.reading.consistency, took, args.json));
             }
-            Err(error) if as_json => println!("{}", json!({"file": file, "error": format!("{error:#}")})),
+            Err(error) if args.json => println!("{}", json!({"file": file, "error": format!("{error:#}")})),
             Err(error) => println!("{:<14}  {error:#}", "unreadable"),
         }
     }

@@ -5,11 +5,10 @@ use std::process::Command;
 use anyhow::Context;
 use nemesis::Kind;
 use nemesis::doctor::Probe;
-use targets::shipped::Shipped;
 use targets::{Executable, Target};
 
 use crate::exit::{self, usage};
-use crate::plan::{binary, quoted, target_of_file};
+use crate::plan::{binary, target_of_file, typed};
 use crate::{files, spelling};
 
 #[derive(Debug, clap::Args)]
@@ -68,9 +67,7 @@ fn unknown(name: &str) -> anyhow::Error {
 /// The path of a target, or why it cannot run and what to do.
 fn look_for(target: &dyn Target, can_hide_root: bool) -> (Result<String, String>, String) {
     if let Some((system, missing)) = target.system().and_then(|system| Some((system, system.missing()?))) {
-        let name = Shipped::of_path(&system.path)
-            .map_or_else(|| quoted(&system.path.to_string_lossy()), |shipped| shipped.name.to_owned());
-        return (Err(missing.what), format!("{}\nor shakedown install {name}", missing.lines));
+        return (Err(missing.what), format!("{}\nor shakedown install {}", missing.lines, typed(system)));
     }
     let (name, found, remedy) = match target.executable() {
         Executable::This => return (Ok("part of this binary".into()), String::new()),

@@ -75,9 +75,8 @@ fn interpretation(
     let Ok(history) = reader.read_history() else {
         return Ok((Some(EventReader::find_order(path, options)?), Choices::default(), CasResults::new()));
     };
-    let (rows, mut results) = (history.operations.iter(), CasResults::new());
-    results
-        .extend(rows.filter(|row| row.f == "cas").filter_map(|row| Some((row.index, row.output.as_bool()?))));
+    let cas_rows = history.operations.iter().filter(|row| row.f == "cas");
+    let results = targets::map_of(cas_rows.filter_map(|row| Some((row.index, row.output.as_bool()?))));
     Ok((Some(reader.order()), reader.choices(), results))
 }
 
@@ -134,7 +133,7 @@ fn refused(error: io::Error, out: &Path) -> anyhow::Error {
 #[derive(Debug, Default)]
 struct Tally {
     events: u64,
-    operations: u64,
+    operations: usize,
     /// The first keys: one more than are listed, to detect further ones.
     keys: BTreeSet<String>,
 }
@@ -150,12 +149,8 @@ impl Tally {
     }
 
     fn print(&self, path: &Path, reader: &EventReader, key: Option<&str>) {
-        eprintln!(
-            "{:>12} {}, {} events",
-            "exported:",
-            count(self.operations as usize, "operation"),
-            self.events
-        );
+        let operations = count(self.operations, "operation");
+        eprintln!("{:>12} {operations}, {} events", "exported:", self.events);
         let note = |words: &str| eprintln!("{:>12} {words}", "note:");
         if let Some(Truncation { line, reason }) = reader.truncation() {
             note(&format!("{}:{line}: {reason}; exported the complete lines before it", path.display()));

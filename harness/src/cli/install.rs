@@ -29,20 +29,17 @@ pub(super) struct Args {
     yes: bool,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, derive_more::Display)]
-enum LineAction {
-    /// It is a command that can run.
-    #[display("to run:")]
-    Run,
-    /// It needs the rights of root.
-    #[display("as root:")]
-    AsRoot,
-    /// It needs a program that a line of root installs.
-    #[display("then:")]
-    Later,
-    /// It is no command.
-    #[display("to do:")]
-    ByHand,
+history::named_enum! {
+    /// What happens to a line, with the word that is printed before it.
+    #[derive(Debug, Clone, Copy, PartialEq)]
+    enum LineAction {
+        Run = "to run:",
+        AsRoot = "as root:",
+        /// It needs a program that a line of root installs.
+        Later = "then:",
+        /// It is no command.
+        ByHand = "to do:",
+    }
 }
 
 fn ways(lines: &str, is_root: bool, has: impl Fn(&str) -> bool) -> Vec<(LineAction, &str)> {
@@ -85,7 +82,7 @@ pub(super) fn install(
     let is_root = rustix::process::geteuid().is_root();
     let ways = ways(&lines, is_root, |program| find_in_path(program).is_some());
     // Each line is whole, so that it can be copied.
-    ways.iter().for_each(|(way, line)| println!("{:>12} {line}", way.to_string()));
+    ways.iter().for_each(|(way, line)| println!("{way:>12} {line}"));
     let commands: Vec<&str> =
         ways.iter().filter(|(way, _)| *way == LineAction::Run).map(|(_, line)| *line).collect();
     if commands.is_empty() || !(is_wanted || ask()?) {
@@ -138,7 +135,7 @@ mod tests {
     fn only_root_runs_lines_that_need_its_rights() {
         let lines = "apt-get install -y maven\nmvn -q -f pom.xml\ncd /\nget it from its maker, …";
         let found =
-            |is_root| Vec::from_iter(ways(lines, is_root, |_| false).iter().map(|(way, _)| way.to_string()));
+            |is_root| Vec::from_iter(ways(lines, is_root, |_| false).iter().map(|(way, _)| way.name()));
         assert_eq!(found(true), ["to run:", "to run:", "to run:", "to do:"]);
         assert_eq!(found(false), ["as root:", "then:", "to run:", "to do:"]);
     }

@@ -5,6 +5,7 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+use anyhow::ensure;
 use checker::Budget;
 use history::RunPaths;
 use reports::HistoryInfo;
@@ -60,12 +61,8 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
 
 fn of_run(paths: &RunPaths) -> anyhow::Result<u8> {
     // Removing secrets replaces files, and what the run writes to them afterwards would be lost.
-    if store::is_locked(&paths.dir) {
-        return Err(usage(format!(
-            "{} is still running, and writes its report when it ends",
-            paths.dir.display()
-        )));
-    }
+    let running = format!("{} is still running, and writes its report when it ends", paths.dir.display());
+    ensure!(!store::is_locked(&paths.dir), usage(running));
     let mut history = None;
     if !paths.verdict().exists() {
         let checked = check_progress::with_progress(&Progress::new(), Budget::default(), |budget| {

@@ -13,6 +13,7 @@ use super::install::{install, missing};
 use super::run;
 use crate::exit::{self, usage};
 use crate::plan::arguments::parsed;
+use crate::plan::quoted_path;
 
 const BUGS: &str = include_str!("reproduce/bugs.toml");
 
@@ -123,9 +124,7 @@ impl Server {
     }
 
     fn line(&self, release: &str, folder: &Path) -> String {
-        self.install
-            .replace("{version}", release)
-            .replace("{folder}", &crate::plan::quoted(&folder.to_string_lossy()))
+        self.install.replace("{version}", release).replace("{folder}", &quoted_path(folder))
     }
 }
 

@@ -6,6 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use anyhow::ensure;
 use checker::{Expect, RunOutcome, Verdict};
 use history::{RunInfo, RunPaths, ScheduledFault, read_run_events};
 
@@ -62,9 +63,8 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let mut plan = Plan::of_run(&paths.run()).map_err(usage)?;
     addresses::check(&plan, args.yes)?;
     plan.binary = args.binary.clone().or(plan.binary);
-    if args.upgrade_to.is_some() && plan.upgrade_to.is_none() {
-        return Err(usage("--upgrade-to: the run has no fault `upgrade`"));
-    }
+    let has_upgrade = plan.upgrade_to.is_some();
+    ensure!(has_upgrade || args.upgrade_to.is_none(), usage("--upgrade-to: the run has no fault `upgrade`"));
     plan.upgrade_to = args.upgrade_to.clone().or(plan.upgrade_to);
     if args.resolved {
         plan = Plan { schedule: resolved(&paths, &info)?, ..plan.without_extension() };
@@ -117,11 +117,8 @@ fn shrink(args: &Args, plan: Plan, before: &Verdict, out: &Path) -> anyhow::Resu
         return Err(usage(format!("{}: --shrink needs a run with a violation", args.run_dir.display())));
     }
     let (times, at_least) = (args.times.unwrap_or(SHRINK_TIMES), args.at_least);
-    if !(1..=times).contains(&at_least) {
-        return Err(usage(format!(
-            "--at-least {at_least}: must be between 1 and {times}, the number of attempts"
-        )));
-    }
+    let why = format!("must be between 1 and {times}, the number of attempts");
+    ensure!((1..=times).contains(&at_least), usage(format!("--at-least {at_least}: {why}")));
     let (store, deadline) = (out.join(format!("{}.shrunk", before.run_id)), Instant::now() + args.budget);
     let mut probes = Probes { store, before, times, at_least, deadline, number: 0, smallest: None };
     match probes.perform(&plan)? {

@@ -27,15 +27,12 @@ pub(super) struct Args {
 
 pub(super) fn main(args: Args) -> anyhow::Result<u8> {
     let target = args.target.with_choice(args.setting.as_deref(), None).map_err(usage)?;
-    if target.system().is_none() {
-        let name = target.name();
-        return Err(usage(format!(
-            "`{name}` is a target of shakedown; name a file that describes your own system"
-        )));
-    }
-    let starts_nodes = target.system().is_some_and(|system| system.addresses().is_none());
+    let Some(system) = target.system() else {
+        let advice = "name a file that describes your own system";
+        return Err(usage(format!("`{}` is a target of shakedown; {advice}", target.name())));
+    };
     let net = match args.net {
-        Some(net) if starts_nodes => Some(net),
+        Some(net) if system.addresses().is_none() => Some(net),
         _ => network(&*target)?,
     };
     // A run without load.

@@ -35,10 +35,8 @@ pub(super) fn status(nodes: &Nodes, json: bool) -> anyhow::Result<u8> {
     let status = |at: &str| serde_json::from_slice::<Value>(&nodes.get(at, "/status").ok()?.body).ok();
     let rows: Vec<_> = nodes.at.iter().map(|at| (at, status(at))).collect();
     if json {
-        println!(
-            "{}",
-            Value::from_iter(rows.iter().map(|(at, status)| json!({ "at": at, "status": status })))
-        );
+        let entries = rows.iter().map(|(at, status)| json!({ "at": at, "status": status }));
+        println!("{}", Value::from_iter(entries));
     } else {
         let columns = ["id", "role", "term", "leader", "commit", "applied", "revision"];
         println!("{:<28} {}", "at", columns.map(|column| format!("{column:<10}")).join(" ").trim_end());
@@ -92,10 +90,8 @@ pub(super) fn add(nodes: &Nodes, NewMember { id, address }: &NewMember) -> anyho
 /// Continues an earlier attempt where it ended.
 pub(super) fn replace(nodes: &Nodes, old: &str, new: &NewMember) -> anyhow::Result<Done> {
     let id = new.id.as_str();
-    ensure!(
-        old != id,
-        usage(format!("{old} cannot replace itself; `remove` it, then `add` and `promote` it"))
-    );
+    let advice = "`remove` it, then `add` and `promote` it";
+    ensure!(old != id, usage(format!("{old} cannot replace itself; {advice}")));
     let before = members(nodes)?;
     let is_member = |id| KINDS.iter().any(|(kind, _)| names(&before, kind).contains(&id));
     let votes = names(&before, "outgoing").is_empty() && names(&before, "voters").contains(&id);
@@ -103,10 +99,8 @@ pub(super) fn replace(nodes: &Nodes, old: &str, new: &NewMember) -> anyhow::Resu
     if !is_member(old) {
         let advice = "`members` lists them, `add` and `promote` add one without replacing another";
         ensure!(votes, usage(format!("{old} is not a member; {advice}")));
-        return Ok((
-            json!({ "changed": false }),
-            format!("{id} is a voter and {old} is no member; nothing was changed"),
-        ));
+        let said = format!("{id} is a voter and {old} is no member; nothing was changed");
+        return Ok((json!({ "changed": false }), said));
     }
     let is_new = !is_member(id);
     if is_new {
@@ -114,10 +108,8 @@ pub(super) fn replace(nodes: &Nodes, old: &str, new: &NewMember) -> anyhow::Resu
     }
     let swap = if votes { json!({ "remove": [old] }) } else { json!({ "promote": [id], "remove": [old] }) };
     let half_done = |error| {
-        exit::with(
-            exit::UNKNOWN,
-            format!("{id} was added as a learner, then: {error:#}; repeat the command to continue"),
-        )
+        let done = format!("{id} was added as a learner, then: {error:#}");
+        exit::with(exit::UNKNOWN, format!("{done}; repeat the command to continue"))
     };
     let swapped = change(nodes, &swap).map_err(|error| if is_new { half_done(error) } else { error })?;
     Ok((swapped, format!("{id} has replaced {old}, whose process can be stopped")))

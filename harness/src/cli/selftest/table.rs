@@ -74,12 +74,8 @@ impl<'a> Table<'a> {
         let width = self.0.iter().map(|line| line.variant.title.len()).max().unwrap_or_default();
         println!("{:<7} {:<width$} {:<9} {:<9} by", "mutant", "defect", "detected", "median");
         for line in &self.0 {
-            println!(
-                "{:<7} {:<width$} {}",
-                line.variant.mutant.unwrap_or("-"),
-                line.variant.title,
-                line.text()
-            );
+            let Variant { mutant, title, .. } = line.variant;
+            println!("{:<7} {title:<width$} {}", mutant.unwrap_or("-"), line.text());
         }
         let (found, missed) = (self.count(false, Finding::Detected), self.count(false, Finding::NotDetected));
         let open = self.count(false, Finding::NotRun) + self.count(true, Finding::NotRun);

@@ -44,8 +44,7 @@ impl Score {
             "| effort | options of `shakedown run` | seeds | detected (median) | with traces | left out | false alarms |\n\
              |---|---|---|---|---|---|---|\n",
         );
-        let faulty: Vec<&str> =
-            variants.iter().filter(|variant| !variant.is_safe).filter_map(|variant| variant.mutant).collect();
+        let faulty: Vec<&str> = faulty_mutants(variants).collect();
         let held: Vec<&str> = faulty.iter().copied().filter(|mutant| is_left_out(mutant)).collect();
         let is_measured = |effort: &Effort| self.runs.iter().any(|run| run.effort == *effort);
         for effort in [Effort::Default, Effort::Random, Effort::Mix].into_iter().filter(is_measured) {
@@ -99,13 +98,9 @@ impl Score {
     /// For each complete seed, how many mutants were detected.
     fn per_seed(&self, effort: Effort, mutants: &[&str], is: fn(&Scored) -> bool) -> Vec<usize> {
         let seeds = distinct(self.runs.iter().filter(|run| run.effort == effort).map(|run| run.seed));
-        let of = |seed: u64| move |run: &&Scored| run.seed == seed;
-        let is_whole = |seed: &u64| {
-            mutants.iter().all(|mutant| self.with(effort, Some(mutant)).any(|run| run.seed == *seed))
-        };
-        let count = |seed| {
-            mutants.iter().filter(|mutant| self.with(effort, Some(mutant)).filter(of(seed)).any(is)).count()
-        };
+        let runs = |mutant, seed| self.with(effort, Some(mutant)).filter(move |run| run.seed == seed);
+        let is_whole = |seed: &u64| mutants.iter().all(|mutant| runs(*mutant, *seed).next().is_some());
+        let count = |seed| mutants.iter().filter(|mutant| runs(**mutant, seed).any(is)).count();
         seeds.into_iter().filter(is_whole).map(count).collect()
     }
 
@@ -129,8 +124,8 @@ impl Score {
             let time = median(times).map_or("-".to_owned(), |seconds| format!("{seconds} s"));
             *text += &format!("| {mutant} | {} | {shares} | {checks} | {time} |\n", variant.title);
         }
-        let ids = variants.iter().filter(|variant| !variant.is_safe).filter_map(|variant| variant.mutant);
-        let missed: Vec<&str> = ids.filter(|mutant| !self.has_detected(Some(mutant))).collect();
+        let missed: Vec<_> =
+            faulty_mutants(variants).filter(|mutant| !self.has_detected(Some(mutant))).collect();
         if !missed.is_empty() {
             text.push_str("\n## Not detected\n\nThe situation in which each shows:\n\n");
         }
@@ -175,6 +170,10 @@ impl Score {
             commits.join(", ")
         );
     }
+}
+
+fn faulty_mutants(variants: &[Variant]) -> impl Iterator<Item = &'static str> {
+    variants.iter().filter(|variant| !variant.is_safe).filter_map(|variant| variant.mutant)
 }
 
 fn options(line: &str) -> String {
