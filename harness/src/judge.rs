@@ -34,7 +34,7 @@ mod reading;
 pub(crate) mod user_program;
 
 pub(crate) use alternatives::AlternativeVerdict;
-pub(crate) use criterion::model_to_follow;
+pub(crate) use criterion::{model_to_follow, models_of};
 pub(crate) use input::{skipped_remark, truncation_remark};
 pub(crate) use reading::Reading;
 

@@ -106,10 +106,10 @@ impl Cells {
         {
             let digest = match (build_digest::of_target(&*plan.target)?, plan.target.system()) {
                 (Some(named), _) => named,
-                (None, None) => digest::of_file(binaries.tested())?,
+                (None, None) => digest::of_file(&binaries.tested)?,
                 // The program may be a tool that builds the server, and then only the description shows a change.
                 (None, Some(system)) => digest::of_texts([
-                    &*digest::of_file(binaries.tested())?,
+                    &*digest::of_file(&binaries.tested)?,
                     &SystemFiles::of(system)?.digest(),
                 ]),
             };

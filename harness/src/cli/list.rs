@@ -12,6 +12,7 @@ use workloads::{Feature, Workload};
 
 use crate::exit::{self, usage};
 use crate::judge::models::Model;
+use crate::judge::models_of;
 use crate::plan::{Named, binary, own_workload};
 use crate::print;
 
@@ -86,7 +87,10 @@ pub(super) fn models() -> Rows {
 }
 
 pub(super) fn claims() -> Rows {
-    let text = |claim: Claim| format!("{} ({})", claim.promise(), models_of(claim));
+    let text = |claim: Claim| match models_of(claim) {
+        models if models.len() == Spec::ALL.len() => format!("{} (every model)", claim.promise()),
+        models => format!("{} ({})", claim.promise(), models.join(", ")),
+    };
     Claim::ALL.iter().map(|claim| (claim.to_string(), text(*claim))).collect()
 }
 
@@ -144,11 +148,4 @@ fn needed_functions(workload: &dyn Workload, missing: &[Feature]) -> String {
     }
     let native = workload.native().map(|native| format!("{}, or ", quoted(&[native])));
     format!("the client would have to offer {}{}", native.unwrap_or_default(), quoted(missing))
-}
-
-/// The models that a claim is defined for.
-fn models_of(claim: Claim) -> String {
-    let names: Vec<&str> =
-        Spec::ALL.into_iter().filter(|spec| claim.supports(*spec)).map(Spec::name).collect();
-    if names.len() == Spec::ALL.len() { "every model".to_owned() } else { names.join(", ") }
 }

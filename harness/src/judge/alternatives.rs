@@ -134,11 +134,8 @@ impl Alternatives<'_> {
         let Reading { model, workload, consistency, .. } = self.reading;
         let is_chosen = model.is_some() || workload.is_some() || consistency.is_some();
         let has_claim = history.header.as_ref().is_some_and(|header| header.claim.parse::<Claim>().is_ok());
-        self.model() == Some(Spec::Counter)
-            && !has_claim
-            && !is_named
-            && !is_chosen
-            && has_final_reads(history)
+        let is_specified = has_claim || is_named || is_chosen;
+        self.model() == Some(Spec::Counter) && !is_specified && has_final_reads(history)
     }
 
     /// Judges once more, as an eventually consistent counter, what is not found to be linearizable.
@@ -146,10 +143,9 @@ impl Alternatives<'_> {
         let criterion = Criterion::Own(Own::Listed(Check::PnCounter));
         let mut checked = Alternatives { criterion, ..*self }.once(input, NilReadMeaning::Absent)?;
         if checked.verdict.outcome == RunOutcome::Valid {
-            let strictly = if strict.outcome == RunOutcome::Violation {
-                "it is not linearizable"
-            } else {
-                "whether it is linearizable is undecided"
+            let strictly = match strict.outcome {
+                RunOutcome::Violation => "it is not linearizable",
+                _ => "whether it is linearizable is undecided",
             };
             checked.verdict.reason = format!(
                 "valid as an eventually consistent counter; {strictly} (--model counter judges it so). {}",
@@ -183,7 +179,7 @@ impl Alternatives<'_> {
         if verdict.outcome == RunOutcome::Violation && initial.is_empty() {
             self.name_option(input, &mut verdict);
         }
-        let mut remarks = input.remarks();
+        let mut remarks = input.remarks(self.reading);
         remarks.extend(initial_remark(&initial));
         let operations = &input.history.operations;
         if self.reading.initial.is_some()
@@ -270,13 +266,13 @@ impl Alternatives<'_> {
         input.history.operations.retain(|row| !lost.found_nil.contains(&row.index) && !row.is_assumed());
         let mut checked = self.once(input, NilReadMeaning::Unknown)?;
         if strict.outcome == RunOutcome::Violation && checked.verdict.outcome != RunOutcome::Violation {
-            let reason = lost.sentence(input.line_of(lost.index, self.reading));
+            let line = input.line_of(lost.index, self.reading).map(|line| format!(" (line {line})"));
+            let reason = format!("{}{} is lost", lost.what, line.unwrap_or_default());
             let outcome = &checked.verdict.outcome;
             let word = if *outcome == RunOutcome::Valid { "valid" } else { "undecided, and valid" };
-            let reads = if lost.reads == 1 {
-                "1 read of nil has"
-            } else {
-                &format!("{} reads of nil have", lost.reads)
+            let reads = match lost.reads {
+                1 => "1 read of nil has".to_owned(),
+                reads => format!("{reads} reads of nil have"),
             };
             checked.verdict.reason = format!(
                 "{word} only if {reads} an unknown result; if they found nothing, {reason} (--nil absent judges it so). {}",
@@ -356,7 +352,7 @@ struct Lost {
     /// A description of the operation.
     what: String,
     /// The number of reads of `nil` that were invoked when their register had a value.
-    reads: u64,
+    reads: usize,
     /// The indices of all reads of `nil`.
     found_nil: HashSet<u64>,
 }
@@ -386,12 +382,7 @@ impl Lost {
         };
         let last = (0..operations.len()).filter(before).max_by_key(|at| operations.ret(*at))?;
         let row = operations.get(last);
-        Some(Self { index: row.index, what: what(&row), reads: late.len() as u64, found_nil: all })
-    }
-
-    fn sentence(&self, line: Option<u64>) -> String {
-        let line = line.map_or_else(String::new, |line| format!(" (line {line})"));
-        format!("{}{line} is lost", self.what)
+        Some(Self { index: row.index, what: what(&row), reads: late.len(), found_nil: all })
     }
 }
 

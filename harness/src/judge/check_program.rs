@@ -38,7 +38,6 @@ struct Violation {
     why: String,
     /// The operations that prove it, by the index of one of their events.
     operations: Vec<usize>,
-    #[serde(default)]
     key: Option<String>,
 }
 
@@ -86,10 +85,8 @@ fn violations(program: &Program, operations: &Operations, budget: &Budget) -> Re
             Ok(Line::Violation(violation)) => anomalies.push(violation.anomaly(operations, &events)?),
             Err(_) => {
                 let expected = r#"{"violation":"NAME","why":"SENTENCE","operations":[0,1]}"#;
-                return Err(format!(
-                    "wrote {} instead of `{expected}` or `{{\"checked\":N}}`",
-                    quoted(&written)
-                ));
+                let written = quoted(&written);
+                return Err(format!("wrote {written} instead of `{expected}` or `{{\"checked\":N}}`"));
             }
         }
     }

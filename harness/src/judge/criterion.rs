@@ -45,13 +45,11 @@ impl Criterion {
         if claim.supports(spec) {
             return Ok(Self::Model(spec, claim));
         }
-        let models: Vec<_> =
-            Spec::ALL.into_iter().filter(|spec| claim.supports(*spec)).map(Spec::name).collect();
         let claims: Vec<_> =
             Claim::ALL.into_iter().filter(|claim| claim.supports(spec)).map(Claim::name).collect();
         bail!(
             "`{claim}` is defined for {}, but the model here is `{spec}`, which can be checked by --consistency {}",
-            models.join(", "),
+            models_of(claim).join(", "),
             claims.join(", ")
         )
     }
@@ -107,6 +105,11 @@ impl Criterion {
     }
 }
 
+/// The names of the models that a claim is defined for.
+pub(crate) fn models_of(claim: Claim) -> Vec<&'static str> {
+    Spec::ALL.into_iter().filter(|spec| claim.supports(*spec)).map(Spec::name).collect()
+}
+
 /// The workload of that name, or an error that lists all.
 pub(super) fn workload(name: &str) -> anyhow::Result<Box<dyn Workload>> {
     crate::spelling::workload(name).map_err(anyhow::Error::msg)
@@ -136,18 +139,16 @@ pub(super) fn detect(path: &Path, history: &History, claim: Option<Claim>) -> an
     let end = operations.len().saturating_sub(SAMPLE_OPERATIONS).max(SAMPLE_OPERATIONS);
     let examined = (0..operations.len().min(SAMPLE_OPERATIONS)).chain(end..operations.len());
     examined.for_each(|at| guess.observe_operation(operations, at));
+    let path = path.display();
     match guess.model() {
         Some(model) => Criterion::named(crate::spelling::model(model).map_err(anyhow::Error::msg)?, claim),
         None if guess.candidates().is_empty() => bail!(
-            "{}: no model fits this history: {}; `shakedown list models` lists what can be checked",
-            path.display(),
+            "{path}: no model fits this history: {}; `shakedown list models` lists what can be checked",
             guess.advice()
         ),
-        None => bail!(
-            "{}: this may be {}; say which with --model",
-            path.display(),
-            names(&guess.candidates()).join(" or ")
-        ),
+        None => {
+            bail!("{path}: this may be {}; say which with --model", names(&guess.candidates()).join(" or "))
+        }
     }
 }
 

@@ -20,7 +20,6 @@ pub(super) struct Input {
     pub(super) readers: Vec<EventReader>,
     /// The offset of the process numbers of each file.
     shifts: Vec<u32>,
-    clock_error: Option<Nanos>,
     /// A text that was taken for the number that it shows.
     number: Option<Value>,
 }
@@ -33,14 +32,13 @@ impl Input {
                 let (reader, mut history) = read(path, reading, order)?;
                 reader.replace_missing_times(&mut history);
                 let (readers, shifts) = (vec![reader], vec![0]);
-                Self { history, readers, shifts, clock_error: None, number: None }
+                Self { history, readers, shifts, number: None }
             }
             _ => Self::merge(paths, reading)?,
         };
         input.unify_numbers();
         if let Some(error) = reading.clock_error.map(Nanos::from) {
             input.history.operations.widen(error);
-            input.clock_error = Some(error);
         }
         Ok(input)
     }
@@ -78,10 +76,9 @@ impl Input {
             shifts.push(merger.add(history).with_context(|| reader.place().0.display().to_string())?);
             readers.push(reader);
         }
-        let near_zero = || readers.iter().filter(|reader| reader.starts_near_zero());
-        if !is_common_clock && paths.len() > 1 && near_zero().next().is_some() {
-            let names: Vec<String> =
-                near_zero().map(|reader| reader.place().0.display().to_string()).collect();
+        let near_zero = readers.iter().filter(|reader| reader.starts_near_zero());
+        let names: Vec<String> = near_zero.map(|reader| reader.place().0.display().to_string()).collect();
+        if !is_common_clock && paths.len() > 1 && !names.is_empty() {
             bail!(
                 "{}: the times begin near zero, so they were counted from the beginning of a program and cannot be \
                  compared with those of another; record wall-clock times, or add --common-clock if all files share one \
@@ -94,7 +91,7 @@ impl Input {
         if readers.iter().any(|reader| reader.format() != Format::Jsonl) {
             adopt_completions(&mut history.operations);
         }
-        Ok(Self { history, readers, shifts, clock_error: None, number: None })
+        Ok(Self { history, readers, shifts, number: None })
     }
 
     /// The line on which the operation with this index begins, if the file can be read again.
@@ -118,7 +115,7 @@ impl Input {
             || self.readers.len() > 1
     }
 
-    pub(super) fn remarks(&self) -> Vec<String> {
+    pub(super) fn remarks(&self, reading: &Reading) -> Vec<String> {
         let mut remarks = Vec::new();
         for (reader, shift) in self.readers.iter().zip(&self.shifts) {
             let path = reader.place().0;
@@ -143,7 +140,7 @@ impl Input {
         remarks.extend(self.number.iter().map(|text| {
             format!("numbers were also recorded as text, such as {text}; both are taken for the same value")
         }));
-        if let Some(ms) = self.clock_error.map(Nanos::as_millis_f64) {
+        if let Some(ms) = reading.clock_error.map(|error| Nanos::from(error).as_millis_f64()) {
             remarks
                 .push(format!("every operation begins {ms} ms earlier and ends {ms} ms later than recorded"));
         }
@@ -158,10 +155,8 @@ fn read(path: &Path, reading: &Reading, order: Option<Order>) -> anyhow::Result<
             bail!("{} is a directory of Jepsen; check the history.edn in it", path.display())
         }
         Err(error) if path.is_dir() => {
-            bail!(
-                "{} is not a run directory (it has no run.json), and not a history: {error}",
-                path.display()
-            )
+            let path = path.display();
+            bail!("{path} is not a run directory (it has no run.json), and not a history: {error}")
         }
         opened => opened?,
     };

@@ -143,10 +143,8 @@ impl ModelProgram {
         let repeated = other.ask(questions.clone());
         let differs = questions.iter().zip(answers.iter().zip(&repeated)).find(|(_, (one, two))| one != two);
         if let Some((question, _)) = differs.filter(|_| other.failure.get().is_none()) {
-            return Ok(Some(format!(
-                "answered {} differently in a second process",
-                quoted(question.as_bytes())
-            )));
+            let question = quoted(question.as_bytes());
+            return Ok(Some(format!("answered {question} differently in a second process")));
         }
         let violated: BTreeSet<Option<&str>> =
             finding.anomalies.iter().map(|anomaly| anomaly.key.as_deref()).collect();
@@ -197,11 +195,8 @@ impl CustomModel for ModelProgram {
 
 /// Everything in a question but its number.
 fn question(state: &State, call: &Invocation<'_>) -> String {
-    let mut text = format!(r#""state":{state},"f":{},"value":{}"#, json!(call.function), call.argument);
-    if let Some(key) = call.key {
-        write!(text, r#","key":{}"#, json!(key)).expect("invariant: a text can be extended");
-    }
-    text
+    let key = call.key.map_or_else(String::new, |key| format!(r#","key":{}"#, json!(key)));
+    format!(r#""state":{state},"f":{},"value":{}{key}"#, json!(call.function), call.argument)
 }
 
 #[derive(Deserialize)]

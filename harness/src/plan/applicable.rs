@@ -27,11 +27,8 @@ pub(super) fn check(plan: &Plan) -> anyhow::Result<()> {
 
 fn keys(plan: &Plan) -> anyhow::Result<()> {
     let has_keys = || (0..100).any(|i| !plan.workload.template(plan.seed, 0, 1, i).keys().is_empty());
-    ensure!(
-        plan.options.keys.is_empty() || has_keys(),
-        "--keys: the operations of `{}` have none",
-        plan.workload.name()
-    );
+    let name = plan.workload.name();
+    ensure!(plan.options.keys.is_empty() || has_keys(), "--keys: the operations of `{name}` have none");
     Ok(())
 }
 
@@ -176,8 +173,7 @@ fn fault_options(plan: &Plan) -> anyhow::Result<()> {
         ensure!(options.quiet.is_none(), "--quiet: {why}");
         ensure!(options.quorum.is_none(), "--quorum: {why}");
     }
-    let wipes_in_place =
-        plan.target.membership().is_none() && plan.nemesis.iter().any(|nemesis| nemesis.kind() == Kind::Wipe);
+    let wipes_in_place = plan.target.membership().is_none() && plan.has_faults(|kind| kind == Kind::Wipe);
     ensure!(
         !wipes_in_place || plan.nodes >= 5 || options.quorum.as_deref() != Some(&Quorum::Never),
         "--quorum never: without membership changes `wipe` also restarts the leader, so it needs 5 nodes"
@@ -248,11 +244,8 @@ pub(super) fn is_judged(target: &dyn Target, workload: &dyn Workload) -> bool {
 /// Faults and options of single messages, for a target whose nodes have connections. It may say where a message begins.
 fn messages(plan: &Plan) -> anyhow::Result<()> {
     if plan.net() == Net::Router {
-        let wipes = plan.nemesis.iter().any(|nemesis| nemesis.kind() == Kind::Wipe);
-        ensure!(
-            !wipes,
-            "--nemesis wipe: Maelstrom's protocol does not tell when a node has caught up; use kill"
-        );
+        let why = "Maelstrom's protocol does not tell when a node has caught up";
+        ensure!(!plan.has_faults(|kind| kind == Kind::Wipe), "--nemesis wipe: {why}; use kill");
         return Ok(());
     }
     if let Some(nemesis) = plan.nemesis.iter().find(|nemesis| nemesis.kind().needs_framing()) {

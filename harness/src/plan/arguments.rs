@@ -214,11 +214,10 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
     if args.options.net.is_none() {
         args.options.net = network(&*args.target)?;
     }
+    let default_nodes = args.target.properties().default_nodes;
     let (usual_nodes, most, usual_workers) = match args.target.is_replicated() {
-        true if is_program(&*args.target) => {
-            (args.target.properties().default_nodes, ROUTED_NODE_LIMIT, "3n")
-        }
-        true => (args.target.properties().default_nodes, NODE_LIMIT, "3n"),
+        true if is_program(&*args.target) => (default_nodes, ROUTED_NODE_LIMIT, "3n"),
+        true => (default_nodes, NODE_LIMIT, "3n"),
         false => (1, 1, "15n"),
     };
     let (name, nodes) = (args.target.name(), args.nodes.unwrap_or(usual_nodes));
@@ -264,13 +263,11 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
 /// The first workload that the target supports and that can be checked for its claim. A program of the user answers the requests
 /// of one workload only.
 fn default_workload(target: &dyn Target) -> anyhow::Result<Named<dyn Workload>> {
-    let all = own_workload::all_of(target);
     if is_program(target) {
-        return Err(usage(format!(
-            "--workload: say what your program does: {}",
-            applicable::supported(target)
-        )));
+        let supported = applicable::supported(target);
+        return Err(usage(format!("--workload: say what your program does: {supported}")));
     }
+    let all = own_workload::all_of(target);
     let fits = |workload: &dyn Workload| {
         target.lacks(workload).is_empty() && applicable::is_judged(target, workload)
     };
@@ -292,10 +289,8 @@ pub(crate) fn network(target: &dyn Target) -> anyhow::Result<Option<Named<Net>>>
 }
 
 fn milliseconds(option: &str, time: Duration) -> anyhow::Result<u64> {
-    ensure!(
-        time <= TIME_LIMIT,
-        usage(format!("{option}: must be at most {} h", TIME_LIMIT.as_secs() / 3600))
-    );
+    let hours = TIME_LIMIT.as_secs() / 3600;
+    ensure!(time <= TIME_LIMIT, usage(format!("{option}: must be at most {hours} h")));
     Ok(u64::try_from(time.as_millis()).expect("invariant: within the limit"))
 }
 

@@ -39,8 +39,8 @@ pub(crate) fn located(program: &str) -> Option<PathBuf> {
 pub(crate) struct Binaries {
     /// The program of a node.
     pub(crate) target: PathBuf,
-    /// The file or folder that is tested, if it is not that program: a script or an interpreter starts it.
-    server: Option<PathBuf>,
+    /// The file or folder that is tested: that program, unless a script or an interpreter starts the server.
+    pub(crate) tested: PathBuf,
     pub(crate) upgrade: Option<PathBuf>,
 }
 
@@ -67,12 +67,7 @@ impl Binaries {
                 )
             );
         }
-        Ok(Self { target, server, upgrade })
-    }
-
-    /// The file or folder that is tested.
-    pub(crate) fn tested(&self) -> &Path {
-        self.server.as_deref().unwrap_or(&self.target)
+        Ok(Self { tested: server.unwrap_or_else(|| target.clone()), target, upgrade })
     }
 }
 

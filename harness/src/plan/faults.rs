@@ -147,8 +147,7 @@ pub(super) fn is_program(target: &dyn Target) -> bool {
 
 /// The guardian, to test a mechanism of this machine with it.
 pub(crate) fn guardian() -> anyhow::Result<Command> {
-    let own = files::this_executable()?;
-    let mut guardian = Command::new(own);
+    let mut guardian = Command::new(files::this_executable()?);
     guardian.arg("guardian");
     Ok(guardian)
 }

@@ -31,7 +31,7 @@ pub(super) async fn begin(
     let suite_digest = digest::of_file(&suite)?;
     let digest_of =
         |file: &Path| if file == suite { Ok(suite_digest.clone()) } else { digest::of_file(file) };
-    let target_digest = digest_of(binaries.tested())?;
+    let target_digest = digest_of(&binaries.tested)?;
     let upgrade_digest = binaries.upgrade.as_deref().map(digest_of).transpose()?.unwrap_or_default();
     let files = plan.target.system().map(SystemFiles::of).transpose()?;
     let named = build_digest::of_target(&*plan.target)?;
@@ -47,7 +47,7 @@ pub(super) async fn begin(
         "run_id": open.run_id,
         "plan_id": plan_id,
         "target_version": version.as_deref().map_or("unknown", shown_version),
-        "target_binary": binaries.tested().display().to_string(),
+        "target_binary": binaries.tested.display().to_string(),
         "target_digest": target_digest,
         "build_digest": build,
         "suite_digest": suite_digest,
