@@ -133,7 +133,7 @@ async fn without_faults(system: &System, cluster: &RunCluster, output: &Output<'
     // Followers may refuse operations.
     let mut home = &cluster.nodes[0];
     for node in &cluster.nodes {
-        if cluster.write_through(node).await {
+        if cluster.write_through(node).await.is_ok() {
             home = node;
             break;
         }
@@ -204,8 +204,8 @@ async fn faults(mut testbed: Testbed<'_>, output: &Output<'_>) -> anyhow::Result
         output.line("Not tested", &format!("whether the client sends a write twice: {reason}"));
     }
     let (mut bugs, mut untested) = (Vec::new(), usize::from(!testbed.counts_effects));
-    'faults: for (fault, name) in Fault::ALL {
-        let (mut once, mut reason) = (Vec::new(), String::new());
+    'faults: for fault in Fault::ALL {
+        let (name, mut once, mut reason) = (fault.name(), Vec::new(), String::new());
         for _ in 0..ATTEMPTS {
             match testbed.write_under(fault).await? {
                 WriteResult::Correct(exchange) if once.is_empty() => {

@@ -98,7 +98,7 @@ impl RunCluster {
         paths: &RunPaths,
         sink: &EventSink,
     ) -> anyhow::Result<Arc<Self>> {
-        let (target, nodes) = (plan.target.shared(), plan.node_ids());
+        let (target, system, nodes) = (plan.target.shared(), plan.target.system(), plan.node_ids());
         nodes.iter().try_for_each(|node| files::create_folder(&paths.node(node).join("data")))?;
         let mut guardian = guardian()?;
         guardian.env(RUN_VARIABLE, &paths.dir);
@@ -115,26 +115,25 @@ impl RunCluster {
         }
         let addresses = AddressBlock::claim()?;
         let links = links(plan, &processes, paths, sink).await?;
-        let network = match target.system().and_then(System::addresses) {
+        let network = match system.and_then(System::addresses) {
             Some(listed) => Network::of_running(&nodes, listed).await?,
             None => Network::open(&*target, &nodes, &links, &addresses).await?,
         };
         let launches = launches(plan, &network, paths);
         let advertised = &launches[&nodes[0]].peers;
-        let names_leader = target.system().is_some_and(System::client_names_leader);
-        let programs_at = |endpoints| target.system()?.client_programs(endpoints, advertised, &paths.dir);
+        let names_leader = system.is_some_and(System::client_names_leader);
+        let programs_at = |endpoints| system?.client_programs(endpoints, advertised, &paths.dir);
         let leader_programs = if names_leader { programs_at(&network.direct) } else { None };
         let programs = programs_at(&network.endpoints);
-        let probe = match target.system() {
+        let probe = match system {
             Some(system) => {
                 let pair = |(node, asked): (&NodeId, &SocketAddr)| (*asked, advertised[node].ip());
                 system.probe(targets::map_of(network.direct.iter().map(pair)))
             }
             None => target.status_probe(),
         };
-        let with_secrets = |word: &String| {
-            plan.target.system().map_or_else(|| word.clone(), |system| system.with_secrets(word))
-        };
+        let with_secrets =
+            |word: &String| system.map_or_else(|| word.clone(), |system| system.with_secrets(word));
         let cluster = Self {
             launches,
             probe: probe.into(),
@@ -243,7 +242,7 @@ impl RunCluster {
                 }
                 // An idle node may not read the time without a request.
                 self.leadership().await;
-                self.write_through(node).await;
+                let _refused = self.write_through(node).await;
                 tokio::time::sleep(WRITE_PAUSE).await;
             }
         }

@@ -334,8 +334,8 @@ impl Run<'_> {
         };
         self.recorder.run_event(event).await;
         let halted = halt(stop, |stop| stop == Stop::Broken, std::future::pending());
-        let history = self.paths.history_plain();
-        if load.workload.properties().is_eventual {
+        let (history, properties) = (self.paths.history_plain(), load.workload.properties());
+        if properties.is_eventual {
             self.progress.now("Waiting", "until every node has everything");
             let services = cluster.links.has_used_services();
             convergence::wait(load, &self.plan.node_ids(), &history, services, halted.clone()).await?;
@@ -346,20 +346,11 @@ impl Run<'_> {
         // A process that has ended would let every attempt fail.
         let nodes = (0..).zip(self.plan.node_ids()).filter(|(_, node)| cluster.processes.is_running(node));
         let sessions = nodes.map(|(i, node)| Session::open(load.clone(), load.workers + i, node, true));
-        if load.workload.properties().is_emptied {
-            return empty_queues(load, sessions.collect(), &history, limit, halted, templates).await;
-        }
         // In Maelstrom's protocol a message of a log may become visible late.
-        if cluster.links.are_routed() && load.workload.properties().native == Some(Feature::Logs) {
-            return empty_queues(
-                load,
-                sessions.collect(),
-                &history,
-                convergence::WITHOUT_READS,
-                halted,
-                templates,
-            )
-            .await;
+        let has_late_messages = cluster.links.are_routed() && properties.native == Some(Feature::Logs);
+        if properties.is_emptied || has_late_messages {
+            let limit = if properties.is_emptied { limit } else { convergence::WITHOUT_READS };
+            return empty_queues(load, sessions.collect(), &history, limit, halted, templates).await;
         }
         let read = |mut session: Session| {
             let (templates, halted) = (templates.clone(), halted.clone());

@@ -76,6 +76,6 @@ fn has_crash(paths: &RunPaths) -> bool {
 
 /// Whether a check without the traces of the nodes has found a violation.
 fn is_seen_from_outside(verdict: &Verdict) -> bool {
-    let found = verdict.checks.iter().filter(|check| check.outcome == CheckOutcome::Violation);
-    found.into_iter().any(|check| check.name != raft_trace::NAME)
+    let mut found = verdict.checks.iter().filter(|check| check.outcome == CheckOutcome::Violation);
+    found.any(|check| check.name != raft_trace::NAME)
 }

@@ -74,10 +74,8 @@ fn recorded(args: &Args, time: Duration, dir: &Path) -> anyhow::Result<(u64, Nan
     let programs = programs(&args.program, dir)?;
     super::runtime(programs.as_ref().is_some_and(ClientPrograms::are_concurrent))?.block_on(async {
         if let Some(programs) = &programs {
-            programs
-                .prepare(&NodeId::numbered(1), args.clients as usize)
-                .await
-                .map_err(anyhow::Error::msg)?;
+            let prepared = programs.prepare(&NodeId::numbered(1), args.clients as usize).await;
+            prepared.map_err(anyhow::Error::msg)?;
         }
         let (mut load, ending) = load(dir, args.clients, args.rate, time)?;
         if let Some(programs) = programs.clone() {

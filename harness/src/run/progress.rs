@@ -92,10 +92,7 @@ impl Progress {
             let elapsed = (recorder.clock.now() - start).as_secs_f64();
             let (limit, counted) = (limit.as_secs_f64(), counted(&recorder.counts));
             let text = format!("{elapsed:>5.1}/{limit} s  {counted}{}", self.active_faults());
-            match &self.live {
-                Some(_) => self.now("Running", &text),
-                None => self.line("Running", &text),
-            }
+            if self.is_live() { self.now("Running", &text) } else { self.line("Running", &text) }
         }
     }
 

@@ -39,30 +39,21 @@ const LIMIT: Duration = Duration::from_secs(1);
 /// The pause between two readings of the counters.
 const PERIOD: Duration = Duration::from_millis(2);
 
-/// What happens while the client writes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Fault {
-    /// The write takes effect, and the client never gets a reply.
-    LostReply,
-    /// The same, and then the connection is reset.
-    Reset,
-    /// The connection is reset before the request arrives.
-    LostRequest,
-    /// No connection can be made.
-    Refused,
-    /// Nothing arrives, and the connection stays open.
-    Hanging,
-}
-
-impl Fault {
-    /// With their names, of up to 12 characters.
-    pub(super) const ALL: [(Self, &str); 5] = [
-        (Self::LostReply, "Lost reply"),
-        (Self::Reset, "Reset"),
-        (Self::LostRequest, "Lost request"),
-        (Self::Refused, "Refused"),
-        (Self::Hanging, "Hanging"),
-    ];
+history::named_enum! {
+    /// What happens while the client writes. The names have up to 12 characters.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub(super) enum Fault {
+        /// The write takes effect, and the client never gets a reply.
+        LostReply = "Lost reply",
+        /// The same, and then the connection is reset.
+        Reset = "Reset",
+        /// The connection is reset before the request arrives.
+        LostRequest = "Lost request",
+        /// No connection can be made.
+        Refused = "Refused",
+        /// Nothing arrives, and the connection stays open.
+        Hanging = "Hanging",
+    }
 }
 
 /// What one write under a fault showed.

@@ -147,7 +147,7 @@ pub(super) async fn test_separation(
         // A register may be copied late. What is taken out of a queue could not be seen by the other run.
         let is_seen = object.is_taken() || has_value(&tested.repeat(&object.read(&key), &has_value).await);
         let read = other.repeat(&object.read(&key), &Exchange::is_ok).await;
-        let word = format!("Other {}", object.name());
+        let word = format!("Other {object}");
         match &read.completion {
             _ if !written.is_ok() || !is_seen => {
                 output.line(&word, "not tested: this run does not see its own write");

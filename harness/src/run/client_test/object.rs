@@ -6,16 +6,18 @@ use workloads::{Completion, Feature, Request, Step};
 
 use crate::run::cluster::node_client::Exchange;
 
-/// A register, or the first of the others that the client offers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Object {
-    Register,
-    /// A register that is read and written by transactions.
-    Transactions,
-    Log,
-    Queue,
-    MessageQueue,
-    Set,
+history::named_enum! {
+    /// A register, or the first of the others that the client offers. The names have up to 6 characters.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub(crate) enum Object {
+        Register = "key",
+        /// A register that is read and written by transactions.
+        Transactions = "txn",
+        Log = "log",
+        Queue = "queue",
+        MessageQueue = "queue",
+        Set = "set",
+    }
 }
 
 impl Object {
@@ -30,17 +32,6 @@ impl Object {
             (Feature::Set, Self::Set),
         ];
         all.into_iter().filter(|(feature, _)| offered.contains(feature)).map(|(_, object)| object)
-    }
-
-    /// Its name, of up to 6 characters.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Register => "key",
-            Self::Transactions => "txn",
-            Self::Log => "log",
-            Self::Queue | Self::MessageQueue => "queue",
-            Self::Set => "set",
-        }
     }
 
     /// The name of the `i`-th object, as workloads name theirs.

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::hash::{DefaultHasher, Hasher};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
@@ -69,9 +69,7 @@ impl Beginning {
 }
 
 fn hash(bytes: &[u8]) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    hasher.write(bytes);
-    hasher.finish()
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(bytes)
 }
 
 impl ReadyLogs {
@@ -107,7 +105,7 @@ impl RunCluster {
             self.initialize(deadline).await?;
         }
         for node in self.nodes.iter().cycle() {
-            let Err(why) = self.write(node).await else { return Ok(()) };
+            let Err(why) = self.write_through(node).await else { return Ok(()) };
             self.all_alive()?;
             // A program that answers something else than the protocol demands does so again.
             let is_wrong = format!("{node}: {UNREADABLE}: ");
@@ -243,13 +241,8 @@ impl RunCluster {
                 && self.links.is_listening(self.launches[node].client_listen)
     }
 
-    /// Writes a value through one node; returns whether it was acknowledged.
-    pub(crate) async fn write_through(&self, node: &NodeId) -> bool {
-        self.write(node).await.is_ok()
-    }
-
     /// Writes a value through one node.
-    async fn write(&self, node: &NodeId) -> Result<(), String> {
+    pub(crate) async fn write_through(&self, node: &NodeId) -> Result<(), String> {
         match self.own_requests.last() {
             Some(request) => self.attempt(node, request).await,
             None => Ok(()),

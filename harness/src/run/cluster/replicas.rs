@@ -34,7 +34,7 @@ impl RunCluster {
             let before = self.leadership().await;
             if let Some((leader, _)) = &before
                 && let Some(replica) = self.probe.replica(self.direct[leader]).await
-                && self.write_through(leader).await
+                && self.write_through(leader).await.is_ok()
                 && self.leadership().await == before
             {
                 return Some((leader.clone(), replica));
