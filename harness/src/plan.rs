@@ -366,7 +366,7 @@ mod tests {
             ("postgres --workload=list-append --isolation=read-committed", "read-committed", Some("power")),
         ];
         for (line, claim, kind) in table {
-            let plan = arguments::planned(&Vec::from_iter(line.split(' ').map(str::to_owned))).unwrap();
+            let plan = arguments::tests::plan_of(line).unwrap();
             let restart = plan.last_restart(Duration::ZERO).map(|fault| fault.kind);
             assert_eq!((plan.claim(), restart.as_deref()), (claim, kind), "{line}");
         }

@@ -91,7 +91,6 @@ macro_rules! eprintln {
 
 #[cfg(test)]
 mod tests {
-
     use anyhow::Error;
     use history::NodeId;
     use nemesis::{ProcessError, guardian::GuardianError};

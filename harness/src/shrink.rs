@@ -203,11 +203,7 @@ pub(crate) mod tests {
         assert_eq!(left, [4, 9]);
         assert_eq!((smallest.concurrency, smallest.options.keys), (4, vec!["k3".to_owned()]));
         assert_eq!(smallest.time_limit_ms, 10_500, "the anomaly was seen after ten seconds");
-        assert_eq!(
-            smallest.nemesis,
-            [Kind::Kill.into(), Kind::Pause.into()],
-            "unused kinds of faults are removed"
-        );
+        assert_eq!(smallest.nemesis, [Kind::Kill.into(), Kind::Pause.into()], "unused kinds are removed");
         assert!(probes < 60, "{probes} probes");
     }
 

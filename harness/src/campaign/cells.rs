@@ -217,10 +217,8 @@ mod tests {
 
     #[test]
     fn block_is_the_product_of_its_names() {
-        let found = cells(
-            "seeds = 3\n[[cells]]\nworkload = ['register', 'set']\nnemesis = ['kill+pause', 'none']\nnodes = 3",
-        )
-        .unwrap();
+        let block = "workload = ['register', 'set']\nnemesis = ['kill+pause', 'none']\nnodes = 3";
+        let found = cells(&format!("seeds = 3\n[[cells]]\n{block}")).unwrap();
         let expected = [
             "raft/register/kill+pause/3",
             "raft/register/none/3",

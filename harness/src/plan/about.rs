@@ -89,45 +89,35 @@ mod tests {
 
     #[test]
     fn every_ci_system_names_commit_branch_and_job() {
-        let found = |variables: &[(&str, &str)]| -> Vec<String> {
-            let value = |name: &str| {
-                let (_, value) = variables.iter().find(|(known, _)| *known == name)?;
-                Some((*value).to_owned())
-            };
-            of_environment(value).into_values().collect()
-        };
-        let github = [
-            ("GITHUB_ACTIONS", "true"),
-            ("GITHUB_SHA", "c0ffee"),
-            ("GITHUB_REF_NAME", "12/merge"),
-            ("GITHUB_HEAD_REF", "fix"),
-            ("GITHUB_SERVER_URL", "https://github.com"),
-            ("GITHUB_REPOSITORY", "o/r"),
-            ("GITHUB_RUN_ID", "9"),
+        let table: [(&str, &[&str]); 5] = [
+            (
+                "GITHUB_ACTIONS=true GITHUB_SHA=c0ffee GITHUB_REF_NAME=12/merge GITHUB_HEAD_REF=fix \
+                 GITHUB_SERVER_URL=https://github.com GITHUB_REPOSITORY=o/r GITHUB_RUN_ID=9",
+                &["fix", "c0ffee", "https://github.com/o/r/actions/runs/9"],
+            ),
+            (
+                "GITLAB_CI=true CI_COMMIT_SHA=c0ffee CI_COMMIT_REF_NAME=main \
+                 CI_JOB_URL=https://gitlab.example/o/r/-/jobs/9",
+                &["main", "c0ffee", "https://gitlab.example/o/r/-/jobs/9"],
+            ),
+            (
+                "BUILDKITE=true BUILDKITE_COMMIT=c0ffee BUILDKITE_JOB_ID=0190 \
+                 BUILDKITE_BUILD_URL=https://buildkite.com/o/r/builds/9",
+                &["c0ffee", "https://buildkite.com/o/r/builds/9#0190"],
+            ),
+            (
+                "JENKINS_URL=https://ci.example/ GIT_COMMIT=c0ffee GIT_BRANCH=origin/main \
+                 BUILD_URL=https://ci.example/job/r/9/",
+                &["origin/main", "c0ffee", "https://ci.example/job/r/9/"],
+            ),
+            // It is no CI job.
+            ("GIT_COMMIT=c0ffee", &[]),
         ];
-        assert_eq!(found(&github), ["fix", "c0ffee", "https://github.com/o/r/actions/runs/9"]);
-        let gitlab = [
-            ("GITLAB_CI", "true"),
-            ("CI_COMMIT_SHA", "c0ffee"),
-            ("CI_COMMIT_REF_NAME", "main"),
-            ("CI_JOB_URL", "https://gitlab.example/o/r/-/jobs/9"),
-        ];
-        assert_eq!(found(&gitlab), ["main", "c0ffee", "https://gitlab.example/o/r/-/jobs/9"]);
-        let buildkite = [
-            ("BUILDKITE", "true"),
-            ("BUILDKITE_COMMIT", "c0ffee"),
-            ("BUILDKITE_BUILD_URL", "https://buildkite.com/o/r/builds/9"),
-            ("BUILDKITE_JOB_ID", "0190"),
-        ];
-        assert_eq!(found(&buildkite), ["c0ffee", "https://buildkite.com/o/r/builds/9#0190"]);
-        let jenkins = [
-            ("JENKINS_URL", "https://ci.example/"),
-            ("GIT_COMMIT", "c0ffee"),
-            ("GIT_BRANCH", "origin/main"),
-            ("BUILD_URL", "https://ci.example/job/r/9/"),
-        ];
-        assert_eq!(found(&jenkins), ["origin/main", "c0ffee", "https://ci.example/job/r/9/"]);
-        assert!(found(&[("GIT_COMMIT", "c0ffee")]).is_empty(), "it is no CI job");
+        for (environment, expected) in table {
+            let variables: About = environment.split(' ').map(|text| pair(text).unwrap()).collect();
+            let about = of_environment(|name| variables.get(name).cloned());
+            assert_eq!(Vec::from_iter(about.into_values()), expected, "{environment}");
+        }
     }
 
     #[test]

@@ -391,8 +391,8 @@ pub(crate) mod tests {
 
     #[test]
     fn command_of_a_run_that_was_shrunk_to_no_fault_is_accepted() {
-        let typed = "run --nemesis power,upgrade --disk strict --upgrade-to /other/build --seed 7";
-        let mut smaller = plan(Arguments::parse_from(typed.split(' '))).unwrap();
+        let typed = "--nemesis power,upgrade --disk strict --upgrade-to /other/build --seed 7";
+        let mut smaller = plan_of(typed).unwrap();
         smaller.schedule.clear();
         smaller.forget_unused_nemeses();
         let command = smaller.repro();
@@ -416,8 +416,7 @@ pub(crate) mod tests {
 
     #[test]
     fn longer_faults_of_an_extension_do_not_overlap_at_a_given_interval() {
-        let line = ["", "--nodes=3", "--nemesis-interval=uniform:250ms..450ms", "--seed=3760202958"];
-        let planned = plan(Arguments::parse_from(line)).unwrap();
+        let planned = plan_of("--nodes=3 --nemesis-interval=uniform:250ms..450ms --seed=3760202958").unwrap();
         let missing = Missing { kinds: Vec::new(), operations: true };
         let added = &planned.extended_schedule(Duration::ZERO, &missing).unwrap()[planned.schedule.len()..];
         assert!(added.len() > 10 && added.windows(2).all(|pair| pair[0].at + pair[0].duration < pair[1].at));
@@ -495,20 +494,12 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn typed_time_is_read_as_the_same_duration() {
-        for (milliseconds, typed) in
-            [(0, "0"), (500, "500ms"), (8_000, "8s"), (90_000, "90s"), (600_000, "10m")]
-        {
+    fn duration_has_a_unit_or_means_seconds() {
+        let table = [(0, "0"), (500, "500ms"), (20_000, "20s"), (90_000, "90s"), (600_000, "10m")];
+        for (milliseconds, typed) in table {
             assert_eq!(typed_time(milliseconds), typed);
             assert_eq!(duration(typed), Ok(Duration::from_millis(milliseconds)));
         }
-    }
-
-    #[test]
-    fn duration_has_a_unit_or_means_seconds() {
-        assert_eq!(duration("20s"), Ok(Duration::from_secs(20)));
-        assert_eq!(duration("500ms"), Ok(Duration::from_millis(500)));
-        assert_eq!(duration("2m"), Ok(Duration::from_secs(120)));
         assert_eq!(duration("30"), Ok(Duration::from_secs(30)));
         assert!(duration("soon").is_err());
         assert!(duration("-5s").is_err());

@@ -186,14 +186,13 @@ mod tests {
 
         /// The lines of successful operations.
         fn operations(&mut self, f: &str, count: usize) -> String {
-            let first = self.index;
-            let line = |(kind, index): (&str, u64)| {
-                self.index = index + 1;
-                format!(
-                    r#"{{"index":{index},"time":{index},"type":"{kind}","process":1,"f":"{f}","value":1}}"#
-                ) + "\n"
+            let line = |kind| {
+                let at = self.index;
+                self.index += 1;
+                format!(r#"{{"index":{at},"time":{at},"type":"{kind}","process":1,"f":"{f}","value":1}}"#)
+                    + "\n"
             };
-            ["invoke", "ok"].repeat(count).into_iter().zip(first..).map(line).collect()
+            ["invoke", "ok"].repeat(count).into_iter().map(line).collect()
         }
 
         fn meter(&self, least: u64) -> CoverageMeter {

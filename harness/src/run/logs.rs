@@ -314,28 +314,34 @@ mod tests {
         }
     }
 
+    /// The line that explains why one of four processes of a node ended with this status.
+    fn explanation(paths: &RunPaths, node: &NodeId, crashed: usize, status: &str) -> Option<(u64, String)> {
+        let time = Nanos(1);
+        let exited = |process| {
+            let (node, status) = (node.clone(), status.to_owned());
+            RunEvent::Exited { time, node, pid: 7, status, licensed: process != crashed }
+        };
+        let mut events = vec![RunEvent::FirstAcknowledged { time }];
+        events.extend((0..4).map(exited));
+        explain_crashes(paths, &mut events);
+        match events.pop().unwrap() {
+            RunEvent::ForbiddenLog { line, text, .. } => Some((line, text)),
+            RunEvent::Exited { .. } => None,
+            other => panic!("{other:?}"),
+        }
+    }
+
     #[test]
     fn last_line_explains_an_exit_without_an_exception() {
-        let ((_dir, paths, node), time) = (run_with_node(), Nanos(1));
+        let (_dir, paths, node) = run_with_node();
         std::fs::write(paths.node(&node).join("stderr.log"), "started\ntoken too long\n\n").unwrap();
-        let found = |status: &str| {
-            let (node, status) = (node.clone(), status.to_owned());
-            let exited = RunEvent::Exited { time, node, pid: 7, status, licensed: false };
-            let mut events = vec![RunEvent::FirstAcknowledged { time }, exited];
-            explain_crashes(&paths, &mut events);
-            events.pop()
-        };
-        let line = found("exit status 1");
-        assert!(
-            matches!(&line, Some(RunEvent::ForbiddenLog { line: 2, text, .. }) if text == "token too long"),
-            "{line:?}"
-        );
-        assert!(matches!(found("signal 9"), Some(RunEvent::Exited { .. })));
+        assert_eq!(explanation(&paths, &node, 0, "exit status 1"), Some((2, "token too long".to_owned())));
+        assert_eq!(explanation(&paths, &node, 0, "signal 9"), None);
     }
 
     #[test]
     fn crash_is_explained_only_by_what_its_process_wrote() {
-        let ((_dir, paths, node), time) = (run_with_node(), Nanos(1));
+        let (_dir, paths, node) = run_with_node();
         let log = paths.node(&node).join("stderr.log");
         let mut written = String::new();
         for output in ["FATAL: tolerated\n", "started\nno space\n", "", "FATAL: later\n"] {
@@ -343,21 +349,8 @@ mod tests {
             std::fs::write(&log, &written).unwrap();
             output::mark_exit(&log).unwrap();
         }
-        let explanation = |crashed: usize| {
-            let exited = |process| {
-                let (node, status) = (node.clone(), "exit status 1".to_owned());
-                RunEvent::Exited { time, node, pid: 7, status, licensed: process != crashed }
-            };
-            let mut events = vec![RunEvent::FirstAcknowledged { time }];
-            events.extend((0..4).map(exited));
-            explain_crashes(&paths, &mut events);
-            match events.pop() {
-                Some(RunEvent::ForbiddenLog { line, text, .. }) => Some((line, text)),
-                _ => None,
-            }
-        };
-        assert_eq!(explanation(1), Some((3, "no space".to_owned())));
-        assert_eq!(explanation(2), None);
+        assert_eq!(explanation(&paths, &node, 1, "exit status 1"), Some((3, "no space".to_owned())));
+        assert_eq!(explanation(&paths, &node, 2, "exit status 1"), None);
         std::fs::write(&log, written + "bad option\n").unwrap();
         output::mark_exit(&log).unwrap();
         assert!(last_words(&paths, &node, None).ends_with("bad option"));
@@ -408,17 +401,25 @@ mod tests {
         assert!(searched(keys, tolerated).is_empty());
     }
 
+    /// Searches a log with this text for one forbidden text.
+    fn found_in(text: &str, forbidden: &str, tolerated: &[Range<u64>]) -> (u64, Vec<(u64, String)>) {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&log, text).unwrap();
+        let (forbidden, allowed) = (vec![forbidden.into()], vec!["AllowedError".into()]);
+        search_file(log.path(), &Rules { forbidden, allowed, secrets: Vec::new() }, tolerated)
+    }
+
     #[test]
     fn message_of_a_traceback_can_be_allowed() {
-        let log = tempfile::NamedTempFile::new().unwrap();
         let traceback = |error| format!("Traceback (most recent call last):\n  File x\n{error}: slow\n");
-        std::fs::write(&log, traceback("TimeoutError") + &traceback("KeyError")).unwrap();
-        let rules = Rules {
-            forbidden: vec!["Traceback".into()],
-            allowed: vec!["TimeoutError".into()],
-            secrets: Vec::new(),
-        };
-        assert_eq!(search_file(log.path(), &rules, &[]).1, [(6, "KeyError: slow".to_owned())]);
+        let text = traceback("AllowedError") + &traceback("KeyError");
+        assert_eq!(found_in(&text, "Traceback", &[]), (6, vec![(6, "KeyError: slow".into())]));
+    }
+
+    #[test]
+    fn only_lines_that_begin_in_a_tolerated_part_are_ignored() {
+        let found = found_in(&"bad\n".repeat(4), "bad", &[1..8, 12..13]);
+        assert_eq!(found, (4, vec![(1, "bad".into()), (3, "bad".into())]));
     }
 
     #[test]
@@ -433,16 +434,5 @@ mod tests {
         assert_eq!(write(0), "(empty)");
         assert_eq!(write(10), "1 2 3 4 5 6 7 8 9 10");
         assert_eq!(write(14), "1 2 3 4 5 … (4 more lines) 10 11 12 13 14");
-    }
-
-    #[test]
-    fn only_lines_that_begin_in_a_tolerated_part_are_ignored() {
-        let log = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&log, "bad\n".repeat(4)).unwrap();
-        let rules = Rules { forbidden: vec!["bad".into()], allowed: Vec::new(), secrets: Vec::new() };
-        assert_eq!(
-            search_file(log.path(), &rules, &[1..8, 12..13]),
-            (4, vec![(1, "bad".into()), (3, "bad".into())])
-        );
     }
 }

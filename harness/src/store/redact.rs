@@ -329,9 +329,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let text = "token=s3cret\"x\n{\"error\":\"s3cret\\\"x\"}\nfine\n";
         for file in ["run.log", "nodes/n1/stderr.log", "nodes/n1/data/log"] {
-            let path = dir.path().join(file);
-            fs::create_dir_all(path.parent().unwrap()).unwrap();
-            fs::write(path, text).unwrap();
+            files::write(&dir.path().join(file), text).unwrap();
         }
         directory(dir.path(), &["s3cret\"x", "x"]).unwrap();
         let read = |file| fs::read_to_string(dir.path().join(file)).unwrap();
@@ -371,10 +369,7 @@ mod tests {
         ] {
             let cleaned = text(written, &["s3cr=t/'&x"]);
             assert!(cleaned.contains("[removed]"), "{written}");
-            assert!(
-                !cleaned.contains("3cr") && !cleaned.contains("czNjc") && !cleaned.contains("zM2Ny"),
-                "{cleaned}"
-            );
+            assert!(["3cr", "czNjc", "zM2Ny"].iter().all(|part| !cleaned.contains(part)), "{cleaned}");
         }
         assert_eq!(text("s3cr=t/ is no secret", &["s3cr=t/'&x"]), "s3cr=t/ is no secret");
     }

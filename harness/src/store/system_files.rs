@@ -113,9 +113,8 @@ mod tests {
     #[test]
     fn changed_files_are_taken_from_the_run_directory() {
         let (original, run) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        fs::create_dir(original.path().join("lib")).unwrap();
         let script = original.path().join("lib/start.sh");
-        fs::write(&script, "first").unwrap();
+        files::write(&script, "first").unwrap();
         let target_file = original.path().join("kv.toml");
         fs::write(&target_file, "").unwrap();
         let names = ["kv.toml", "lib/start.sh"].map(PathBuf::from);
@@ -154,11 +153,8 @@ mod tests {
             fs::write(&kept.target_file, "changed").unwrap();
             let copy = kept.again(&run);
             assert_eq!(text(copy.clone()), "kv.toml");
-            for name in names
-                .iter()
-                .filter(|name| name.ends_with('x'))
-                .chain(names.contains(&"lib").then_some(&"lib/y"))
-            {
+            let in_folder = names.contains(&"lib").then_some(&"lib/y");
+            for name in names.iter().filter(|name| name.ends_with('x')).chain(in_folder) {
                 assert_eq!(text(copy.with_file_name(name)), text(here.join(name)), "{name} of {names:?}");
             }
         }

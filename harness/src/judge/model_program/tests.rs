@@ -77,6 +77,16 @@ fn models_in_python_agree_with_the_built_in_ones() {
     }
 }
 
+/// What a model in Python, which gets one argument and an empty folder, says about a read that returned 1.
+fn read_of_one(model: &str, argument: &str) -> Finding {
+    let (ret, outcome) = (Some(history::Nanos(1)), Outcome::Ok);
+    let read = Operation { f: "read".into(), output: json!(1), ret, outcome, ..Operation::default() };
+    let history = History { header: None, operations: [read].into_iter().collect() };
+    let dir = tempfile::tempdir().unwrap();
+    let words = ["python3", "-c", model, argument].map(str::to_owned).into();
+    judge(&Program { words, folder: dir.path().into() }, &history, &Budget::default()).unwrap()
+}
+
 #[test]
 fn violation_counts_only_if_a_second_process_confirms_it() {
     // The result of every operation is 0 in the first process, and the argument in the second.
@@ -87,14 +97,8 @@ open("started", "w")
 for line in sys.stdin:
     print(json.dumps(json.loads(line) | {"results": [[result, None]]}), flush=True)
 "#;
-    let (ret, outcome) = (Some(history::Nanos(1)), Outcome::Ok);
-    let read = Operation { f: "read".into(), output: json!(1), ret, outcome, ..Operation::default() };
-    let history = History { header: None, operations: [read].into_iter().collect() };
     for (second, expected) in [("0", (CheckOutcome::Violation, 1)), ("1", (CheckOutcome::Unknown, 0))] {
-        let dir = tempfile::tempdir().unwrap();
-        let words = ["python3", "-c", model, second].map(str::to_owned).into();
-        let found =
-            judge(&Program { words, folder: dir.path().into() }, &history, &Budget::default()).unwrap();
+        let found = read_of_one(model, second);
         assert_eq!((found.result.outcome, found.anomalies.len()), expected, "{found:?}");
     }
 }
@@ -102,21 +106,12 @@ for line in sys.stdin:
 #[test]
 fn numbers_and_mistakes_in_answers_prove_no_violation() {
     let model = "import json, sys\nfor line in sys.stdin: print(json.dumps(json.loads(line) | eval(sys.argv[1])), flush=True)";
-    let (ret, outcome) = (Some(history::Nanos(1)), Outcome::Ok);
-    let read = Operation { f: "read".into(), output: json!(1), ret, outcome, ..Operation::default() };
-    let history = History { header: None, operations: [read].into_iter().collect() };
     for (answer, expected) in [
         ("{'results': [[1.0, 0]]}", CheckOutcome::Valid),
         ("{'results': [[1, 2**70 + 1]]}", CheckOutcome::Unknown),
         ("{'result': [[1, 0]]}", CheckOutcome::Unknown),
         ("{'results': []}", CheckOutcome::Violation),
     ] {
-        let program =
-            Program { words: ["python3", "-c", model, answer].map(str::to_owned).into(), folder: "/".into() };
-        assert_eq!(
-            judge(&program, &history, &Budget::default()).unwrap().result.outcome,
-            expected,
-            "{answer}"
-        );
+        assert_eq!(read_of_one(model, answer).result.outcome, expected, "{answer}");
     }
 }
