@@ -13,12 +13,10 @@
 pub(crate) mod blocks;
 pub(crate) mod cells;
 pub(crate) mod collect;
-pub(crate) mod compare;
 pub(crate) mod directory;
 pub(crate) mod merge;
 pub(crate) mod plan;
 pub(crate) mod previous;
-pub(crate) mod retention;
 pub(crate) mod runner;
 pub(crate) mod shard;
 pub(crate) mod submit;

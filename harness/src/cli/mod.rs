@@ -21,8 +21,6 @@ mod reproduce;
 mod rerun;
 mod run;
 mod selftest;
-#[cfg(test)]
-mod threads_test;
 mod try_file;
 
 use std::ffi::OsString;

@@ -1,21 +1,48 @@
-//! `shakedown prune`: count stored runs, and remove old ones. What an interrupted `prune` has left is removed in any case.
+//! `shakedown prune`: count the runs of a store or of campaigns, and remove old ones. Runs with violations are kept longest. What an
+//! interrupted `prune` has left is removed in any case.
+//!
+//! Runs that are being written are left alone, and so is the newest one that has ended. A run directory gets another name before it
+//! is deleted, so that other processes see either all of it or nothing.
 
-use std::path::PathBuf;
+use std::cmp::Reverse;
+use std::fs;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use anyhow::ensure;
-use history::text;
+use anyhow::{Context, ensure};
+use checker::RunOutcome;
+use history::{RunPaths, text};
+use serde::Deserialize;
 
-use super::usage;
-use crate::campaign::retention::{self, Limits, STATES, State, Stored};
-use crate::exit;
+use crate::exit::{self, usage};
+use crate::files;
+use crate::plan::ID_DIGITS;
 use crate::plan::arguments::duration;
+use crate::store::{PARTIAL, is_being_written, read_json};
+
+/// How deep runs are below the given directory: `campaigns/NAME/runs/0001-…/RUN`.
+const DEPTH: usize = 5;
+/// How many times as old a run with a violation may become.
+const PATIENCE: u32 = 4;
+/// The end of the name of a directory that is being deleted.
+const REMOVED: &str = ".removed";
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     /// A store, a campaign, or a directory of campaigns
     #[arg(default_value = "store")]
     directory: PathBuf,
+    #[command(flatten)]
+    limits: Limits,
+    /// Only say what would be removed
+    #[arg(long)]
+    dry_run: bool,
+}
+
+/// What may stay.
+#[derive(Debug, Clone, Copy, Default, PartialEq, clap::Args)]
+struct Limits {
     /// Remove runs that are older, such as 30d
     #[arg(long, value_parser = age, value_name = "TIME")]
     older_than: Option<Duration>,
@@ -25,21 +52,17 @@ pub(super) struct Args {
     /// Keep at most so much, such as 500M or 20G
     #[arg(long, value_parser = size, value_name = "SIZE")]
     max_size: Option<u64>,
-    /// Only say what would be removed
-    #[arg(long)]
-    dry_run: bool,
 }
 
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     ensure!(args.directory.is_dir(), usage(format!("{} is not a directory", args.directory.display())));
-    let runs = retention::runs(&args.directory);
+    let runs = search(&args.directory, DEPTH);
     print("stored:", &runs);
-    let limits = Limits { age: args.older_than, count: args.keep, bytes: args.max_size };
-    let surplus = retention::surplus(runs, limits, SystemTime::now());
+    let surplus = surplus(runs, args.limits, SystemTime::now());
     if !args.dry_run {
-        surplus.iter().try_for_each(retention::remove)?;
+        surplus.iter().try_for_each(remove)?;
     }
-    if !surplus.is_empty() || args.older_than.is_some() || args.keep.is_some() || args.max_size.is_some() {
+    if !surplus.is_empty() || args.limits != Limits::default() {
         print(if args.dry_run { "surplus:" } else { "removed:" }, &surplus);
     }
     Ok(exit::VALID)
@@ -75,9 +98,127 @@ fn size(text: &str) -> Result<u64, String> {
     digits.parse::<u64>().ok().and_then(|number| number.checked_mul(1 << shift)).ok_or_else(wrong)
 }
 
+/// All states with their names. The first ones are kept longest.
+const STATES: [(State, &str); 6] = [
+    (State::Ended(RunOutcome::Violation), "violation"),
+    (State::Ended(RunOutcome::Infrastructure), "infrastructure"),
+    (State::Ended(RunOutcome::Unknown), "unknown"),
+    (State::Ended(RunOutcome::Valid), "valid"),
+    (State::Killed, "killed"),
+    (State::Removed, "partly removed"),
+];
+
+/// What a directory has of a run.
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum State {
+    /// All of it.
+    Ended(RunOutcome),
+    /// What was recorded until it was killed.
+    Killed,
+    /// What is left because its removal was interrupted.
+    Removed,
+}
+
+/// A run directory.
+#[derive(Debug, Clone, PartialEq)]
+struct Stored {
+    path: PathBuf,
+    state: State,
+    bytes: u64,
+    ended: SystemTime,
+}
+
+/// The part of `verdict.json` that is needed here.
+#[derive(Deserialize)]
+struct Ended {
+    outcome: RunOutcome,
+}
+
+/// All runs below a directory, except those that are being written.
+fn search(path: &Path, depth: usize) -> Vec<Stored> {
+    let run = RunPaths::new(path);
+    let has_suffix = |suffix: &str| path.as_os_str().as_encoded_bytes().ends_with(suffix.as_bytes());
+    let (is_removed, is_partial) = (has_suffix(REMOVED), has_suffix(PARTIAL));
+    if is_removed || is_partial || run.run().exists() {
+        return stored(&run, is_removed, is_partial).into_iter().collect();
+    }
+    let Some(rest) = depth.checked_sub(1) else { return Vec::new() };
+    files::folders(path).flat_map(|folder| search(&folder, rest)).collect()
+}
+
+fn stored(run: &RunPaths, is_removed: bool, is_partial: bool) -> Option<Stored> {
+    let (state, changed) = match read_json(&run.verdict()) {
+        _ if (is_removed || is_partial) && !is_of_run(run) => return None,
+        _ if is_removed => (State::Removed, run.dir.clone()),
+        _ if is_partial && is_being_written(&run.dir) => return None,
+        Ok(Ended { outcome }) => (State::Ended(outcome), run.verdict()),
+        Err(_) if is_partial => (State::Killed, run.dir.clone()),
+        Err(_) => return None,
+    };
+    let (bytes, ended) = (disk_usage(&run.dir), files::modified(&changed)?);
+    Some(Stored { path: run.dir.clone(), state, bytes, ended })
+}
+
+/// Whether a directory is named as a run is: `TARGET-WORKLOAD-DIGEST-NUMBER.SUFFIX`. Other programs use the same suffixes.
+fn is_of_run(run: &RunPaths) -> bool {
+    let id = files::name(&run.dir).trim_end_matches(REMOVED).trim_end_matches(PARTIAL);
+    let [number, digest, _] = Vec::from_iter(id.rsplitn(3, '-'))[..] else { return false };
+    number.parse::<u32>().is_ok() && digest.len() == ID_DIGITS && u64::from_str_radix(digest, 16).is_ok()
+}
+
+fn disk_usage(path: &Path) -> u64 {
+    use std::os::unix::fs::MetadataExt;
+    let Ok(metadata) = fs::symlink_metadata(path) else { return 0 };
+    let inside = if metadata.is_dir() { files::entries(path) } else { Vec::new() };
+    metadata.blocks() * 512 + inside.iter().map(|entry| disk_usage(entry)).sum::<u64>()
+}
+
+/// The runs to remove so that the others stay within the limits. Killed runs only have a limit of age.
+fn surplus(runs: Vec<Stored>, limits: Limits, now: SystemTime) -> Vec<Stored> {
+    let is_too_old = |run: &Stored| {
+        let patience = if run.state == State::Ended(RunOutcome::Violation) { PATIENCE } else { 1 };
+        let age = now.duration_since(run.ended).unwrap_or_default();
+        limits.older_than.is_some_and(|most| age > most * patience)
+    };
+    let (mut ended, mut surplus): (Vec<Stored>, Vec<Stored>) =
+        runs.into_iter().partition(|run| matches!(run.state, State::Ended(_)));
+    surplus.retain(|run| run.state == State::Removed || is_too_old(run));
+    let Some(newest) = ended.iter().max_by_key(|run| run.ended).cloned() else { return surplus };
+    ended.retain(|run| run.path != newest.path);
+    ended.sort_by_key(|run| (STATES.iter().position(|(state, _)| *state == run.state), Reverse(run.ended)));
+    let (mut count, mut bytes) = (1, newest.bytes);
+    ended.retain(|run| {
+        let stays = !is_too_old(run)
+            && limits.keep.is_none_or(|most| count < most)
+            && limits.max_size.is_none_or(|most| bytes + run.bytes <= most);
+        if stays {
+            (count, bytes) = (count + 1, bytes + run.bytes);
+        }
+        !stays
+    });
+    surplus.extend(ended);
+    surplus
+}
+
+fn remove(run: &Stored) -> anyhow::Result<()> {
+    let mut name = run.path.clone().into_os_string();
+    if run.state != State::Removed {
+        name.push(REMOVED);
+        fs::rename(&run.path, &name).with_context(|| format!("cannot rename {}", run.path.display()))?;
+    }
+    match fs::remove_dir_all(&name) {
+        // Another process removes the same.
+        Err(error) if error.kind() != ErrorKind::NotFound => {
+            Err(error).with_context(|| format!("cannot remove {}", Path::new(&name).display()))
+        }
+        _ => Ok(()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::store::OpenRun;
 
     #[test]
     fn ages_and_sizes_have_units() {
@@ -88,5 +229,78 @@ mod tests {
         for wrong in ["20", "G", "-1G", "1.5G", "99999999999T"] {
             assert!(size(wrong).is_err(), "{wrong}");
         }
+    }
+
+    const DAY: Duration = Duration::from_secs(86_400);
+
+    fn run(name: &str, outcome: RunOutcome, days: u32) -> Stored {
+        let ended = SystemTime::UNIX_EPOCH + DAY * (100 - days);
+        Stored { path: name.into(), state: State::Ended(outcome), bytes: 10, ended }
+    }
+
+    fn names(runs: &[Stored]) -> Vec<String> {
+        let mut names: Vec<String> = runs.iter().map(|run| run.path.display().to_string()).collect();
+        names.sort();
+        names
+    }
+
+    fn removed(limits: Limits) -> Vec<String> {
+        let runs = vec![
+            run("old-violation", RunOutcome::Violation, 50),
+            run("old", RunOutcome::Valid, 40),
+            run("violation", RunOutcome::Violation, 20),
+            run("unknown", RunOutcome::Unknown, 10),
+            run("newest", RunOutcome::Valid, 1),
+            run("new", RunOutcome::Valid, 2),
+        ];
+        let now = SystemTime::UNIX_EPOCH + DAY * 100;
+        names(&surplus(runs, limits, now))
+    }
+
+    #[test]
+    fn runs_with_violations_are_kept_longest() {
+        let none = Limits::default();
+        assert_eq!(removed(Limits { keep: Some(4), ..none }), ["new", "old"]);
+        assert_eq!(removed(Limits { max_size: Some(35), ..none }), ["new", "old", "unknown"]);
+        assert_eq!(removed(Limits { older_than: Some(DAY * 30), ..none }), ["old"]);
+        assert_eq!(removed(Limits { older_than: Some(DAY * 11), ..none }), ["old", "old-violation"]);
+        assert_eq!(removed(Limits { keep: Some(0), ..none }).len(), 5, "the newest one stays");
+        assert!(removed(none).is_empty());
+    }
+
+    #[test]
+    fn directories_of_killed_processes_are_removed_unless_a_process_writes_them() {
+        let store = tempfile::tempdir().unwrap();
+        let create = |name: &str, file: &str| {
+            let folder = store.path().join("campaign/runs").join(name);
+            fs::create_dir_all(&folder).unwrap();
+            fs::write(folder.join(file), "{}").unwrap();
+            fs::File::open(&folder).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
+            folder
+        };
+        let killed = create("a-0123456789ab-1.partial", "run.json");
+        let rest = create("b-0123456789ab-1.removed", "history.jsonl.gz");
+        let other = [create("site.removed", "report.html"), create("trial-2026-1.partial", "run.json")];
+        let running = OpenRun::create(&store.path().join("campaign/runs"), "c-0123456789ab").unwrap();
+        fs::File::open(&running.paths.dir).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
+
+        let prune = |older_than| {
+            let limits = Limits { older_than, keep: Some(0), max_size: Some(0) };
+            let surplus = surplus(search(store.path(), DEPTH), limits, SystemTime::now());
+            surplus.iter().for_each(|run| remove(run).unwrap());
+            names(&surplus)
+        };
+        assert_eq!(prune(None), [rest.display().to_string()], "killed runs have a limit of age only");
+        assert_eq!(prune(Some(DAY)), [killed.display().to_string()]);
+        assert!(!rest.exists() && !killed.exists() && other.iter().all(|folder| folder.exists()));
+        let partial = running.paths.dir.clone();
+        drop(running);
+        // A process that another test starts holds a copy of the lock until it executes its program.
+        let start = std::time::Instant::now();
+        while is_being_written(&partial) {
+            assert!(start.elapsed() < Duration::from_secs(10));
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        assert_eq!(prune(Some(DAY)), [partial.display().to_string()], "its process has ended");
     }
 }

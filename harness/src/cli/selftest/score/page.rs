@@ -7,8 +7,7 @@ use history::sorting::distinct;
 use sha2::{Digest, Sha256};
 
 use super::{DIRECTED, Effort, Score, Scored};
-use crate::cli::selftest::median;
-use crate::cli::selftest::table::Variant;
+use crate::cli::selftest::{Variant, median};
 
 impl Score {
     /// Whether a safe variant was reported.
