@@ -1,40 +1,40 @@
 //! From the files of a run to its verdict. `run`, `check` and `rerun` share this code, so that they agree.
 
+mod alternatives;
+pub(crate) mod check_program;
+pub(crate) mod check_progress;
+mod criterion;
+pub(crate) mod follow;
+mod input;
+pub(crate) mod model_program;
+mod questions;
+mod reading;
+pub(crate) mod user_program;
+
 use std::io;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use checker::raft_trace::{Trace, raft_trace};
 use checker::{Budget, Claim, Verdict, decide};
+use history::import::{Choices, EventReader, ReadOptions};
 use history::{
     FaultPhase, History, NodeId, RunEvent, RunInfo, RunPaths, Truncation, open_input, read_history,
     read_run_events,
 };
 use nemesis::Kind;
+use reports::{HistoryInfo, Proof};
+use serde::Serialize;
 use workloads::outcome::unreadable_reads;
 use workloads::{Run, Workload};
 
 use self::criterion::{Criterion, workload};
-use self::how_checked::HowChecked;
 use crate::plan::{Limits, own_workload};
 use crate::run::logs;
 use crate::store::{Record, read_json};
 
-mod alternatives;
-pub(crate) mod check_program;
-pub(crate) mod check_progress;
-mod criterion;
-pub(crate) mod follow;
-pub(crate) mod how_checked;
-mod input;
-pub(crate) mod model_program;
-pub(crate) mod models;
-mod questions;
-mod reading;
-pub(crate) mod user_program;
-
 pub(crate) use alternatives::AlternativeVerdict;
-pub(crate) use criterion::{model_to_follow, models_of};
+pub(crate) use criterion::{Model, model_to_follow, models_of};
 pub(crate) use input::{skipped_remark, truncation_remark};
 pub(crate) use reading::Reading;
 
@@ -48,6 +48,65 @@ pub(crate) struct CheckReport {
     pub(crate) remarks: Vec<String>,
     /// How it was checked, for a single history without a run.
     pub(crate) how_checked: Option<HowChecked>,
+}
+
+/// How a history without a run was checked: how the file was read, which consistency model was checked, and the operations that
+/// prove the anomalies. The terminal, the report and the JSON output show it.
+pub(crate) struct HowChecked {
+    path: PathBuf,
+    options: ReadOptions,
+    choices: Choices,
+    /// What the report says about the file and the claim, without the remarks.
+    pub(crate) info: HistoryInfo,
+    /// The operations, without their lines.
+    proof: Proof,
+}
+
+impl HowChecked {
+    /// The operations with their lines, for which the file is read again. A pipe has none.
+    pub(crate) fn proof(&self) -> Proof {
+        let mut proof = self.proof.clone();
+        let is_readable_again = self.path.is_file() || self.path.is_dir();
+        if is_readable_again
+            && let Ok(reader) = EventReader::open_as(&self.path, self.options, None, self.choices)
+        {
+            // If the file has changed since, only the line numbers are missing.
+            let _without_lines = proof.find_lines(&self.path, reader);
+        }
+        proof
+    }
+}
+
+impl CheckReport {
+    /// The verdict for a terminal, with prose that is wrapped to its width.
+    pub(crate) fn summary(&self, width: Option<usize>) -> String {
+        match &self.how_checked {
+            Some(how_checked) => {
+                reports::summary_with(&self.verdict, self.run.as_ref(), &how_checked.proof(), width)
+            }
+            None => reports::summary_within(&self.verdict, self.run.as_ref(), width),
+        }
+    }
+
+    /// The verdict as JSON: that of a run, and for a history without a run also the operations of the proof.
+    pub(crate) fn to_json(&self) -> serde_json::Result<String> {
+        let how_checked = self.how_checked.as_ref().filter(|_| !self.verdict.anomalies.is_empty());
+        serde_json::to_string_pretty(&JsonReport {
+            verdict: &self.verdict,
+            depends: self.depends.as_ref(),
+            proof: how_checked.map(HowChecked::proof),
+        })
+    }
+}
+
+#[derive(Serialize)]
+struct JsonReport<'a> {
+    #[serde(flatten)]
+    verdict: &'a Verdict,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    depends: Option<&'a AlternativeVerdict>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    proof: Option<Proof>,
 }
 
 /// The workload of a run. Programs of the user start in the folder of the description, or in its copy if a file has changed.

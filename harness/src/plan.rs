@@ -12,7 +12,6 @@ mod faults;
 mod named;
 mod options;
 pub(crate) mod own_workload;
-mod schedule;
 
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -36,10 +35,9 @@ use crate::exit::usage;
 use crate::store::{Record, read_json};
 use crate::{digest, spelling};
 pub(crate) use applicable::SHARED_SET;
-pub(crate) use faults::{events, guardian, parse_nemeses, separated};
+pub(crate) use faults::{Missing, events, guardian, parse_nemeses, separated};
 pub(crate) use named::{Named, is_path, target_of_file};
 pub(crate) use options::{Limits, Options};
-pub(crate) use schedule::Missing;
 
 /// The most nodes of a cluster; links grow with the square of it.
 pub(crate) const NODE_LIMIT: usize = 9;

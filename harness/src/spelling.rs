@@ -5,7 +5,7 @@ use history::Format;
 pub(crate) use targets::spelling::{instead, unknown};
 use workloads::Workload;
 
-use crate::judge::models::Model;
+use crate::judge::Model;
 
 pub(crate) fn model(name: &str) -> Result<Model, String> {
     let known: Vec<&str> = Model::all().map(|(name, _)| name).collect();

@@ -1,4 +1,4 @@
-//! Merges the directories of a campaign, or of its shards, into one report.
+//! Merges the directories of a campaign, or of its shards, into one report, and reads the summaries of earlier ones.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,6 +11,7 @@ use super::plan::CampaignPlan;
 use crate::exit::usage;
 use crate::files;
 use crate::plan::about;
+use crate::store::read_json;
 
 /// The directories, and the shards that a job scheduler has left in them. A task that ended before it had a plan left no results.
 pub(crate) fn with_shards(directories: &[PathBuf]) -> Vec<PathBuf> {
@@ -41,6 +42,26 @@ pub(crate) fn summary(directories: &[PathBuf]) -> anyhow::Result<Summary> {
         results.extend(directory::results(path)?);
     }
     Ok(Summary::of(&plan.header, &plan.runs, results))
+}
+
+/// Reads `summary.json`, or that of a directory.
+pub(crate) fn read_summary(path: &Path) -> anyhow::Result<Summary> {
+    let file = if path.is_dir() { path.join("summary.json") } else { path.to_owned() };
+    read_json(&file).map_err(|error| usage(format!("{error:#}; is it the summary of a campaign?")))
+}
+
+/// The newest summary of another campaign of the same name beside `own`, whose name ends with a date and an id.
+pub(crate) fn newest_summary(own: &Path) -> Option<PathBuf> {
+    const SUFFIX: usize = "-2026-12-31-01234567".len();
+    let name = |path: &Path| {
+        let name = path.file_name()?.to_str()?;
+        Some(name.get(..name.len().checked_sub(SUFFIX)?)?.to_owned())
+    };
+    let others =
+        files::entries(own.parent()?).into_iter().filter(|path| path != own && name(path) == name(own));
+    let summaries = others.map(|path| path.join("summary.json"));
+    let dated = summaries.filter_map(|path| Some((files::modified(&path)?, path)));
+    dated.max().map(|(_, path)| path)
 }
 
 /// Writes the report to a directory, with the reports of all runs that did not pass.

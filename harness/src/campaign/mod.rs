@@ -16,7 +16,6 @@ pub(crate) mod collect;
 pub(crate) mod directory;
 pub(crate) mod merge;
 pub(crate) mod plan;
-pub(crate) mod previous;
 pub(crate) mod runner;
 pub(crate) mod shard;
 pub(crate) mod submit;

@@ -1,16 +1,20 @@
 //! The plan of a campaign: a pure function of its inputs.
 //!
 //! Seeds are the outer loop, so that a time limit leaves all cells with about the same number of runs.
+//!
+//! From the campaign before, a plan takes failures that come first, known failures, and the trend.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
 use anyhow::ensure;
-use jiff::Timestamp;
 use jiff::civil::Date;
 use jiff::tz::Offset;
-use reports::campaign::{Earlier, PlanHeader, PlannedRun, SCHEMA};
+use jiff::{Timestamp, ToSpan};
+use reports::campaign::{
+    Earlier, Known, PlanHeader, PlannedRun, REMEMBERED_DAYS, Row, SCHEMA, Status, Summary,
+};
 
 use super::cells::PlannedCell;
 use crate::exit::usage;
@@ -170,6 +174,38 @@ fn number(parts: &[&str]) -> u64 {
 /// The day in UTC.
 pub(crate) fn today() -> Date {
     Offset::UTC.to_datetime(Timestamp::now()).date()
+}
+
+/// Adds what a campaign has found to the inputs of the next one.
+pub(crate) fn add_previous(Inputs { header, earlier, .. }: &mut Inputs, previous: &Summary) {
+    header.nights.clone_from(&previous.plan.nights);
+    header.past.clone_from(&previous.plan.past);
+    if header.past.is_empty() {
+        // Older versions have not recorded it.
+        header.past.add(previous.plan.date, previous.plan.commit(), &previous.runs);
+    }
+    for known in &mut header.known {
+        let is_same = |other: &&Known| other.cell == known.cell && other.kind == known.kind;
+        known.absent = previous.plan.known.iter().find(is_same).map_or(0, |same| same.absent);
+    }
+    for row in &previous.runs {
+        let failure = failure(row, previous.plan.date, header.date);
+        earlier.extend(failure.map(|failure| (row.planned.cell.name.clone(), row.planned.seed, failure)));
+    }
+}
+
+/// The last failure of a run, if it was a short time ago.
+fn failure(row: &Row, then: Date, date: Date) -> Option<Earlier> {
+    let result =
+        row.result.as_ref().filter(|result| row.status == Status::Failed && !result.kinds.is_empty());
+    let failed = result.map(|result| Earlier {
+        date: then,
+        kinds: result.kinds.clone(),
+        target_digest: result.target_digest.clone(),
+    });
+    let last = failed.or_else(|| row.planned.earlier.clone())?;
+    let until = last.date.checked_add(REMEMBERED_DAYS.days()).ok()?;
+    (date <= until).then_some(last)
 }
 
 #[cfg(test)]

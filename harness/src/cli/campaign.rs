@@ -12,11 +12,11 @@ use reports::campaign::{PlanHeader, Summary};
 use crate::campaign::blocks::{Block, Campaign};
 use crate::campaign::cells::Cells;
 use crate::campaign::directory::{Directory, SHARD, results};
-use crate::campaign::plan::{CampaignPlan, Inputs, today};
+use crate::campaign::merge;
+use crate::campaign::plan::{CampaignPlan, Inputs, add_previous, today};
 use crate::campaign::runner::{self, Settings};
 use crate::campaign::shard::Shard;
 use crate::campaign::submit::Job;
-use crate::campaign::{merge, previous};
 use crate::exit;
 use crate::plan::arguments::duration;
 use crate::plan::{about, separated};
@@ -297,10 +297,10 @@ fn with_previous(mut inputs: Inputs, what: &PlanOptions) -> anyhow::Result<Campa
             None
         }
         Some(path) => Some(path.clone()),
-        None => previous::newest(&place(&CampaignPlan::new(&inputs))),
+        None => merge::newest_summary(&place(&CampaignPlan::new(&inputs))),
     };
     if let Some(path) = found {
-        previous::add(&mut inputs, &previous::read(&path)?);
+        add_previous(&mut inputs, &merge::read_summary(&path)?);
     }
     Ok(CampaignPlan::new(&inputs))
 }

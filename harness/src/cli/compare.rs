@@ -13,7 +13,7 @@ use jiff::civil::Date;
 use reports::campaign::{Failure, Figures, Gone, Past, Row, Status, Summary};
 use serde::Serialize;
 
-use crate::campaign::{collect, merge, previous};
+use crate::campaign::{collect, merge};
 use crate::exit::{self, usage};
 use crate::spelling;
 
@@ -56,7 +56,7 @@ fn side(path: &Path) -> anyhow::Result<Side> {
     let of_campaign =
         |summary: Summary| Side { commit: summary.plan.commit().to_owned(), runs: summary.runs };
     if path.is_file() || path.join("summary.json").exists() {
-        return previous::read(path).map(of_campaign);
+        return merge::read_summary(path).map(of_campaign);
     }
     let directories = merge::with_shards(&[path.to_owned()]);
     if directories[0].join("plan.jsonl").exists() {

@@ -11,8 +11,7 @@ use targets::system::System;
 use workloads::{Feature, Workload};
 
 use crate::exit::{self, usage};
-use crate::judge::models::Model;
-use crate::judge::models_of;
+use crate::judge::{Model, models_of};
 use crate::plan::{Named, binary, own_workload};
 use crate::print;
 

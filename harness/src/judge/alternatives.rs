@@ -27,12 +27,10 @@ use serde::Serialize;
 use serde_json::Value;
 use workloads::Run;
 
-use super::criterion::{Criterion, detect, has_final_reads, named_workload, workload};
-use super::how_checked::{HowChecked, claimed_by, quoted};
+use super::criterion::{Criterion, Model, Own, detect, has_final_reads, named_workload, workload};
 use super::input::{Input, header_claim, initial_remark, refuse_claim_about_time};
-use super::models::{Model, Own};
 use super::questions::Question;
-use super::{CheckReport, Reading, questions};
+use super::{CheckReport, HowChecked, Reading, questions};
 
 /// The meaning of a successful `read` of `nil` in Jepsen's histories of registers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -415,5 +413,33 @@ fn what(row: &Operation) -> String {
         "write" => format!("the write of {}{key}", row.input),
         "read" => format!("the value {} that was read{}", row.output, key.replace(" to ", " from ")),
         _ => format!("the {} of {}{key}", row.f, row.input),
+    }
+}
+
+/// The source of the claim.
+fn claimed_by(reading: &Reading, reader: &EventReader) -> &'static str {
+    match reader.header() {
+        _ if reading.consistency.is_some() => "named by --consistency",
+        Some(header) if !header.claim.is_empty() && reader.format() == Format::Jsonl => {
+            "named by the header of the file"
+        }
+        _ => "which is the default",
+    }
+}
+
+/// The name of a file as it is typed in a shell.
+fn quoted(name: &str) -> String {
+    crate::plan::quoted(&if name.starts_with('-') { format!("./{name}") } else { name.to_owned() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_with_special_characters_are_quoted() {
+        assert_eq!(quoted("history.edn.gz"), "history.edn.gz");
+        assert_eq!(quoted("my history; it's"), r"'my history; it'\''s'");
+        assert_eq!(quoted("-x"), "./-x");
     }
 }

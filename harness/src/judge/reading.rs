@@ -12,7 +12,7 @@ use history::import::{CasResult, Choices, Format, ReadOptions, Unsuccessful};
 use serde_json::Value;
 
 use super::alternatives::NilReadMeaning;
-use super::models::{Model, Own};
+use super::criterion::{Model, Own};
 use crate::plan::arguments::duration;
 
 /// What is not specified is detected.

@@ -10,7 +10,6 @@ mod functions;
 pub(super) mod object;
 mod observers;
 mod output;
-mod own_functions;
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -105,7 +104,7 @@ async fn test(
     let home = observers.writable(cluster, deadline).await.map_err(hide_secrets)?;
     let mut tested = cluster.linked(&home).await?;
     functions::call_all(offered, &mut tested, output).await;
-    own_functions::call_all(system, &mut tested, output).await;
+    functions::call_own(system, &mut tested, output).await;
     if system.addresses().is_some() {
         let mut other = cluster.unlinked(&plan.target.for_new_run().shared(), &home).await?;
         functions::test_separation(offered, &mut tested, &mut other, output).await;
@@ -139,7 +138,7 @@ async fn without_faults(system: &System, cluster: &RunCluster, output: &Output<'
         }
     }
     let mut tested = cluster.linked(home).await?;
-    own_functions::call_all(system, &mut tested, output).await;
+    functions::call_own(system, &mut tested, output).await;
     further(system, cluster, output).await;
     output.line("Not tested", "faults: they need `read` and `write`, which show what an operation did");
     Ok(())

@@ -4,6 +4,8 @@
 //! it. After an unknown outcome the worker continues as a new process with a new connection, and so it does when it leaves a node
 //! that does not serve it ([`Home`]).
 
+use std::io;
+use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -12,6 +14,11 @@ use anyhow::{Context, ensure};
 use history::text::DECLINED;
 use history::{Event, Nanos, NodeId, Process};
 use nemesis::OpenOperations;
+use rustix::time::{
+    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,
+};
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -20,7 +27,6 @@ use workloads::log::Action;
 use workloads::template::Observed;
 use workloads::{Client, Completion, Feature, Invocation, Template, Workload};
 
-use super::alarm::Alarm;
 use super::home::Home;
 use super::recorder::Recorder;
 
@@ -126,7 +132,7 @@ impl Load {
             return Ok(!*stop.borrow());
         }
         tokio::select! {
-            rung = alarm.wait_until(clock.instant(moment)) => rung.context("a timer failed").map(|()| true),
+            rung = alarm.wait_until(clock.instant(moment).into()) => rung.context("a timer failed").map(|()| true),
             _ = stop.wait_for(|stop| *stop) => Ok(false),
         }
     }
@@ -274,4 +280,59 @@ pub(super) async fn join<T: 'static>(
         results.push(joined.context(panicked)??);
     }
     Ok(results)
+}
+
+/// A timer with microsecond resolution. Timers of the runtime have millisecond resolution, and their delay would count as latency of
+/// the system.
+struct Alarm(AsyncFd<OwnedFd>);
+
+impl Alarm {
+    /// Creates a timer in the present runtime.
+    #[allow(
+        deprecated,
+        reason = "the replacement is unsafe, with a condition that an `OwnedFd` always meets"
+    )]
+    fn new() -> io::Result<Self> {
+        let timer =
+            timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC)?;
+        Ok(Self(AsyncFd::with_interest(timer, Interest::READABLE)?))
+    }
+
+    /// Waits until a point in time. Cancel-safe.
+    async fn wait_until(&mut self, moment: Instant) -> io::Result<()> {
+        let left = moment.saturating_duration_since(Instant::now());
+        // Zero would disarm the timer.
+        let it_value = Timespec::try_from(left.max(Duration::from_nanos(1))).map_err(io::Error::other)?;
+        let once = Itimerspec { it_interval: Timespec::default(), it_value };
+        timerfd_settime(self.0.get_ref(), TimerfdTimerFlags::empty(), &once)?;
+        loop {
+            let mut ready = self.0.readable().await?;
+            let expirations =
+                ready.try_io(|timer| Ok(rustix::io::read(timer, &mut [0_u8; size_of::<u64>()])?));
+            if let Ok(read) = expirations {
+                return read.map(drop);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn timer_never_expires_early_and_can_be_reused() {
+        let mut alarm = Alarm::new().unwrap();
+        for micros in [0, 1, 300, 2000] {
+            let moment = Instant::now() + Duration::from_micros(micros);
+            // The first wait is cancelled.
+            tokio::select! {
+                biased;
+                _ = alarm.wait_until(moment + Duration::from_secs(3600)) => panic!("an hour is over"),
+                () = std::future::ready(()) => {}
+            }
+            alarm.wait_until(moment).await.unwrap();
+            assert!(Instant::now() >= moment);
+        }
+    }
 }

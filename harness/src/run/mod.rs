@@ -2,7 +2,6 @@
 //!
 //! After an error everything that was recorded is kept, checked as far as possible, and reported.
 
-mod alarm;
 pub(crate) mod client_test;
 mod cluster;
 mod convergence;
