@@ -13,14 +13,11 @@ pub(crate) const VIOLATION: u8 = 1;
 pub(crate) const USAGE: u8 = 2;
 /// A checker reached its budget, or the coverage was insufficient.
 pub(crate) const UNKNOWN: u8 = 3;
-/// The selection was empty.
 pub(crate) const NOTHING_SELECTED: u8 = 4;
 /// The test could not be carried out.
 pub(crate) const INFRASTRUCTURE: u8 = 5;
-/// Interrupted twice.
 pub(crate) const INTERRUPTED: u8 = 130;
 
-/// An error with its exit code.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
 pub(crate) struct Failure {

@@ -38,7 +38,6 @@ pub(crate) use criterion::{Model, model_to_follow, models_of};
 pub(crate) use input::{skipped_remark, truncation_remark};
 pub(crate) use reading::Reading;
 
-/// A verdict with remarks.
 pub(crate) struct CheckReport {
     /// The run directory, unless only a history was checked.
     pub(crate) run: Option<RunPaths>,

@@ -152,7 +152,6 @@ impl Plan {
         (first..first + self.nodes).map(NodeId::numbered).collect()
     }
 
-    /// The nodes that clients are connected to.
     pub(crate) fn client_nodes(&self) -> Vec<NodeId> {
         let mut nodes = self.node_ids();
         let clients = &self.options.clients;

@@ -29,10 +29,8 @@ pub(crate) struct Seen {
     pub(crate) key: Option<String>,
 }
 
-/// The result of trying a plan.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Probe {
-    /// The violation appeared.
     Violates(Seen),
     /// It did not appear, or not often enough.
     Holds,
@@ -40,7 +38,6 @@ pub(crate) enum Probe {
     Over,
 }
 
-/// A description of the size of a plan.
 pub(crate) fn size(plan: &Plan) -> String {
     let keys = match plan.options.keys.len() {
         0 => "all keys".to_owned(),

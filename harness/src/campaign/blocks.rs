@@ -13,7 +13,6 @@ use toml::Value;
 use crate::exit::usage;
 use crate::files;
 
-/// The content of the file.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(crate) struct Campaign {

@@ -82,7 +82,6 @@ impl CampaignPlan {
         digest::of_texts([Self { header, runs: self.runs.clone() }.text().as_str()])
     }
 
-    /// The text of `plan.jsonl`.
     fn text(&self) -> String {
         let header = serde_json::to_string(&self.header);
         let runs = self.runs.iter().map(serde_json::to_string);

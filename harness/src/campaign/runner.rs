@@ -35,7 +35,6 @@ const QUIET: Duration = Duration::from_secs(60);
 /// effect on other workloads.
 const TIMED: &str = "availability";
 
-/// How to run a plan.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Settings {
     /// How many runs at once.

@@ -14,7 +14,6 @@ pub(crate) struct Shard {
 }
 
 impl Shard {
-    /// Whether a run is part of it.
     pub(crate) fn has(self, run: &PlannedRun) -> bool {
         (run.run - 1) % self.of == self.number - 1
     }

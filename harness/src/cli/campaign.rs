@@ -22,7 +22,6 @@ use crate::plan::arguments::duration;
 use crate::plan::{about, separated};
 use crate::print;
 
-/// Where campaigns are kept.
 const FOLDER: &str = "campaigns";
 /// The most parts of a plan. Slurm accepts arrays of up to 1001 tasks by default.
 const SHARD_LIMIT: i64 = 1000;
@@ -199,7 +198,6 @@ fn all(what: &PlanOptions, how: &RunOptions) -> anyhow::Result<u8> {
     run_and_merge(plan, &folder, how, None)
 }
 
-/// Writes the report of a campaign.
 fn report(directories: &[PathBuf], out: &Path) -> anyhow::Result<u8> {
     let summary = merge::summary(directories)?;
     merge::write(&summary, directories, out)?;
@@ -305,7 +303,6 @@ fn with_previous(mut inputs: Inputs, what: &PlanOptions) -> anyhow::Result<Campa
     Ok(CampaignPlan::new(&inputs))
 }
 
-/// The directory of a campaign.
 fn place(plan: &CampaignPlan) -> PathBuf {
     let header = &plan.header;
     let plain = |c: char| if c.is_ascii_alphanumeric() || "+-_.".contains(c) { c } else { '-' };

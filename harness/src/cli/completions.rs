@@ -97,7 +97,6 @@ fn rows(all: fn() -> Rows) -> ArgValueCompleter {
     ArgValueCompleter::new(move |typed: &OsStr| beginning_with(typed, all()))
 }
 
-/// The names that begin with what was typed.
 fn beginning_with(
     typed: &OsStr,
     rows: impl IntoIterator<Item = (String, String)>,

@@ -118,7 +118,6 @@ pub(super) fn missing(target: &dyn Target) -> Option<Missing> {
     found.is_none().then(|| Missing { what: format!("not found: {name}"), lines })
 }
 
-/// Asks whether to run the lines.
 fn ask() -> anyhow::Result<bool> {
     ensure!(io::stdin().is_terminal(), usage("nothing was run: without a terminal the command needs --yes"));
     eprint!("{:>12} [Y/n] ", "run?");

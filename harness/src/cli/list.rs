@@ -110,7 +110,6 @@ pub(super) fn scenarios() -> impl Iterator<Item = (String, String)> {
         .map(|scenario| (format!("{}:{}", Kind::Scenario, scenario.name), scenario.summary().to_owned()))
 }
 
-/// The settings of a system that a file describes.
 pub(super) fn settings(target: Option<&dyn Target>) -> anyhow::Result<Rows> {
     let system = target.and_then(Target::system);
     let system = system

@@ -119,7 +119,6 @@ enum State {
     Removed,
 }
 
-/// A run directory.
 #[derive(Debug, Clone, PartialEq)]
 struct Stored {
     path: PathBuf,

@@ -111,7 +111,6 @@ fn of_history(path: &Path, args: &Args) -> anyhow::Result<u8> {
     Ok(exit::VALID)
 }
 
-/// The path of the report of a history.
 fn page_path(history: &Path, out: Option<&Path>) -> PathBuf {
     let mut name = history.file_name().unwrap_or("history".as_ref()).to_owned();
     name.push(".html");

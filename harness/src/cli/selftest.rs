@@ -155,7 +155,6 @@ fn all_variants() -> Vec<Variant> {
     std::iter::once(unmodified).chain(server.mutants.iter().map(variant)).collect()
 }
 
-/// The run of a variant with a seed.
 fn cell(args: &Args, variant: &Variant, seed: u64) -> anyhow::Result<PlannedCell> {
     // The first one is that of seed 1, the default. It depends on nothing else, so that a single seed repeats a run of a series.
     let mix = (seed % MIXES.len() as u64) as usize + MIXES.len() - 1;
@@ -183,7 +182,6 @@ fn median(values: impl Iterator<Item = f64>) -> Option<f64> {
     Some(values.get(values.len() / 2)?.midpoint(values[(values.len() - 1) / 2]))
 }
 
-/// The runs of a variant.
 struct Line<'a> {
     variant: Variant,
     runs: Vec<(&'a PlannedRun, &'a RunResult)>,
@@ -193,7 +191,6 @@ struct Line<'a> {
 
 struct Table<'a>(Vec<Line<'a>>);
 
-/// The result for a variant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 enum Finding {

@@ -215,7 +215,6 @@ impl Alternatives<'_> {
         }
     }
 
-    /// How a single history was checked.
     fn how_checked(&self, input: &Input, verdict: &Verdict) -> Option<HowChecked> {
         let ([path], [reader]) = (self.paths, &input.readers[..]) else { return None };
         let history = &input.history;
@@ -347,7 +346,6 @@ fn known_state(operations: &Operations, initial: &Value) -> InitialState {
 struct Lost {
     /// The index of the operation that wrote or saw the lost value.
     index: u64,
-    /// A description of the operation.
     what: String,
     /// The number of reads of `nil` that were invoked when their register had a value.
     reads: usize,
@@ -389,7 +387,6 @@ fn found_nil(operations: &Operations, at: usize) -> bool {
     f == Some("read") && operations.outcome(at) == Outcome::Ok && operations.output(at) == ValueId::ABSENT
 }
 
-/// Whether an operation is a read of `nil`.
 fn is_nil_read(row: &Operation) -> bool {
     row.f == "read" && row.outcome == Outcome::Ok && row.output.is_null()
 }
@@ -416,7 +413,6 @@ fn what(row: &Operation) -> String {
     }
 }
 
-/// The source of the claim.
 fn claimed_by(reading: &Reading, reader: &EventReader) -> &'static str {
     match reader.header() {
         _ if reading.consistency.is_some() => "named by --consistency",

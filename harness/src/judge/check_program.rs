@@ -16,7 +16,6 @@ use crate::judge::user_program::Program;
 /// The lines of a history that are written at a time.
 const LINES_AT_ONCE: usize = 1024;
 
-/// A line of the program.
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum Line {

@@ -13,7 +13,6 @@ use workloads::{Run, Workload};
 use super::user_program::Program;
 use super::{Reading, model_program};
 
-/// What a history is checked for.
 pub(super) enum Criterion {
     Workload(Box<dyn Workload>),
     Model(Spec, Claim),
@@ -194,7 +193,6 @@ pub(super) fn named_workload(header: Option<&Header>) -> Option<&str> {
     Some(header?.workload.as_str()).filter(|name| !name.is_empty())
 }
 
-/// A model by name.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Model {
     /// An object with a sequential specification, or transactions.

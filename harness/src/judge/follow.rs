@@ -20,7 +20,6 @@ use super::CheckReport;
 const POLL: Duration = Duration::from_millis(20);
 /// How long the checker waits for the next event before it checks the events so far.
 const TICK: Duration = Duration::from_millis(100);
-/// The maximum number of events in the queue.
 const QUEUE_EVENTS: usize = 1 << 12;
 /// The events before the first check of the whole file.
 const FIRST_FULL_CHECK_EVENTS: u64 = 1_000;
@@ -29,12 +28,10 @@ const FULL_CHECK_PERIOD: Duration = Duration::from_secs(1);
 /// The pause between two checks of the whole file, as a multiple of the time of the last one.
 const FULL_CHECK_SHARE: u32 = 3;
 
-/// What to follow, and how.
 pub(crate) struct Follow<'a> {
     pub(crate) path: &'a Path,
     /// The model for the incremental check of a history with this header, if there is one.
     pub(crate) model: &'a dyn Fn(Option<&Header>) -> anyhow::Result<Option<Spec>>,
-    /// The limits of the checker.
     pub(crate) budget: &'a Budget,
     /// Checks the present lines of the file.
     pub(crate) full_check: &'a dyn Fn() -> anyhow::Result<CheckReport>,

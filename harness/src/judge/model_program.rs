@@ -21,7 +21,6 @@ use workloads::own::interned;
 
 use super::user_program::{Program, Running};
 
-/// The longest wait for an answer.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 /// One question in so many is asked again.
 const SAMPLED: usize = 100;
@@ -289,7 +288,6 @@ impl Process {
         Ok(answers.into_iter().flatten().collect())
     }
 
-    /// The next line of its output.
     fn line(&mut self) -> Result<Vec<u8>, String> {
         let line = self.running.line(ANSWER_LIMIT).and_then(|line| line.ok_or_else(|| self.running.ended()));
         line.map_err(|reason| self.wrong(&reason))

@@ -21,7 +21,6 @@ const EXIT_LIMIT: Duration = Duration::from_secs(2);
 /// The interval of asking whether it has exited.
 const EXIT_PERIOD: Duration = Duration::from_millis(2);
 
-/// How to start a program.
 #[derive(Debug, Clone, derive_more::Display)]
 #[display("{}", words.join(" "))]
 pub(crate) struct Program {

@@ -158,7 +158,6 @@ pub(crate) fn wrong_value(error: &clap::Error) -> Option<String> {
     })
 }
 
-/// The plan of a run with these arguments.
 pub(crate) fn planned(arguments: &[String]) -> anyhow::Result<Plan> {
     plan(completed(parsed(arguments)?, arguments)?)
 }

@@ -74,7 +74,6 @@ pub(super) fn named(typed: &[String], target: &dyn Target) -> anyhow::Result<Vec
     parse_nemeses(&names).map_err(|error| usage(format!("--nemesis: {error}")))
 }
 
-/// The faults of a run for which none are named.
 pub(super) fn default_faults(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
     let target = &*plan.target;
     // Their faults are a later step than a first valid run.
@@ -265,7 +264,6 @@ impl Plan {
         )))
     }
 
-    /// The parameters of the schedule.
     fn setting(&self) -> anyhow::Result<Setting> {
         Ok(Setting {
             seed: self.seed,

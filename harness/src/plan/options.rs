@@ -89,7 +89,6 @@ pub(crate) struct Options {
     pub(crate) ignore_traces: bool,
 }
 
-/// A mean duration.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Mean(pub(crate) Duration);
 

@@ -40,13 +40,11 @@ use crate::plan::binary::{Binaries, interpreter};
 use crate::plan::{Net, Options, Plan, guardian};
 use crate::run::stall::Patience;
 
-/// The pause between two attempts to write.
 const WRITE_PAUSE: Duration = Duration::from_millis(20);
 /// The time limit for every node to read its clock once the cluster is ready.
 const CLOCK_LIMIT: Duration = Duration::from_secs(10);
 /// The time limit for a status request.
 const PROBE_LIMIT: Duration = Duration::from_secs(1);
-/// The interval of polling for the leader.
 const LEADER_PERIOD: Duration = Duration::from_millis(50);
 /// The key for writes of the harness, which no workload uses.
 const OWN_KEY: &str = "shakedown";

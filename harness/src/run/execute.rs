@@ -32,7 +32,6 @@ use crate::store::{self, OpenRun, Record, redact};
 const RECOVERY_LIMIT: Duration = Duration::from_secs(15);
 /// The minimum free disk space. With less, nodes would soon fail because of the test machine.
 const LEAST_FREE_BYTES: u64 = 16 << 20;
-/// The queue length for run events of the nemesis.
 const SINK_EVENTS: usize = 1024;
 /// In one run of so many, faults last as planned although no client is served: some bugs need a long outage.
 const LONG_OUTAGE_EVERY: u64 = 10;

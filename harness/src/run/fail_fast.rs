@@ -15,7 +15,6 @@ use crate::judge;
 use crate::judge::follow::Follow;
 use crate::plan::Plan;
 
-/// The time between two searches for crashes.
 const CRASH_PERIOD: Duration = Duration::from_secs(1);
 
 /// Starts checking the run in `paths`. The thread ends soon after the load `is_over`.

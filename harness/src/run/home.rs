@@ -25,7 +25,6 @@ const MOST_DOUBLINGS: u32 = 3;
 /// Separates the random numbers of these orders from those of templates.
 const ORDER_STREAM: u64 = 0x6f72_6465;
 
-/// The nodes of one client.
 pub(super) struct Home {
     /// Its own node, and the others in an order of its own, so that clients that leave a node together do not stay together.
     nodes: Vec<NodeId>,

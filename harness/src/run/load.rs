@@ -56,7 +56,6 @@ pub(crate) struct Load {
     pub(crate) recorder: Recorder,
     /// What clients do, for faults that wait for an acknowledgement.
     pub(crate) operations: OpenOperations,
-    /// The nodes that clients are connected to.
     pub(crate) client_nodes: Vec<NodeId>,
     pub(crate) election_timeout: Duration,
     pub(crate) seed: u64,

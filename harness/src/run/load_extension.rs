@@ -28,7 +28,6 @@ const PERIOD_SHARE: u32 = 9;
 /// The number of events that are read before the first measurement.
 const FIRST_EVENTS: usize = 200_000;
 
-/// The end of a load that may be extended.
 pub(super) struct Extension {
     meter: CoverageMeter,
     progress: Progress,

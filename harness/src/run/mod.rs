@@ -42,7 +42,6 @@ pub(crate) struct Outcome {
     pub(crate) paths: RunPaths,
     /// The time of the first anomaly, in seconds since the start of the load.
     pub(crate) first_anomaly_seconds: Option<f64>,
-    /// Whether the user interrupted it.
     pub(crate) interrupted: bool,
 }
 

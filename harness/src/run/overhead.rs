@@ -32,7 +32,6 @@ use crate::store::Record;
 
 const SEED: u64 = 1;
 
-/// The time limit for the greeting of a client program.
 const GREETING_LIMIT: Duration = Duration::from_secs(30);
 /// The time in which a client program has to answer.
 const PROGRAM_TIMEOUT: Duration = Duration::from_secs(1);

@@ -18,7 +18,6 @@ use crate::print;
 const LIVE_PERIOD: Duration = Duration::from_millis(200);
 const PLAIN_PERIOD: Duration = Duration::from_secs(5);
 
-/// The display of a run.
 #[derive(Clone)]
 pub(crate) struct Progress {
     live: Option<ProgressBar>,
@@ -119,9 +118,7 @@ fn counted(counts: &LiveCounts) -> String {
 /// Whether and why the load ends early.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Stop {
-    /// It does not.
     No,
-    /// The user interrupted.
     Interrupted,
     /// There is a violation, and --fail-fast was given.
     Violated,

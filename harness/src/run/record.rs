@@ -18,7 +18,6 @@ use crate::store::system_files::SystemFiles;
 use crate::store::{OpenRun, Record, write_json};
 use crate::{digest, files};
 
-/// The time limit for the version of the target.
 const VERSION_LIMIT: Duration = Duration::from_secs(5);
 
 /// Identifies the tested build, and creates the directory of a run with its record.

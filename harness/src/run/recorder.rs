@@ -39,12 +39,10 @@ pub(crate) struct LiveCounts {
     pub(crate) served: Served,
 }
 
-/// A handle to the recorder.
 #[derive(Clone)]
 pub(crate) struct Recorder {
     queue: mpsc::Sender<Record>,
     pub(crate) counts: Arc<LiveCounts>,
-    /// The time axis.
     pub(crate) clock: Clock,
 }
 
@@ -83,7 +81,6 @@ impl Recorder {
         let _ended = self.queue.send(Record::Run(event)).await;
     }
 
-    /// Records a run event from a blocking thread.
     pub(crate) fn run_event_blocking(&self, event: RunEvent) {
         let _ended = self.queue.blocking_send(Record::Run(event));
     }

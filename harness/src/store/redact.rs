@@ -60,7 +60,6 @@ pub(crate) fn directory(directory: &Path, secrets: &[&str]) -> io::Result<()> {
     if kept.is_empty() { Ok(()) } else { Err(io::Error::other(kept.join("; "))) }
 }
 
-/// A text without secrets.
 pub(crate) fn text(text: &str, secrets: &[&str]) -> String {
     let cleaned = Patterns::of(secrets).clean(text.as_bytes(), false);
     cleaned.map_or_else(|| text.to_owned(), |bytes| String::from_utf8_lossy(&bytes).into_owned())
@@ -126,7 +125,6 @@ fn write_clean(path: &Path, new: &Path, is_json: bool, patterns: &Patterns) -> i
     copy.map_or(Ok(false), |mut output| output.flush().map(|()| true))
 }
 
-/// The texts to remove.
 struct Patterns {
     all: Vec<Vec<char>>,
     /// The bytes with which one of them can begin.

@@ -37,7 +37,6 @@ impl SystemFiles {
         Ok(Self { target_file, target_files })
     }
 
-    /// What identifies them.
     pub(crate) fn digest(&self) -> String {
         self.target_files.values().map(String::as_str).collect()
     }

@@ -17,7 +17,6 @@ const KINDS: [(&str, &str); 3] =
 /// The answer of the server, and the same in words.
 type Done = (Value, String);
 
-/// A new member, and its peer address.
 #[derive(Clone, Debug)]
 pub(super) struct NewMember {
     id: String,
@@ -66,7 +65,6 @@ fn members(nodes: &Nodes) -> anyhow::Result<Value> {
     accepted(&nodes.get(leader, "/members").map_err(|error| anyhow!(silent(error)))?)
 }
 
-/// The names of the members of one kind.
 fn names<'a>(members: &'a Value, kind: &str) -> Vec<&'a str> {
     members[kind].as_array().into_iter().flatten().filter_map(Value::as_str).collect()
 }

@@ -99,7 +99,6 @@ impl Scored {
 }
 
 impl Score {
-    /// The runs of a variant.
     fn of(&self, mutant: Option<&str>) -> impl Iterator<Item = &Scored> {
         self.runs.iter().filter(move |run| run.mutant.as_deref() == mutant)
     }

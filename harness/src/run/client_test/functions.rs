@@ -51,13 +51,10 @@ pub(super) async fn call_all(offered: &[Feature], tested: &mut NodeClient, outpu
     }
 }
 
-/// What an answer must be.
 #[derive(Debug, PartialEq, derive_more::Display)]
 enum Expected {
-    /// Any value.
     #[display("success")]
     Anything,
-    /// This value.
     This(Value),
     /// A list with this element, or a message with this value.
     #[display("a list with {_0}")]
@@ -199,7 +196,6 @@ pub(super) async fn call_own(system: &System, tested: &mut NodeClient, output: &
     }
 }
 
-/// What happened when the functions were called.
 struct Called {
     /// The first successful exchange of each function, or the last one.
     exchanges: BTreeMap<&'static str, Exchange>,

@@ -85,7 +85,6 @@ impl Object {
         }
     }
 
-    /// Whether a read has returned a value.
     pub(crate) fn shows(self, read: &Exchange, value: i64) -> bool {
         matches!(&read.completion, Completion::Ok(answer) if self.values(answer).contains(&value))
     }

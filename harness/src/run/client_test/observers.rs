@@ -17,7 +17,6 @@ const PERIOD: Duration = Duration::from_millis(5);
 const IS_FINAL_AFTER: Duration = Duration::from_secs(1);
 /// The time limit for a node to show the first value.
 const READABLE_LIMIT: Duration = Duration::from_secs(2);
-/// The time limit for all nodes to agree.
 const AGREEMENT_LIMIT: Duration = Duration::from_secs(5);
 
 pub(super) struct Observers {

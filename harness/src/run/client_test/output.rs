@@ -12,12 +12,10 @@ use crate::store::redact;
 /// The longest part of a line that is shown.
 const SHOWN_CHARS: usize = 300;
 
-/// What is wrong with a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Bug {
     /// What the client did.
     pub(super) summary: &'static str,
-    /// What to change.
     advice: &'static str,
 }
 
@@ -65,7 +63,6 @@ pub(super) struct Output<'a> {
 }
 
 impl Output<'_> {
-    /// A status word and its text.
     pub(super) fn line(&self, word: &str, text: &str) {
         print::line(word, &self.without_secrets(text));
     }

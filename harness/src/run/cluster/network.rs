@@ -43,7 +43,6 @@ pub(super) struct Network {
 }
 
 impl Network {
-    /// Opens the links of all nodes.
     pub(super) async fn open(
         target: &dyn Target,
         nodes: &[NodeId],

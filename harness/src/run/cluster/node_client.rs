@@ -18,7 +18,6 @@ use super::network::Side;
 
 /// How long a request is repeated: elections take time, and reads may be stale.
 const REPEAT_LIMIT: Duration = Duration::from_secs(5);
-/// The pause between two attempts.
 pub(crate) const PAUSE: Duration = Duration::from_millis(50);
 
 /// An operation, from the request to its outcome.

@@ -241,7 +241,6 @@ impl RunCluster {
                 && self.links.is_listening(self.launches[node].client_listen)
     }
 
-    /// Writes a value through one node.
     pub(crate) async fn write_through(&self, node: &NodeId) -> Result<(), String> {
         match self.own_requests.last() {
             Some(request) => self.attempt(node, request).await,
@@ -269,7 +268,6 @@ impl RunCluster {
         requests_of_own_key(&*self.target, self.attempts.fetch_add(1, Ordering::Relaxed)).into_iter().nth(at)
     }
 
-    /// The options of a client of the harness.
     pub(super) fn own_options(&self, node: &NodeId) -> ClientOptions {
         let (home, endpoints) = (node.clone(), self.endpoints.clone());
         ClientOptions { home, endpoints, reads: Reads::Linearizable, isolation: None, follow_hints: true }

@@ -19,7 +19,6 @@ impl Score {
         variants.iter().filter(|variant| variant.is_safe).flat_map(|variant| self.of(variant.mutant))
     }
 
-    /// The runs of a variant with an effort.
     fn with(&self, effort: Effort, mutant: Option<&str>) -> impl Iterator<Item = &Scored> {
         self.of(mutant).filter(move |run| run.effort == effort)
     }
