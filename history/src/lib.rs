@@ -61,7 +61,7 @@ pub use import::{
     write_edn,
 };
 pub use merge::{MergeError, Merger};
-pub use message::{Message, read_messages};
+pub use message::Message;
 pub use names::{NameId, Names};
 pub use operation::{History, Operation, Outcome};
 pub use run::{RunInfo, RunPaths, ScheduledFault, UpgradeInfo};
