@@ -1,4 +1,4 @@
-//! Reads histories of other tools as [`Event`](crate::Event)s, and writes events for other tools.
+//! Reads histories of other tools as [`Event`]s, and writes events for other tools.
 //!
 //! [`EventReader`] reads a file of any [`Format`] event by event, and [`read_history_as`] reads it completely. [`EdnWriter`]
 //! exports to Jepsen's EDN, which Knossos and Elle read. [`guess_model`] finds the model that has the functions of a history.
@@ -45,7 +45,6 @@
 //! text in memory and do not limit its nesting.
 
 mod arguments;
-mod complete;
 mod detect;
 mod edn;
 mod etcd;
@@ -60,7 +59,6 @@ mod number_texts;
 mod order;
 mod reader;
 mod record;
-mod records;
 mod sessions;
 mod source;
 mod table;
@@ -70,7 +68,9 @@ use std::str::FromStr;
 
 use serde_json::Value;
 
+use crate::Event;
 use crate::file::{LINE_LIMIT_BYTES, ReadError};
+use crate::stop::Stop;
 
 pub use arguments::adopt_completions;
 pub use export::{EdnWriter, REORDER_WINDOW_EVENTS, write_edn};
@@ -150,6 +150,29 @@ impl FromStr for Format {
     fn from_str(name: &str) -> Result<Self, UnknownFormat> {
         Self::ALL.into_iter().find(|format| format.name() == name).ok_or_else(|| UnknownFormat(name.into()))
     }
+}
+
+/// The position of an operation: the index of the file, and the line.
+type Origin = (usize, u64);
+
+/// The events of formats whose records are complete operations or transactions. Their files are read as a whole, because the lines
+/// do not have the order of the events.
+struct CompleteOperations {
+    /// The events in order, without indices.
+    events: Box<dyn Iterator<Item = (Origin, Event)>>,
+    /// The number of records that are not operations of the model.
+    skipped: u64,
+}
+
+/// Rejects a file that has too many operations up to a line.
+fn check_number(operations: usize, line: u64) -> Result<(), Stop> {
+    let error = || Stop::Invalid(line, format!("more than {WHOLE_OPERATIONS_LIMIT} operations"));
+    (operations <= WHOLE_OPERATIONS_LIMIT).then_some(()).ok_or_else(error)
+}
+
+/// Rejects a truncated file of operations.
+fn incomplete(stop: Stop) -> Stop {
+    stop.needing_all("other clients may have observed the missing operations")
 }
 
 /// Converts a map key to the key of a JSON object. Keys other than strings become JSON text.

@@ -4,13 +4,13 @@
 //! [`io::ErrorKind::UnexpectedEof`] at the end, and the file is *truncated*. A damaged gzip file and an unsupported encoding are
 //! [`io::ErrorKind::InvalidData`]. UTF-16 is only detected with a byte order mark.
 
-mod gzip;
-
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::path::Path;
 use std::sync::mpsc::sync_channel;
 use std::thread;
+
+use flate2::bufread::GzDecoder;
 
 use crate::file::ReadError;
 use crate::stop::Stop;
@@ -21,10 +21,15 @@ const PARTS: usize = 8;
 /// The maximum length of a byte order mark.
 const MARK_BYTES: u64 = 4;
 /// How much UTF-16 is converted at a time.
-const CHUNK_BYTES: usize = 16 << 10;
+const UTF16_CHUNK_BYTES: usize = 16 << 10;
 
 /// The first bytes of a gzip file.
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
+/// A gzip file has its end if the length in the trailer differs from the unpacked length by at most this many bytes. In one of
+/// 30,000 truncated files the last bytes are such a number by chance.
+const LENGTH_TOLERANCE_BYTES: u64 = 64 << 10;
+/// How much is unpacked at a time. If the data is damaged, what was unpacked in the same call is lost.
+const GZIP_CHUNK_BYTES: usize = 8 << 10;
 
 /// The first bytes of files that have to be converted before they can be read, what they are, and how to convert them.
 const OTHERS: [(&[u8], &str, &str); 7] = [
@@ -52,7 +57,7 @@ fn open(path: &Path) -> io::Result<Box<dyn BufRead>> {
     let mut file = BufReader::new(File::open(path)?);
     let start = file.fill_buf()?;
     if start.starts_with(&GZIP_MAGIC) || start == &GZIP_MAGIC[..1] {
-        let mut unpacked = read_ahead(gzip::Members::new(file))?;
+        let mut unpacked = read_ahead(GzipMembers::new(file))?;
         // A damaged file is reported with its line when it is read.
         refuse_other(unpacked.fill_buf().unwrap_or_default())?;
         return utf8(unpacked);
@@ -119,7 +124,7 @@ type Unit = fn([u8; 2]) -> u16;
 fn from_utf16(mut input: impl Read + 'static, unit: Unit) -> Box<dyn BufRead> {
     let mut unconverted = Vec::new();
     from_parts(move || {
-        let mut chunk = [0; CHUNK_BYTES];
+        let mut chunk = [0; UTF16_CHUNK_BYTES];
         let read = input.read(&mut chunk)?;
         unconverted.extend_from_slice(&chunk[..read]);
         let mut units: Vec<u16> = unconverted.as_chunks().0.iter().copied().map(unit).collect();
@@ -211,10 +216,118 @@ fn damage(path: &Path) -> Option<String> {
     let file = path.is_file().then(|| File::open(path).ok()).flatten()?;
     let mut file = BufReader::new(file);
     let is_gzip = file.fill_buf().is_ok_and(|start| start.starts_with(&GZIP_MAGIC));
-    let checked = is_gzip.then(|| io::copy(&mut gzip::Members::new(file), &mut io::sink()))?;
+    let checked = is_gzip.then(|| io::copy(&mut GzipMembers::new(file), &mut io::sink()))?;
     checked.err().filter(|error| error.kind() == io::ErrorKind::InvalidData).map(|error| error.to_string())
 }
 
 fn invalid(reason: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason.into())
+}
+
+/// Reads all members of a gzip file as one text, and distinguishes truncated from damaged files. Nothing may be read after an error.
+///
+/// `flate2` reports a missing end as `UnexpectedEof` and all other errors as `InvalidInput`. Two cases need additional code: its
+/// `MultiGzDecoder` reports zero bytes after the last member (from tapes and disk images) as an invalid or truncated member, and
+/// damage near the end of the data can look like a missing end.
+struct GzipMembers<R> {
+    /// `None` after the last member.
+    member: Option<GzDecoder<Tail<R>>>,
+    /// The unpacked bytes of the current member.
+    length: u64,
+}
+
+impl<R: BufRead> GzipMembers<R> {
+    fn new(input: R) -> Self {
+        Self { member: Some(GzDecoder::new(Tail { input, last: [0; 4] })), length: 0 }
+    }
+
+    /// Starts the next member after the end of one.
+    fn next_member(&mut self) -> io::Result<()> {
+        let Some(mut input) = self.member.take().map(|member| member.into_inner().input) else {
+            return Ok(());
+        };
+        while let Some(byte) = uninterrupted(|| Ok(input.fill_buf()?.first().copied()))? {
+            match byte {
+                0 => input.consume(1),
+                _ if byte == GZIP_MAGIC[0] => {
+                    *self = Self::new(input);
+                    break;
+                }
+                _ => return Err(damaged("uncompressed data follows the compressed data")),
+            }
+        }
+        Ok(())
+    }
+
+    /// Distinguishes damage from a missing end.
+    fn classified(&self, error: io::Error) -> io::Error {
+        match error.kind() {
+            io::ErrorKind::InvalidInput => damaged(&error.to_string()),
+            // Only errors within the compressed data have a message.
+            io::ErrorKind::UnexpectedEof if error.get_ref().is_some() && self.has_end() => {
+                damaged("the compressed data is invalid")
+            }
+            _ => error,
+        }
+    }
+
+    /// Whether the last bytes of the file are the length of its content, as in a complete file.
+    fn has_end(&self) -> bool {
+        let last = self.member.as_ref().map_or([0; 4], |member| member.get_ref().last);
+        let recorded = u64::from(u32::from_le_bytes(last));
+        let unpacked = self.length & u64::from(u32::MAX);
+        unpacked > 0 && recorded.abs_diff(unpacked) <= LENGTH_TOLERANCE_BYTES && recorded >= unpacked / 2
+    }
+}
+
+impl<R: BufRead> Read for GzipMembers<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = buffer.len().min(GZIP_CHUNK_BYTES);
+        let buffer = &mut buffer[..length];
+        while let Some(member) = &mut self.member {
+            let read = member.read(buffer).map_err(|error| self.classified(error));
+            match read? {
+                0 if !buffer.is_empty() => self.next_member()?,
+                read => {
+                    self.length += read as u64;
+                    return Ok(read);
+                }
+            }
+        }
+        Ok(0)
+    }
+}
+
+fn damaged(reason: &str) -> io::Error {
+    invalid(format!("the gzip file is damaged ({reason}); copy it again from its source"))
+}
+
+/// Forwards reads, and stores the last four bytes.
+struct Tail<R> {
+    input: R,
+    last: [u8; 4],
+}
+
+impl<R: BufRead> Read for Tail<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let read = self.fill_buf()?.read(buffer)?;
+        self.consume(read);
+        Ok(read)
+    }
+}
+
+impl<R: BufRead> BufRead for Tail<R> {
+    fn fill_buf(&mut self) -> io::Result<&[u8]> {
+        self.input.fill_buf()
+    }
+
+    fn consume(&mut self, amount: usize) {
+        // The consumed bytes are in the buffer, so this does not read and cannot fail.
+        let buffered = if amount > 0 { self.input.fill_buf().unwrap_or_default() } else { &[] };
+        for byte in &buffered[amount.saturating_sub(4)..amount] {
+            self.last.rotate_left(1);
+            self.last[3] = *byte;
+        }
+        self.input.consume(amount);
+    }
 }

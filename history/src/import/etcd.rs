@@ -28,10 +28,10 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::complete::{CompleteOperations, Origin, check_number, incomplete};
 use super::json::Objects;
 use super::order::Ordered;
 use super::source::Source;
+use super::{CompleteOperations, Origin, check_number, incomplete};
 use crate::sorting::sort_by_key;
 use crate::stop::Stop;
 use crate::{Event, EventKind, Nanos, Process, ReadError, open_input};

@@ -1,17 +1,32 @@
-//! Converts records of Jepsen's family of formats to events.
+//! Reads the events of Jepsen's family of formats.
 //!
-//! Assigns index and time, splits `[key value]` tuples, and determines the results of completions. The documentation of [`super`]
-//! has the rules. [`crate::timeline`] determines the order of the events.
+//! A [`Stream`] has the records of a file. [`Records`] detects independent keys. Its [`Interpreter`] assigns index and time, splits
+//! `[key value]` tuples, and determines the results of completions. The documentation of [`super`] has the rules.
+//! [`crate::timeline`] determines the order of the events.
 
 pub(super) mod log;
 pub(super) mod workloads;
 
+use std::collections::VecDeque;
+
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 
+use super::edn::Forms;
+use super::json::Objects;
 use super::key_text;
-use super::record::{Marks, Record};
-use crate::{Event, EventKind, Nanos, Process, stamp};
+use super::record::{Fields, Marks, Record, record};
+use super::table::Table;
+use crate::stop::{Next, Stop, until_truncation};
+use crate::{Event, EventKind, Nanos, Process, Truncation, stamp};
+use log::LogLines;
+use workloads::Workloads;
+
+/// The maximum number of records that are examined to detect independent keys.
+const EXAMINED_RECORDS: usize = 256;
+/// Why a truncated file cannot be read from the end: later operations may have observed the missing ones.
+pub(super) const OLDEST_MISSING: &str =
+    "the newest lines are first, so the oldest operations are missing. If none is, add a line break";
 
 /// Functions whose result is never their argument. A completion that repeats the argument has no result.
 const ECHOING: [&str; 10] =
@@ -19,6 +34,126 @@ const ECHOING: [&str; 10] =
 
 /// Functions without an argument.
 const WITHOUT_ARGUMENT: [&str; 6] = ["read", "get", "dequeue", "pop", "acquire", "release"];
+
+/// The records of a file.
+pub(super) enum Stream {
+    Edn(Forms),
+    Json(Objects),
+    Log(LogLines),
+    Table(Box<Table>),
+    /// A file whose newest lines are first, and all its records.
+    Reversed(Box<Self>, Vec<(u64, Option<Record>)>),
+}
+
+impl Stream {
+    /// Reads all records, to return the last one first.
+    pub(super) fn reversed(mut self) -> Result<Self, Stop> {
+        let records = std::iter::from_fn(|| self.next().transpose());
+        let records = records.collect::<Result<_, _>>().map_err(|stop| stop.needing_all(OLDEST_MISSING))?;
+        Ok(Self::Reversed(Box::new(self), records))
+    }
+
+    pub(super) fn table(&self) -> Option<&Table> {
+        match self {
+            Self::Table(table) => Some(table),
+            Self::Reversed(stream, _) => stream.table(),
+            _ => None,
+        }
+    }
+
+    /// The next record; `None` if it is not of a client.
+    fn next(&mut self) -> Next<Option<Record>> {
+        let next = match self {
+            Self::Edn(forms) => {
+                forms.next_map()?.map(|(line, map)| (line, Fields::of(map).and_then(|map| record(line, map))))
+            }
+            Self::Json(objects) => {
+                objects.next_exact(Fields::is_rounded)?.map(|(line, map)| (line, record(line, map)))
+            }
+            Self::Log(lines) => return lines.next(),
+            Self::Table(table) => return table.next(),
+            Self::Reversed(_, records) => return Ok(records.pop()),
+        };
+        next.map(|(line, record)| Ok((line, record.map_err(Stop::at(line))?))).transpose()
+    }
+}
+
+/// Converts the records of a stream to events.
+#[derive(Default)]
+pub(super) struct Records {
+    workloads: Workloads,
+    is_porcupine: bool,
+    /// The records that were read to detect independent keys.
+    held: VecDeque<Record>,
+    pub(super) interpreter: Interpreter,
+    /// Whether it was detected, and not specified, that keys are independent or not.
+    is_detected: bool,
+    pub(super) truncation: Option<Truncation>,
+    pub(super) skipped: u64,
+    /// Whether an event so far had a timestamp.
+    pub(super) has_times: bool,
+    /// Whether shakedown exported the file.
+    pub(super) is_exported: bool,
+    /// The number of operations that were not successful and may have taken effect.
+    pub(super) unsuccessful: u64,
+}
+
+impl Records {
+    /// Reads records until it is known whether keys are independent.
+    pub(super) fn new(
+        stream: &mut Stream,
+        independent: Option<bool>,
+        is_porcupine: bool,
+    ) -> Result<Self, Stop> {
+        let mut records = Self { is_porcupine, ..Self::default() };
+        let mut known = independent;
+        while let Some(record) = records.read(stream)? {
+            known = known.or(shows_independence(&record));
+            records.held.push_back(record);
+            if known.is_some() || records.held.len() == EXAMINED_RECORDS {
+                break;
+            }
+        }
+        // Only files that shakedown exported have this field, in the first event.
+        records.is_exported = records.held.front().is_some_and(|first| first.marks.independent.is_some());
+        records.is_detected = independent.is_none() && !records.is_exported;
+        records.interpreter.independent = known.unwrap_or(false);
+        Ok(records)
+    }
+
+    pub(super) fn next_event(&mut self, stream: &mut Stream) -> Next<Event> {
+        let next = if self.held.is_empty() { self.read(stream)? } else { self.held.pop_front() };
+        let Some(record) = next else { return Ok(None) };
+        let line = record.line;
+        self.has_times |= record.event.time.0 > 0;
+        self.unsuccessful += u64::from(record.marks.is_unsuccessful);
+        // A wrong interpretation of keys and values could turn a valid history into a violation.
+        if self.is_detected && shows_independence(&record) == Some(!self.interpreter.independent) {
+            let reason = "it is ambiguous whether values are `[key value]`, because this operation contradicts the previous ones; \
+                          set `independent` to true or false";
+            return Err(Stop::Invalid(line, reason.into()));
+        }
+        Ok(Some((line, self.interpreter.event(record).map_err(Stop::at(line))?)))
+    }
+
+    /// Reads the next record of a client.
+    fn read(&mut self, stream: &mut Stream) -> Result<Option<Record>, Stop> {
+        while self.truncation.is_none()
+            && let Some((line, record)) = until_truncation(stream.next(), &mut self.truncation)?
+        {
+            if let Some(mut record) = record
+                && self.workloads.translate(&mut record.event)
+            {
+                if self.is_porcupine {
+                    self.workloads.translate_porcupine(&mut record.event).map_err(Stop::at(line))?;
+                }
+                return Ok(Some(record));
+            }
+            self.skipped += 1;
+        }
+        Ok(None)
+    }
+}
 
 struct Open {
     key: Option<String>,
@@ -30,7 +165,7 @@ struct Open {
 #[derive(Default)]
 pub(super) struct Interpreter {
     /// Whether all values are `[key value]` tuples.
-    pub(super) independent: bool,
+    independent: bool,
     /// Whether all records have an index, and each is larger than the previous one.
     pub(super) has_continuous_indices: bool,
     /// Whether a last value that may be incomplete is unknown.
@@ -53,7 +188,7 @@ pub(super) struct Interpreter {
 }
 
 impl Interpreter {
-    pub(super) fn event(&mut self, record: Record) -> Result<Event, String> {
+    fn event(&mut self, record: Record) -> Result<Event, String> {
         let Record { line, mut event, has_index, has_time, marks } = record;
         if self.count == 0 {
             (self.has_times, self.has_indices, self.has_continuous_indices) =
@@ -209,7 +344,7 @@ pub(super) fn observation(
 }
 
 /// Whether all values are `[key value]` tuples, according to an invocation; `None` if it is ambiguous.
-pub(super) fn shows_independence(Record { event, marks, .. }: &Record) -> Option<bool> {
+fn shows_independence(Record { event, marks, .. }: &Record) -> Option<bool> {
     match (event.f.as_str(), event.value.as_array().map_or(&[][..], Vec::as_slice)) {
         _ if marks.independent.is_some() => marks.independent,
         _ if event.key.is_some() => Some(false),
@@ -229,7 +364,7 @@ mod tests {
     use super::*;
 
     fn record_of(operation: Value) -> Record {
-        crate::import::record::record(1, serde_json::from_value(operation).unwrap()).unwrap().unwrap()
+        record(1, serde_json::from_value(operation).unwrap()).unwrap().unwrap()
     }
 
     /// The index and the time of every event, from the recorded ones.

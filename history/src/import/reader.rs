@@ -3,16 +3,15 @@
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use super::complete::{CompleteOperations, Origin};
 use super::detect::Start;
 use super::edn::Forms;
 use super::jepsen::log::LogLines;
+use super::jepsen::{OLDEST_MISSING, Records, Stream};
 use super::json::Objects;
 use super::lines::Times;
-use super::records::{OLDEST_MISSING, Records, Stream};
 use super::source::Source;
 use super::table::{Table, cas_results};
-use super::{Format, adopt_completions, etcd, sessions};
+use super::{CompleteOperations, Format, Origin, adopt_completions, etcd, sessions};
 use crate::input::cause;
 use crate::interned::InternedEvent;
 use crate::lines::Lines;

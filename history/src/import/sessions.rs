@@ -26,8 +26,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::complete::{CompleteOperations, check_number};
-use super::{FORM_LIMIT_BYTES, Format, line_breaks, shortened};
+use super::{CompleteOperations, FORM_LIMIT_BYTES, Format, check_number, line_breaks, shortened};
 use crate::lines::Lines;
 use crate::stop::Stop;
 use crate::{Event, EventKind, Nanos, Process};
