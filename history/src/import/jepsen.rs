@@ -64,11 +64,9 @@ impl Stream {
     /// The next record; `None` if it is not of a client.
     fn next(&mut self) -> Next<Option<Record>> {
         let next = match self {
-            Self::Edn(forms) => {
-                forms.next_map()?.map(|(line, map)| (line, Fields::of(map).and_then(|map| record(line, map))))
-            }
+            Self::Edn(forms) => forms.next_map()?.map(|(line, map)| (line, Fields::of(map).and_then(record))),
             Self::Json(objects) => {
-                objects.next_exact(Fields::is_rounded)?.map(|(line, map)| (line, record(line, map)))
+                objects.next_exact(Fields::is_rounded)?.map(|(line, map)| (line, record(map)))
             }
             Self::Log(lines) => return lines.next(),
             Self::Table(table) => return table.next(),
@@ -84,7 +82,7 @@ pub(super) struct Records {
     workloads: Workloads,
     is_porcupine: bool,
     /// The records that were read to detect independent keys.
-    held: VecDeque<Record>,
+    held: VecDeque<(u64, Record)>,
     pub(super) interpreter: Interpreter,
     /// Whether it was detected, and not specified, that keys are independent or not.
     is_detected: bool,
@@ -96,6 +94,8 @@ pub(super) struct Records {
     pub(super) is_exported: bool,
     /// The number of operations that were not successful and may have taken effect.
     pub(super) unsuccessful: u64,
+    /// The columns of a table, or the fields of JSON objects, that have no meaning.
+    pub(super) unused: Vec<String>,
 }
 
 impl Records {
@@ -107,15 +107,16 @@ impl Records {
     ) -> Result<Self, Stop> {
         let mut records = Self { is_porcupine, ..Self::default() };
         let mut known = independent;
-        while let Some(record) = records.read(stream)? {
+        while let Some((line, record)) = records.read(stream)? {
             known = known.or(shows_independence(&record));
-            records.held.push_back(record);
+            records.held.push_back((line, record));
             if known.is_some() || records.held.len() == EXAMINED_RECORDS {
                 break;
             }
         }
         // Only files that shakedown exported have this field, in the first event.
-        records.is_exported = records.held.front().is_some_and(|first| first.marks.independent.is_some());
+        records.is_exported =
+            records.held.front().is_some_and(|(_, first)| first.marks.independent.is_some());
         records.is_detected = independent.is_none() && !records.is_exported;
         records.interpreter.independent = known.unwrap_or(false);
         Ok(records)
@@ -123,8 +124,7 @@ impl Records {
 
     pub(super) fn next_event(&mut self, stream: &mut Stream) -> Next<Event> {
         let next = if self.held.is_empty() { self.read(stream)? } else { self.held.pop_front() };
-        let Some(record) = next else { return Ok(None) };
-        let line = record.line;
+        let Some((line, record)) = next else { return Ok(None) };
         self.has_times |= record.event.time.0 > 0;
         self.unsuccessful += u64::from(record.marks.is_unsuccessful);
         // A wrong interpretation of keys and values could turn a valid history into a violation.
@@ -133,11 +133,11 @@ impl Records {
                           set `independent` to true or false";
             return Err(Stop::Invalid(line, reason.into()));
         }
-        Ok(Some((line, self.interpreter.event(record).map_err(Stop::at(line))?)))
+        Ok(Some((line, self.interpreter.event(line, record).map_err(Stop::at(line))?)))
     }
 
     /// Reads the next record of a client.
-    fn read(&mut self, stream: &mut Stream) -> Result<Option<Record>, Stop> {
+    fn read(&mut self, stream: &mut Stream) -> Next<Record> {
         while self.truncation.is_none()
             && let Some((line, record)) = until_truncation(stream.next(), &mut self.truncation)?
         {
@@ -147,7 +147,7 @@ impl Records {
                 if self.is_porcupine {
                     self.workloads.translate_porcupine(&mut record.event).map_err(Stop::at(line))?;
                 }
-                return Ok(Some(record));
+                return Ok(Some((line, record)));
             }
             self.skipped += 1;
         }
@@ -188,8 +188,8 @@ pub(super) struct Interpreter {
 }
 
 impl Interpreter {
-    fn event(&mut self, record: Record) -> Result<Event, String> {
-        let Record { line, mut event, has_index, has_time, marks } = record;
+    fn event(&mut self, line: u64, record: Record) -> Result<Event, String> {
+        let Record { mut event, has_index, has_time, marks } = record;
         if self.count == 0 {
             (self.has_times, self.has_indices, self.has_continuous_indices) =
                 (has_time, has_index, has_index);
@@ -364,7 +364,7 @@ mod tests {
     use super::*;
 
     fn record_of(operation: Value) -> Record {
-        record(1, serde_json::from_value(operation).unwrap()).unwrap().unwrap()
+        record(serde_json::from_value(operation).unwrap()).unwrap().unwrap()
     }
 
     /// The index and the time of every event, from the recorded ones.
@@ -372,7 +372,7 @@ mod tests {
         let mut interpreter = Interpreter::default();
         let record =
             |&(index, time)| record_of(json!({"index": index, "time": time, "type": "ok", "f": "f"}));
-        let events = recorded.iter().map(|place| interpreter.event(record(place)));
+        let events = recorded.iter().map(|place| interpreter.event(1, record(place)));
         events.map(|event| event.map(|event| (event.index, event.time.0 as i64))).collect()
     }
 

@@ -90,8 +90,6 @@ pub struct EventReader {
     choices: Choices,
     doubts: Doubts,
     times: Times,
-    /// The fields of JSON objects that are not used.
-    unused: Vec<String>,
 }
 
 enum Inner {
@@ -104,6 +102,7 @@ impl Inner {
     /// Opens a file of sessions, or one of Jepsen's family of formats.
     fn open(start: Start, format: Format, independent: Option<bool>, choices: Choices) -> Result<Self, Stop> {
         let has_rows = format == Format::ElleJson && start.has_rows();
+        let unused = if format == Format::ElleJson { start.unused_fields() } else { Vec::new() };
         let input = start.input.ok_or_else(|| Stop::Io(ErrorKind::IsADirectory.into()))?;
         let stream = match format {
             Format::Plume | Format::Dbcop => {
@@ -118,6 +117,7 @@ impl Inner {
         let mut stream = if choices.is_newest_first { stream.reversed()? } else { stream };
         let mut records = Records::new(&mut stream, independent, format == Format::PorcupineKv)?;
         records.interpreter.is_cut = choices.is_cut;
+        records.unused = stream.table().map_or(unused, |table| table.columns.unused.clone());
         Ok(Self::Records(Box::new(records), stream))
     }
 
@@ -183,7 +183,6 @@ impl EventReader {
         }
         let is_etcd = format == Format::EtcdOperations;
         let files = if is_etcd { etcd::files(path).map_err(in_file)? } else { vec![path.to_owned()] };
-        let unused = if format == Format::ElleJson { start.unused_fields() } else { Vec::new() };
         let inner = match start.input {
             input if is_etcd => Inner::Complete(etcd::read(&files, input).map_err(cause)?),
             Some(input) if format == Format::Jsonl && !choices.is_newest_first => {
@@ -194,19 +193,7 @@ impl EventReader {
         let (header, doubts) = (inner.header(format), Doubts::default());
         let timeline = Timeline::of_header(header.as_ref(), order.unwrap_or(Order::Lines));
         let times = Times::new((!inner.is_sorted()).then_some(timeline));
-        Ok(Self {
-            files,
-            origin: (0, 1),
-            header,
-            format,
-            inner,
-            options,
-            order,
-            choices,
-            doubts,
-            times,
-            unused,
-        })
+        Ok(Self { files, origin: (0, 1), header, format, inner, options, order, choices, doubts, times })
     }
 
     /// Reads a complete file to detect what determines the order of its events.
@@ -394,8 +381,7 @@ impl EventReader {
 
     /// The names of the columns of a table, or of the fields of JSON objects, that are not used.
     pub fn unused_columns(&self) -> &[String] {
-        let Inner::Records(_, stream) = &self.inner else { return &[] };
-        stream.table().map_or(&self.unused, |table| &table.columns.unused)
+        if let Inner::Records(records, _) = &self.inner { &records.unused } else { &[] }
     }
 
     /// The relation between the lines and timestamps so far.

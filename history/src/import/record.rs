@@ -13,7 +13,6 @@ use crate::{Event, EventKind, Nanos, NodeId, Process, canonical, stamp};
 /// An event of a client, as recorded in the file.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Record {
-    pub(super) line: u64,
     /// Its index and its time are 0 if the record has none.
     pub(super) event: Event,
     pub(super) has_index: bool,
@@ -129,7 +128,7 @@ impl Fields {
 }
 
 /// The record of an operation map; `None` if it is not an event of a client.
-pub(super) fn record(line: u64, fields: Fields) -> Result<Option<Record>, String> {
+pub(super) fn record(fields: Fields) -> Result<Option<Record>, String> {
     let is_info = fields.kind.as_str().is_some_and(|kind| kind.eq_ignore_ascii_case("info"));
     let names = [fields.process, fields.client, fields.worker];
     let name = names.into_iter().find(|name| !name.is_null()).unwrap_or_default();
@@ -162,7 +161,7 @@ pub(super) fn record(line: u64, fields: Fields) -> Result<Option<Record>, String
         is_anonymous: name.is_null(),
         ..Marks::default()
     };
-    Ok(Some(Record { line, event, has_index: index.is_some(), has_time: time.is_some(), marks }))
+    Ok(Some(Record { event, has_index: index.is_some(), has_time: time.is_some(), marks }))
 }
 
 /// The index or the time in a field, if it has one of the `forms` that `parse` reads. In Jepsen, -1 means that there is none.
@@ -242,7 +241,7 @@ mod tests {
     use super::*;
 
     fn record_of(value: Value) -> Result<Option<Record>, String> {
-        record(8, serde_json::from_value(value).unwrap())
+        record(serde_json::from_value(value).unwrap())
     }
 
     #[test]
@@ -252,7 +251,7 @@ mod tests {
         let record = record_of(value).unwrap().unwrap();
         let expected = json!({"index": 4, "time": 9, "type": "info", "process": 3, "f": "write", "value": [1, 2],
             "error": "[\"timeout\",5]", "node": "n1", "final": true});
-        assert_eq!((record.line, json!(record.event)), (8, expected));
+        assert_eq!(json!(record.event), expected);
     }
 
     #[test]

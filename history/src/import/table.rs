@@ -54,7 +54,7 @@ pub(super) struct Table {
     /// The last line, if it has no line break and its last cell has a value or an end that may be incomplete.
     pub(super) cut: Option<u64>,
     /// The events of complete operations, sorted by time.
-    sorted: Ordered<Record>,
+    sorted: Ordered<(u64, Record)>,
 }
 
 impl Table {
@@ -92,7 +92,7 @@ impl Table {
     /// The next event; `None` for a row that is not a client's.
     pub(super) fn next(&mut self) -> Next<Option<Record>> {
         if self.is_sorted() {
-            return Ok(self.sorted.pop().map(|record| (record.line, Some(record))));
+            return Ok(self.sorted.pop().map(|(line, record)| (line, Some(record))));
         }
         let Some((line, mut cells)) = self.next_row()? else { return Ok(None) };
         self.columns.outcomes.learn(&cells);
@@ -116,7 +116,7 @@ impl Table {
         let is_result = kind != EventKind::Invoke && !observed.is_null();
         let value = if is_result { observed } else { self.argument(cells)? };
         let time = self.columns.time(cells, Column::Time)?;
-        let mut event = self.event(line, cells, (kind, said), value, time)?;
+        let mut event = self.event(cells, (kind, said), value, time)?;
         if let Some(record) = event.as_mut().filter(|_| self.cut == Some(line)) {
             if kind == EventKind::Invoke {
                 return Err("its argument may be incomplete".into());
@@ -214,7 +214,6 @@ impl Table {
     /// The record of an event. `None` if it is not of a client.
     fn event(
         &mut self,
-        line: u64,
         cells: &Cells,
         (kind, said): (EventKind, Said),
         value: Value,
@@ -240,7 +239,7 @@ impl Table {
         let (index, time, f) = (index.unwrap_or(0), Nanos(time.unwrap_or(0)), function_of(function, &value));
         let (node, error) = (text(Column::Node).map(NodeId), text(Column::Error));
         let event = Event { index, time, kind, process, node, f, key, value, error, ..Event::default() };
-        Ok(Some(Record { line, event, has_index, has_time, marks }))
+        Ok(Some(Record { event, has_index, has_time, marks }))
     }
 
     /// Reads all rows if they are complete operations, and sorts their events by time.
@@ -270,7 +269,7 @@ impl Table {
         timed.sort_by_key(|((start, _), ..)| *start);
         for (span, line, cells) in timed {
             for record in self.operation(line, &cells, span).map_err(Stop::at(line))? {
-                self.sorted.push(record.event.time, record.event.kind, record.event.process, record);
+                self.sorted.push(record.event.time, record.event.kind, record.event.process, (line, record));
             }
         }
         Ok(self)
@@ -290,7 +289,7 @@ impl Table {
         let argument = if is_known { self.argument(cells)? } else { Value::Null };
         // A time of 0 would mean that there is none.
         let at = |time: u64| Some(time.saturating_add(1));
-        let invocation = self.event(line, cells, (EventKind::Invoke, Said::Ok), argument, at(start))?;
+        let invocation = self.event(cells, (EventKind::Invoke, Said::Ok), argument, at(start))?;
         let Some(mut invocation) = invocation else { return Ok(Vec::new()) };
         let f = invocation.event.f.as_str();
         let observed = match self.value(cells, Column::Output)? {
@@ -304,7 +303,7 @@ impl Table {
             Some(Column::Value | Column::Output) => (EventKind::Info, Said::Ok),
             _ => self.ending(cells, end.is_some())?,
         };
-        let completion = self.event(line, cells, ending, observed, at(end.unwrap_or(start)))?;
+        let completion = self.event(cells, ending, observed, at(end.unwrap_or(start)))?;
         if end == Some(LATEST) {
             self.clients.retire(&cells.text(Column::Process));
         }

@@ -64,7 +64,7 @@ impl LogLines {
             );
             return Err(Stop::Invalid(line, reason));
         }
-        let mut record = Record { line, event, ..Record::default() };
+        let mut record = Record { event, ..Record::default() };
         let is_open = matches!(record.event.value, Value::Number(_) | Value::String(_));
         record.marks.may_be_cut = is_open && !text.ends_with(['\n', '"']);
         Ok(Some((line, Some(record))))
