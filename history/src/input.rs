@@ -31,19 +31,18 @@ const LENGTH_TOLERANCE_BYTES: u64 = 64 << 10;
 /// How much is unpacked at a time. If the data is damaged, what was unpacked in the same call is lost.
 const GZIP_CHUNK_BYTES: usize = 8 << 10;
 
-/// The first bytes of files that have to be converted before they can be read, what they are, and how to convert them.
-const OTHERS: [(&[u8], &str, &str); 7] = [
-    (b"PK\x03\x04", "a zip archive or a workbook", "unpack it with `unzip`, or save the sheet as CSV"),
-    (b"\xd0\xcf\x11\xe0", "an Excel workbook", "save the sheet as CSV"),
-    (b"\xfd7zXZ\0", "compressed with xz", "unpack it with `xz --decompress --keep`"),
-    (b"\x28\xb5\x2f\xfd", "compressed with zstd", "unpack it with `zstd --decompress`"),
-    (b"BZh", "compressed with bzip2", "unpack it with `bunzip2 --keep`"),
-    (b"7z\xbc\xaf\x27\x1c", "a 7z archive", "unpack it with `7z x`"),
-    (b"SQLite format 3", "an SQLite database", "export the table as CSV"),
+/// Files that have to be converted before they can be read: the position and the bytes that identify them, what they are, and how
+/// to convert them.
+const OTHERS: [(usize, &[u8], &str, &str); 8] = [
+    (257, b"ustar", "a tar archive", "unpack it with `tar --extract --file`, and check the history in it"),
+    (0, b"PK\x03\x04", "a zip archive or a workbook", "unpack it with `unzip`, or save the sheet as CSV"),
+    (0, b"\xd0\xcf\x11\xe0", "an Excel workbook", "save the sheet as CSV"),
+    (0, b"\xfd7zXZ\0", "compressed with xz", "unpack it with `xz --decompress --keep`"),
+    (0, b"\x28\xb5\x2f\xfd", "compressed with zstd", "unpack it with `zstd --decompress`"),
+    (0, b"BZh", "compressed with bzip2", "unpack it with `bunzip2 --keep`"),
+    (0, b"7z\xbc\xaf\x27\x1c", "a 7z archive", "unpack it with `7z x`"),
+    (0, b"SQLite format 3", "an SQLite database", "export the table as CSV"),
 ];
-
-/// The position and the text that identify a tar archive.
-const TAR: (usize, &[u8]) = (257, b"ustar");
 
 /// Opens a file, plain or gzip, as UTF-8 text.
 ///
@@ -68,14 +67,9 @@ fn open(path: &Path) -> io::Result<Box<dyn BufRead>> {
 
 /// Rejects archives and other compressed files with the way to unpack them.
 fn refuse_other(start: &[u8]) -> io::Result<()> {
-    let (at, mark) = TAR;
-    if start.get(at..).is_some_and(|rest| rest.starts_with(mark)) {
-        return Err(invalid(
-            "the file is a tar archive; unpack it with `tar --extract --file`, and check the history in it",
-        ));
-    }
-    match OTHERS.iter().find(|(magic, ..)| start.starts_with(magic)) {
-        Some((_, what, way)) => Err(invalid(format!("the file is {what}; {way}"))),
+    let has = |at: usize, magic| start.get(at..).is_some_and(|rest| rest.starts_with(magic));
+    match OTHERS.iter().find(|(at, magic, ..)| has(*at, magic)) {
+        Some((.., what, way)) => Err(invalid(format!("the file is {what}; {way}"))),
         None => Ok(()),
     }
 }
@@ -285,8 +279,7 @@ impl<R: BufRead> Read for GzipMembers<R> {
         let length = buffer.len().min(GZIP_CHUNK_BYTES);
         let buffer = &mut buffer[..length];
         while let Some(member) = &mut self.member {
-            let read = member.read(buffer).map_err(|error| self.classified(error));
-            match read? {
+            match member.read(buffer).map_err(|error| self.classified(error))? {
                 0 if !buffer.is_empty() => self.next_member()?,
                 read => {
                     self.length += read as u64;

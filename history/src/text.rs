@@ -64,12 +64,8 @@ fn tail(mut log: &File) -> Option<Vec<String>> {
     let text = String::from_utf8_lossy(&bytes);
     let lines: Vec<&str> =
         text.lines().skip(usize::from(start > 0)).filter(|line| !line.trim().is_empty()).collect();
-    Some(
-        lines[lines.len().saturating_sub(TAIL_LINES)..]
-            .iter()
-            .map(|line| shortened(line, QUOTED_CHARS))
-            .collect(),
-    )
+    let last = &lines[lines.len().saturating_sub(TAIL_LINES)..];
+    Some(last.iter().map(|line| shortened(line, QUOTED_CHARS)).collect())
 }
 
 /// The end of a command's output, in one line.

@@ -133,10 +133,7 @@ impl Timeline {
 
     /// The time that [`Self::place`] assigns.
     pub(crate) fn time_of(&mut self, event: Moment) -> Nanos {
-        let own = match self.rule {
-            Rule::Recorded => event.time.0,
-            _ => stamp::among(event.time.0, self.detector.span.previous),
-        };
+        let own = stamp::among(event.time.0, self.detector.span.previous);
         if self.is_monotonic && !event.is_invocation() && self.detector.goes_back(event) {
             return event.time;
         }

@@ -6,7 +6,6 @@
 //! A long list is nearly always an earlier one with something appended. Both then share their memory: a list that continues
 //! another one is written behind it, into the room that was left there.
 
-use std::fmt;
 use std::ops::Range;
 
 use rustc_hash::FxHashMap;
@@ -110,7 +109,8 @@ fn constant(value: &Value) -> Option<ValueId> {
 }
 
 /// The interned values of a history.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Values {{ entries: {}, .. }}", entries.len())]
 pub struct Values {
     entries: Vec<Entry>,
     /// The ids and lengths of very long entries, in ascending order.
@@ -414,12 +414,6 @@ impl Values {
     #[inline]
     fn kind(&self, id: ValueId) -> Option<Kind> {
         self.entries.get(id.0 as usize).map(|entry| entry.kind())
-    }
-}
-
-impl fmt::Debug for Values {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Values").field("entries", &self.entries.len()).finish_non_exhaustive()
     }
 }
 

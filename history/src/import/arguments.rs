@@ -102,9 +102,8 @@ impl Adoption<'_> {
     fn observe(&mut self, family: &Family) -> Option<()> {
         let operations = &*self.operations;
         let (values, observers) = (operations.values(), ids(operations, family.observers));
-        for at in
-            operations.with_outcome(Outcome::Ok).filter(|at| observers.contains(&operations.function(*at)))
-        {
+        let is_observer = |at: &usize| observers.contains(&operations.function(*at));
+        for at in operations.with_outcome(Outcome::Ok).filter(is_observer) {
             let output = operations.output(at);
             let Some(ret) = operations.ret(at).filter(|_| !output.is_absent()) else { continue };
             let list = values.list(output);

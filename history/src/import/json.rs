@@ -94,9 +94,8 @@ impl Objects {
                 return Err(self.source.error(format!("an object is nested deeper than {NESTING_LIMIT}")));
             }
             if values > FORM_LIMIT_VALUES {
-                return Err(self
-                    .source
-                    .error(format!("an object holds more than {FORM_LIMIT_VALUES} values")));
+                let reason = format!("an object holds more than {FORM_LIMIT_VALUES} values");
+                return Err(self.source.error(reason));
             }
             if depth == 0 {
                 return Ok(());

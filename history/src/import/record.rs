@@ -188,7 +188,7 @@ pub(super) fn process(value: &Value, is_info: bool) -> Result<Option<Process>, S
         }
         // Other names are errors. If they were clients, skipping them could turn a valid history into a violation.
         Value::String(name) if name == "nemesis" || is_info && is_word(name) => Ok(None),
-        Value::String(name) if name.parse::<u32>().is_ok() => Ok(name.parse().ok().map(Process)),
+        Value::String(name) if let Ok(id) = name.parse() => Ok(Some(Process(id))),
         other => Err(format!("process `{}` is not a number", shortened(&other.to_string()))),
     }
 }

@@ -182,10 +182,9 @@ impl Columns {
         }
         let has_duration = columns.has(Column::Duration);
         if columns.has(Column::End) || !columns.has(Column::Start) {
-            columns
-                .columns
-                .iter_mut()
-                .for_each(|known| _ = known.take_if(|(column, _)| *column == Column::Duration));
+            for known in &mut columns.columns {
+                known.take_if(|(column, _)| *column == Column::Duration);
+            }
         }
         columns.is_moment_unclear = has_duration && columns.has(Column::Time) && !columns.has(Column::Start);
         let unused =
