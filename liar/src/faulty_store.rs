@@ -213,7 +213,7 @@ impl FaultyStore {
 
 /// Writes to the node's log, for people who examine a run. Checkers do not read it.
 fn log(anomaly: Anomaly, request: &str) {
-    println!("{}: {request}", anomaly.name());
+    println!("{anomaly}: {request}");
 }
 
 #[cfg(test)]

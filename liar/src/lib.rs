@@ -28,7 +28,8 @@ use self::faulty_store::FaultyStore;
 
 /// What the server does wrong. A lock that is held twice and an identifier that is issued twice have no variant of their own:
 /// where locks and identifiers are built from keys, [`Anomaly::LostUpdate`] causes both.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[display(rename_all = "kebab-case")]
 pub enum Anomaly {
     /// A read returns an old value.
     StaleRead,
@@ -60,20 +61,6 @@ impl Anomaly {
         Self::WriteSkew,
         Self::PhantomEvent,
     ];
-
-    /// The name on the command line.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::StaleRead => "stale-read",
-            Self::LostWrite => "lost-write",
-            Self::Duplicate => "duplicate",
-            Self::Reordering => "reordering",
-            Self::DirtyRead => "dirty-read",
-            Self::LostUpdate => "lost-update",
-            Self::WriteSkew => "write-skew",
-            Self::PhantomEvent => "phantom-event",
-        }
-    }
 }
 
 /// Which anomaly the server produces, and how often.

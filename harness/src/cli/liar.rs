@@ -37,6 +37,6 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
 }
 
 fn anomaly(name: &str) -> Result<Anomaly, String> {
-    let found = Anomaly::ALL.into_iter().find(|anomaly| anomaly.name() == name);
-    found.ok_or_else(|| format!("choose one of {}", Anomaly::ALL.map(Anomaly::name).join(", ")))
+    let found = Anomaly::ALL.into_iter().find(|anomaly| anomaly.to_string() == name);
+    found.ok_or_else(|| format!("choose one of {}", Anomaly::ALL.map(|known| known.to_string()).join(", ")))
 }
