@@ -89,7 +89,6 @@ impl Operations {
         self.flags.push(Outcome::Info as u8 | if event.is_final { FINAL_BIT } else { 0 });
     }
 
-    /// Adds the completion of the operation at a position.
     pub(crate) fn complete(
         &mut self,
         at: usize,
@@ -104,7 +103,6 @@ impl Operations {
         self.flags[at] = self.flags[at] & FINAL_BIT | outcome as u8;
     }
 
-    /// Replaces the argument and the result of the operation at a position.
     pub(crate) fn replace_values(&mut self, at: usize, input: ValueId, output: ValueId) {
         (self.input[at], self.output[at]) = (input, output);
     }

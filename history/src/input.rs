@@ -23,7 +23,6 @@ const MARK_BYTES: u64 = 4;
 /// How much UTF-16 is converted at a time.
 const UTF16_CHUNK_BYTES: usize = 16 << 10;
 
-/// The first bytes of a gzip file.
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 /// A gzip file has its end if the length in the trailer differs from the unpacked length by at most this many bytes. In one of
 /// 30,000 truncated files the last bytes are such a number by chance.

@@ -13,7 +13,6 @@ use crate::stop::{INCOMPLETE_LINE, Next, Stop};
 /// How much is read at a time.
 const CHUNK_BYTES: usize = 64 << 10;
 
-/// The message for a line in another encoding.
 pub(crate) const NOT_UTF8: &str = "not UTF-8; save the file as UTF-8";
 
 pub(crate) struct Lines {
@@ -121,7 +120,6 @@ impl Lines {
     }
 }
 
-/// The message for a line that is longer than the limit.
 pub(crate) fn too_long() -> String {
     format!("line is longer than {LINE_LIMIT_BYTES} bytes")
 }

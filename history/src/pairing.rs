@@ -183,7 +183,6 @@ impl Pairing {
         Ok(at)
     }
 
-    /// Completes the operation at a position.
     fn end(&mut self, at: usize, event: &InternedEvent, outcome: Outcome, output: ValueId) {
         let is_known = outcome == Outcome::Ok || outcome == Outcome::Info && self.are_offsets(event, output);
         let output = if is_known { output } else { ValueId::ABSENT };

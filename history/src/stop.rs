@@ -11,7 +11,6 @@ use crate::{ReadError, Truncation};
 /// The next item of a file with its first line; `None` at the end.
 pub(crate) type Next<T> = Result<Option<(u64, T)>, Stop>;
 
-/// The reason for a truncation within a line.
 pub(crate) const INCOMPLETE_LINE: &str = "the last line is incomplete";
 
 #[derive(Debug)]

@@ -31,7 +31,6 @@ pub fn grouped(number: u64) -> String {
     }
 }
 
-/// The text with a capital letter at its beginning.
 pub fn capitalized(text: &str) -> String {
     let mut characters = text.chars();
     characters.next().map_or_else(String::new, |first| first.to_uppercase().chain(characters).collect())

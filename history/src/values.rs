@@ -58,7 +58,6 @@ impl ValueId {
     }
 }
 
-/// The type of a stored value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// `null`, `false`, `true`, a large number or a map, as JSON with sorted keys.

@@ -50,7 +50,6 @@ pub enum Anomaly {
 }
 
 impl Anomaly {
-    /// Every anomaly.
     pub const ALL: [Self; 8] = [
         Self::StaleRead,
         Self::LostWrite,
@@ -74,7 +73,6 @@ pub struct Injection {
     pub seed: u64,
 }
 
-/// The options of a node.
 #[derive(Debug, Clone)]
 pub struct Options {
     /// The address for clients.
@@ -83,7 +81,6 @@ pub struct Options {
     pub peer: SocketAddr,
     /// The address of the node that has the store; `None` for that node itself.
     pub store: Option<SocketAddr>,
-    /// What it does wrong.
     pub injection: Injection,
 }
 

@@ -34,7 +34,6 @@ const EXAMINED_BYTES: usize = 4 << 10;
 const BARE_RETURNS: &str =
     "the lines end with carriage returns only; convert them to line feeds, for example with `tr '\\r' '\\n'`";
 
-/// The start of a file.
 #[derive(Default)]
 pub(super) struct Start {
     bytes: Vec<u8>,

@@ -14,7 +14,6 @@ use crate::canonical::{decimal, order, ratio};
 use crate::file::PYTHON;
 use crate::stop::{Next, Stop};
 
-/// The keys and values of a map.
 pub(super) type Entries = Vec<(String, Value)>;
 
 enum Form {

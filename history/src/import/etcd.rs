@@ -36,8 +36,7 @@ use crate::sorting::sort_by_key;
 use crate::stop::Stop;
 use crate::{Event, EventKind, Nanos, Process, ReadError, open_input};
 
-/// The name of a client's file.
-const FILE_NAME: &str = "operations.json";
+const CLIENT_FILE: &str = "operations.json";
 /// The time to live that etcd's robustness tests request for every lease; it is not in the file.
 const LEASE_SECONDS: u64 = 7200;
 
@@ -97,12 +96,12 @@ fn client_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in std::fs::read_dir(directory)? {
         let client = entry?.path();
-        if is_client(&client) && client.join(FILE_NAME).is_file() {
-            files.push(client.join(FILE_NAME));
+        if is_client(&client) && client.join(CLIENT_FILE).is_file() {
+            files.push(client.join(CLIENT_FILE));
         }
     }
     if files.is_empty() {
-        let reason = format!("no client-*/{FILE_NAME} in this directory");
+        let reason = format!("no client-*/{CLIENT_FILE} in this directory");
         return Err(io::Error::new(io::ErrorKind::NotFound, reason));
     }
     sort_by_key(&mut files, |file| (file.as_os_str().len(), file.clone()));

@@ -32,7 +32,6 @@ pub(super) const OLDEST_MISSING: &str =
 const ECHOING: [&str; 10] =
     ["write", "put", "append", "delete", "add", "remove", "enqueue", "push", "acquire", "release"];
 
-/// Functions without an argument.
 const WITHOUT_ARGUMENT: [&str; 6] = ["read", "get", "dequeue", "pop", "acquire", "release"];
 
 /// The records of a file.

@@ -20,7 +20,6 @@ const MIN_STEP: Nanos = Nanos(1_000);
 pub(super) struct Times {
     /// Assigns times to events; `None` for formats that are already sorted.
     pub(super) timeline: Option<Timeline>,
-    /// The number of events.
     pub(super) events: u64,
     is_clock: bool,
     /// All distinct times in ascending order, with the line numbers that replace them, unless they are from a clock.

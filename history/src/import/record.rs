@@ -101,7 +101,6 @@ impl Fields {
         Self::default().field(name).is_some()
     }
 
-    /// The field with this name, if it is known.
     fn field(&mut self, name: &str) -> Option<&mut Value> {
         Some(match name {
             "process" => &mut self.process,

@@ -31,7 +31,6 @@ use crate::lines::Lines;
 use crate::stop::Stop;
 use crate::{Event, EventKind, Nanos, Process};
 
-/// A read or a write.
 struct Step {
     is_write: bool,
     key: Value,
@@ -155,7 +154,6 @@ fn is_dashes(line: &str) -> bool {
     !line.is_empty() && line.bytes().all(|byte| byte == b'-')
 }
 
-/// The transactions of one line.
 fn dbcop_line(text: &str, line: u64, session: Process) -> Result<Vec<Transaction>, String> {
     let (mut rest, mut transactions) = (text.trim_ascii(), Vec::new());
     while !rest.is_empty() {

@@ -20,7 +20,6 @@ use crate::{Event, EventKind, Process};
 /// The loggers of operations; `jepsen.print` since Jepsen 0.3.12.
 const LOGGERS: [&str; 2] = ["jepsen.util", "jepsen.print"];
 
-/// The types of operations.
 const TYPES: [&str; 4] = [":invoke", ":ok", ":fail", ":info"];
 
 pub(in crate::import) struct LogLines {
