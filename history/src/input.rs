@@ -32,8 +32,9 @@ const GZIP_CHUNK_BYTES: usize = 8 << 10;
 
 /// Files that have to be converted before they can be read: the position and the bytes that identify them, what they are, and how
 /// to convert them.
-const OTHERS: [(usize, &[u8], &str, &str); 8] = [
-    (257, b"ustar", "a tar archive", "unpack it with `tar --extract --file`, and check the history in it"),
+const OTHERS: [(usize, &[u8], &str, &str); 9] = [
+    (257, b"ustar\0", "a tar archive", UNTAR),
+    (257, b"ustar  \0", "a tar archive", UNTAR),
     (0, b"PK\x03\x04", "a zip archive or a workbook", "unpack it with `unzip`, or save the sheet as CSV"),
     (0, b"\xd0\xcf\x11\xe0", "an Excel workbook", "save the sheet as CSV"),
     (0, b"\xfd7zXZ\0", "compressed with xz", "unpack it with `xz --decompress --keep`"),
@@ -42,6 +43,7 @@ const OTHERS: [(usize, &[u8], &str, &str); 8] = [
     (0, b"7z\xbc\xaf\x27\x1c", "a 7z archive", "unpack it with `7z x`"),
     (0, b"SQLite format 3", "an SQLite database", "export the table as CSV"),
 ];
+const UNTAR: &str = "unpack it with `tar --extract --file`, and check the history in it";
 
 /// Opens a file, plain or gzip, as UTF-8 text.
 ///

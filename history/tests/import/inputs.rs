@@ -135,6 +135,16 @@ fn error_names_the_unsupported_encoding() {
 }
 
 #[test]
+fn text_with_the_word_of_a_tar_header_is_not_an_archive() {
+    let with_word = |end: &str| format!("{:<256}mustar{end}", "0 :invoke :write").into_bytes();
+    assert_eq!(read(&with_word("d\n")).unwrap().0[0].value, "mustard");
+    // The headers of POSIX and of GNU tar.
+    for end in ["\0", "  \0"] {
+        assert!(read(&with_word(end)).unwrap_err().contains("is a tar archive"), "{end:?}");
+    }
+}
+
+#[test]
 fn growing_file_may_have_a_byte_order_mark() {
     let bytes = utf16(EVENTS, u16::to_le_bytes);
     let path = temporary(&bytes[..1]);
