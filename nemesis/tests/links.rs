@@ -376,9 +376,9 @@ async fn message_faults_affect_message_probes_only() {
     ] {
         pair.links.impose(FAULT, &link, Rule { messages: odds, ..Rule::OPEN });
         let seen = probe().await;
-        assert_eq!(seen.lost > 0, odds.lost > 0, "{odds}: {seen:?}");
-        assert_eq!(seen.repeated > 0, odds.repeated > 0, "{odds}: {seen:?}");
-        assert_eq!(seen.reordered > 0, odds.swapped + odds.late > 0, "{odds}: {seen:?}");
+        assert_eq!(seen.lost > 0, odds.lost > 0, "{odds:?}: {seen:?}");
+        assert_eq!(seen.repeated > 0, odds.repeated > 0, "{odds:?}: {seen:?}");
+        assert_eq!(seen.reordered > 0, odds.swapped + odds.late > 0, "{odds:?}: {seen:?}");
         assert!(seen.slowest >= Some(odds.late_by));
         for _ in 0..20 {
             assert!(pair.links.probe(&link, LIMIT).await.unwrap().is_some());

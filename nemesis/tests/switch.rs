@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use common::cluster::{TestHost, has_disks, has_role, has_switch, role_command, serve_peers};
 use common::{eventually, n, within};
-use nemesis::links::{ANY_PORT, FaultId, Noise, Rate, Rule, SeriesProbe};
+use nemesis::links::{ANY_PORT, FaultId, Noise, Rule, SeriesProbe};
 use nemesis::{Endpoint, Link, Links, Promises};
 use tokio::io::AsyncReadExt;
 
@@ -190,7 +190,7 @@ fn processor_time() -> Duration {
 #[tokio::test]
 async fn cut_stops_one_direction_until_it_is_lifted() {
     let Some(scene) = Scene::talking().await else { return };
-    for rule in [Rule::HOLD, noisy(Noise { loss: Rate::ALWAYS, ..Noise::NONE })] {
+    for rule in [Rule::HOLD, noisy(Noise { loss: 100, ..Noise::NONE })] {
         scene.links.impose(FAULT, &forth(), rule);
         assert_eq!(probe(&scene.links, &forth()).await.lost, PROBES);
         assert_eq!(probe(&scene.links, &forth().reversed()).await.lost, 0);
@@ -207,7 +207,7 @@ async fn cut_stops_one_direction_until_it_is_lifted() {
 async fn packets_are_lost_duplicated_reordered_and_delayed_as_configured() {
     let Some(scene) = Scene::new().await else { return };
     assert!(probe(&scene.links, &forth()).await.is_clean());
-    let third = Rate::percent(33);
+    let third = 33;
     let with = async |rule: Rule| {
         scene.links.impose(FAULT, &forth(), rule);
         probe(&scene.links, &forth()).await
@@ -227,7 +227,7 @@ async fn packets_are_lost_duplicated_reordered_and_delayed_as_configured() {
 async fn corrupted_packets_are_dropped_by_the_kernel() {
     let Some(scene) = Scene::talking().await else { return };
     let corrupt = |percent| {
-        let noise = Noise { corruption: Rate::percent(percent), ..Noise::NONE };
+        let noise = Noise { corruption: percent, ..Noise::NONE };
         for link in Link::both(n(1), n(2)) {
             scene.links.impose(FAULT, &link, noisy(noise));
         }

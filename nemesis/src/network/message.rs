@@ -24,7 +24,7 @@ use tokio::time::Instant;
 
 use crate::fault::{EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, Request, Resolved, Scope, Skip, list};
 use crate::faults::description::{Description, Need, resolve};
-use crate::links::{LinkStats, Noise, Odds, Rate, Rule, SeriesProbe};
+use crate::links::{LinkStats, Noise, Odds, Rule, SeriesProbe};
 use crate::network::affected_links::AffectedLinks;
 use crate::network::link_fault::draw_latency;
 use crate::network::link_probes::{open_ones, send_series};
@@ -217,8 +217,7 @@ fn draw_noise(effect: &str, election_timeout: Duration, rng: &mut SeededRng) -> 
     let divisor = if is_mixture { MIXTURE_DIVISOR } else { 1 };
     let [loss, duplication, reordering, corruption] = EFFECTS.map(|(name, (low, high))| {
         let percent = (low + rng.below(high - low + 1)).div_ceil(divisor);
-        let happens = is_mixture || name == effect;
-        if happens { Rate::percent(u32::try_from(percent).unwrap_or(100)) } else { Rate::default() }
+        if is_mixture || name == effect { percent } else { 0 }
     });
     match effect {
         "delay" => Some(draw_latency(election_timeout, rng)),
@@ -230,7 +229,7 @@ fn draw_noise(effect: &str, election_timeout: Duration, rng: &mut SeededRng) -> 
 /// Whether every effect of a rule was observed.
 fn shows(seen: &SeriesProbe, rule: &Rule) -> bool {
     let Rule { noise, messages: odds, .. } = rule;
-    let shows = |rate: Rate, one_in: u16, count: usize| (rate.is_never() && one_in == 0) || count > 0;
+    let shows = |percent: usize, one_in: u16, count: usize| (percent == 0 && one_in == 0) || count > 0;
     shows(noise.loss, odds.lost, seen.lost)
         && shows(noise.duplication, odds.repeated, seen.repeated)
         && shows(noise.reordering, odds.swapped.max(odds.late), seen.reordered)

@@ -55,7 +55,7 @@ use table::Table;
 pub use probe::ProbeEnds;
 pub use proxy::Unattributed;
 pub use router::{Distribution, Latency, Messaging, Service};
-pub use rule::{FaultId, Noise, Odds, Rate, Rule};
+pub use rule::{FaultId, Noise, Odds, Rule};
 pub use series::SeriesProbe;
 pub use table::LinkStats;
 pub(crate) use table::LinkView;

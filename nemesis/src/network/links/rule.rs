@@ -74,6 +74,10 @@ impl Rule {
 
 impl fmt::Display for Rule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { messages, noise, .. } = self;
+        let odds =
+            |one_in: u16, what: &str| (one_in > 0).then(|| format!("one message in {one_in} is {what}"));
+        let share = |percent: usize, what: &str| (percent > 0).then(|| format!("{percent} % {what}"));
         let words = [
             self.held.then(|| "held".to_owned()),
             (!self.latest().is_zero())
@@ -81,8 +85,14 @@ impl fmt::Display for Rule {
             (!self.end_delay.is_zero()).then(|| format!("ends of connections late by {:?}", self.end_delay)),
             self.rate.map(|rate| format!("{rate} bytes a second")),
             self.half_open.then(|| "half-open".to_owned()),
-            (self.messages != Odds::NONE).then(|| self.messages.to_string()),
-            (self.noise != Noise::NONE).then(|| self.noise.to_string()),
+            odds(messages.lost, "lost"),
+            odds(messages.repeated, "repeated"),
+            odds(messages.swapped, "behind the next"),
+            odds(messages.late, &format!("late by {:?}", messages.late_by)),
+            share(noise.loss, "lost"),
+            share(noise.duplication, "delivered twice"),
+            share(noise.reordering, "reordered"),
+            share(noise.corruption, "corrupted"),
         ];
         let words = list(words.into_iter().flatten());
         f.write_str(if words.is_empty() { "open" } else { &words })
@@ -121,95 +131,36 @@ impl Odds {
     }
 }
 
-impl fmt::Display for Odds {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let late = format!("late by {:?}", self.late_by);
-        let all = [
-            (self.lost, "lost"),
-            (self.repeated, "repeated"),
-            (self.swapped, "behind the next"),
-            (self.late, &late),
-        ];
-        let said = all.iter().filter(|(one_in, _)| *one_in > 0);
-        f.write_str(&list(said.map(|(one_in, what)| format!("one message in {one_in} is {what}"))))
-    }
-}
-
 /// Identifies the fault of a rule: its position in the schedule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FaultId(pub u32);
 
-/// A probability, in millionths.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, derive_more::Display)]
-#[display("{} %", f64::from(*_0) / f64::from(Self::CERTAIN_PPM / 100))]
-pub struct Rate(u32);
-
-impl Rate {
-    const CERTAIN_PPM: u32 = 1_000_000;
-    /// Always.
-    pub const ALWAYS: Self = Self(Self::CERTAIN_PPM);
-
-    /// A percentage; more than 100 means always.
-    pub const fn percent(percent: u32) -> Self {
-        let ppm = percent.saturating_mul(Self::CERTAIN_PPM / 100);
-        Self(if ppm > Self::CERTAIN_PPM { Self::CERTAIN_PPM } else { ppm })
-    }
-
-    /// Whether the probability is zero.
-    pub fn is_never(self) -> bool {
-        self.0 == 0
-    }
-
-    /// Whether the event occurs for a uniform random number in [0, 1).
-    pub(crate) fn covers(self, fraction: f64) -> bool {
-        fraction * f64::from(Self::CERTAIN_PPM) < f64::from(self.0)
-    }
-
-    fn and(self, other: Self) -> Self {
-        Self((self.0 + other.0).min(Self::CERTAIN_PPM))
-    }
-}
-
-/// The probabilities of packet loss, duplication, reordering and corruption. The default has no effect. Proxies ignore
-/// it.
+/// The probabilities of faults of packets, in percent. The default has no effect. Proxies ignore it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Noise {
     /// Packets that are lost.
-    pub loss: Rate,
+    pub loss: usize,
     /// Packets that are duplicated.
-    pub duplication: Rate,
+    pub duplication: usize,
     /// Packets that are delayed so that others overtake them.
-    pub reordering: Rate,
+    pub reordering: usize,
     /// Packets in which a bit is flipped, after the IP header.
-    pub corruption: Rate,
+    pub corruption: usize,
 }
 
 impl Noise {
     /// No effect.
-    pub const NONE: Self =
-        Self { loss: Rate(0), duplication: Rate(0), reordering: Rate(0), corruption: Rate(0) };
+    pub const NONE: Self = Self { loss: 0, duplication: 0, reordering: 0, corruption: 0 };
 
     /// Both together: probabilities add up.
-    pub(crate) fn and(self, other: Self) -> Self {
+    fn and(self, other: Self) -> Self {
+        let sum = |one: usize, other: usize| (one + other).min(100);
         Self {
-            loss: self.loss.and(other.loss),
-            duplication: self.duplication.and(other.duplication),
-            reordering: self.reordering.and(other.reordering),
-            corruption: self.corruption.and(other.corruption),
+            loss: sum(self.loss, other.loss),
+            duplication: sum(self.duplication, other.duplication),
+            reordering: sum(self.reordering, other.reordering),
+            corruption: sum(self.corruption, other.corruption),
         }
-    }
-}
-
-impl fmt::Display for Noise {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let parts = [
-            (self.loss, "lost"),
-            (self.duplication, "delivered twice"),
-            (self.reordering, "reordered"),
-            (self.corruption, "corrupted"),
-        ];
-        let said = parts.iter().filter(|(rate, _)| !rate.is_never());
-        f.write_str(&list(said.map(|(rate, what)| format!("{rate} {what}"))))
     }
 }
 
@@ -229,15 +180,14 @@ mod tests {
 
     #[test]
     fn rates_add_up_to_at_most_one() {
-        let half = Noise { loss: Rate::percent(60), ..Noise::NONE };
-        assert_eq!(half.and(half).loss, Rate::ALWAYS);
+        let half = Noise { loss: 60, ..Noise::NONE };
+        assert_eq!(half.and(half).loss, 100);
         assert_eq!(half.and(Noise::NONE), half);
-        assert!(Rate::ALWAYS.covers(0.999_999_9) && !Rate::default().covers(0.0));
     }
 
     #[test]
     fn noise_is_displayed_in_percent() {
-        let noise = Noise { loss: Rate::percent(12), corruption: Rate::percent(3), ..Noise::NONE };
-        assert_eq!(noise.to_string(), "12 % lost, 3 % corrupted");
+        let noise = Noise { loss: 12, corruption: 3, ..Noise::NONE };
+        assert_eq!(Rule { noise, ..Rule::OPEN }.to_string(), "12 % lost, 3 % corrupted");
     }
 }

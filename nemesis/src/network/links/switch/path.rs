@@ -28,12 +28,13 @@ impl Outcome {
         if noise == Noise::NONE {
             return Self::SPARED;
         }
-        let lost = noise.loss.covers(rng.fraction());
-        let twice = noise.duplication.covers(rng.fraction());
+        let mut occurs = |percent: usize| rng.fraction() * 100.0 < percent as f64;
+        let lost = occurs(noise.loss);
+        let twice = occurs(noise.duplication);
         Self {
             copies: if lost { 0 } else { 1 + usize::from(twice) },
-            corrupted: noise.corruption.covers(rng.fraction()),
-            reordered: noise.reordering.covers(rng.fraction()),
+            corrupted: occurs(noise.corruption),
+            reordered: occurs(noise.reordering),
         }
     }
 }
@@ -144,7 +145,6 @@ impl Path {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::links::Rate;
 
     fn path(rule: Rule) -> Path {
         Path::new(LinkView::of_probe(rule), 7)
@@ -158,7 +158,7 @@ mod tests {
     #[test]
     fn rates_are_kept_in_the_long_run() {
         const PACKETS: usize = 20_000;
-        let noise = Noise { loss: Rate::percent(20), duplication: Rate::percent(10), ..Noise::NONE };
+        let noise = Noise { loss: 20, duplication: 10, ..Noise::NONE };
         let delivered = deliveries(Rule { noise, ..Rule::OPEN }, PACKETS);
         let with = |copies| delivered.iter().filter(|packet| packet.len() == copies).count() * 100 / PACKETS;
         assert!((19..=21).contains(&with(0)) && (7..=8).contains(&with(2)), "{} {}", with(0), with(2));
@@ -173,7 +173,7 @@ mod tests {
             other => panic!("{other:?}"),
         };
         assert!(in_order.windows(2).all(|pair| time(&pair[0]) <= time(&pair[1])));
-        let noise = Noise { reordering: Rate::percent(50), ..Noise::NONE };
+        let noise = Noise { reordering: 50, ..Noise::NONE };
         let mixed = deliveries(late.and(Rule { noise, ..Rule::OPEN }), 500);
         assert!(mixed.windows(2).any(|pair| time(&pair[0]) > time(&pair[1])));
     }
