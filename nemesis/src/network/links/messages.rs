@@ -7,11 +7,10 @@
 use std::time::Duration;
 
 use history::Framing;
-use rand::Rng;
-use rand_pcg::Pcg64;
 use tokio::time::Instant;
 
 use super::rule::Odds;
+use crate::rng::SeededRng;
 
 /// The longest message; a greater length means that the framing does not match.
 const MESSAGE_LIMIT_BYTES: usize = 16 << 20;
@@ -48,14 +47,14 @@ pub(super) enum Outcome {
 }
 
 impl Outcome {
-    pub(super) fn draw(odds: Odds, rng: &mut Pcg64) -> Self {
+    pub(super) fn draw(odds: Odds, rng: &mut SeededRng) -> Self {
         let outcomes = [
             (odds.lost, Self::Lost),
             (odds.repeated, Self::Repeated),
             (odds.swapped, Self::Swapped),
             (odds.late, Self::Late),
         ];
-        let mut hits = |one_in: u16| one_in > 0 && rng.next_u32().is_multiple_of(u32::from(one_in));
+        let mut hits = |one_in: u16| one_in > 0 && rng.one_in(one_in.into());
         outcomes.into_iter().find(|(one_in, _)| hits(*one_in)).map_or(Self::Passes, |(_, outcome)| outcome)
     }
 }
@@ -87,7 +86,7 @@ impl Messages {
         Self { header_bytes: framing.header_bytes, preamble_left: framing.preamble_bytes, ..Self::default() }
     }
 
-    pub(super) fn take(&mut self, bytes: &[u8], odds: Odds, rng: &mut Pcg64) -> Forwarded {
+    pub(super) fn take(&mut self, bytes: &[u8], odds: Odds, rng: &mut SeededRng) -> Forwarded {
         let (preamble, bytes) = bytes.split_at(self.preamble_left.min(bytes.len()));
         self.preamble_left -= preamble.len();
         let mut going = Forwarded { bytes: preamble.to_vec(), hit: 0 };
@@ -136,7 +135,7 @@ impl Messages {
         bytes.split_at_checked(whole).filter(|_| !self.unknown)
     }
 
-    fn meet(&mut self, message: &[u8], odds: Odds, rng: &mut Pcg64, going: &mut Forwarded) {
+    fn meet(&mut self, message: &[u8], odds: Odds, rng: &mut SeededRng, going: &mut Forwarded) {
         let outcome = Outcome::draw(odds, rng);
         going.hit += usize::from(outcome != Outcome::Passes);
         match outcome {
@@ -161,8 +160,6 @@ impl Messages {
 
 #[cfg(test)]
 mod tests {
-    use rand::SeedableRng;
-
     use super::*;
 
     const FRAMING: Framing = Framing { preamble_bytes: 3, header_bytes: 6 };
@@ -184,7 +181,7 @@ mod tests {
     }
 
     fn pass(bytes: &[u8], read: usize, odds: Odds) -> (Messages, Vec<u8>, usize) {
-        let (mut messages, mut rng) = (Messages::new(FRAMING), Pcg64::seed_from_u64(1));
+        let (mut messages, mut rng) = (Messages::new(FRAMING), SeededRng::new(1));
         let (mut passed, mut hit) = (Vec::new(), 0);
         for part in bytes.chunks(read) {
             let going = messages.take(part, odds, &mut rng);

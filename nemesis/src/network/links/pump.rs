@@ -12,14 +12,13 @@ use std::time::Duration;
 
 use history::Framing;
 use parking_lot::Mutex;
-use rand::{Rng, SeedableRng};
-use rand_pcg::Pcg64;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Instant, sleep_until};
 
 use super::messages::Messages;
 use super::rule::Rule;
 use super::table::{LinkView, notified};
+use crate::rng::SeededRng;
 
 /// The maximum size of the queue. At a delay of 300 ms it allows 13 MB/s.
 pub(super) const QUEUE_LIMIT_BYTES: usize = 4 << 20;
@@ -72,7 +71,7 @@ pub(super) struct Pump {
     quantum: Option<Quantum>,
     /// Set if the framing of the stream is known.
     messages: Option<Messages>,
-    rng: Pcg64,
+    rng: SeededRng,
 }
 
 /// The state of the first piece in the queue.
@@ -93,7 +92,7 @@ impl Pump {
             total_out: 0,
             quantum: None,
             messages: framing.map(Messages::new),
-            rng: Pcg64::seed_from_u64(seed),
+            rng: SeededRng::new(seed),
         }
     }
 
@@ -222,7 +221,7 @@ impl Pump {
         if (delay + jitter).is_zero() {
             return before;
         }
-        let late = delay + part_of(jitter, self.rng.next_u32());
+        let late = delay + jitter.mul_f64(self.rng.fraction());
         before.max(Some(Instant::now() + late))
     }
 
@@ -287,11 +286,6 @@ async fn write_front(
         Some(Waiting { piece: Piece::End, .. }) => destination.shutdown().await.map(|()| 0),
         Some(Waiting { piece: Piece::Reset, .. }) | None => Ok(0),
     }
-}
-
-/// `numerator` of 2^32 parts of a duration.
-fn part_of(whole: Duration, numerator: u32) -> Duration {
-    whole.mul_f64(f64::from(numerator) / f64::from(u32::MAX))
 }
 
 /// The bandwidth limit of all connections of a link: a virtual line that is busy with one quantum after the other.

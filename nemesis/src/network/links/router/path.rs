@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use rand::SeedableRng;
-use rand_pcg::Pcg64;
 use tokio::time::Instant;
 
 use super::Parcel;
@@ -15,16 +13,13 @@ pub(super) struct Path {
     view: LinkView,
     latency: Latency,
     rng: SeededRng,
-    /// Decides which messages are lost, repeated or late.
-    odds: Pcg64,
     /// The arrival of the last message that a fault delayed: such delays keep the order.
     last_due: Option<Instant>,
 }
 
 impl Path {
     pub(super) fn new(view: LinkView, latency: Latency, seed: u64) -> Self {
-        let odds = Pcg64::seed_from_u64(!seed);
-        Self { view, latency, rng: SeededRng::new(seed), odds, last_due: None }
+        Self { view, latency, rng: SeededRng::new(seed), last_due: None }
     }
 
     /// Applies the rule of the link to a message; returns when each copy arrives. Probes have the latency of faults only.
@@ -43,7 +38,7 @@ impl Path {
             due = due.max(self.last_due.unwrap_or(due));
             self.last_due = Some(due);
         }
-        let outcome = Outcome::draw(rule.messages, &mut self.odds);
+        let outcome = Outcome::draw(rule.messages, &mut self.rng);
         counters.lock().messages += usize::from(outcome != Outcome::Passes && !parcel.is_probe());
         match outcome {
             Outcome::Passes => vec![due],
