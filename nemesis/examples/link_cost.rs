@@ -18,8 +18,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let direct = listener.local_addr()?;
     std::thread::spawn(move || answer_all(&listener));
     let links = Links::new(Registry::default())?;
-    let (from, to) = (NodeId("n1".to_owned()), NodeId("n2".to_owned()));
-    let linked = links.listen_pair(&from, &to, direct).await?;
+    let linked = links.listen_pair(&NodeId::numbered(1), &NodeId::numbered(2), direct).await?;
     for _ in 0..ROUNDS {
         for (name, address) in [("loopback", direct), ("link", linked)] {
             tokio::task::spawn_blocking(move || measure(name, address)).await??;

@@ -1,6 +1,6 @@
 //! Two programs that communicate over TCP: single bytes back and forth, and bulk data.
 
-use std::io::{Read, Write};
+use std::io::{self, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
@@ -17,27 +17,17 @@ pub(crate) fn answer_all(listener: &TcpListener) {
 }
 
 /// Echoes single bytes, and discards everything after a zero.
-fn answer(mut stream: TcpStream) {
+fn answer(mut stream: TcpStream) -> io::Result<()> {
     let mut byte = [0];
     while stream.read_exact(&mut byte).is_ok() && byte != [0] {
-        if stream.write_all(&byte).is_err() {
-            return;
-        }
+        stream.write_all(&byte)?;
     }
-    let mut buffer = vec![0; 1 << 20];
-    let mut left = BYTES;
-    while left > 0 {
-        match stream.read(&mut buffer) {
-            Ok(count) if count > 0 => left = left.saturating_sub(count as u64),
-            _ => return,
-        }
-    }
-    // This fails when the client has closed.
-    let _ = stream.write_all(&[1]);
+    io::copy(&mut BufReader::with_capacity(1 << 20, (&stream).take(BYTES)), &mut io::sink())?;
+    stream.write_all(&[1])
 }
 
 /// Measures a connection, and prints two figures of it: the median of a round trip, and the throughput.
-pub(crate) fn measure(name: &str, address: SocketAddr) -> std::io::Result<()> {
+pub(crate) fn measure(name: &str, address: SocketAddr) -> io::Result<()> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_nodelay(true)?;
     let mut byte = [1];

@@ -21,9 +21,6 @@ use super::stub::Stub;
 use super::trace::{Stop, detach, next_stop, request, resume};
 use super::vdso::Vdso;
 
-/// The entry of the auxiliary vector that names the vDSO, and its end.
-const AT_SYSINFO_EHDR: u64 = 33;
-const AT_NULL: u64 = 0;
 /// Auxiliary vectors have a few dozen entries.
 const ENTRIES_LIMIT: usize = 1024;
 
@@ -111,8 +108,8 @@ fn auxiliary_entry(memory: &File, stack: u64, vdso: u64) -> io::Result<Option<u6
     }
     for entry in (address + 8..).step_by(16).take(ENTRIES_LIMIT) {
         match word(entry)? {
-            AT_SYSINFO_EHDR => return Ok((word(entry + 8)? == vdso).then_some(entry + 8)),
-            AT_NULL => break,
+            libc::AT_SYSINFO_EHDR => return Ok((word(entry + 8)? == vdso).then_some(entry + 8)),
+            libc::AT_NULL => break,
             _ => {}
         }
     }

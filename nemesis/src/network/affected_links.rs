@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use history::NodeId;
+use history::sorting::distinct;
 
 use crate::fault::{FaultError, LINKS_PREFIX, Request, Skip};
 use crate::links::{FaultId, LinkStats, Rule};
@@ -50,7 +51,7 @@ impl AffectedLinks {
     pub(crate) async fn reopen(&self, cluster: &dyn Cluster) -> Result<String, FaultError> {
         cluster.links().lift(self.fault);
         let passed = link_probes::all_pass(cluster.links(), &self.all).await?;
-        let held = self.all.len() - passed.min(self.all.len());
+        let held = self.all.len().saturating_sub(passed);
         let others =
             if held > 0 { format!("; {held} links are still held by other faults") } else { String::new() };
         Ok(format!("{passed} probes passed{others}"))
@@ -98,10 +99,7 @@ pub(crate) fn all_links(nodes: &[NodeId]) -> Vec<Link> {
 /// The nodes at both ends of some links.
 pub(crate) fn nodes_of(links: &[Link]) -> Vec<NodeId> {
     let ends = links.iter().flat_map(|link| [link.source.node(), link.destination.node()]);
-    let mut nodes: Vec<NodeId> = ends.flatten().cloned().collect();
-    nodes.sort();
-    nodes.dedup();
-    nodes
+    distinct(ends.flatten().cloned())
 }
 
 #[cfg(test)]

@@ -23,7 +23,7 @@ use crate::network::link_probes;
 use crate::rng::SeededRng;
 use crate::selection::quorum::minority;
 use crate::selection::victims::leader;
-use crate::{Cluster, Kind, Link, Links};
+use crate::{Cluster, Kind, Link};
 
 pub(crate) const PARTITION: Description = Description {
     needs: &[Need::NETWORK],
@@ -91,35 +91,18 @@ const RESETS_ONE_IN: usize = 2;
 #[derive(Debug)]
 pub(crate) struct Partition {
     links: AffectedLinks,
-    mode: CutMode,
+    resets: Resets,
     /// The number of probes that passed before the cut.
     passed_before: usize,
 }
 
-/// The effect of a cut on connections.
+/// When a cut resets connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum CutMode {
-    /// Bytes wait, and arrive after the heal.
-    Holds,
-    /// Connections are reset when the cut begins.
-    Resets,
-    /// Packets are lost, with a switch, or messages, with a router.
-    Drops,
-    /// Bytes are lost, and connections are reset at the heal.
-    Loses,
-}
-
-impl CutMode {
-    /// A mode, with its description.
-    fn draw(request: &Request<'_>, links: &Links) -> (Self, &'static str) {
-        let resets = || request.selector == "strand-leader" || request.rng().one_in(RESETS_ONE_IN);
-        match request.kind {
-            Kind::BlackHole => (Self::Loses, "loses bytes"),
-            _ if links.lose_what_is_held() => (Self::Drops, "drops what is sent"),
-            Kind::Partition if resets() => (Self::Resets, "resets connections"),
-            _ => (Self::Holds, "holds bytes"),
-        }
-    }
+enum Resets {
+    Never,
+    AtCut,
+    /// The bytes that have waited are lost.
+    AtHeal,
 }
 
 #[async_trait]
@@ -130,12 +113,18 @@ impl Fault for Partition {
         if grudges.is_empty() {
             return Err(Skip(format!("a cluster of {} nodes cannot be partitioned like that", nodes.len())));
         }
-        let (mode, words) = CutMode::draw(request, cluster.links());
+        let may_reset = request.selector == "strand-leader" || request.rng().one_in(RESETS_ONE_IN);
+        let (resets, words) = match request.kind {
+            Kind::BlackHole => (Resets::AtHeal, "loses bytes"),
+            _ if cluster.links().lose_what_is_held() => (Resets::Never, "drops what is sent"),
+            Kind::Partition if may_reset => (Resets::AtCut, "resets connections"),
+            _ => (Resets::Never, "holds bytes"),
+        };
         let cut: Vec<Link> = grudges.into_iter().collect();
         let mut scope = Scope::of_links(request, cluster, &cut, &cut).with(words);
         // No client can expect an answer.
         scope.leaves_quorum &= request.kind != Kind::Idle;
-        let fault = Self { links: AffectedLinks::new(request, cluster, cut), mode, passed_before: 0 };
+        let fault = Self { links: AffectedLinks::new(request, cluster, cut), resets, passed_before: 0 };
         Ok((scope, Box::new(fault)))
     }
 
@@ -143,7 +132,7 @@ impl Fault for Partition {
         let links = cluster.links();
         self.passed_before = link_probes::all_pass(links, &self.links.all).await?;
         self.links.impose(links, Rule::HOLD);
-        if self.mode == CutMode::Resets {
+        if self.resets == Resets::AtCut {
             let between_nodes = self.links.all.iter().filter(|link| link.is_between_nodes());
             between_nodes.for_each(|link| links.reset(link));
         }
@@ -168,7 +157,7 @@ impl Fault for Partition {
     }
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        if self.mode == CutMode::Loses {
+        if self.resets == Resets::AtHeal {
             // A connection checks for resets before its rule, so nothing that waited is sent.
             self.links.all.iter().for_each(|link| cluster.links().reset(link));
         }

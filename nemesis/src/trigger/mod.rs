@@ -107,10 +107,12 @@ impl FromStr for Trigger {
         let (name, number) = text.split_once(':').unwrap_or((text, "1"));
         let event = Event::ALL.into_iter().find(|event| event.name() == name);
         let number = number.parse().ok().filter(|number| *number > 0);
-        let (event, number) = event.zip(number).ok_or_else(|| {
-let (names, first) = (Event::ALL.map(Event::name).join(", "), Event::ALL[0]);
-format!("{text:?} is no event; possible are {names}, each with a number such as `{first}:3` for the third")
-})?;
+        let (Some(event), Some(number)) = (event, number) else {
+            let names = Event::ALL.map(Event::name).join(", ");
+            return Err(format!(
+                "{text:?} is no event; possible are {names}, each with a number such as `acked:3` for the third"
+            ));
+        };
         Ok(Self { event, number })
     }
 }

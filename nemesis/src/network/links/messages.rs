@@ -15,7 +15,7 @@ use crate::rng::SeededRng;
 /// The longest message; a greater length means that the framing does not match.
 const MESSAGE_LIMIT_BYTES: usize = 16 << 20;
 /// The length field in front of a message.
-pub(super) const LENGTH_BYTES: usize = 4;
+const LENGTH_BYTES: usize = 4;
 
 /// A message with its frame, with zeros in the rest of the header.
 pub(super) fn frame(framing: Framing, message: &[u8]) -> Vec<u8> {

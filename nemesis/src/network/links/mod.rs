@@ -210,9 +210,9 @@ impl Links {
     }
 
     fn upstream(&self, address: SocketAddr) -> Upstream {
-        let attached = self.0.switch.as_ref().and_then(|switch| Some((switch, switch.diag(address.ip())?)));
-        let (switch, diag) = attached.map_or((None, &self.0.diag), |(switch, diag)| (Some(switch), diag));
-        Upstream { address, switch: switch.cloned(), diag: Arc::clone(diag) }
+        let diag = self.0.switch.as_ref().and_then(|switch| switch.diag(address.ip()));
+        let switch = self.0.switch.clone().filter(|_| diag.is_some());
+        Upstream { address, switch, diag: Arc::clone(diag.unwrap_or(&self.0.diag)) }
     }
 
     async fn listen(

@@ -21,7 +21,7 @@ use super::table::{LinkView, notified};
 use crate::rng::SeededRng;
 
 /// The maximum size of the queue. At a delay of 300 ms it allows 13 MB/s.
-pub(super) const QUEUE_LIMIT_BYTES: usize = 4 << 20;
+const QUEUE_LIMIT_BYTES: usize = 4 << 20;
 /// How much is read at once.
 const READ_BYTES: usize = 16 << 10;
 /// A quantum is the amount of bytes that pass in this fraction of a second.
@@ -64,9 +64,6 @@ pub(super) struct Pump {
     queued_bytes: usize,
     /// Nothing more is read.
     source_ended: bool,
-    /// The numbers of queued and written bytes.
-    total_queued: u64,
-    total_out: u64,
     /// The next bytes that the bandwidth limit allows.
     quantum: Option<Quantum>,
     /// Set if the framing of the stream is known.
@@ -88,8 +85,6 @@ impl Pump {
             queue: VecDeque::new(),
             queued_bytes: 0,
             source_ended: false,
-            total_queued: 0,
-            total_out: 0,
             quantum: None,
             messages: framing.map(Messages::new),
             rng: SeededRng::new(seed),
@@ -158,10 +153,7 @@ impl Pump {
 
     /// The time of the next possible action.
     fn next_time(&self, front: &Front) -> Option<Instant> {
-        let later = match front {
-            Front::Later(at) => Some(*at),
-            Front::Nothing | Front::Due => None,
-        };
+        let later = if let Front::Later(at) = front { Some(*at) } else { None };
         let message = self.messages.as_ref().and_then(Messages::next_due);
         later.into_iter().chain(message).min()
     }
@@ -196,7 +188,6 @@ impl Pump {
         }
         let release = self.release(rule.delay, rule.jitter).max(earliest);
         self.queued_bytes += bytes.len();
-        self.total_queued += bytes.len() as u64;
         if release.is_some() {
             self.view.counters.lock().bytes_delayed += bytes.len();
         }
@@ -247,7 +238,6 @@ impl Pump {
                 let done = front.written == bytes.len();
                 self.quantum = self.quantum.and_then(|quantum| quantum.without(count_out));
                 self.queued_bytes -= count_out;
-                self.total_out += count_out as u64;
                 self.view.counters.lock().bytes_out += count_out;
                 if done {
                     self.queue.pop_front();
@@ -255,10 +245,7 @@ impl Pump {
                 None
             }
             Piece::End => {
-                assert_eq!(
-                    self.total_queued, self.total_out,
-                    "invariant: an ended stream was delivered whole"
-                );
+                assert_eq!(self.queued_bytes, 0, "invariant: an ended stream was delivered whole");
                 Some(Ok(PumpEnd::Finished))
             }
             Piece::Reset => Some(Err(Reset)),

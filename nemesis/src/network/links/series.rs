@@ -1,7 +1,6 @@
 //! Series of numbered messages or packets, which show what a link does to single ones. They are not counted as effects.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::ops::AddAssign;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -10,7 +9,12 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
 /// What happened to a series of messages or packets.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, derive_more::Display)]
+#[display(
+    "of {sent} probes {lost} were lost, {repeated} came twice, {reordered} were reordered, {damaged} were damaged; \
+     the fastest took {:.1?}",
+    fastest.unwrap_or_default()
+)]
 pub struct SeriesProbe {
     /// The number of sent ones.
     pub sent: usize,
@@ -37,14 +41,6 @@ impl AddAssign for SeriesProbe {
         self.damaged += other.damaged;
         self.fastest = self.fastest.into_iter().chain(other.fastest).min();
         self.slowest = self.slowest.max(other.slowest);
-    }
-}
-
-impl fmt::Display for SeriesProbe {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { sent, lost, repeated, reordered, damaged, fastest, .. } = self;
-        write!(f, "of {sent} probes {lost} were lost, {repeated} came twice, {reordered} were reordered, ")?;
-        write!(f, "{damaged} were damaged; the fastest took {:.1?}", fastest.unwrap_or_default())
     }
 }
 

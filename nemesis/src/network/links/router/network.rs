@@ -252,9 +252,9 @@ impl Network {
 
     /// Closes the connections of all clients of a node, whose process has ended.
     pub(super) fn disconnect_all(&self, node: &NodeId) {
-        let is_of_node =
-            |client: &&mut Option<(NodeId, _)>| client.as_ref().is_some_and(|(home, _)| home == node);
-        self.clients.lock().values_mut().filter(is_of_node).for_each(|client| *client = None);
+        for client in self.clients.lock().values_mut() {
+            client.take_if(|(home, _)| home == node);
+        }
     }
 
     /// Records a mistake, if it is the first of its kind on this node.

@@ -104,7 +104,7 @@ impl Worker {
 
     fn forward_from(&mut self, source: usize, buffer: &mut [u8]) {
         for _ in 0..BATCH_FRAMES {
-            // The host of the cable has exited.
+            // This fails when no frame is left, or the host of the cable has exited.
             let received = recv(&self.ports[source].cable, &mut *buffer, RecvFlags::DONTWAIT);
             let Ok((length, _)) = received else { return };
             self.forward(source, &mut buffer[..length]);

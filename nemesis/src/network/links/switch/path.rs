@@ -122,7 +122,7 @@ impl Path {
     /// in flight.
     pub(super) fn has_waited(&mut self, packet: &[u8]) -> bool {
         self.waiting -= 1;
-        let held = self.view.rule.borrow().held;
+        let held = self.view.is_held();
         if held {
             self.count(packet, packet.len(), |counters| &mut counters.bytes_held);
         }
