@@ -20,8 +20,6 @@ mod stub;
 #[cfg(target_arch = "x86_64")]
 mod substitute;
 pub(crate) mod trace;
-#[cfg(target_arch = "x86_64")]
-mod vdso;
 pub(crate) mod wrong_clock;
 
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! Faults of links, and connections that bypass the links.
+//! Faults of links, with proxies and with a switch, and connections that bypass the links.
 
 use std::time::Duration;
 
@@ -106,4 +106,47 @@ async fn cut_between_two_nodes_holds_their_bytes_only() {
     let held = |link: &Link| scene.links.stats()[link].bytes_held;
     eventually("bytes wait", || held(&cut) > 0).await;
     assert!(scene.links.stats().iter().all(|(link, stats)| *link == cut || stats.bytes_held == 0));
+}
+
+#[tokio::test]
+async fn packet_faults_are_applied_verified_and_healed() {
+    for (selector, shown) in [
+        ("loss all", "were lost"),
+        ("duplicate some", "came twice"),
+        ("reorder leader", "were reordered"),
+        ("corrupt all", "were damaged"),
+        ("delay one", "the fastest took"),
+        ("mixture links n1→n2 n2→n3", "came twice"),
+    ] {
+        let Some(mut scene) = Scene::switched().await else { return };
+        let events = scene.run_one(for_long(Kind::Packet, selector)).await;
+        let evidence = &details(&events, FaultPhase::Verified)[0];
+        assert!(
+            evidence.contains(shown) && !evidence.contains(&format!(" 0 {shown}")),
+            "{selector}: {evidence}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn link_and_process_faults_work_with_a_switch() {
+    for (kind, selector) in [
+        (Kind::Partition, "isolate-leader"),
+        (Kind::Partition, "mute-one"),
+        (Kind::BlackHole, "halves"),
+        (Kind::Latency, "all"),
+        (Kind::Pause, "leader"),
+    ] {
+        let Some(mut scene) = Scene::switched().await else { return };
+        scene.run_one(for_long(kind, selector)).await;
+    }
+}
+
+#[tokio::test]
+async fn killed_node_restarts_with_a_switch() {
+    let Some(mut scene) = Scene::switched().await else { return };
+    let faults = [for_long(Kind::Packet, "loss all"), at_once(Kind::Kill, "leader")];
+    let (_, events) = scene.run_whole(&faults).await;
+    assert_eq!(first_failure(&events), None, "{events:#?}");
+    assert_eq!([Kind::Kill, Kind::Packet].map(|kind| count(&events, kind, FaultPhase::Healed)), [1, 1]);
 }

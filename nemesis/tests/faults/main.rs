@@ -10,7 +10,6 @@ mod lines;
 mod links;
 mod members;
 mod overlaps;
-mod packets;
 mod preconditions;
 mod processes;
 mod scenarios;

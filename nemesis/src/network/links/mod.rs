@@ -58,7 +58,6 @@ pub use router::{Distribution, Latency, Messaging, Service};
 pub use rule::{FaultId, Noise, Odds, Rule};
 pub use series::SeriesProbe;
 pub use table::LinkStats;
-pub(crate) use table::LinkView;
 
 /// Any free port of loopback, for listeners.
 pub const ANY_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);

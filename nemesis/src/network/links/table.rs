@@ -202,11 +202,11 @@ impl LinkState {
 
 /// The rules and counters for one direction of one connection.
 #[derive(Debug, Clone)]
-pub(crate) struct LinkView {
-    pub(crate) rule: watch::Receiver<Rule>,
+pub(super) struct LinkView {
+    pub(super) rule: watch::Receiver<Rule>,
     pub(super) resets: watch::Receiver<()>,
     pub(super) closes: watch::Receiver<()>,
-    pub(crate) counters: Arc<Mutex<LinkStats>>,
+    pub(super) counters: Arc<Mutex<LinkStats>>,
     pub(super) meter: Arc<Meter>,
     /// What triggers see of it.
     pub(super) tapped: Option<Tapped>,
@@ -215,7 +215,7 @@ pub(crate) struct LinkView {
 impl LinkView {
     /// The view of a probe, whose counters are not read.
     #[cfg(test)]
-    pub(crate) fn of_probe(rule: Rule) -> Self {
+    pub(super) fn of_probe(rule: Rule) -> Self {
         LinkState { rule: watch::Sender::new(rule), ..LinkState::default() }.view(None)
     }
 

@@ -12,11 +12,10 @@
 //! Services and clients are never cut off from the nodes by rules between nodes. The router does not look into the messages between
 //! nodes, and does not know what programs do.
 
-mod client;
 mod network;
 mod node;
-mod path;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
@@ -26,7 +25,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use history::{Nanos, NodeId};
-use serde_json::{Map, Value};
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -36,7 +38,12 @@ use super::table::Table;
 use crate::{EventSink, Link, Processes};
 
 pub(super) use network::Network;
-pub use path::{Distribution, Latency};
+pub use network::{Distribution, Latency};
+
+/// The most answers that wait for a client to read them.
+const QUEUE_ANSWERS: usize = 64;
+/// Maelstrom's code for an error after which the request certainly had no effect: there is no such node.
+const NODE_NOT_FOUND: u64 = 1;
 
 /// Answers the body of a request of a node, without `in_reply_to`; `None` when there is no answer.
 pub type Service = Box<dyn FnMut(&NodeId, &Map<String, Value>) -> Option<Map<String, Value>> + Send>;
@@ -102,7 +109,7 @@ impl Links {
     /// When no listener can be bound there.
     pub async fn listen_messages(&self, at: SocketAddr, node: &NodeId) -> io::Result<()> {
         let (network, node) = (self.0.router.clone().ok_or(io::ErrorKind::Unsupported)?, node.clone());
-        let serve = move |stream| client::serve(Arc::clone(&network), node.clone(), stream);
+        let serve = move |stream| serve_client(Arc::clone(&network), node.clone(), stream);
         self.serve_each(at, serve).await.map(drop)
     }
 
@@ -166,6 +173,67 @@ impl Network {
 
 /// A message as a line.
 fn line(from: &str, to: &str, body: &Value) -> Vec<u8> {
-    let message = serde_json::json!({ "src": from, "dest": to, "body": body });
+    let message = json!({ "src": from, "dest": to, "body": body });
     format!("{message}\n").into_bytes()
+}
+
+#[derive(Deserialize)]
+struct Request<'a> {
+    #[serde(borrow)]
+    src: Cow<'a, str>,
+    body: RequestBody,
+}
+
+#[derive(Deserialize)]
+struct RequestBody {
+    msg_id: Value,
+}
+
+/// Serves a client that has connected to a node, until one of them ends. Each connection has one client, whose name is that in its
+/// requests.
+async fn serve_client(network: Arc<Network>, node: NodeId, stream: TcpStream) {
+    let (reader, mut writer) = stream.into_split();
+    let (answers, mut answered) = mpsc::channel(QUEUE_ANSWERS);
+    let own = answers.downgrade();
+    let (mut requests, mut request, mut answers) = (BufReader::new(reader), Vec::new(), Some(answers));
+    let mut name = None;
+    loop {
+        let answer = tokio::select! {
+            // What was read before another branch was faster stays in the buffer.
+            read = requests.read_until(b'\n', &mut request) => {
+                if !matches!(read, Ok(1..)) {
+                    break;
+                }
+                let taken = std::mem::take(&mut request);
+                let Ok(Request { src, body }) = serde_json::from_slice(&taken) else { break };
+                if let Some(answers) = answers.take() {
+                    network.connect(src.to_string(), &node, answers);
+                }
+                let place = network.node(&node).and_then(|node| node.place(false));
+                let refused = place.is_none().then(|| refusal(&node, &src, &body.msg_id));
+                name = Some(src.into_owned());
+                network.deliver(place, network.now(), taken);
+                let Some(refusal) = refused else { continue };
+                refusal
+            }
+            // The process of the node has ended when there are no more answers.
+            answer = answered.recv() => match answer {
+                Some(answer) => answer,
+                None => break,
+            },
+        };
+        if writer.write_all(&answer).await.is_err() {
+            break;
+        }
+    }
+    if let Some(name) = name {
+        network.disconnect(&name, &own);
+    }
+}
+
+/// The answer for a node that takes no requests.
+fn refusal(node: &NodeId, client: &str, number: &Value) -> Vec<u8> {
+    let text = format!("{node} is not running, or does not read its input");
+    let body = json!({ "type": "error", "in_reply_to": number, "code": NODE_NOT_FOUND, "text": text });
+    line(&node.0, client, &body)
 }

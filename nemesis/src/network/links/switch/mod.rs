@@ -16,7 +16,6 @@
 
 mod forward;
 mod frame;
-mod path;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -39,8 +38,7 @@ use crate::links::netlink::SockDiag;
 use crate::links::series::{LABEL_BYTES, Receiver, Series, SeriesProbe, read_label};
 use crate::rng::SeededRng;
 use crate::{Endpoint, Link, Processes};
-use forward::{Forwarding, Port};
-use path::Path;
+use forward::{Forwarding, Path, Port};
 
 /// The network of all hosts; it is invisible outside of their namespaces.
 const NETWORK: [u8; 3] = [10, 99, 0];
