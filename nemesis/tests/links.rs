@@ -2,21 +2,20 @@
 
 mod common;
 
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind, Write};
 use std::net::SocketAddr;
 use std::num::NonZeroU32;
 use std::time::{Duration, Instant};
 
-use common::{LIMIT, eventually, n, within};
+use common::{FAULT, LIMIT, eventually, forth, n, within};
 use history::Framing;
-use nemesis::links::{ANY_PORT, FaultId, LinkStats, Odds, ProbeEnds, Rule, Unattributed};
+use nemesis::links::{ANY_PORT, LinkStats, Odds, ProbeEnds, Rule, Unattributed};
 use nemesis::{Endpoint, Link, Links, Registry};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
-const FAULT: FaultId = FaultId(0);
 const PROBE_WAIT: Duration = Duration::from_millis(100);
 
 /// A pair of nodes: `n1` connects to `n2`, whose listener belongs to the test.
@@ -28,12 +27,19 @@ struct Pair {
 
 impl Pair {
     async fn new() -> Self {
-        Self::with(Links::new(Registry::default()).unwrap()).await
+        Self::with(async |links, upstream| links.listen_pair(&n(1), &n(2), upstream).await).await
     }
 
-    async fn with(links: Links) -> Self {
-        let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = links.listen_pair(&n(1), &n(2), server.local_addr().unwrap()).await.unwrap();
+    /// A pair whose proxy looks for the process behind each connection.
+    async fn attributed(others: Unattributed) -> Self {
+        Self::with(async |links, upstream| links.listen_attributed(ANY_PORT, &n(2), upstream, others).await)
+            .await
+    }
+
+    async fn with(listen: impl AsyncFnOnce(&Links, SocketAddr) -> io::Result<SocketAddr>) -> Self {
+        let links = Links::new(Registry::default()).unwrap();
+        let server = TcpListener::bind(ANY_PORT).await.unwrap();
+        let address = listen(&links, server.local_addr().unwrap()).await.unwrap();
         Self { links, server, address }
     }
 
@@ -57,12 +63,13 @@ impl Pair {
         within(self.server.accept()).await.unwrap().0
     }
 
-    fn forth() -> Link {
-        Link::new(n(1), n(2))
+    /// Whether a probe arrives.
+    async fn passes(&self, link: &Link) -> bool {
+        self.links.probe(link, LIMIT).await.unwrap().is_some()
     }
 
     fn stats(&self) -> LinkStats {
-        self.links.stats().get(&Self::forth()).copied().unwrap_or_default()
+        self.links.stats().get(&forth()).copied().unwrap_or_default()
     }
 }
 
@@ -84,6 +91,10 @@ async fn pass(from: &mut TcpStream, to: &mut TcpStream, bytes: &[u8]) {
     assert_eq!(read(to, bytes.len()).await, bytes);
 }
 
+async fn assert_reset(stream: &mut TcpStream) {
+    assert_eq!(within(stream.read_u8()).await.unwrap_err().kind(), ErrorKind::ConnectionReset);
+}
+
 /// A rule that limits the bandwidth to so many bytes per second.
 fn narrow(rate: u32) -> Rule {
     Rule { rate: NonZeroU32::new(rate), ..Rule::OPEN }
@@ -98,7 +109,7 @@ async fn held_bytes_arrive_whole_and_in_order_after_heal() {
     let (pair, mut client, mut server) = Pair::connected().await;
     pass(&mut client, &mut server, b"before").await;
 
-    pair.links.impose(FAULT, &Pair::forth(), Rule::HOLD);
+    pair.links.impose(FAULT, &forth(), Rule::HOLD);
     let sent = numbered_bytes(300_000);
     client.write_all(&sent).await.unwrap();
     eventually("all bytes wait", || pair.stats().bytes_held == 300_000).await;
@@ -113,12 +124,12 @@ async fn held_bytes_arrive_whole_and_in_order_after_heal() {
 async fn cut_acts_in_the_middle_of_a_stream() {
     let (pair, mut client, mut server) = Pair::connected().await;
     let sent = numbered_bytes(32 << 20);
-    let (expected, links) = (sent.clone(), pair.links.clone());
+    let expected = sent.clone();
     let writer = tokio::spawn(async move { client.write_all(&sent).await.map(|()| client) });
     let mut received = read(&mut server, 1 << 20).await;
-    links.impose(FAULT, &Pair::forth(), Rule::HOLD);
+    pair.links.impose(FAULT, &forth(), Rule::HOLD);
     eventually("bytes wait", || pair.stats().bytes_held > 0).await;
-    links.lift(FAULT);
+    pair.links.lift(FAULT);
     received.extend(read(&mut server, expected.len() - received.len()).await);
     assert!(received == expected, "the stream was changed");
     within(writer).await.unwrap().unwrap();
@@ -127,7 +138,7 @@ async fn cut_acts_in_the_middle_of_a_stream() {
 #[tokio::test]
 async fn new_connection_is_established_only_after_heal() {
     let pair = Pair::new().await;
-    pair.links.impose(FAULT, &Pair::forth().reversed(), Rule::HOLD);
+    pair.links.impose(FAULT, &forth().reversed(), Rule::HOLD);
     let mut client = pair.dial().await;
     client.write_all(b"hello").await.unwrap();
     eventually("the connection waits", || pair.stats().waited == 1).await;
@@ -139,7 +150,7 @@ async fn new_connection_is_established_only_after_heal() {
 #[tokio::test]
 async fn connection_abandoned_during_a_cut_is_never_established() {
     let pair = Pair::new().await;
-    pair.links.impose(FAULT, &Pair::forth(), Rule::HOLD);
+    pair.links.impose(FAULT, &forth(), Rule::HOLD);
     let mut impatient = pair.dial().await;
     impatient.write_all(b"gone").await.unwrap();
     eventually("the connection waits", || pair.stats().waited == 1).await;
@@ -157,11 +168,9 @@ async fn reset_ends_both_sides_with_an_error() {
     let (pair, mut client, mut server) = Pair::connected().await;
     // The bytes show that the connection is established on both sides of the proxy.
     pass(&mut client, &mut server, b"x").await;
-    pair.links.reset(&Pair::forth().reversed());
-    for side in [&mut client, &mut server] {
-        let error = within(side.read_u8()).await.unwrap_err();
-        assert_eq!(error.kind(), ErrorKind::ConnectionReset);
-    }
+    pair.links.reset(&forth().reversed());
+    assert_reset(&mut client).await;
+    assert_reset(&mut server).await;
     eventually("the reset is counted", || pair.stats().resets == 1).await;
     let (_client, _server) = pair.connect().await;
 }
@@ -182,7 +191,7 @@ async fn half_closed_stream_still_carries_the_answer() {
 async fn close_does_not_cross_a_cut() {
     let (pair, mut client, mut server) = Pair::connected().await;
     pass(&mut client, &mut server, b"a").await;
-    pair.links.impose(FAULT, &Pair::forth(), Rule::HOLD);
+    pair.links.impose(FAULT, &forth(), Rule::HOLD);
     client.write_all(b"b").await.unwrap();
     drop(client);
     eventually("the last byte waits", || pair.stats().bytes_held == 1).await;
@@ -193,12 +202,11 @@ async fn close_does_not_cross_a_cut() {
 
 #[tokio::test]
 async fn dead_destination_resets_its_client() {
-    let links = Links::new(Registry::default()).unwrap();
-    let closed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
-    let address = links.listen_pair(&n(1), &n(2), closed).await.unwrap();
+    let Pair { links, server, address } = Pair::new().await;
+    drop(server);
     let mut client = within(TcpStream::connect(address)).await.unwrap();
-    assert_eq!(within(client.read_u8()).await.unwrap_err().kind(), ErrorKind::ConnectionReset);
-    assert_eq!(links.stats()[&Pair::forth()].refused, 1);
+    assert_reset(&mut client).await;
+    assert_eq!(links.stats()[&forth()].refused, 1);
 }
 
 #[tokio::test]
@@ -237,7 +245,7 @@ async fn slow_link_keeps_order_and_throughput() {
     // A link that passed one chunk per delay would exceed the time limit of the test.
     const CHUNKS: usize = 400;
     let (pair, mut client, mut server) = Pair::connected().await;
-    pair.links.impose(FAULT, &Pair::forth(), Rule::late(DELAY, DELAY));
+    pair.links.impose(FAULT, &forth(), Rule::late(DELAY, DELAY));
     let begin = Instant::now();
     let chunk = numbered_bytes(1_000);
     let writer = tokio::spawn(async move {
@@ -259,23 +267,23 @@ async fn slow_link_keeps_order_and_throughput() {
 #[tokio::test]
 async fn probe_stops_only_in_the_cut_direction_and_is_not_counted() {
     let pair = Pair::new().await;
-    let (forth, back) = (Pair::forth(), Pair::forth().reversed());
+    let (forth, back) = (forth(), forth().reversed());
     for link in [&forth, &back] {
-        assert!(pair.links.probe(link, LIMIT).await.unwrap().is_some());
+        assert!(pair.passes(link).await);
     }
     pair.links.impose(FAULT, &forth, Rule::HOLD);
     assert_eq!(pair.links.probe(&forth, PROBE_WAIT).await.unwrap(), None);
-    assert!(pair.links.probe(&back, LIMIT).await.unwrap().is_some());
+    assert!(pair.passes(&back).await);
     pair.links.lift(FAULT);
-    assert!(pair.links.probe(&forth, LIMIT).await.unwrap().is_some());
+    assert!(pair.passes(&forth).await);
     assert_eq!(pair.stats(), LinkStats::default());
 }
 
 #[tokio::test]
 async fn reset_probe_returns_at_once() {
     let pair = Pair::new().await;
-    let link = Pair::forth();
-    assert!(pair.links.probe(&link, LIMIT).await.unwrap().is_some());
+    let link = forth();
+    assert!(pair.passes(&link).await);
     pair.links.impose(FAULT, &link, narrow(1));
     let probing = async { pair.links.probe_with(&link, 2_000, Duration::MAX).await.unwrap() };
     let resetting = async {
@@ -288,8 +296,7 @@ async fn reset_probe_returns_at_once() {
 
 #[tokio::test]
 async fn dropped_links_close_listeners_and_connections() {
-    let pair = Pair::new().await;
-    let (mut client, _server) = pair.connect().await;
+    let (pair, mut client, _server) = Pair::connected().await;
     let address = pair.address;
     drop(pair);
     assert!(within(client.read_u8()).await.is_err());
@@ -298,37 +305,29 @@ async fn dropped_links_close_listeners_and_connections() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn connection_closed_during_attribution_is_not_reported() {
-    let links = Links::new(Registry::default()).unwrap();
-    let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let upstream = server.local_addr().unwrap();
-    let address = links.listen_attributed(ANY_PORT, &n(2), upstream, Unattributed::IsRefused).await.unwrap();
+    let pair = Pair::attributed(Unattributed::IsRefused).await;
     // A closed connection is ignored, an open one is refused and reported; by then the first one has been handled.
-    let closes = within(TcpStream::connect(address)).await.unwrap();
-    let mut stays = within(TcpStream::connect(address)).await.unwrap();
+    let closes = pair.dial().await;
+    let mut stays = pair.dial().await;
     tokio::time::sleep(Duration::from_millis(50)).await;
     drop(closes);
     assert!(within(stays.read_u8()).await.is_err());
-    assert_eq!(links.unattributed().len(), 1);
+    assert_eq!(pair.links.unattributed().len(), 1);
 }
 
 #[tokio::test]
 async fn connection_that_closes_at_once_arrives_unless_a_fault_could_concern_it() {
-    let links = Links::new(Registry::default()).unwrap();
-    let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let upstream = server.local_addr().unwrap();
-    let address = links.listen_attributed(ANY_PORT, &n(2), upstream, Unattributed::IsClient).await.unwrap();
+    let pair = Pair::attributed(Unattributed::IsClient).await;
     // This blocks the only thread, so the proxy accepts after the close.
-    let send = |bytes| {
-        std::io::Write::write_all(&mut std::net::TcpStream::connect(address).unwrap(), bytes).unwrap()
-    };
-    links.impose(FAULT, &Link::new(n(1), n(3)), Rule::HOLD);
+    let send = |bytes| std::net::TcpStream::connect(pair.address).unwrap().write_all(bytes).unwrap();
+    pair.links.impose(FAULT, &Link::new(n(1), n(3)), Rule::HOLD);
     send(b"first");
-    assert_eq!(read_all(&mut within(server.accept()).await.unwrap().0).await, b"first");
+    assert_eq!(read_all(&mut pair.accept().await).await, b"first");
 
-    links.impose(FAULT, &Pair::forth(), Rule::HOLD);
+    pair.links.impose(FAULT, &forth(), Rule::HOLD);
     send(b"lost");
-    let mut client = within(TcpStream::connect(address)).await.unwrap();
-    pass(&mut client, &mut within(server.accept()).await.unwrap().0, b"last").await;
+    let (mut client, mut server) = pair.connect().await;
+    pass(&mut client, &mut server, b"last").await;
 }
 
 /// A probe may connect at the moment in which another fault resets its pair. That is no failure of loopback.
@@ -339,12 +338,12 @@ async fn resets_while_a_probe_connects_are_no_errors() {
     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
     let resetting = tokio::spawn(async move {
         while stopped.is_empty() {
-            links.reset(&Pair::forth());
+            links.reset(&forth());
             tokio::task::yield_now().await;
         }
     });
     for probe in 0..2_000 {
-        let sent = pair.links.probe(&Pair::forth(), Duration::from_millis(1)).await;
+        let sent = pair.links.probe(&forth(), Duration::from_millis(1)).await;
         assert!(sent.is_ok(), "probe {probe}: {sent:?}");
     }
     stop.send(()).unwrap();
@@ -352,7 +351,7 @@ async fn resets_while_a_probe_connects_are_no_errors() {
     // The first probe may meet the last reset.
     let mut arrived = None;
     for _ in 0..2 {
-        arrived = arrived.or(pair.links.probe(&Pair::forth(), Duration::from_secs(5)).await.unwrap());
+        arrived = arrived.or(pair.links.probe(&forth(), Duration::from_secs(5)).await.unwrap());
     }
     assert!(arrived.is_some(), "no probe passes although no link is reset");
 }
@@ -361,11 +360,9 @@ const FRAMING: Framing = Framing { preamble_bytes: 3, header_bytes: 6 };
 
 #[tokio::test]
 async fn message_faults_affect_message_probes_only() {
-    let links = Links::new(Registry::default()).unwrap();
-    assert_eq!(links.probe_series(&Pair::forth(), 10, LIMIT).await.unwrap(), None);
-    links.set_framing(FRAMING);
-    let pair = Pair::with(links).await;
-    let link = Pair::forth();
+    let (pair, link) = (Pair::new().await, forth());
+    assert_eq!(pair.links.probe_series(&link, 10, LIMIT).await.unwrap(), None);
+    pair.links.set_framing(FRAMING);
     let probe = async || pair.links.probe_series(&link, 200, LIMIT).await.unwrap().unwrap();
     assert!(probe().await.is_clean());
     for odds in [
@@ -381,7 +378,7 @@ async fn message_faults_affect_message_probes_only() {
         assert_eq!(seen.reordered > 0, odds.swapped + odds.late > 0, "{odds:?}: {seen:?}");
         assert!(seen.slowest >= Some(odds.late_by));
         for _ in 0..20 {
-            assert!(pair.links.probe(&link, LIMIT).await.unwrap().is_some());
+            assert!(pair.passes(&link).await);
         }
         pair.links.lift(FAULT);
     }
@@ -391,7 +388,7 @@ async fn message_faults_affect_message_probes_only() {
 #[tokio::test]
 async fn long_series_has_a_result_whether_all_messages_arrive_or_none() {
     const COUNT: usize = 5_000;
-    let (links, link) = (Pair::new().await.links, Pair::forth());
+    let (links, link) = (Pair::new().await.links, forth());
     links.set_framing(FRAMING);
     let probe = async || links.probe_series(&link, COUNT, LIMIT).await.unwrap().unwrap();
     assert!(probe().await.is_clean());
@@ -409,9 +406,8 @@ async fn relay_outlasts_a_lack_of_descriptors() {
         assert!(String::from_utf8_lossy(&output.stdout).contains(" 1 passed"), "{output:?}");
         return;
     }
-    let pair = Pair::new().await;
-    let relay = pair.links.listen_past(ANY_PORT, pair.server.local_addr().unwrap()).await.unwrap();
-    let _client = std::net::TcpStream::connect(relay).unwrap();
+    let pair = Pair::with(async |links, upstream| links.listen_past(ANY_PORT, upstream).await).await;
+    let _client = std::net::TcpStream::connect(pair.address).unwrap();
     let usual = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: Some(0), ..usual }).unwrap();
     tokio::time::sleep(PROBE_WAIT).await;
@@ -425,7 +421,7 @@ async fn bandwidth_limit_is_shared_by_all_connections() {
     const BYTES: usize = 5_000;
     let pair = Pair::new().await;
     let mut connections = [pair.connect().await, pair.connect().await];
-    pair.links.impose(FAULT, &Pair::forth(), narrow(RATE));
+    pair.links.impose(FAULT, &forth(), narrow(RATE));
     let begin = Instant::now();
     for (client, _) in &mut connections {
         client.write_all(&numbered_bytes(BYTES)).await.unwrap();
@@ -437,7 +433,7 @@ async fn bandwidth_limit_is_shared_by_all_connections() {
     assert!(begin.elapsed() >= least, "{:?} instead of {least:?}", begin.elapsed());
     assert_eq!(pair.stats().bytes_slowed, 2 * BYTES);
     // Queued bytes are sent at once after the heal: at the limited rate this would take hours.
-    pair.links.impose(FAULT, &Pair::forth(), narrow(1));
+    pair.links.impose(FAULT, &forth(), narrow(1));
     let (client, server) = &mut connections[0];
     client.write_all(&numbered_bytes(BYTES)).await.unwrap();
     pair.links.lift(FAULT);
@@ -447,7 +443,7 @@ async fn bandwidth_limit_is_shared_by_all_connections() {
 #[tokio::test]
 async fn probe_takes_its_size_divided_by_the_rate() {
     let pair = Pair::new().await;
-    let link = Pair::forth();
+    let link = forth();
     pair.links.impose(FAULT, &link, narrow(10_000));
     let took = pair.links.probe_with(&link, 2_000, LIMIT).await.unwrap().unwrap();
     assert!(took >= Duration::from_millis(200), "{took:?}");
@@ -457,17 +453,16 @@ async fn probe_takes_its_size_divided_by_the_rate() {
 #[tokio::test]
 async fn half_open_connection_is_closed_at_its_destination_only() {
     for opened_by_source in [true, false] {
-        let pair = Pair::new().await;
-        let (client, server) = pair.connect().await;
-        let link = if opened_by_source { Pair::forth() } else { Pair::forth().reversed() };
+        let (pair, client, server) = Pair::connected().await;
+        let link = if opened_by_source { forth() } else { forth().reversed() };
         let (mut source, mut destination) =
             if opened_by_source { (client, server) } else { (server, client) };
         pass(&mut source, &mut destination, b"a").await;
-        assert!(pair.links.probe(&link, LIMIT).await.unwrap().is_some());
+        assert!(pair.passes(&link).await);
         let probe = pair.links.probe_ends(&link).await.unwrap();
 
         pair.links.impose(FAULT, &link, Rule::HALF_OPEN);
-        assert_eq!(within(destination.read_u8()).await.unwrap_err().kind(), ErrorKind::ConnectionReset);
+        assert_reset(&mut destination).await;
         source.write_all(b"lost").await.unwrap();
         eventually("its bytes are lost", || pair.links.stats()[&link].bytes_lost == 4).await;
         assert_eq!(pair.links.stats()[&link].halved, 1);
@@ -478,10 +473,10 @@ async fn half_open_connection_is_closed_at_its_destination_only() {
         within(half).await;
         let (mut new_client, mut new_server) = pair.connect().await;
         pass(&mut new_client, &mut new_server, b"new").await;
-        assert!(pair.links.probe(&link, LIMIT).await.unwrap().is_some(), "a new probe connection passes");
+        assert!(pair.passes(&link).await, "a new probe connection passes");
 
         pair.links.lift(FAULT);
-        assert_eq!(within(source.read_u8()).await.unwrap_err().kind(), ErrorKind::ConnectionReset);
+        assert_reset(&mut source).await;
         pass(&mut new_client, &mut new_server, b"on").await;
     }
 }
@@ -490,7 +485,7 @@ async fn half_open_connection_is_closed_at_its_destination_only() {
 async fn end_of_a_stream_is_delayed_without_its_bytes() {
     const LATE: Duration = Duration::from_millis(300);
     let (pair, mut client, mut server) = Pair::connected().await;
-    pair.links.impose(FAULT, &Pair::forth(), Rule { end_delay: LATE, ..Rule::OPEN });
+    pair.links.impose(FAULT, &forth(), Rule { end_delay: LATE, ..Rule::OPEN });
     let begin = Instant::now();
     client.write_all(b"bytes").await.unwrap();
     client.shutdown().await.unwrap();
@@ -499,8 +494,8 @@ async fn end_of_a_stream_is_delayed_without_its_bytes() {
     pass(&mut server, &mut client, b"answer").await;
     assert_eq!(within(server.read(&mut [0])).await.unwrap(), 0);
     assert!(begin.elapsed() >= LATE, "{:?}", begin.elapsed());
-    let link = Pair::forth();
-    assert!(pair.links.probe(&link, LIMIT).await.unwrap().is_some());
+    let link = forth();
+    assert!(pair.passes(&link).await);
     let took = pair.links.close_probe(&link, LIMIT).await.unwrap();
     assert!(took >= LATE, "{took:?}");
 }
@@ -509,7 +504,7 @@ async fn end_of_a_stream_is_delayed_without_its_bytes() {
 async fn closed_link_ends_in_order_at_its_destination() {
     let (pair, mut client, mut server) = Pair::connected().await;
     pass(&mut server, &mut client, b"before").await;
-    pair.links.close(&Pair::forth().reversed());
+    pair.links.close(&forth().reversed());
     assert_eq!(within(client.read(&mut [0])).await.unwrap(), 0);
     client.write_all(b"last words").await.unwrap();
     drop(client);

@@ -7,16 +7,15 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use common::cluster::TestHost;
-use common::{eventually, n, within};
+use common::{FAULT, eventually, forth, n, within};
 use history::RunEvent;
 use nemesis::guardian::SpawnCommand;
-use nemesis::links::{FaultId, Latency, Messaging, Odds, Rule, Service};
+use nemesis::links::{Latency, Messaging, Odds, Rule, Service};
 use nemesis::{Link, Links};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
-const FAULT: FaultId = FaultId(0);
 /// A probe takes less without a rule, and more with [`DELAY`].
 const WAIT: Duration = Duration::from_millis(100);
 const DELAY: Duration = Duration::from_millis(40);
@@ -111,37 +110,33 @@ fn free_port() -> SocketAddr {
     std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
 }
 
-fn there() -> Link {
-    Link::new(n(1), n(2))
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn message_over_a_held_link_is_lost() {
     let scene = Scene::new().await;
     scene.send("n2", "first").await;
     scene.hears(2, "first").await;
-    scene.links.impose(FAULT, &there(), Rule::HOLD);
-    assert_eq!(scene.links.probe(&there(), WAIT).await.unwrap(), None);
-    assert!(scene.links.probe(&there().reversed(), WAIT).await.unwrap().is_some());
+    scene.links.impose(FAULT, &forth(), Rule::HOLD);
+    assert_eq!(scene.links.probe(&forth(), WAIT).await.unwrap(), None);
+    assert!(scene.links.probe(&forth().reversed(), WAIT).await.unwrap().is_some());
     scene.send("n2", "second").await;
     scene.links.lift(FAULT);
     scene.send("n2", "third").await;
     scene.hears(2, "third").await;
     assert!(!scene.has_heard(2, "second"));
-    assert!(scene.links.stats()[&there()].bytes_held > 0);
+    assert!(scene.links.stats()[&forth()].bytes_held > 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn probes_show_the_rules_of_a_link() {
     let scene = Scene::new().await;
-    scene.links.impose(FAULT, &there(), Rule::late(DELAY, Duration::ZERO));
-    assert!(scene.links.probe(&there(), WAIT).await.unwrap().unwrap() >= DELAY);
+    scene.links.impose(FAULT, &forth(), Rule::late(DELAY, Duration::ZERO));
+    assert!(scene.links.probe(&forth(), WAIT).await.unwrap().unwrap() >= DELAY);
     let odds = Odds { lost: 5, repeated: 5, late: 5, late_by: DELAY, ..Odds::NONE };
-    scene.links.impose(FAULT, &there(), Rule { messages: odds, ..Rule::OPEN });
-    let shown = scene.links.probe_series(&there(), 200, WAIT).await.unwrap().unwrap();
+    scene.links.impose(FAULT, &forth(), Rule { messages: odds, ..Rule::OPEN });
+    let shown = scene.links.probe_series(&forth(), 200, WAIT).await.unwrap().unwrap();
     assert!(shown.lost > 0 && shown.repeated > 0 && shown.reordered > 0, "{shown}");
     scene.links.lift(FAULT);
-    assert!(scene.links.probe_series(&there(), 200, WAIT).await.unwrap().unwrap().is_clean());
+    assert!(scene.links.probe_series(&forth(), 200, WAIT).await.unwrap().unwrap().is_clean());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -10,12 +10,11 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use common::cluster::{TestHost, has_disks, has_role, has_switch, role_command, serve_peers};
-use common::{eventually, n, within};
-use nemesis::links::{ANY_PORT, FaultId, Noise, Rule, SeriesProbe};
+use common::{FAULT, eventually, forth, n, within};
+use nemesis::links::{ANY_PORT, Noise, Rule, SeriesProbe};
 use nemesis::{Endpoint, Link, Links, Promises};
 use tokio::io::AsyncReadExt;
 
-const FAULT: FaultId = FaultId(0);
 const PORT: u16 = 20_010;
 const GREETING: &[u8; 6] = b"hello\n";
 /// The size of a block between two peers.
@@ -114,15 +113,10 @@ fn address(links: &Links, node: usize) -> SocketAddr {
     (links.address(&n(node)).unwrap(), PORT).into()
 }
 
-fn forth() -> Link {
-    Link::new(n(1), n(2))
-}
-
 fn noisy(noise: Noise) -> Rule {
     Rule { noise, ..Rule::OPEN }
 }
 
-/// The expected result of a probe whose packets are all affected in the same way.
 async fn probe(links: &Links, link: &Link) -> SeriesProbe {
     within(links.probe_series(link, PROBES, WAIT)).await.unwrap().unwrap()
 }

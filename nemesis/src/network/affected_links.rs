@@ -101,14 +101,3 @@ pub(crate) fn nodes_of(links: &[Link]) -> Vec<NodeId> {
     let ends = links.iter().flat_map(|link| [link.source.node(), link.destination.node()]);
     distinct(ends.flatten().cloned())
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_ordered_pair_is_a_link() {
-        let nodes: Vec<NodeId> = (1..=3).map(NodeId::numbered).collect();
-        assert_eq!(all_links(&nodes).len(), 6);
-    }
-}

@@ -201,11 +201,8 @@ mod tests {
         let election_timeout = Duration::from_millis(300);
         for seed in 0..200 {
             let rule = draw_latency(election_timeout, &mut SeededRng::new(seed));
-            assert!(
-                rule.delay >= election_timeout.mul_f64(0.09) && rule.latest() <= election_timeout * 2,
-                "{rule}"
-            );
-            assert!(!rule.held);
+            assert!(rule.delay >= election_timeout.mul_f64(0.09), "{rule}");
+            assert!(rule.latest() <= election_timeout * 2 && !rule.held, "{rule}");
         }
     }
 }

@@ -141,10 +141,8 @@ mod tests {
         let elsewhere = all.begin(Process(3), &two, true);
         let process = |node, request| all.of_request(node, request).map(|operation| operation.process);
         assert_eq!(process(&one, first), Some(Process(1)));
-        assert_eq!(
-            (process(&one, Instant::now()), process(&two, Instant::now())),
-            (Some(Process(2)), Some(Process(3)))
-        );
+        assert_eq!(process(&one, Instant::now()), Some(Process(2)));
+        assert_eq!(process(&two, Instant::now()), Some(Process(3)));
         let open = all.writes();
         open[0].wait(true);
         assert_eq!(process(&one, Instant::now()), Some(Process(1)), "the other one waits for an answer");

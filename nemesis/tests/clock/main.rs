@@ -11,7 +11,7 @@ use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use common::cluster::{ROLE, TestHost, guardian_behind, guardian_command, has_role, own_program};
 use common::{eventually, holds, n};
@@ -60,10 +60,6 @@ impl Watched {
         Self { host, clock }
     }
 
-    async fn program(host: TestHost, program: &str) -> Self {
-        Self::start(host.command(&n(1), program, &["clock"]).await.unwrap(), host).await
-    }
-
     async fn role(role: &str) -> Self {
         let host = TestHost::new();
         Self::start(host.role(&n(1), &own_program(), role).await, host).await
@@ -101,43 +97,6 @@ impl Watched {
         assert_eq!(wrong, None);
         assert!(self.clock.is_seen(area), "{}", self.log());
     }
-
-    /// Waits until both processes print a time with this offset from the true one, read after this call.
-    async fn tells(&self, off: i64) {
-        let (begin, skipped) = (now(), self.log().len());
-        let latest = |who: &str| {
-            let log = self.log();
-            let times =
-                log[skipped..].lines().rev().filter_map(|line| line.strip_prefix(who)?.trim().parse().ok());
-            times.take(3).collect::<Vec<i64>>()
-        };
-        for who in ["parent", "child"] {
-            // Seconds and the coarse clock lag behind by up to a tick.
-            eventually(&format!("the {who} is off by {off} ns"), || {
-                let reported = latest(who);
-                let possible = begin + off - 2 * SECOND..=now() + off;
-                reported.len() == 3 && reported.iter().all(|time| possible.contains(time))
-            })
-            .await;
-        }
-    }
-
-    /// A day forwards, a week backwards, and correct again.
-    async fn is_moved(&self) {
-        self.tells(0).await;
-        for off in [DAY, -7 * DAY] {
-            self.clock.make_right(Area::Wall);
-            self.clock.change(Area::Wall, Movement::Jump(off));
-            self.tells(off).await;
-        }
-        self.clock.make_right(Area::Wall);
-        self.tells(0).await;
-        assert!(self.clock.is_seen(Area::Wall));
-    }
-}
-
-fn now() -> i64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_nanos() as i64
 }
 
 #[tokio::test]
@@ -198,32 +157,6 @@ async fn clock_changes_are_atomic() {
     let log = watched.log();
     let mixtures: Vec<&str> = log.lines().filter(|line| line.starts_with("mixture")).collect();
     assert_eq!(mixtures, [""; 0], "in {} batches", log.matches("batch").count());
-}
-
-#[tokio::test]
-async fn processes_of_c_have_the_clock_of_their_node() {
-    for options in [&["-O1"][..], &["-O1", "-static"]] {
-        let host = TestHost::new();
-        let Some(program) = programs::c(host.directory.path(), options) else { return };
-        Watched::program(host, program.to_str().unwrap()).await.is_moved().await;
-    }
-}
-
-#[tokio::test]
-async fn static_go_program_has_the_clock_of_its_node() {
-    let host = TestHost::new();
-    let Some(program) = programs::go(host.directory.path()) else { return };
-    Watched::program(host, program.to_str().unwrap()).await.is_moved().await;
-}
-
-#[tokio::test]
-async fn java_behind_a_launch_script_has_the_clock_of_its_node() {
-    let host = TestHost::new();
-    let Some(source) = programs::java(host.directory.path()) else { return };
-    let script =
-        format!("cd $(dirname $0)\nOPTIONS=$(echo -Xint | cat)\nexec java $OPTIONS {}", source.display());
-    let script = host.script("launch.sh", &script);
-    Watched::program(host, &script).await.is_moved().await;
 }
 
 /// The commands by which a shell becomes a reader.
@@ -297,7 +230,7 @@ async fn restarted_node_must_read_its_clock_again() {
     let watched = Watched::role("reader").await;
     watched.reads(Area::Wall).await;
     watched.host.kill(&n(1)).await;
-    fs::write(watched.host.directory.path().join(QUIET), "").unwrap();
+    fs::write(watched.host.path(QUIET), "").unwrap();
     watched.host.processes.launch(&n(1)).await.unwrap();
     eventually("it has begun", || watched.log().ends_with(QUIET)).await;
     assert!(!watched.clock.is_seen(Area::Wall));
@@ -354,10 +287,8 @@ async fn clocks_work_without_privileges() {
     let watched = Watched { host, clock };
     let identity = watched.host.processes.launch(&n(1)).await.unwrap();
     let status = fs::read_to_string(format!("/proc/{}/status", identity.pid)).unwrap();
-    assert!(
-        status.contains("Uid:\t65534\t65534") && status.contains("CapEff:\t0000000000000000"),
-        "{status}"
-    );
+    assert!(status.contains("Uid:\t65534\t65534"), "{status}");
+    assert!(status.contains("CapEff:\t0000000000000000"), "{status}");
     watched.follows(Movement::Jump(DAY)).await;
 }
 

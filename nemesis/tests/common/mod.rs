@@ -7,10 +7,14 @@ pub(crate) mod cluster;
 use std::time::Duration;
 
 use history::NodeId;
+use nemesis::Link;
+use nemesis::links::FaultId;
 
 /// Longer than any step takes on an overloaded machine; a test that waits this long has failed.
 pub(crate) const LIMIT: Duration = Duration::from_secs(30);
 const INTERVAL: Duration = Duration::from_millis(2);
+/// The owner of the rules that a test imposes on links.
+pub(crate) const FAULT: FaultId = FaultId(0);
 
 /// Waits until a condition holds, and fails the test when it does not.
 pub(crate) async fn eventually(what: &str, condition: impl Fn() -> bool) {
@@ -34,4 +38,8 @@ pub(crate) async fn within<T>(future: impl Future<Output = T>) -> T {
 
 pub(crate) fn n(i: usize) -> NodeId {
     NodeId::numbered(i)
+}
+
+pub(crate) fn forth() -> Link {
+    Link::new(n(1), n(2))
 }

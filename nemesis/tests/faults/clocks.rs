@@ -38,10 +38,9 @@ async fn with_idle_leader() -> Scene {
     let scene = Scene::not_started().await;
     // A node without peers has nothing to do.
     scene.host.add_beating(&n(1), scene.upstreams[&n(1)], &[]).await;
-    let processes = scene.processes.clone();
-    processes.give_clock(&n(1), &scene.directory.join("clock")).unwrap();
+    scene.processes.give_clock(&n(1), &scene.directory.join("clock")).unwrap();
     for i in 1..=NODES {
-        processes.launch(&n(i)).await.unwrap();
+        scene.processes.launch(&n(i)).await.unwrap();
     }
     let listens = || std::net::TcpStream::connect(scene.upstreams[&n(1)]).is_ok();
     eventually("n1 listens", listens).await;

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use history::{FaultPhase, RunEvent};
-use nemesis::links::{ANY_PORT, FaultId, Rule, Unattributed};
+use nemesis::links::{ANY_PORT, Rule, Unattributed};
 use nemesis::{Endpoint, Kind, Link};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::common::{eventually, n, within};
+use crate::common::{FAULT, eventually, forth, n, within};
 use crate::scene::*;
 
 #[tokio::test]
@@ -57,9 +57,9 @@ async fn links_open_when_the_last_overlapping_partition_heals() {
     let handle = scene.run(&faults);
     let healed = scene.phase(1, FaultPhase::Healed).await;
     assert_eq!(healed, "0 probes passed; 4 links are still held by other faults");
-    assert!(scene.links.rule(&Link::new(n(1), n(2))).held);
+    assert!(scene.links.rule(&forth()).held);
     assert!(within(handle).await.unwrap().unhealed.is_empty());
-    assert_eq!(scene.links.rule(&Link::new(n(1), n(2))), Rule::default());
+    assert_eq!(scene.links.rule(&forth()), Rule::default());
 }
 
 #[tokio::test]
@@ -101,8 +101,8 @@ async fn unattributed_connection_is_refused_and_reported() {
 #[tokio::test]
 async fn cut_between_two_nodes_holds_their_bytes_only() {
     let scene = Scene::new().await;
-    let cut = Link::new(n(1), n(2));
-    scene.links.impose(FaultId(0), &cut, Rule::HOLD);
+    let cut = forth();
+    scene.links.impose(FAULT, &cut, Rule::HOLD);
     let held = |link: &Link| scene.links.stats()[link].bytes_held;
     eventually("bytes wait", || held(&cut) > 0).await;
     assert!(scene.links.stats().iter().all(|(link, stats)| *link == cut || stats.bytes_held == 0));
@@ -121,10 +121,8 @@ async fn packet_faults_are_applied_verified_and_healed() {
         let Some(mut scene) = Scene::switched().await else { return };
         let events = scene.run_one(for_long(Kind::Packet, selector)).await;
         let evidence = &details(&events, FaultPhase::Verified)[0];
-        assert!(
-            evidence.contains(shown) && !evidence.contains(&format!(" 0 {shown}")),
-            "{selector}: {evidence}"
-        );
+        assert!(evidence.contains(shown), "{selector}: {evidence}");
+        assert!(!evidence.contains(&format!(" 0 {shown}")), "{selector}: {evidence}");
     }
 }
 

@@ -78,10 +78,8 @@ async fn answer_arrives_after_its_node_was_killed() {
     while scene.processes.identity(&n(1)) == before {
         answered += u32::from(client.perform(7, true).await);
     }
-    assert!(
-        answered >= 3,
-        "the first shows that the node accepts writes, and the third was held and arrived"
-    );
+    // The first shows that the node accepts writes, and the third was held and arrived.
+    assert!(answered >= 3, "{answered}");
     let events = whole_life(&mut scene, run).await;
     assert_eq!(details(&events, Injected), ["leader: nodes n1"]);
     assert_eq!(held(&events), [("n1".to_owned(), 2, vec![Process(7)])]);

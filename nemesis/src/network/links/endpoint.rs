@@ -87,10 +87,8 @@ mod tests {
 
     #[test]
     fn link_is_read_as_it_is_written() {
-        for link in [
-            Link::new(NodeId::numbered(1), NodeId::numbered(2)),
-            Link::new(Endpoint::Clients, NodeId::numbered(3)),
-        ] {
+        let node = NodeId::numbered;
+        for link in [Link::new(node(1), node(2)), Link::new(Endpoint::Clients, node(3))] {
             assert_eq!(link.to_string().parse(), Ok(link));
         }
         assert!("n1".parse::<Link>().is_err());

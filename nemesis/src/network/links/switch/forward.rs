@@ -359,6 +359,8 @@ mod tests {
     #[test]
     fn held_packets_and_overflowing_packets_are_lost() {
         assert_eq!(deliveries(Rule::HOLD, 3), vec![Vec::new(); 3]);
+        let noise = Noise { loss: 100, ..Noise::NONE };
+        assert!(deliveries(Rule { noise, ..Rule::OPEN }, 1000).iter().all(Vec::is_empty));
         assert_eq!(deliveries(Rule::default(), 1), [[None]]);
         let mut path = path(Rule::HOLD);
         assert!((0..WAITING_LIMIT).all(|_| path.begins_to_wait()) && !path.begins_to_wait());
