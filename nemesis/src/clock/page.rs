@@ -92,9 +92,7 @@ fn nanoseconds(clock: impl FnOnce(*mut libc::timespec)) -> i64 {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reader {
-    /// A process of the node.
     Node,
-    /// A probe.
     Probe,
 }
 
@@ -148,7 +146,6 @@ impl NodeClock {
         Arc::clone(&self.claims[area as usize]).try_lock_owned().ok()
     }
 
-    /// The current skew of a clock.
     pub fn skew(&self, area: Area) -> Skew {
         let _writer = self.writer.lock();
         self.read(area)

@@ -23,7 +23,6 @@ const MARK: &str = "clock reading:";
 const READINGS: usize = 2;
 /// The pause between two readings of a clock without a strobe.
 const PAUSE: Duration = Duration::from_millis(1);
-/// The time limit of a probe.
 const LIMIT: Duration = Duration::from_secs(10);
 
 /// Prints the time and exits, if this process was started as a probe.

@@ -16,7 +16,6 @@ pub struct Skew {
     pub base_ns: i64,
     /// The gain of the clock, in 2⁻³² of the true time.
     pub rate: i64,
-    /// A constant.
     pub offset_ns: i64,
     /// How long a strobing clock shows each of its two times; 0 without a strobe.
     pub period_ns: i64,

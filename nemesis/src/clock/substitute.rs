@@ -222,7 +222,6 @@ const SHN_ABS: usize = 0xfff1;
 /// The system call instruction of x86-64.
 const SYSCALL: [u8; 2] = [0x0f, 0x05];
 
-/// The vDSO of a process.
 struct Vdso {
     /// Its address in the process.
     address: u64,

@@ -12,7 +12,6 @@ use crate::rng::SeededRng;
 use crate::selection::victims::leader;
 use crate::{Cluster, Link, Links};
 
-/// The links of a fault.
 #[derive(Debug)]
 pub(crate) struct AffectedLinks {
     pub(crate) fault: FaultId,

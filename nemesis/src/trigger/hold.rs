@@ -23,7 +23,6 @@ pub(crate) const HOLD: Description = Description {
 /// How long it holds the event: one in so many parts of the election timeout. Most faults take about as long.
 const PART: u32 = 10;
 
-/// No fault.
 struct Hold;
 
 #[async_trait]

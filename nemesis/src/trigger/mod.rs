@@ -27,24 +27,16 @@ pub use operations::{OpenOperation, OpenOperations};
 pub(crate) use trap::{Caught, Place, Powerless, Trap};
 
 history::named_enum! {
-    /// What a fault can wait for.
+    /// What a fault can wait for. [`Event::summary`] says when each one happens.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum Event {
-        /// A node answers a client's write.
         Acked = "acked",
-        /// A node waits for an fsync.
         Sync = "sync",
-        /// A node has changed the names or lengths of its files.
         Names = "names",
-        /// A node begins to lead.
         Hub = "hub",
-        /// A node answers another one that begins an election.
         Answer = "answer",
-        /// A node that was behind catches up.
         Bulk = "bulk",
-        /// A restarted node answers a client again.
         Back = "back",
-        /// An operator's request is sent.
         Asked = "asked",
     }
 }
@@ -85,7 +77,6 @@ impl Event {
 /// An event, and which one counts: `acked:3` is the third after the fault has begun to wait.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Trigger {
-    /// The event.
     pub event: Event,
     /// Its number, from 1.
     pub number: u32,

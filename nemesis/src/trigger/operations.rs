@@ -24,7 +24,6 @@ struct Shared {
     open: Mutex<Vec<Arc<Operation>>>,
 }
 
-/// An operation of a client.
 #[derive(Debug)]
 pub(crate) struct Operation {
     pub(crate) process: Process,
@@ -103,7 +102,6 @@ impl OpenOperations {
 }
 
 impl OpenOperation {
-    /// The operation has ended.
     pub fn end(self, succeeded: bool) {
         if let Some((_, operation)) = &self.0 {
             operation.succeeded.get_or_init(|| succeeded);

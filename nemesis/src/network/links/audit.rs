@@ -16,7 +16,6 @@ use tokio::time::timeout;
 use crate::links::netlink::{Connection, SockDiag, unmapped};
 use crate::{EventSink, Links};
 
-/// The interval between two audits.
 const INTERVAL: Duration = Duration::from_secs(2);
 
 /// A connection from node to node without a link between them.

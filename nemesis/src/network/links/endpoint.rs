@@ -7,7 +7,6 @@ use history::NodeId;
 /// A source or destination of bytes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display, derive_more::From)]
 pub enum Endpoint {
-    /// A node of the cluster.
     #[from]
     Node(NodeId),
     /// All clients together.
@@ -35,14 +34,11 @@ impl From<&NodeId> for Endpoint {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
 #[display("{source}→{destination}")]
 pub struct Link {
-    /// The sender.
     pub source: Endpoint,
-    /// The receiver.
     pub destination: Endpoint,
 }
 
 impl Link {
-    /// The direction from `source` to `destination`.
     pub fn new(source: impl Into<Endpoint>, destination: impl Into<Endpoint>) -> Self {
         Self { source: source.into(), destination: destination.into() }
     }
@@ -52,7 +48,6 @@ impl Link {
         self.source.node().is_some() && self.destination.node().is_some()
     }
 
-    /// The opposite direction.
     pub fn reversed(&self) -> Self {
         Self { source: self.destination.clone(), destination: self.source.clone() }
     }

@@ -122,9 +122,6 @@ impl Links {
     }
 
     /// Opens the address at which only `source` reaches `destination`.
-    ///
-    /// # Errors
-    /// When no listener can be bound on loopback.
     pub async fn listen_pair(
         &self,
         source: &NodeId,
@@ -136,9 +133,6 @@ impl Links {
 
     /// Opens the address `at` at which every other node reaches `destination`; the source is found when a connection is
     /// accepted.
-    ///
-    /// # Errors
-    /// When no listener can be bound there.
     pub async fn listen_attributed(
         &self,
         at: SocketAddr,
@@ -151,9 +145,6 @@ impl Links {
 
     /// Opens the address `at` at which clients reach `destination`. If it has a port, it refuses connections while the node
     /// does not listen.
-    ///
-    /// # Errors
-    /// When no listener can be bound there.
     pub async fn listen_clients(
         &self,
         at: SocketAddr,
@@ -164,9 +155,6 @@ impl Links {
     }
 
     /// Opens the address `at` at which a node is reached without the links, and so without any fault.
-    ///
-    /// # Errors
-    /// When no listener can be bound there.
     pub async fn listen_past(&self, at: SocketAddr, upstream: SocketAddr) -> io::Result<SocketAddr> {
         let relay = |mut client: TcpStream, upstream: Upstream| async move {
             // A failure at one end closes the other.
@@ -193,7 +181,6 @@ impl Links {
         self.0.switch.is_some() || self.0.router.is_some()
     }
 
-    /// Whether a router connects the nodes.
     pub fn are_routed(&self) -> bool {
         self.0.router.is_some()
     }
@@ -203,7 +190,6 @@ impl Links {
         self.0.framing.get().is_some() || self.0.router.is_some()
     }
 
-    /// Whether a switch connects the nodes.
     pub fn are_switched(&self) -> bool {
         self.0.switch.is_some()
     }

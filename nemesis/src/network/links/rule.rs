@@ -13,7 +13,6 @@ use crate::fault::list;
 pub struct Rule {
     /// Bytes wait until the link is not held; new connections of the pair wait too.
     pub held: bool,
-    /// The latency of bytes.
     pub delay: Duration,
     /// The maximum of an additional random latency, which keeps the order.
     pub jitter: Duration,
@@ -30,7 +29,6 @@ pub struct Rule {
 }
 
 impl Rule {
-    /// Passes everything.
     pub const OPEN: Self = Self {
         held: false,
         delay: Duration::ZERO,
@@ -41,9 +39,7 @@ impl Rule {
         messages: Odds::NONE,
         noise: Noise::NONE,
     };
-    /// Holds everything.
     pub const HOLD: Self = Self { held: true, ..Self::OPEN };
-    /// Makes connections half-open.
     pub const HALF_OPEN: Self = Self { half_open: true, ..Self::OPEN };
 
     /// Adds latency of `delay` and up to `jitter`.
@@ -102,20 +98,16 @@ impl fmt::Display for Rule {
 /// The odds of faults of messages: one in so many; 0 means never.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Odds {
-    /// The message is lost.
     pub lost: u16,
-    /// The message is repeated.
     pub repeated: u16,
     /// The message is sent after the next one, or [`Self::late_by`] later when none follows.
     pub swapped: u16,
     /// The message is delayed by [`Self::late_by`], without delaying the following ones.
     pub late: u16,
-    /// The delay of messages.
     pub late_by: Duration,
 }
 
 impl Odds {
-    /// No faults.
     pub const NONE: Self = Self { lost: 0, repeated: 0, swapped: 0, late: 0, late_by: Duration::ZERO };
 
     fn and(self, other: Self) -> Self {
@@ -138,9 +130,7 @@ pub struct FaultId(pub u32);
 /// The probabilities of faults of packets, in percent. The default has no effect. Proxies ignore it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Noise {
-    /// Packets that are lost.
     pub loss: usize,
-    /// Packets that are duplicated.
     pub duplication: usize,
     /// Packets that are delayed so that others overtake them.
     pub reordering: usize,
@@ -149,7 +139,6 @@ pub struct Noise {
 }
 
 impl Noise {
-    /// No effect.
     pub const NONE: Self = Self { loss: 0, duplication: 0, reordering: 0, corruption: 0 };
 
     /// Both together: probabilities add up.

@@ -16,7 +16,6 @@ use tokio::time::{Instant, timeout_at};
     fastest.unwrap_or_default()
 )]
 pub struct SeriesProbe {
-    /// The number of sent ones.
     pub sent: usize,
     /// Those that never arrived.
     pub lost: usize,
@@ -26,9 +25,7 @@ pub struct SeriesProbe {
     pub reordered: usize,
     /// Those with a changed bit.
     pub damaged: usize,
-    /// The time of the fastest one.
     pub fastest: Option<Duration>,
-    /// The time of the slowest one.
     pub slowest: Option<Duration>,
 }
 

@@ -67,7 +67,6 @@ pub(super) struct Table {
     operations: OpenOperations,
 }
 
-/// The state of one directed link.
 #[derive(Debug, Default)]
 struct LinkState {
     /// The rule of each fault. Overlapping faults add up, and the heal of one leaves the others.
@@ -131,7 +130,6 @@ impl Links {
         self.states().values_mut().for_each(|link| link.change(&|_| false, None));
     }
 
-    /// The current rule of a link.
     pub fn rule(&self, link: &Link) -> Rule {
         self.states().get(link).map_or(Rule::OPEN, |state| *state.rule.borrow())
     }

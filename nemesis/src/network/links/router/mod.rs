@@ -104,9 +104,6 @@ impl Links {
     }
 
     /// Opens the port at which the router takes the requests of clients to a node.
-    ///
-    /// # Errors
-    /// When no listener can be bound there.
     pub async fn listen_messages(&self, at: SocketAddr, node: &NodeId) -> io::Result<()> {
         let (network, node) = (self.0.router.clone().ok_or(io::ErrorKind::Unsupported)?, node.clone());
         let serve = move |stream| serve_client(Arc::clone(&network), node.clone(), stream);

@@ -76,7 +76,6 @@ pub(crate) struct Network {
     pub(super) mistakes: Mutex<Vec<Mistake>>,
 }
 
-/// A node or a service.
 struct Host {
     name: NodeId,
     /// The ways to all hosts; `None` to itself.
@@ -399,7 +398,6 @@ impl Path {
 /// The latency of messages between nodes, and between nodes and services.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Latency {
-    /// The mean.
     pub mean: Duration,
     /// How single messages differ from it.
     pub distribution: Distribution,
@@ -414,7 +412,6 @@ history::named_enum! {
         Constant = "constant",
         /// Uniform from zero to twice the mean.
         Uniform = "uniform",
-        /// Exponential.
         Exponential = "exponential",
     }
 }
