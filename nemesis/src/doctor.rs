@@ -18,6 +18,7 @@ use tokio::sync::mpsc;
 use crate::clock::{Area, Movement, NodeClock, probe};
 use crate::disk::{Disk, Promises, cut_files};
 use crate::fault::{list, until};
+use crate::faults::description::Need;
 use crate::guardian::{Account, Guardian, GuardianError, GuardianEvent, Mounter, NodeSignal, SpawnCommand};
 use crate::links::netlink::SockDiag;
 use crate::links::{FaultId, Rule};
@@ -37,7 +38,7 @@ type Failure = Box<dyn Error + Send + Sync>;
 type ProbeResult = Result<String, Failure>;
 
 /// The result for one mechanism.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct Probe {
     /// The name of the mechanism.
     pub mechanism: &'static str,
@@ -50,13 +51,13 @@ pub struct Probe {
     /// What to do when it does not work; empty when it does.
     pub remedy: &'static str,
     /// The faults that need it; `None` when every run does.
-    faults: Option<Vec<Kind>>,
+    needed_by: Option<fn(Kind) -> bool>,
 }
 
 impl Probe {
     /// Whether a run needs it for this kind of fault; with `None`, whether every run does.
     pub fn is_needed(&self, kind: Option<Kind>) -> bool {
-        self.faults.as_ref().is_none_or(|faults| kind.is_some_and(|kind| faults.contains(&kind)))
+        self.needed_by.is_none_or(|needs| kind.is_some_and(needs))
     }
 
     /// Whether a program that refuses root can be started when shakedown runs as root.
@@ -80,11 +81,9 @@ impl Mechanism {
         let available = result.is_ok();
         let remedy = if available { "" } else { self.remedy };
         let detail = result.unwrap_or_else(|reason| reason.to_string());
-        let needs =
-            |needed_by: fn(Kind) -> bool| Kind::ALL.into_iter().filter(|kind| needed_by(*kind)).collect();
-        let faults: Option<Vec<Kind>> = self.needed_by.map(needs);
-        let used_for = format!("{}{}", self.used_for, list(faults.iter().flatten()));
-        Probe { mechanism: self.name, used_for, available, detail, remedy, faults }
+        let faults = Kind::ALL.into_iter().filter(|kind| self.needed_by.is_some_and(|needs| needs(*kind)));
+        let used_for = format!("{}{}", self.used_for, list(faults));
+        Probe { mechanism: self.name, used_for, available, detail, remedy, needed_by: self.needed_by }
     }
 }
 
@@ -97,7 +96,7 @@ const GUARDIAN: Mechanism = Mechanism {
 const PAUSE: Mechanism = Mechanism {
     name: "pause",
     used_for: "",
-    needed_by: Some(Kind::needs_pausing),
+    needed_by: Some(|kind| kind.has(Need::Pausing)),
     remedy: "/proc must show the processes of this user (mount option hidepid)",
 };
 const PARENT_DEATH: Mechanism = Mechanism {
@@ -197,8 +196,8 @@ fn idler() -> NodeId {
 
 fn find_program(name: &str) -> Result<PathBuf, Failure> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let found =
-        std::env::split_paths(&path).map(|directory| directory.join(name)).find(|program| program.is_file());
+    let mut candidates = std::env::split_paths(&path).map(|directory| directory.join(name));
+    let found = candidates.find(|program| program.is_file());
     found.ok_or_else(|| format!("there is no {name} in PATH to try with").into())
 }
 
@@ -239,7 +238,7 @@ fn finds_own_connection() -> io::Result<bool> {
     let _client = TcpStream::connect(listener.local_addr()?)?;
     let (accepted, peer) = listener.accept()?;
     let inode = SockDiag::open()?.inode(peer, accepted.local_addr()?)?;
-    Ok(inode.is_some_and(|inode| procfs::sockets(std::process::id().cast_signed()).contains(&inode)))
+    Ok(inode.is_some_and(|inode| procfs::sockets(procfs::own_pid()).contains(&inode)))
 }
 
 /// Sets the clock of a process back by a day and reads the time in it.

@@ -239,18 +239,18 @@ pub(crate) trait Fault: Send {
 pub(crate) struct Activity {
     over: watch::Sender<bool>,
     end: Mutex<Instant>,
-    steps: Option<mpsc::Sender<String>>,
+    steps: mpsc::Sender<String>,
 }
 
 impl Activity {
     /// An activity that ends at a time or when `over` is set, with a channel for the steps that the fault performs.
     pub(crate) fn new(end: Instant, over: &watch::Sender<bool>, steps: mpsc::Sender<String>) -> Self {
-        Self { over: over.clone(), steps: Some(steps), ..Self::until(end) }
+        Self { over: over.clone(), end: Mutex::new(end), steps }
     }
 
     /// An activity that ends at a time, and records nothing.
     pub(crate) fn until(end: Instant) -> Self {
-        Self { over: watch::Sender::default(), end: Mutex::new(end), steps: None }
+        Self::new(end, &watch::Sender::default(), mpsc::channel(1).0)
     }
 
     /// Moves its end.
@@ -259,10 +259,8 @@ impl Activity {
     }
 
     pub(crate) async fn record(&self, step: String) {
-        if let Some(steps) = &self.steps {
-            // The receiver lives as long as the fault.
-            let _ = steps.send(step).await;
-        }
+        // Only an activity that records nothing has no receiver.
+        let _ = self.steps.send(step).await;
     }
 
     /// Waits; returns `false` when the time of the fault is over before.
@@ -301,11 +299,11 @@ pub(crate) async fn retry<T, E, F>(limit: Duration, attempt: impl Fn() -> F) -> 
 where
     F: Future<Output = Result<T, E>>,
 {
-    let deadline = Instant::now() + limit;
+    let deadline = Deadline::after(limit);
     loop {
         match attempt().await {
-            Err(_) if Instant::now() < deadline => tokio::time::sleep(POLL_INTERVAL).await,
-            result => return result,
+            Err(error) => deadline.wait_or(error).await?,
+            done => return done,
         }
     }
 }

@@ -54,6 +54,16 @@ impl Nemesis {
         self.trigger
     }
 
+    /// Whether this is a kill at a line of output.
+    pub(crate) fn waits_for_a_line(&self) -> bool {
+        self.kind == Kind::Kill && self.argument.is_some()
+    }
+
+    /// Whether it waits for something that may take a while: a line of output, or a rare event.
+    pub(crate) fn waits_long(&self) -> bool {
+        self.waits_for_a_line() || self.trigger.is_some_and(|trigger| trigger.event.is_rare())
+    }
+
     /// Waits for the same event, but only holds it.
     pub(crate) fn control(self) -> Self {
         Self { kind: Kind::Hold, ..self }

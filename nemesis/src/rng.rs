@@ -64,15 +64,11 @@ impl SeededRng {
         if choices.is_empty() { None } else { choices.get(self.below(choices.len())) }
     }
 
-    pub(crate) fn shuffle<T>(&mut self, things: &mut [T]) {
-        for last in (1..things.len()).rev() {
-            things.swap(last, self.below(last + 1));
-        }
-    }
-
     pub(crate) fn shuffled<T: Clone>(&mut self, things: &[T]) -> Vec<T> {
         let mut shuffled = things.to_vec();
-        self.shuffle(&mut shuffled);
+        for last in (1..things.len()).rev() {
+            shuffled.swap(last, self.below(last + 1));
+        }
         shuffled
     }
 }

@@ -25,7 +25,7 @@ macro_rules! registry {
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
         #[display("{}", self.name())]
         pub enum Kind {
-            $(#[doc = concat!("Described by `", stringify!($description), "`.")] $kind,)*
+            $($kind,)*
         }
 
         impl Kind {
@@ -128,11 +128,6 @@ impl Kind {
         self.has(Need::EVENT)
     }
 
-    /// Whether processes must be paused.
-    pub(crate) fn needs_pausing(self) -> bool {
-        self.has(Need::Pausing)
-    }
-
     /// Whether the nodes need simulated disks.
     pub fn needs_disks(self) -> bool {
         self.has(Need::Disks)
@@ -181,7 +176,7 @@ impl Kind {
         self.description().damages_data
     }
 
-    fn has(self, need: Need) -> bool {
+    pub(crate) fn has(self, need: Need) -> bool {
         self.description().needs.contains(&need)
     }
 }

@@ -34,7 +34,7 @@ use super::wire::{
 use super::{Context, GuardianEvent};
 use crate::clock::probe;
 use crate::clock::trace::{self, Stop};
-use crate::process::procfs::{self, Identity, Image, TaskCount};
+use crate::process::procfs::{self, Identity, Image, TaskCount, own_pid};
 
 /// The interval at which exited orphans are reaped; exits of nodes are noticed at once.
 const ORPHAN_INTERVAL: Duration = Duration::from_millis(100);
@@ -334,10 +334,6 @@ fn exit_status(status: WaitStatus) -> ExitStatus {
         (Some(signal), _) => ExitStatus::Signal(signal),
         (None, code) => ExitStatus::Code(code.unwrap_or_default()),
     }
-}
-
-pub(super) fn own_pid() -> i32 {
-    std::process::id().cast_signed()
 }
 
 /// Signals every process of a tree repeatedly, until a reading shows no process without the signal, because a tree may

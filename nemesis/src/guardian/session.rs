@@ -25,9 +25,14 @@ use tokio::task::spawn_blocking;
 
 use super::GuardianEvent;
 use super::mounts::detach;
-use super::server::own_pid;
 use super::wire::{Answer, Message, receive_descriptors};
-use crate::process::procfs::{self, Identity, stat};
+use crate::process::procfs::{self, Identity, own_pid, stat};
+
+/// The pause between two searches, in which killed processes exit.
+const PAUSE: Duration = Duration::from_millis(2);
+/// How long orphans are killed repeatedly before this gives up: a process in an uninterruptible system call exits only
+/// afterwards.
+const KILL_LIMIT: Duration = Duration::from_secs(15);
 
 /// A request of the handle to the session.
 pub(super) enum Order {
@@ -115,12 +120,6 @@ impl Session {
         }
     }
 }
-
-/// The pause between two searches, in which killed processes exit.
-const PAUSE: Duration = Duration::from_millis(2);
-/// How long orphans are killed repeatedly before this gives up: a process in an uninterruptible system call exits only
-/// afterwards.
-const KILL_LIMIT: Duration = Duration::from_secs(15);
 
 /// The living guardians of this process.
 static ALIVE: Mutex<Vec<i32>> = Mutex::new(Vec::new());

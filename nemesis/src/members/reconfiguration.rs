@@ -101,14 +101,13 @@ impl Member<'_> {
     /// [`FaultError::NotAdded`] when the system does not make the change in time.
     pub(crate) async fn rejoin(self, at: Option<&NodeId>) -> Result<String, FaultError> {
         let (cluster, processes, node) = (self.cluster, self.cluster.processes(), self.node);
+        let itself = std::slice::from_ref(node);
         if processes.is_away(node) {
             processes.end(node).await?;
             self.change(Operation::Remove(node.clone()), at, cluster.change_limit()).await?;
             self.empty().await?;
             let added = self.change(Operation::Add(node.clone()), at, cluster.change_limit()).await?;
-            let members =
-                repeat(cluster.change_limit(), || self.listed_by(&added.asked, std::slice::from_ref(node)))
-                    .await;
+            let members = repeat(cluster.change_limit(), || self.listed_by(&added.asked, itself)).await;
             let members = members.map_err(|error| error.about(format_args!("{node} was added, but")))?;
             processes.set_joining(node, cluster.arguments_to_join(node, &members));
         }
@@ -125,10 +124,8 @@ impl Member<'_> {
         processes.set_place(node, Place::Returning);
         let listed = repeat(cluster.change_limit(), || self.majority_lists()).await?;
         if !cluster.lists_linearizably() {
-            let settled = cluster.settle(std::slice::from_ref(node), cluster.change_limit()).await;
-            settled.map_err(|reason| {
-                RequestError::Refused(format!("{node} was added and started, but {reason}"))
-            })?;
+            let settled = cluster.settle(itself, cluster.change_limit()).await;
+            settled.map_err(|reason| not_caught_up(node, &reason))?;
         }
         processes.stop_tolerating_failures(node);
         processes.set_place(node, Place::Settled);
@@ -214,9 +211,13 @@ impl Member<'_> {
         if agree.contains(&node) && agree.len() >= quorum::majority(wanted.len()) {
             return Ok(format!("{node} is back; {} list {}", list(agree), list(&wanted)));
         }
-        // The change itself was answered, and a new member may need long to catch up.
-        Err(RequestError::Refused(format!("{node} was added and started, but {reason}")))
+        Err(not_caught_up(node, &reason))
     }
+}
+
+/// This counts as a refusal: the change itself was answered, and a new member may need long to catch up.
+fn not_caught_up(node: &NodeId, reason: &str) -> RequestError {
+    RequestError::Refused(format!("{node} was added and started, but {reason}"))
 }
 
 /// Repeats a request until it is executed or the limit is over; returns the error to report.

@@ -284,7 +284,7 @@ mod tests {
 
     #[test]
     fn own_limits_and_uses_are_read() {
-        let own = std::process::id().cast_signed();
+        let own = procfs::own_pid();
         for means in [MEMORY, DESCRIPTORS] {
             let limit = rustix::process::getrlimit(means.resource);
             assert_eq!(procfs::limit(own, means.title), Some(limit));

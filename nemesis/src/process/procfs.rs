@@ -109,6 +109,10 @@ impl Stat {
     }
 }
 
+pub(crate) fn own_pid() -> i32 {
+    std::process::id().cast_signed()
+}
+
 /// The state of a process; `None` when there is none.
 pub(crate) fn stat(pid: i32) -> Option<Stat> {
     Stat::parse(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
@@ -248,7 +252,7 @@ mod tests {
 
     #[test]
     fn identity_requires_pid_and_start_time() {
-        let own = identity(std::process::id().cast_signed()).unwrap();
+        let own = identity(own_pid()).unwrap();
         assert!(own.exists());
         assert!(!Identity { start_time: own.start_time + 1, ..own }.exists());
     }
@@ -258,7 +262,7 @@ mod tests {
         let mut child = std::process::Command::new("sleep").arg("60").spawn().unwrap();
         let pid = child.id().cast_signed();
         let found = identity(pid).unwrap();
-        assert!(descendants(std::process::id().cast_signed()).contains(&found));
+        assert!(descendants(own_pid()).contains(&found));
         let count = TaskCount::of(&BTreeSet::from([found]));
         assert_eq!((count.processes, count.stopped, count.running), (1, 0, 1));
         child.kill().unwrap();

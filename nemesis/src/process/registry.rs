@@ -72,7 +72,7 @@ mod tests {
         let registry = Registry::default();
         assert_eq!(registry.owner(inode), None);
         let node = NodeId::numbered(1);
-        registry.set_main(&node, Some(std::process::id().cast_signed()));
+        registry.set_main(&node, Some(procfs::own_pid()));
         assert_eq!(registry.owner(inode), Some(node.clone()));
         assert_eq!(registry.owners().get(&inode), Some(&node));
     }

@@ -7,7 +7,7 @@
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
-use std::path::PathBuf;
+use std::path::Path;
 use std::time::Duration;
 
 use history::NodeId;
@@ -85,7 +85,7 @@ struct Tail {
 }
 
 impl Tail {
-    fn at_end(path: &PathBuf) -> io::Result<Self> {
+    fn at_end(path: &Path) -> io::Result<Self> {
         let mut file = File::open(path)?;
         file.seek(SeekFrom::End(0))?;
         Ok(Self { file: BufReader::new(file), begun: Vec::new() })

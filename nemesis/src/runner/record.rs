@@ -10,7 +10,7 @@ use super::Runner;
 use crate::fault::{Activity, Fault, FaultError, Request, Scope, Skip};
 use crate::links::FaultId;
 use crate::process::state::Removal;
-use crate::schedule::{Quorum, waits_for_a_line};
+use crate::schedule::Quorum;
 use crate::selection::quorum::is_undisturbed;
 use crate::trigger::Trap;
 use crate::{Cluster, Event, Kind, Nemesis};
@@ -54,7 +54,7 @@ impl Record<'_> {
     pub(super) async fn live(&self) {
         let ready = match (self.nemesis.trigger(), self.nemesis.argument()) {
             (Some(trigger), _) => self.catch(trigger).await.map_err(|skip| self.not_tried(skip)),
-            (None, Some(pattern)) if waits_for_a_line(&self.nemesis) => self.watch(pattern).await,
+            (None, Some(pattern)) if self.nemesis.waits_for_a_line() => self.watch(pattern).await,
             (None, _) => self.ready().await.map_err(|skip| self.not_tried(skip)),
         };
         match ready {

@@ -40,8 +40,8 @@ use crate::{Event, Kind, Nemesis};
 
 pub(crate) use resolved::chosen;
 pub use resolved::resolved;
+pub(crate) use timing::length;
 pub use timing::{Interval, Quiet, Quorum, Timing};
-pub(crate) use timing::{length, waits_for_a_line, waits_long};
 
 /// The fault-free time at the beginning, or a tenth of a short run.
 const QUIET_HEAD: Duration = Duration::from_secs(1);
@@ -173,7 +173,7 @@ impl Setting {
         match self.timing.quorum {
             Quorum::AtMost => all,
             Quorum::Never => all.into_iter().filter(|selector| !takes(selector)).collect(),
-            Quorum::Break if stops_nodes(kind) => vec!["majority", "all"],
+            Quorum::Break if stops_chosen(kind) => vec!["majority", "all"],
             Quorum::Break if all.iter().any(takes) => all.into_iter().filter(takes).collect(),
             Quorum::Break => all,
         }
@@ -201,7 +201,7 @@ fn names_a_role(selector: &str) -> bool {
 }
 
 /// Whether the chosen nodes do nothing while it is active.
-fn stops_nodes(kind: Kind) -> bool {
+fn stops_chosen(kind: Kind) -> bool {
     matches!(kind.description().removes, Removes::Chosen)
 }
 
@@ -249,7 +249,7 @@ impl Draft<'_> {
     /// Every kind once, and the possible compositions, in random order.
     fn round(&mut self, nemeses: &[Nemesis]) {
         let (watches, others): (Vec<&Nemesis>, Vec<&Nemesis>) =
-            nemeses.iter().partition(|nemesis| waits_long(nemesis));
+            nemeses.iter().partition(|nemesis| nemesis.waits_long());
         let mut steps: Vec<Step> = others.iter().copied().cloned().map(Step::Single).collect();
         for watch in watches {
             // Another fault may cause the line or the event.
@@ -282,7 +282,8 @@ impl Draft<'_> {
             steps.extend(std::iter::repeat_n(behind, times).flatten());
         } else if let [first, second, ..] = &self.rng.shuffled(nemeses)[..] {
             // The only node cannot be stopped twice.
-            let collide = self.setting.nodes == 1 && stops_nodes(first.kind()) && stops_nodes(second.kind());
+            let collide =
+                self.setting.nodes == 1 && stops_chosen(first.kind()) && stops_chosen(second.kind());
             steps.extend((!collide).then(|| Step::Both(first.clone(), second.clone())));
         }
         for step in self.rng.shuffled(&steps) {
@@ -314,7 +315,7 @@ impl Draft<'_> {
             let (units, selector) = (script.units(self.setting.election_timeout), script.one_line());
             return self.add(at, (units, units), nemesis, &selector);
         }
-        if waits_for_a_line(&nemesis) {
+        if nemesis.waits_for_a_line() {
             let mut watched = WATCHED.to_vec();
             watched.retain(|node| self.setting.has_leader || !names_a_role(node));
             let selector = self.pick(&watched);
@@ -325,7 +326,7 @@ impl Draft<'_> {
         let selector = self.pick(&self.setting.selectors(&nemesis));
         let nodes = self.setting.nodes as f64;
         let units = match nemesis.kind() {
-            _ if waits_long(&nemesis) => WATCH_UNITS,
+            _ if nemesis.waits_long() => WATCH_UNITS,
             Kind::RollingRestart | Kind::Upgrade => (nodes * RESTART_UNITS.0, nodes * RESTART_UNITS.1),
             _ => DURATION_UNITS,
         };
@@ -374,7 +375,7 @@ impl Draft<'_> {
     }
 
     fn both(&mut self, begin: f64, first: Nemesis, second: Nemesis) -> f64 {
-        let is_watched = waits_long(&first);
+        let is_watched = first.waits_long();
         let end = self.single(begin, first);
         // The rest of the time is left for the line or the event to come.
         let latest = if is_watched { begin + (end - begin) * WATCHED_SHARE } else { end };
@@ -385,7 +386,7 @@ impl Draft<'_> {
     /// The selectors of a kind that slows or changes the cluster and leaves it a majority without the leader.
     fn weakening(&self, nemesis: &Nemesis) -> Vec<&'static str> {
         let kind = nemesis.kind();
-        let is_other = stops_nodes(kind)
+        let is_other = stops_chosen(kind)
             || kind.takes_argument()
             || matches!(kind, Kind::Partition | Kind::BlackHole | Kind::RollingRestart | Kind::Upgrade);
         let mut selectors = if is_other { Vec::new() } else { self.setting.selectors(nemesis) };

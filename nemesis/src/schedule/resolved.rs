@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use history::{FaultPhase, Nanos, RunEvent, ScheduledFault};
 
-use super::{DESTINATION, SOURCE, in_order, waits_for_a_line};
+use super::{DESTINATION, SOURCE, in_order};
 use crate::{Kind, Nemesis};
 
 /// The injected faults of `schedule`, as recorded in `events`: with the times at which they were injected and began to
@@ -30,7 +30,7 @@ pub fn resolved(schedule: &[ScheduledFault], events: &[RunEvent], load: Nanos) -
         if !is_script && ![SOURCE, DESTINATION].contains(&fault.selector.as_str()) {
             fault.selector = chosen(detail).to_owned();
         }
-        let waits = |nemesis: Nemesis| nemesis.trigger().is_some() || waits_for_a_line(&nemesis);
+        let waits = |nemesis: Nemesis| nemesis.trigger().is_some() || nemesis.waits_for_a_line();
         if !fault.kind.parse().is_ok_and(waits) {
             fault.at = time - load;
             // The duration of a script is a limit.

@@ -4,7 +4,6 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use crate::rng::SeededRng;
-use crate::{Kind, Nemesis};
 
 /// The longest exponential interval, in multiples of its mean.
 const LONGEST_MEANS: f64 = 10.0;
@@ -111,16 +110,6 @@ impl FromStr for Quiet {
 }
 
 history::parsed_by_name!(Quorum);
-
-/// Whether this is a kill at a line of output.
-pub(crate) fn waits_for_a_line(nemesis: &Nemesis) -> bool {
-    nemesis.kind() == Kind::Kill && nemesis.argument().is_some()
-}
-
-/// Whether it waits for something that may take a while: a line of output, or a rare event.
-pub(crate) fn waits_long(nemesis: &Nemesis) -> bool {
-    waits_for_a_line(nemesis) || nemesis.trigger().is_some_and(|trigger| trigger.event.is_rare())
-}
 
 #[cfg(test)]
 mod tests {

@@ -162,7 +162,7 @@ impl Execution<'_> {
     fn pick(&mut self, names: &[String], leader: Option<&NodeId>) -> Observed {
         let mut free = self.unnamed();
         free.retain(|node| ![self.state.leader.as_ref(), leader].contains(&Some(node)));
-        self.state.rng.shuffle(&mut free);
+        let free = self.state.rng.shuffled(&free);
         let (needed, found) = (names.len(), free.len());
         require(needed <= found, &format!("{needed} followers are needed, but there are {found}"))?;
         self.state.names.extend(names.iter().cloned().zip(free.into_iter().map(|node| vec![node])));
