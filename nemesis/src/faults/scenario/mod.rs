@@ -85,7 +85,7 @@ pub const SHIPPED: &[Shipped] = shipped![
 #[derive(Debug, thiserror::Error)]
 pub enum UnknownScenario {
     /// There is neither a scenario nor a file of that name.
-    #[error("scenario {name}: cannot read a file of that name ({error}); shipped are {}", crate::fault::list(SHIPPED.iter().map(|s| s.name)))]
+    #[error("scenario {name}: cannot read a file of that name ({error})")]
     Unreadable {
         /// The requested name.
         name: String,
@@ -252,11 +252,5 @@ mod tests {
             let is_about_majority = shipped.text.contains("wait leader");
             assert_eq!(script.nodes_needed >= 3, is_about_majority, "{}", shipped.name);
         }
-    }
-
-    #[test]
-    fn error_for_unknown_name_lists_known_names() {
-        let error = load("/nowhere/at-all").unwrap_err().to_string();
-        assert!(error.contains("/nowhere/at-all") && error.contains("raft-figure-8"), "{error}");
     }
 }
