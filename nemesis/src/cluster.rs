@@ -1,4 +1,4 @@
-//! What faults need to know of a running cluster.
+//! What faults need to know of a running cluster, and where they record their events.
 //!
 //! Processes and links are the same for every system. What differs between systems (who leads, whether a node is up,
 //! how fast a failure is noticed) comes from the [`Cluster`] trait.
@@ -10,8 +10,9 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use history::NodeId;
 use history::cluster::Reply;
+use history::{Clock, Nanos, NodeId, RunEvent};
+use tokio::sync::mpsc;
 
 use crate::guardian::OpenExecutable;
 use crate::process::procfs::Image;
@@ -165,4 +166,29 @@ pub trait Cluster: Send + Sync + 'static {
     /// # Errors
     /// The last observed state.
     async fn wait_ready(&self, node: &NodeId, limit: Duration) -> Result<(), String>;
+}
+
+/// The output of this crate: a bounded channel of run events with times of the run's clock. Clones share clock and
+/// channel.
+#[derive(Debug, Clone)]
+pub struct EventSink {
+    clock: Clock,
+    events: mpsc::Sender<RunEvent>,
+}
+
+impl EventSink {
+    /// Sends to `events`, with times of `clock`.
+    pub fn new(clock: Clock, events: mpsc::Sender<RunEvent>) -> Self {
+        Self { clock, events }
+    }
+
+    /// The current time of the run.
+    pub fn now(&self) -> Nanos {
+        self.clock.now()
+    }
+
+    /// Sends an event, and waits while the channel is full. A closed channel is no error.
+    pub fn record(&self, event: RunEvent) -> Answer<'_, ()> {
+        Box::pin(async { _ = self.events.send(event).await })
+    }
 }

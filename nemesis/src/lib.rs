@@ -23,7 +23,6 @@ mod clock;
 mod cluster;
 pub mod disk;
 pub mod doctor;
-mod event_sink;
 mod fault;
 mod faults;
 pub mod guardian;
@@ -40,9 +39,8 @@ mod trigger;
 
 pub use async_trait::async_trait;
 pub use clock::{Area, ClockFile, Movement, NodeClock, Reader, Skew};
-pub use cluster::{Answer, Cluster, NodeStatus, Operation, Upgrade};
+pub use cluster::{Answer, Cluster, EventSink, NodeStatus, Operation, Upgrade};
 pub use disk::{Disk, Promises};
-pub use event_sink::EventSink;
 pub use fault::FaultError;
 pub use faults::{Kind, scenario};
 pub use history::cluster::{CustomFault, RequestError};

@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use history::{FaultPhase, NodeId, RunEvent};
 
 use crate::fault::{FaultError, READY_LIMIT};
-use crate::members::reconfiguration::Member;
+use crate::members::Member;
 use crate::network::link_probes;
 use crate::process::restart::{bring_up, resume, start};
 use crate::process::state::Removal;

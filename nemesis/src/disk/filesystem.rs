@@ -29,10 +29,9 @@ use parking_lot::Mutex;
 use rustix::fs::{AtFlags, DirEntry, FallocateFlags, Gid, Mode, OFlags, RenameFlags, Timestamps, Uid};
 use rustix::io::Errno;
 
-use super::attributes::{attributes, kind, timestamp};
 use super::failure::{Failures, Operation, PROBE_FILE, Subject};
 use super::image::read_up_to;
-use super::inodes::{Inode, Inodes, ROOT};
+use super::inodes::{Inode, Inodes, ROOT, kind, timestamp};
 use super::journal::{Journal, Place};
 
 /// How long the kernel may cache names and attributes. They only change through the kernel.
@@ -60,11 +59,11 @@ impl DiskFilesystem {
 
     fn look_up(&self, parent: INodeNo, name: &OsStr) -> io::Result<FileAttr> {
         let stat = self.inodes.look_up(&*self.inodes.get(parent.0)?, name)?;
-        Ok(attributes(&self.inodes, stat.st_ino, &stat))
+        Ok(self.inodes.attributes(stat.st_ino, &stat))
     }
 
     fn attributes_of(&self, number: INodeNo) -> io::Result<FileAttr> {
-        Ok(attributes(&self.inodes, number.0, &self.inodes.get(number.0)?.stat()?))
+        Ok(self.inodes.attributes(number.0, &self.inodes.get(number.0)?.stat()?))
     }
 
     /// Creates an entry in a directory, for a new inode or another name of one, and looks it up. This fails on a full disk

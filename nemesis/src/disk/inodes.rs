@@ -1,4 +1,4 @@
-//! The files below a backing directory, by inode.
+//! The files below a backing directory, by inode, and their attributes as FUSE has them.
 //!
 //! Each is held by a descriptor, which follows it through renames and unlinks, until the kernel forgets it and the
 //! backing file has all information.
@@ -10,9 +10,11 @@ use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
+use std::time::{Duration, UNIX_EPOCH};
 
+use fuser::{FileAttr, FileType, INodeNo, TimeOrNow};
 use parking_lot::{Mutex, MutexGuard};
-use rustix::fs::{AtFlags, Mode, OFlags, Stat};
+use rustix::fs::{AtFlags, Mode, OFlags, Stat, Timespec};
 
 use super::image::Image;
 use super::journal::Journal;
@@ -106,10 +108,31 @@ impl Inodes {
         Ok(Self { directory: directory.to_owned(), root, device, known: Mutex::default(), journal })
     }
 
-    /// The number of names of an inode, as processes see it.
-    pub(super) fn links(&self, stat: &Stat) -> u64 {
-        let trash = self.journal.as_ref().map_or(0, |journal| journal.trashed_links(stat.st_ino));
-        stat.st_nlink.saturating_sub(trash)
+    /// The attributes of an inode, as the kernel gets them.
+    pub(super) fn attributes(&self, number: u64, stat: &Stat) -> FileAttr {
+        let time = |seconds: i64, nanos: i64| {
+            let seconds = u64::try_from(seconds).unwrap_or_default();
+            UNIX_EPOCH + Duration::new(seconds, u32::try_from(nanos).unwrap_or_default())
+        };
+        // Processes do not see the names in the trash directory.
+        let trashed = self.journal.as_ref().map_or(0, |journal| journal.trashed_links(stat.st_ino));
+        FileAttr {
+            ino: INodeNo(number),
+            size: u64::try_from(stat.st_size).unwrap_or_default(),
+            blocks: u64::try_from(stat.st_blocks).unwrap_or_default(),
+            atime: time(stat.st_atime, i64::try_from(stat.st_atime_nsec).unwrap_or_default()),
+            mtime: time(stat.st_mtime, i64::try_from(stat.st_mtime_nsec).unwrap_or_default()),
+            ctime: time(stat.st_ctime, i64::try_from(stat.st_ctime_nsec).unwrap_or_default()),
+            crtime: UNIX_EPOCH,
+            kind: kind(rustix::fs::FileType::from_raw_mode(stat.st_mode)),
+            perm: u16::try_from(stat.st_mode & 0o7777).unwrap_or_default(),
+            nlink: u32::try_from(stat.st_nlink.saturating_sub(trashed)).unwrap_or(u32::MAX),
+            uid: stat.st_uid,
+            gid: stat.st_gid,
+            rdev: u32::try_from(stat.st_rdev).unwrap_or_default(),
+            blksize: u32::try_from(stat.st_blksize).unwrap_or_default(),
+            flags: 0,
+        }
     }
 
     /// The inode with this number, if the kernel knows it.
@@ -156,5 +179,30 @@ impl Inodes {
         let known = self.known.lock();
         let numbers = BTreeSet::from_iter(known.keys().copied());
         numbers.into_iter().map(|number| (number, Arc::clone(&known[&number].inode))).collect()
+    }
+}
+
+pub(super) fn kind(kind: rustix::fs::FileType) -> FileType {
+    match kind {
+        rustix::fs::FileType::Directory => FileType::Directory,
+        rustix::fs::FileType::Symlink => FileType::Symlink,
+        rustix::fs::FileType::Fifo => FileType::NamedPipe,
+        rustix::fs::FileType::Socket => FileType::Socket,
+        rustix::fs::FileType::CharacterDevice => FileType::CharDevice,
+        rustix::fs::FileType::BlockDevice => FileType::BlockDevice,
+        _ => FileType::RegularFile,
+    }
+}
+
+/// The argument of `utimensat`.
+pub(super) fn timestamp(time: Option<TimeOrNow>) -> Timespec {
+    let special = |tv_nsec| Timespec { tv_sec: 0, tv_nsec };
+    match time {
+        None => special(rustix::fs::UTIME_OMIT),
+        Some(TimeOrNow::Now) => special(rustix::fs::UTIME_NOW),
+        Some(TimeOrNow::SpecificTime(time)) => {
+            let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+            Timespec::try_from(since).unwrap_or(Timespec { tv_sec: i64::MAX, tv_nsec: 0 })
+        }
     }
 }

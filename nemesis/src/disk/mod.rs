@@ -10,7 +10,6 @@
 //! pages; unsaved changes are undone in the backing files; and the disk is mounted again. [`Promises`] defines what is
 //! saved without an fsync.
 
-mod attributes;
 mod corruption;
 pub(crate) mod damage;
 pub(crate) mod disk_fault;

@@ -7,12 +7,12 @@
 //! It restarts nothing, knows no faults, and trusts its orchestrator.
 
 use std::collections::BTreeSet;
-use std::fs::{File, OpenOptions};
+use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::FileExt;
 use std::os::unix::net::UnixStream;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
@@ -23,7 +23,6 @@ use rustix::process::{
 };
 use serde_json::{Value, json};
 
-use super::following::Following;
 use super::mounts::{Mounts, detach};
 use super::networks::Networks;
 use super::sys::{self, Launch, Program};
@@ -32,8 +31,8 @@ use super::wire::{
     SpawnCommand, send_descriptors,
 };
 use super::{Context, GuardianEvent};
-use crate::clock::probe;
 use crate::clock::trace::{self, Stop};
+use crate::clock::{ClockFile, Reader, probe, substitute};
 use crate::process::procfs::{self, Identity, Image, TaskCount, own_pid};
 
 /// The interval at which exited orphans are reaped; exits of nodes are noticed at once.
@@ -50,6 +49,9 @@ const READINGS_LIMIT: usize = 200;
 const PAUSE: Duration = Duration::from_millis(2);
 /// The same for processes that are being paused, some of them many times a second.
 const STOP_PAUSE: Duration = Duration::from_micros(200);
+/// Programs that are treated as launchers, by the name of the executable.
+const LAUNCHERS: &str = "ash bash busybox chrt dash dumb-init env ionice ksh ksh93 mksh nice nohup numactl prlimit \
+                         setpriv setsid sh stdbuf taskset timeout tini zsh";
 
 /// Runs the guardian on the control socket at its standard input, and exits when that is closed. Its standard output is
 /// the socket for descriptors to the orchestrator.
@@ -327,6 +329,64 @@ impl Server {
         detach(&self.mounts.visible);
         self.report_exits(|_| true);
     }
+}
+
+/// Follows the processes of a node until they execute the program that gets simulated clocks.
+///
+/// Nodes are often started by a script, which executes other programs and finally the server, or starts it as a child.
+/// A process and its children are followed while it executes a *launcher*: a shell, or a program that only starts
+/// another. The first other program gets a substituted vDSO and is not followed any more; programs that it executes
+/// have true clocks, and so have launchers.
+///
+/// A followed process stops at every signal until the guardian has delivered it. Launchers receive few signals.
+struct Following {
+    clock: ClockFile,
+    /// The log for errors, after which a process keeps true clocks.
+    log: PathBuf,
+}
+
+impl Following {
+    /// Clears the readings of earlier processes.
+    fn prepare(&self) -> Result<(), String> {
+        let ClockFile { path, reader: Reader::Node } = &self.clock else { return Ok(()) };
+        let cleared = OpenOptions::new().write(true).open(path).and_then(|file| Reader::Node.forget(&file));
+        cleared.map_err(|error| format!("cannot use {}: {error}", path.display()))
+    }
+
+    /// Waits until a new process has executed its program, and continues as [`Self::began`] does.
+    fn started(&self, pid: Pid) -> Result<bool, String> {
+        loop {
+            match trace::next_stop(pid) {
+                Ok(Stop::Exec) => break,
+                Ok(stop) => trace::pass(pid, stop).map_err(|error| error.to_string())?,
+                Err(error) => return Err(format!("it has not started its program: {error}")),
+            }
+        }
+        self.began(pid).inspect_err(|_| sys::give_up(pid))
+    }
+
+    /// Handles a process that has just executed a program; returns whether it is still followed.
+    fn began(&self, pid: Pid) -> Result<bool, String> {
+        if is_launcher(pid) {
+            trace::pass(pid, Stop::Exec).map_err(|error| error.to_string())?;
+            return Ok(true);
+        }
+        substitute(pid, &self.clock).map(|()| false)
+    }
+
+    /// Writes an error to the log of the node.
+    fn complain(&self, pid: Pid, reason: &str) {
+        let line = format!("shakedown: the clocks of pid {} stay correct: {reason}\n", pid.as_raw_pid());
+        let log = OpenOptions::new().append(true).open(&self.log);
+        // An error of the log itself cannot be reported.
+        let _ = log.and_then(|mut log| log.write_all(line.as_bytes()));
+    }
+}
+
+fn is_launcher(pid: Pid) -> bool {
+    let executed = fs::read_link(format!("/proc/{}/exe", pid.as_raw_pid())).unwrap_or_default();
+    let name = executed.file_name().map(Path::new).and_then(Path::to_str);
+    name.is_some_and(|name| LAUNCHERS.split(' ').any(|launcher| launcher == name))
 }
 
 fn exit_status(status: WaitStatus) -> ExitStatus {

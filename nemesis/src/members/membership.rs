@@ -18,7 +18,7 @@ use history::NodeId;
 use crate::Cluster;
 use crate::fault::{Activity, Fault, FaultError, Request, Resolved, Scope, Skip, list, retry};
 use crate::faults::description::{Description, Need, Removes, resolve};
-use crate::members::reconfiguration::{Change, Member};
+use crate::members::{Change, Member};
 use crate::selection::quorum::minority;
 use crate::selection::victims::Victims;
 

@@ -1,7 +1,240 @@
-//! Faults that change the members of a cluster, or ask it for an operation, and the way back of a removed member.
+//! Removes a node from the cluster and adds it again as a new member, with a new process and an empty data directory.
+//! The faults that change the members of a cluster, or ask it for an operation, are files beside this one.
+//!
+//! The caller holds the lock of the node from before [`Member::leave`] until after [`Member::rejoin`], so no other fault changes its
+//! process meanwhile. Other faults do not start a removed node ([`crate::Processes::is_away`]).
+//!
+//! A request without an answer may have been executed, or may be executed later. So the members are read before every
+//! request, by a linearizable read, and [`Member::rejoin`] first makes sure that the node is not a member: a late removal of
+//! the old member cannot affect the new one.
 
 pub(crate) mod data_directory;
 pub(crate) mod membership;
 pub(crate) mod operation;
-pub(crate) mod reconfiguration;
 pub(crate) mod wipe;
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Duration;
+
+use history::NodeId;
+use history::cluster::Reply;
+
+use crate::cluster::operate;
+use crate::disk::blocking;
+use crate::fault::FaultError::{self, NotApplicable, NotVerified};
+use crate::fault::{Deadline, EVIDENCE_LIMIT, READY_LIMIT, list, retry};
+use crate::process::restart::bring_up;
+use crate::process::state::Place;
+use crate::selection::quorum;
+use crate::{Cluster, Operation, ProcessError, RequestError};
+use data_directory::Contents;
+
+/// How long the removal of a node may be refused, in election timeouts. No other fault starts meanwhile.
+const LEAVE_UNITS: u32 = 50;
+
+/// A completed change of members.
+pub(crate) struct Change {
+    /// The node that executed the request.
+    asked: NodeId,
+    /// A description of the change.
+    words: String,
+}
+
+/// A node whose membership changes.
+#[derive(Clone, Copy)]
+pub(crate) struct Member<'a> {
+    pub(crate) cluster: &'a dyn Cluster,
+    pub(crate) node: &'a NodeId,
+}
+
+impl Member<'_> {
+    /// Removes it from the cluster by a request to `at`, or else to a node that reaches a majority. Its process may exit
+    /// by itself from here on. Returns [`NotApplicable`] when the cluster does not make the change in time; the request
+    /// may still be executed, so [`Self::rejoin`] is needed then too.
+    pub(crate) async fn leave(self, at: Option<&NodeId>) -> Result<Change, FaultError> {
+        self.may_leave();
+        let limit = self.cluster.election_timeout() * LEAVE_UNITS;
+        let removed = self.change(Operation::Remove(self.node.clone()), at, limit).await;
+        removed.map_err(|error| NotApplicable(error.to_string()))
+    }
+
+    /// Allows its process to exit because it is no longer a member.
+    pub(crate) fn may_leave(self) {
+        self.cluster.processes().tolerate_failures(self.node);
+        self.cluster.processes().set_place(self.node, Place::Away);
+    }
+
+    /// Verifies that it is not a member: a node other than the one that executed the request does not list it, and its
+    /// process has exited or answers no linearizable read.
+    pub(crate) async fn gone(self, change: &Change) -> Result<String, FaultError> {
+        let is_gone = || async {
+            let list = self.not_listed(change).await?;
+            Ok(format!("{}; {list}; {}", change.words, self.serves_no_reads().await?))
+        };
+        retry(EVIDENCE_LIMIT, is_gone).await
+    }
+
+    /// Other faults may leave no node that can be asked. That is no failure of this one.
+    async fn not_listed(self, change: &Change) -> Result<String, FaultError> {
+        let but = format!("{} was removed, but", self.node);
+        let mut error = NotApplicable(format!("{but} no other node can be asked"));
+        for witness in self.askable(None).into_iter().filter(|witness| *witness != change.asked) {
+            error = match self.cluster.members(&witness).await {
+                Ok(all) if all.contains(self.node) => NotVerified(format!("{but} {witness} still lists it")),
+                Ok(all) => return Ok(format!("{witness} lists {}", list(all))),
+                Err(reason) => NotApplicable(format!("{but} {witness} does not list the members: {reason}")),
+            };
+        }
+        Err(error)
+    }
+
+    async fn serves_no_reads(self) -> Result<String, FaultError> {
+        let (processes, node) = (self.cluster.processes(), self.node);
+        match self.cluster.members(node).await {
+            _ if processes.identity(node).is_none() => {
+                let end = processes.last_end(node).map(|(_, status)| status.to_string());
+                Ok(format!("its process has ended with {}", end.as_deref().unwrap_or("no status")))
+            }
+            Ok(_) if !self.cluster.lists_linearizably() => Ok("its process still runs".to_owned()),
+            Ok(_) => Err(NotVerified(format!("{node} was removed, but it still answers linearizable reads"))),
+            Err(error) => Ok(format!("it answers no linearizable read ({error})")),
+        }
+    }
+
+    /// Adds it as a new member with empty data, by a request to `at`, or else to a node that reaches a majority. Starts it
+    /// and waits until it and a majority list all members. A node that is a member already only has to answer.
+    /// [`FaultError::NotAdded`] when the system does not make the change in time.
+    pub(crate) async fn rejoin(self, at: Option<&NodeId>) -> Result<String, FaultError> {
+        let (cluster, processes, node) = (self.cluster, self.cluster.processes(), self.node);
+        let itself = std::slice::from_ref(node);
+        if processes.is_away(node) {
+            processes.end(node).await?;
+            self.change(Operation::Remove(node.clone()), at, cluster.change_limit()).await?;
+            self.empty().await?;
+            let added = self.change(Operation::Add(node.clone()), at, cluster.change_limit()).await?;
+            let members = repeat(cluster.change_limit(), || self.listed_by(&added.asked, itself)).await;
+            let members = members.map_err(|error| error.about(format_args!("{node} was added, but")))?;
+            processes.set_joining(node, cluster.arguments_to_join(node, &members));
+        }
+        let deadline = Deadline::after(READY_LIMIT);
+        while let Err(error) = bring_up(cluster, node).await {
+            match error {
+                // A new member may exit when another fault cuts it off from the others; then it is started again.
+                FaultError::NotReady(..) if !processes.is_running(node) => deadline.wait_or(error).await?,
+                FaultError::Alone(..) => return Err(RequestError::Refused(error.to_string()).into()),
+                error => return Err(error),
+            }
+        }
+        self.change(Operation::Promote(node.clone()), None, cluster.change_limit()).await?;
+        processes.set_place(node, Place::Returning);
+        let listed = repeat(cluster.change_limit(), || self.majority_lists()).await?;
+        if !cluster.lists_linearizably() {
+            let settled = cluster.settle(itself, cluster.change_limit()).await;
+            settled.map_err(|reason| not_caught_up(node, &reason))?;
+        }
+        processes.stop_tolerating_failures(node);
+        processes.set_place(node, Place::Settled);
+        Ok(listed)
+    }
+
+    /// Deletes its data while it has no process, and verifies that nothing is left.
+    pub(crate) async fn empty(self) -> Result<Contents, FaultError> {
+        let (processes, node, directory) =
+            (self.cluster.processes(), self.node, self.cluster.data(self.node));
+        let empty = |data: &Path| Ok((data_directory::empty(data)?, data_directory::contents(data)?));
+        let failed = |source| ProcessError::Data(node.clone(), source);
+        let (held, left) = match processes.disk(node) {
+            Some(_) => processes.offline(node, move |disk| empty(&disk.directory)).await?,
+            None => blocking(move || empty(&directory)).await.map_err(failed)?,
+        };
+        let not_empty = NotVerified(format!("the data directory of {node} still holds {left}"));
+        if left == Contents::default() { Ok(held) } else { Err(not_empty) }
+    }
+
+    /// Repeats the request for a change until it is made.
+    async fn change(self, operation: Operation, at: Option<&NodeId>, limit: Duration) -> Reply<Change> {
+        let request = || async {
+            let mut last = None;
+            // It may lead, and some systems accept changes only from the leader.
+            let asks_itself = matches!(operation, Operation::Remove(_))
+                && at.is_none()
+                && self.cluster.processes().is_active(self.node);
+            for asked in self.askable(at).into_iter().chain(asks_itself.then(|| self.node.clone())) {
+                match self.ask(&operation, &asked).await {
+                    Ok(words) => return Ok(Change { asked, words }),
+                    Err(error) => last = Some(error.after(last)),
+                }
+            }
+            Err(last.unwrap_or(RequestError::Refused("no node that can be asked reaches a majority".into())))
+        };
+        repeat(limit, request).await.map_err(|error| error.about(&operation))
+    }
+
+    /// Requests a change once, unless the members show that it is made already.
+    async fn ask(self, operation: &Operation, asked: &NodeId) -> Reply<String> {
+        if !matches!(operation, Operation::Promote(..)) {
+            let members = self.cluster.members(asked).await?;
+            if members.contains(self.node) == matches!(operation, Operation::Add(..)) {
+                return Ok(format!("{asked} lists {}", list(members)));
+            }
+        }
+        Ok(format!("{asked} was asked: {}", operate(self.cluster, operation, asked).await?))
+    }
+
+    /// The nodes to ask about it: `at` if given; else those that reach a majority, and then those that may still be
+    /// members, because one of them may lead, and some systems accept changes only from the leader. A linearizable read
+    /// verifies that the asked node is a member.
+    fn askable(self, at: Option<&NodeId>) -> Vec<NodeId> {
+        let processes = self.cluster.processes();
+        let wanted = |asked: &NodeId| asked != self.node && at.is_none_or(|at| at == asked);
+        let (away, members): (Vec<NodeId>, Vec<NodeId>) =
+            processes.nodes().into_iter().filter(wanted).partition(|asked| processes.is_away(asked));
+        let members = members.into_iter().filter(|asked| quorum::reaches_majority(self.cluster, asked));
+        members.chain(away.into_iter().filter(|asked| processes.is_active(asked))).collect()
+    }
+
+    /// The members that a node lists, if the `wanted` ones are among them.
+    async fn listed_by(self, asked: &NodeId, wanted: &[NodeId]) -> Reply<BTreeSet<NodeId>> {
+        match self.cluster.members(asked).await {
+            Ok(members) if wanted.iter().all(|node| members.contains(node)) => Ok(members),
+            Ok(members) => Err(RequestError::Refused(format!("{asked} lists {}", list(members)))),
+            Err(error) => Err(error.about(format_args!("{asked} does not list the members"))),
+        }
+    }
+
+    /// Verifies that the node and a majority list every node that is not removed. Its answer to a linearizable read also
+    /// shows that it has caught up.
+    async fn majority_lists(self) -> Reply<String> {
+        let (node, wanted) = (self.node, self.cluster.processes().members());
+        let (mut agree, mut reason) = (Vec::new(), String::new());
+        for asked in &wanted {
+            match self.listed_by(asked, &wanted).await {
+                Ok(_) => agree.push(asked),
+                Err(error) => reason = error.to_string(),
+            }
+        }
+        if agree.contains(&node) && agree.len() >= quorum::majority(wanted.len()) {
+            return Ok(format!("{node} is back; {} list {}", list(agree), list(&wanted)));
+        }
+        Err(not_caught_up(node, &reason))
+    }
+}
+
+/// This counts as a refusal: the change itself was answered, and a new member may need long to catch up.
+fn not_caught_up(node: &NodeId, reason: &str) -> RequestError {
+    RequestError::Refused(format!("{node} was added and started, but {reason}"))
+}
+
+/// Repeats a request until it is executed or the limit is over; returns the error to report.
+async fn repeat<T, F: Future<Output = Reply<T>>>(limit: Duration, request: impl Fn() -> F) -> Reply<T> {
+    let (deadline, mut last) = (Deadline::after(limit), None);
+    loop {
+        let error = match request().await {
+            Ok(done) => return Ok(done),
+            Err(error) => error.after(last),
+        };
+        last = Some(error.clone());
+        deadline.wait_or(error).await?;
+    }
+}

@@ -27,9 +27,9 @@ use history::NodeId;
 
 use crate::fault::{Fault, FaultError, READY_LIMIT, Request, Resolved, Scope, Skip, retry};
 use crate::faults::description::{Description, Need, Removes, resolve};
+use crate::members::Member;
 use crate::members::data_directory::Contents;
 use crate::members::membership::{PATIENCE_UNITS, all_are_settled};
-use crate::members::reconfiguration::Member;
 use crate::process::kill::End;
 use crate::process::restart::bring_up;
 use crate::process::state::Place;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use history::{NodeId, RunEvent};
 use tokio::time::Instant;
 
-use super::record::{LOAD_IS_OVER, Ready, Record, WAIT_SHARE};
+use super::{LOAD_IS_OVER, Ready, Record, WAIT_SHARE};
 use crate::fault::{LINKS_PREFIX, NODES_PREFIX, POLL_INTERVAL, Scope, Skip, list, words};
 use crate::network::grudges;
 use crate::rng::SeededRng;

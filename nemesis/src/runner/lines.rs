@@ -15,7 +15,7 @@ use history::text::shortened;
 use regex_lite::Regex;
 use tokio::time::Instant;
 
-use super::record::{Ready, Record, WAIT_SHARE};
+use super::{Ready, Record, WAIT_SHARE};
 use crate::fault::{NODES_PREFIX, Scope, Skip};
 
 /// The interval at which the output is read.

@@ -8,31 +8,40 @@
 //! faults act. A fault that has lost its precondition is withdrawn and recorded as skipped, with the reason. This is no
 //! failure.
 //!
-//! The runner makes no verdict: it records events.
+//! The runner makes no verdict: `Record` goes through the life cycle of one fault, and records each step as an event.
 
 mod catch;
 mod lines;
-mod record;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use history::{Nanos, RunEvent, ScheduledFault};
-use tokio::sync::{Mutex, MutexGuard, oneshot, watch};
+use history::{FaultPhase, Nanos, NodeId, RunEvent, ScheduledFault};
+use tokio::sync::{Mutex, MutexGuard, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
-use crate::fault::Skip;
+use crate::fault::{Activity, Fault, FaultError, Request, Scope, Skip};
+use crate::links::FaultId;
 use crate::links::audit::audit_until;
+use crate::process::state::Removal;
 use crate::recovery::heal_everything;
 use crate::schedule::Quorum;
-use crate::selection::quorum::{is_idle, is_left_after};
-use crate::{Answer, Cluster, EventSink};
-use record::{LOAD_IS_OVER, Record};
+use crate::selection::quorum::{is_idle, is_left_after, is_undisturbed};
+use crate::trigger::Trap;
+use crate::{Answer, Cluster, Event, EventSink, Kind, Nemesis};
 
 /// Faults are healed early after this time without a successful operation, in election timeouts.
 const SILENCE_TIMEOUTS: u32 = 3;
+/// The capacity for steps that are not recorded yet.
+const STEPS_LIMIT: usize = 16;
+/// The interval at which the leader is checked while a fault is active.
+const LEADER_INTERVAL: Duration = Duration::from_millis(50);
+/// A fault that waits for a trigger is active for at least this part of its time.
+const WAIT_SHARE: u32 = 4;
+/// Why a fault is skipped when the run has been stopped.
+const LOAD_IS_OVER: &str = "the load was over before its time";
 
 /// What a schedule respects while it is executed.
 #[derive(Debug, Clone, Default)]
@@ -168,5 +177,234 @@ impl Runner {
 
     fn is_stopped(&self) -> bool {
         *self.stop.borrow()
+    }
+}
+
+/// One fault, and where its steps are recorded.
+struct Record<'a> {
+    runner: &'a Runner,
+    cluster: &'a dyn Cluster,
+    index: u32,
+    nemesis: Nemesis,
+    scheduled: ScheduledFault,
+}
+
+/// A fault whose moment has come.
+struct Ready<'a> {
+    scope: Scope,
+    fault: Box<dyn Fault>,
+    /// Keeps other faults from being injected meanwhile.
+    injection: Option<MutexGuard<'a, ()>>,
+    /// Holds the event that it has waited for.
+    trap: Option<Trap>,
+    /// The line of output that it has waited for, as the end of a sentence.
+    at_line: String,
+    /// Its end.
+    until: Instant,
+}
+
+impl Record<'_> {
+    /// Executes all steps of the fault, from the choice of its nodes to the heal.
+    async fn live(&self) {
+        let ready = match (self.nemesis.trigger(), self.nemesis.argument()) {
+            (Some(trigger), _) => self.catch(trigger).await.map_err(|skip| self.not_tried(skip)),
+            (None, Some(pattern)) if self.nemesis.waits_for_a_line() => self.watch(pattern).await,
+            (None, _) => self.ready().await.map_err(|skip| self.not_tried(skip)),
+        };
+        match ready {
+            Ok(ready) => self.apply(ready).await,
+            Err(reason) => self.step(FaultPhase::Skipped, &[], reason).await,
+        }
+    }
+
+    /// Chooses the nodes of a fault that waits for nothing but other faults.
+    async fn ready(&self) -> Result<Ready<'_>, Skip> {
+        let injection = Some(self.runner.injection().await?);
+        Ok(Ready { injection, ..self.allowed(self.choose(&self.scheduled.selector).await?)? })
+    }
+
+    /// Chooses the affected nodes or links.
+    async fn choose(&self, selector: &str) -> Result<Ready<'_>, Skip> {
+        let resolve = self.nemesis.kind().description().resolve;
+        let (scope, fault) = resolve(&self.request(selector), self.cluster).await?;
+        let until = Instant::now() + Duration::from(self.scheduled.duration);
+        Ok(Ready { scope, fault, injection: None, trap: None, at_line: String::new(), until })
+    }
+
+    fn request<'a>(&'a self, selector: &'a str) -> Request<'a> {
+        Request {
+            id: FaultId(self.index),
+            kind: self.nemesis.kind(),
+            argument: self.nemesis.argument(),
+            variant: "",
+            selector,
+            seed: self.scheduled.seed,
+            at_event: self.nemesis.trigger().is_some(),
+            quorum: self.runner.rules.quorum,
+        }
+    }
+
+    /// An error when the quorum option forbids the fault.
+    fn allowed<'a>(&self, ready: Ready<'a>) -> Result<Ready<'a>, Skip> {
+        if self.runner.rules.quorum == Quorum::Never && !ready.scope.leaves_quorum {
+            return Err(Skip(format!("no majority would be left beside {}", ready.scope.detail)));
+        }
+        Ok(ready)
+    }
+
+    /// Describes why a fault was not tried.
+    fn not_tried(&self, Skip(reason): Skip) -> String {
+        let selector = if self.is_script() { String::new() } else { format!(" {}", self.scheduled.selector) };
+        format!("{}{selector}: {reason}", self.nemesis)
+    }
+
+    async fn apply(&self, Ready { scope, mut fault, injection, trap, at_line, until }: Ready<'_>) {
+        let (cluster, nodes) = (self.cluster, &scope.nodes);
+        let chosen = format!("{}, {}", self.nemesis, scope.detail);
+        let mut leader = if self.has_own_effect() { None } else { cluster.leader().await };
+        if self.runner.is_stopped() {
+            return self.step(FaultPhase::Skipped, &[], format!("{chosen}: {LOAD_IS_OVER}")).await;
+        }
+        let early_heal = (!self.is_script()).then(|| self.runner.early_heal.subscribe());
+        // Recorded before the fault is applied, so that the recorded time is never too short.
+        self.record(FaultPhase::Injected, nodes, Some(scope.leaves_quorum), scope.detail).await;
+        // The event goes on as soon as the fault is applied, because some verifications take longer than the system
+        // would wait.
+        let (applied, caught) = match trap {
+            Some(trap) => trap.hold_while(cluster, fault.inject(cluster)).await,
+            None => (fault.inject(cluster).await, None),
+        };
+        let verified = match applied {
+            Ok(()) => fault.evidence(cluster).await,
+            Err(error) => Err(error),
+        };
+        drop(injection);
+
+        match verified {
+            Ok(evidence) => {
+                self.step(FaultPhase::Verified, nodes, evidence + &at_line).await;
+                self.keep_active(&mut *fault, nodes, &mut leader, until, early_heal.as_ref()).await;
+            }
+            Err(error) if error.is_lost_precondition() => {
+                self.held(caught.as_ref(), nodes).await;
+                self.step(FaultPhase::Skipped, nodes, format!("{chosen}: {error}")).await;
+                return self.heal(fault, nodes, None).await;
+            }
+            Err(error) => self.failed(nodes, error).await,
+        }
+        self.held(caught.as_ref(), nodes).await;
+        // Healing hides the effect.
+        let effect = fault.effect(cluster);
+        if let Some(effect) = caught.map_or(effect.clone(), |caught| caught.effect(effect)) {
+            self.step(FaultPhase::Effect, nodes, effect).await;
+        }
+        if let Some(rest) = fault.unfinished() {
+            self.step(FaultPhase::Skipped, nodes, rest).await;
+        }
+        self.heal(fault, nodes, leader).await;
+    }
+
+    /// A script is over when its steps are, and its steps alone decide whether it was effective.
+    fn is_script(&self) -> bool {
+        self.nemesis.kind() == Kind::Scenario
+    }
+
+    /// Whether a change of the leader is no effect of the fault: the steps of a script cause it, and a fault that waits
+    /// for an acknowledgement must show that it was one.
+    fn has_own_effect(&self) -> bool {
+        self.is_script() || self.nemesis.trigger().is_some_and(|trigger| trigger.event == Event::Acked)
+    }
+
+    /// Lets the fault act until its time is over or it is done, and watches the leader meanwhile.
+    async fn keep_active(
+        &self,
+        fault: &mut dyn Fault,
+        nodes: &[NodeId],
+        leader: &mut Option<NodeId>,
+        until: Instant,
+        early_heal: Option<&watch::Receiver<()>>,
+    ) {
+        let (over, (sender, mut steps)) = (watch::Sender::new(false), mpsc::channel(STEPS_LIMIT));
+        let wait = async {
+            let is_early = || early_heal.is_some_and(|request| request.has_changed().unwrap_or(false));
+            let mut is_over = over.subscribe();
+            while !is_early() {
+                tokio::select! {
+                    is_stopped = self.runner.stopped_before(Instant::now() + LEADER_INTERVAL) => if is_stopped { break },
+                    () = async { _ = is_over.wait_for(|over| *over).await } => break,
+                }
+                self.check_leader(nodes, leader).await;
+            }
+            over.send_replace(true);
+        };
+        let act = async {
+            let activity = Activity::new(until, &over, sender);
+            let acted = fault.while_active(self.cluster, &activity).await;
+            if !self.is_script() {
+                activity.lasts(Duration::MAX).await;
+            }
+            over.send_replace(true);
+            acted
+        };
+        let record = async {
+            while let Some(step) = steps.recv().await {
+                let leaves_quorum = self.is_script().then(|| is_undisturbed(self.cluster));
+                self.record(FaultPhase::Acted, nodes, leaves_quorum, step).await;
+            }
+        };
+        let ((), Err(error), ()) = tokio::join!(wait, act, record) else { return };
+        match error.is_lost_precondition() {
+            true => self.step(FaultPhase::Skipped, nodes, format!("its further steps: {error}")).await,
+            false => self.failed(nodes, error).await,
+        }
+    }
+
+    /// Records the first change of the leader as an effect, and forgets the leader then.
+    async fn check_leader(&self, nodes: &[NodeId], leader: &mut Option<NodeId>) {
+        let Some(before) = leader else { return };
+        if let Some(now) = self.cluster.leader().await.filter(|now| now != before) {
+            self.step(FaultPhase::Effect, nodes, format!("{now} leads after {before}")).await;
+            *leader = None;
+        }
+    }
+
+    /// Heals the fault, and checks the leader once more. It keeps its locks until the result is recorded.
+    async fn heal(&self, mut fault: Box<dyn Fault>, nodes: &[NodeId], mut leader: Option<NodeId>) {
+        self.step(FaultPhase::Healing, nodes, String::new()).await;
+        let healed = fault.heal(self.cluster).await;
+        self.check_leader(nodes, &mut leader).await;
+        match healed {
+            Ok(evidence) => self.step(FaultPhase::Healed, nodes, evidence).await,
+            // It must answer when all faults are healed.
+            Err(alone @ FaultError::Alone(..)) => {
+                self.step(FaultPhase::Healed, nodes, alone.to_string()).await
+            }
+            // A system may refuse to add a member while other faults are active, so that is tried again later.
+            Err(FaultError::NotAdded(reason)) => {
+                let removal = Removal { fault: self.index, kind: self.nemesis.to_string() };
+                self.cluster.processes().postpone_return(&removal);
+                let detail = format!("postponed until all faults are healed: {reason}");
+                self.step(FaultPhase::Skipped, nodes, detail).await;
+            }
+            Err(error) => self.failed(nodes, error).await,
+        }
+    }
+
+    async fn failed(&self, nodes: &[NodeId], error: FaultError) {
+        let (sink, text) = (&self.runner.sink, error.to_string());
+        if let FaultError::NotReady(node, detail) = error {
+            sink.record(RunEvent::RestartFailed { time: sink.now(), node, detail }).await;
+        }
+        self.step(FaultPhase::Failed, nodes, text).await;
+    }
+
+    async fn step(&self, phase: FaultPhase, nodes: &[NodeId], detail: String) {
+        self.record(phase, nodes, None, detail).await;
+    }
+
+    async fn record(&self, phase: FaultPhase, nodes: &[NodeId], leaves_quorum: Option<bool>, detail: String) {
+        let (sink, fault, kind) = (&self.runner.sink, self.index, self.nemesis.to_string());
+        let (time, nodes) = (sink.now(), nodes.to_vec());
+        sink.record(RunEvent::Fault { time, fault, kind, phase, nodes, leaves_quorum, detail }).await;
     }
 }

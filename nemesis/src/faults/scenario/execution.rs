@@ -11,7 +11,7 @@ use crate::cluster::operate;
 use crate::fault::FaultError::{self, NotApplicable};
 use crate::fault::{Activity, POLL_INTERVAL, list, words};
 use crate::links::{FaultId, Rule};
-use crate::members::reconfiguration::Member;
+use crate::members::Member;
 use crate::network::grudges;
 use crate::network::link_probes::{self, Timed};
 use crate::process::kill::End;
