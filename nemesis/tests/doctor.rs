@@ -2,11 +2,18 @@
 
 mod common;
 
+use std::process::Command;
+
 use common::cluster::{guardian_behind, guardian_command};
 use common::within;
 use nemesis::Kind;
 use nemesis::doctor::{Probe, examine};
 use nemesis::guardian::{Account, Guardian, SpawnCommand};
+
+/// What the doctor finds of one mechanism.
+async fn probe(mechanism: &str, guardian: &(dyn Fn() -> Command + Sync)) -> Probe {
+    within(examine(guardian)).await.into_iter().find(|probe| probe.mechanism == mechanism).unwrap()
+}
 
 #[tokio::test]
 async fn all_mechanisms_work_on_this_machine() {
@@ -19,18 +26,17 @@ async fn all_mechanisms_work_on_this_machine() {
 
 #[tokio::test]
 async fn invalid_guardian_is_reported_with_the_reason() {
-    let probes = within(examine(&|| std::process::Command::new("/bin/true"))).await;
-    let guardian = probes.iter().find(|probe| probe.mechanism == "guardian").unwrap();
+    let guardian = probe("guardian", &|| Command::new("/bin/true")).await;
     assert!(!guardian.available && guardian.detail.contains("guardian has exited"), "{guardian:?}");
     assert!(!guardian.remedy.is_empty());
 }
 
 /// A guardian that runs as root in a namespace without further namespaces, as in many containers. `None`, with a
 /// message, when this machine has no user namespaces itself.
-fn confined_guardian() -> Option<std::process::Command> {
+fn confined_guardian() -> Option<Command> {
     const CONFINE: &str = "echo 0 > /proc/sys/user/max_user_namespaces && exec \"$0\" \"$@\"";
     let confined = || {
-        let mut command = std::process::Command::new("unshare");
+        let mut command = Command::new("unshare");
         command.args(["--user", "--map-root-user", "sh", "-c", CONFINE]);
         command
     };
@@ -46,11 +52,9 @@ async fn user_namespaces_are_tested_by_creating_one() {
     if confined_guardian().is_none() {
         return;
     }
-    let of =
-        |probes: Vec<Probe>| probes.into_iter().find(|probe| probe.mechanism == "user namespaces").unwrap();
-    let here = of(within(examine(&guardian_command)).await);
+    let here = probe("user namespaces", &guardian_command).await;
     assert!(here.available && here.hides_root(), "{here:?}");
-    let confined = of(within(examine(&|| confined_guardian().expect("it worked before"))).await);
+    let confined = probe("user namespaces", &|| confined_guardian().expect("it worked before")).await;
     assert!(!confined.available && !confined.hides_root(), "{confined:?}");
     assert!(confined.remedy.contains("as an ordinary user"), "{confined:?}");
 }
@@ -69,14 +73,7 @@ async fn root_refusing_server_without_user_namespaces_is_an_error_with_a_remedy(
 
 #[tokio::test]
 async fn doctor_knows_which_mechanisms_a_fault_needs() {
-    let probes = within(examine(&|| std::process::Command::new("/bin/true"))).await;
-    let needed = |kind| -> Vec<&str> {
-        probes
-            .iter()
-            .filter(|probe| probe.is_needed(kind) && !probe.is_needed(None))
-            .map(|probe| probe.mechanism)
-            .collect()
-    };
+    let probes = within(examine(&|| Command::new("/bin/true"))).await;
     for (kind, expected) in [
         (Kind::Kill, &[][..]),
         (Kind::Pause, &["pause"]),
@@ -86,6 +83,7 @@ async fn doctor_knows_which_mechanisms_a_fault_needs() {
         (Kind::BitFlip, &["disks (FUSE)"]),
         (Kind::Packet, &["network namespaces (switch)"]),
     ] {
-        assert_eq!(needed(Some(kind)), expected, "{kind}");
+        let needed = probes.iter().filter(|probe| probe.is_needed(Some(kind)) && !probe.is_needed(None));
+        assert_eq!(Vec::from_iter(needed.map(|probe| probe.mechanism)), expected, "{kind}");
     }
 }

@@ -70,10 +70,9 @@ async fn exit_of_a_node_ends_its_process_tree() {
     // Each child keeps only one sign of its node: the session, the limit, or the environment.
     let children = "env -i prlimit --locks=9: sleep 7711 & (env -i setsid sleep 7712 &) ; \
                     (prlimit --locks=9: setsid sleep 7713 &)";
-    host.add_shell(&n(1), &format!("{children} ; read line < fifo; kill -9 $$")).await.unwrap();
     let fifo = host.path("fifo");
     assert!(std::process::Command::new("mkfifo").arg(&fifo).status().unwrap().success());
-    host.processes.launch(&n(1)).await.unwrap();
+    host.start_shell(&n(1), &format!("{children} ; read line < fifo; kill -9 $$")).await;
     grown(&host, 4, 3).await;
     let tree = host.processes.tree(&n(1));
     tokio::task::spawn_blocking(|| fs::write(fifo, "go\n")).await.unwrap().unwrap();
@@ -85,8 +84,7 @@ async fn exit_of_a_node_ends_its_process_tree() {
 async fn server_behind_a_script_finishes_its_orderly_end() {
     let mut host = TestHost::new();
     let server = "trap 'sleep 0.3; echo saved > end; exit' TERM; sleep 7714 & wait";
-    host.add_shell(&n(1), &format!("sh -c \"{server}\"; exit")).await.unwrap();
-    host.processes.launch(&n(1)).await.unwrap();
+    host.start_shell(&n(1), &format!("sh -c \"{server}\"; exit")).await;
     grown(&host, 3, 1).await;
     host.processes.terminate(&n(1)).await.unwrap();
     assert_eq!(host.exit().await, ("signal 15".to_owned(), true));
@@ -153,12 +151,10 @@ async fn node_inherits_no_environment_or_descriptors() {
     let script = "ls /proc/self/fd | wc -l; readlink /proc/self/fd/0; grep -E 'Sig(Blk|Ign)' /proc/self/status; env | grep -v ^_= | sort | sed 's/=.*//' | grep -v PWD";
     host.start_shell(&n(1), script).await;
     host.exit().await;
-    let log = host.output(&n(1));
-    let lines: Vec<&str> = log.lines().collect();
     // `ls` adds the directory that it reads.
-    assert_eq!(lines[..2], ["4", "/dev/null"], "{log}");
-    assert_eq!(lines[2..4], ["SigBlk:\t0000000000000000", "SigIgn:\t0000000000000000"], "{log}");
-    assert_eq!(lines[4..], ["PATH", "SHAKEDOWN_NODE"], "{log}");
+    let expected =
+        "4\n/dev/null\nSigBlk:\t0000000000000000\nSigIgn:\t0000000000000000\nPATH\nSHAKEDOWN_NODE\n";
+    assert_eq!(host.output(&n(1)), expected);
 }
 
 #[tokio::test]

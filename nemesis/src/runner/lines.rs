@@ -117,18 +117,18 @@ mod tests {
     #[test]
     fn only_whole_new_lines_count() {
         let mut file = tempfile::NamedTempFile::new().unwrap();
-        let path = file.path().to_owned();
         writeln!(file, "leader before").unwrap();
-        let mut tail = Tail::at_end(&path).unwrap();
-        let mut found = |file: &mut tempfile::NamedTempFile, text: &str| {
-            file.write_all(text.as_bytes()).unwrap();
-            tail.find(&Regex::new("leader").unwrap())
-        };
-        assert_eq!(found(&mut file, ""), None);
-        assert_eq!(found(&mut file, "no\nlead"), None);
-        assert_eq!(found(&mut file, "er of term"), None);
-        assert_eq!(found(&mut file, " 3\nleader of term 4\n").as_deref(), Some("leader of term 3"));
-        assert_eq!(found(&mut file, "").as_deref(), Some("leader of term 4"));
-        assert_eq!(found(&mut file, ""), None);
+        let mut tail = Tail::at_end(file.path()).unwrap();
+        for (appended, found) in [
+            ("", None),
+            ("no\nlead", None),
+            ("er of term", None),
+            (" 3\nleader of term 4\n", Some("leader of term 3")),
+            ("", Some("leader of term 4")),
+            ("", None),
+        ] {
+            file.write_all(appended.as_bytes()).unwrap();
+            assert_eq!(tail.find(&Regex::new("leader").unwrap()).as_deref(), found, "{appended:?}");
+        }
     }
 }

@@ -72,10 +72,8 @@ mod tests {
             event(3600, 0, FaultPhase::Healing, ""),
         ];
         let again = resolved(&schedule, &events, Nanos::from_millis(2000));
-        let read = Vec::from_iter(
-            again.iter().map(|f| (&*f.selector, f.at.0 / 1_000_000, f.duration.0 / 1_000_000)),
-        );
-        assert_eq!(read, [("nodes n2", 1020, 580), ("links n1→n2 n2→n1", 1100, 500)]);
+        let read = again.iter().map(|f| (&*f.selector, f.at.0 / 1_000_000, f.duration.0 / 1_000_000));
+        assert_eq!(Vec::from_iter(read), [("nodes n2", 1020, 580), ("links n1→n2 n2→n1", 1100, 500)]);
     }
 
     #[test]

@@ -27,6 +27,19 @@ fn count(faults: &[ScheduledFault], kind: Kind) -> usize {
     faults.iter().filter(|fault| fault.kind == kind.name()).count()
 }
 
+/// The number of faults that begin while the one before them is active.
+fn overlaps(faults: &[ScheduledFault]) -> usize {
+    faults.windows(2).filter(|pair| pair[1].at < end(&pair[0])).count()
+}
+
+fn end(fault: &ScheduledFault) -> Nanos {
+    fault.at + fault.duration
+}
+
+fn with_quorum(quorum: Quorum) -> Timing {
+    Timing { quorum, ..Timing::default() }
+}
+
 #[test]
 fn every_kind_occurs_twice_in_twenty_seconds() {
     for unit in UNITS {
@@ -58,7 +71,7 @@ fn beginning_and_end_are_quiet() {
             let faults = plan(&Kind::ALL, seed, LOAD, unit, 5);
             assert!(faults.iter().all(|fault| fault.at >= Nanos::from(QUIET_HEAD)));
             let latest = Nanos::from(LOAD - QUIET_TAIL);
-            assert!(faults.iter().all(|fault| fault.at + fault.duration <= latest), "seed {seed}");
+            assert!(faults.iter().all(|fault| end(fault) <= latest), "seed {seed}");
         }
     }
 }
@@ -73,26 +86,24 @@ fn every_round_has_a_stale_minority_and_an_uncommitted_tail() {
         "{successors} compositions in about {rounds} rounds"
     );
     for (i, kill) in faults.iter().enumerate().filter(|(_, fault)| fault.selector == "working-leader") {
-        let stands = |other: &&ScheduledFault| other.at <= kill.at && kill.at <= other.at + other.duration;
+        let stands = |other: &&ScheduledFault| other.at <= kill.at && kill.at <= end(other);
         assert!(faults[..i].iter().rev().take(2).any(|other| stands(&other)), "{kill:?} stands alone");
     }
 }
 
 #[test]
 fn no_client_reaches_the_successors_before_all_nodes_have_restarted() {
-    let unit = FAST;
-    let faults = plan(&[Kind::Kill, Kind::Partition, Kind::Idle], 3, LOAD * 10, unit, 5);
-    let end = |fault: &ScheduledFault| fault.at + fault.duration;
+    let faults = plan(&[Kind::Kill, Kind::Partition, Kind::Idle], 3, LOAD * 10, FAST, 5);
     let compositions: Vec<_> = faults.windows(4).filter(|four| four[1].kind == "idle").collect();
     assert!(compositions.len() > 10 && compositions.len() == count(&faults, Kind::Idle));
     for composition in compositions {
         let [cut, idle, successor, all] = composition else { unreachable!() };
         assert_eq!([&cut.kind, &successor.selector, &all.selector], ["partition", "working-leader", "all"]);
-        assert!(idle.at < cut.at + unit.into(), "the successor must not lead yet");
+        assert!(idle.at < cut.at + FAST.into(), "the successor must not lead yet");
         assert!(successor.at < end(cut) && end(cut) < all.at && all.at < end(idle), "{composition:#?}");
     }
-    let timing = Timing { quorum: Quorum::Never, ..Timing::default() };
-    assert!(!Setting { timing, ..setting(3, LOAD, unit, 5) }.allows(&Kind::Idle.into()));
+    let timing = with_quorum(Quorum::Never);
+    assert!(!Setting { timing, ..setting(3, LOAD, FAST, 5) }.allows(&Kind::Idle.into()));
 }
 
 #[test]
@@ -105,7 +116,7 @@ fn tails_are_not_rare_among_many_kinds() {
 #[test]
 fn kinds_that_do_not_kill_overlap_too() {
     let faults = plan(&[Kind::Pause, Kind::Latency], 3, LOAD * 30, USUAL, 3);
-    let overlaps = faults.windows(2).filter(|pair| pair[1].at < pair[0].at + pair[0].duration).count();
+    let overlaps = overlaps(&faults);
     assert!(overlaps * 6 > faults.len(), "{overlaps} of {} faults", faults.len());
 }
 
@@ -114,8 +125,7 @@ fn only_node_is_stopped_by_one_fault_at_a_time() {
     for seed in 0..20 {
         let kinds = [Kind::Kill, Kind::Pause, Kind::Term, Kind::Power];
         let faults = plan(&kinds, seed, Duration::from_secs(20), Duration::from_millis(500), 1);
-        let over = |pair: &[ScheduledFault]| pair[0].at + pair[0].duration <= pair[1].at;
-        assert!(faults.len() > 3 && faults.windows(2).all(over), "seed {seed}: {faults:?}");
+        assert!(faults.len() > 3 && overlaps(&faults) == 0, "seed {seed}: {faults:?}");
     }
 }
 
@@ -123,9 +133,7 @@ fn only_node_is_stopped_by_one_fault_at_a_time() {
 fn small_clusters_get_only_selectors_that_fit() {
     assert_eq!(plan(&[Kind::Latency], 1, LOAD, LOAD / 20, 1), []);
     for fault in plan(&Kind::ALL, 1, LOAD * 10, LOAD / 100, 2) {
-        assert!(
-            !["minority", "bridge", "majorities-ring", "leader-minority"].contains(&fault.selector.as_str())
-        );
+        assert!(!["minority", "bridge", "majorities-ring", "leader-minority"].contains(&&*fault.selector));
     }
     assert!(plan(&[], 1, LOAD, LOAD / 20, 3).is_empty());
 }
@@ -146,7 +154,7 @@ fn steps_begin_at_the_intervals_that_are_asked_for() {
     assert!((0..30).all(begins), "{faults:#?}");
     let interval = "exp:500ms".parse().ok();
     let often = plan_with(Timing { interval, ..Timing::default() }, 1);
-    let overlaps = often.windows(2).filter(|pair| pair[1].at < pair[0].at + pair[0].duration).count();
+    let overlaps = overlaps(&often);
     assert!(overlaps * 2 > often.len() && often.len() > 150, "{overlaps} of {}", often.len());
 }
 
@@ -170,7 +178,7 @@ fn no_fault_is_active_in_quiet_times() {
 
 #[test]
 fn quorum_option_decides_whether_a_majority_is_hit() {
-    let with = |quorum| plan_with(Timing { quorum, ..Timing::default() }, 3);
+    let with = |quorum| plan_with(with_quorum(quorum), 3);
     let takes = |fault: &&ScheduledFault| {
         let kind = fault.kind.parse::<Nemesis>().unwrap().kind();
         5 - removed(kind, &fault.selector, 5) < 3
@@ -181,7 +189,7 @@ fn quorum_option_decides_whether_a_majority_is_hit() {
     assert!((0.01..0.3).contains(&part(&any)), "{}", part(&any));
     assert!(part(&broken) > 2.0 * part(&any), "{} of {}", part(&broken), part(&any));
     let pauses = |quorum| {
-        let faults = (0..10).flat_map(|seed| plan_with(Timing { quorum, ..Timing::default() }, seed));
+        let faults = (0..10).flat_map(|seed| plan_with(with_quorum(quorum), seed));
         faults.filter(|fault| fault.kind == "pause" && fault.selector == "majority").count()
     };
     assert!(pauses(Quorum::Break) > 0 && pauses(Quorum::AtMost) == 0);
@@ -202,8 +210,7 @@ fn first_fault_at_an_event_is_no_control() {
 #[test]
 fn faults_at_events_respect_the_quorum_and_leave_time_to_see_their_effect() {
     let planned = |kind: &str, quorum, nodes| {
-        let setting = setting(1, LOAD * 10, FAST, nodes);
-        let setting = Setting { timing: Timing { quorum, ..Timing::default() }, ..setting };
+        let setting = Setting { timing: with_quorum(quorum), ..setting(1, LOAD * 10, FAST, nodes) };
         super::plan(&[kind.parse().unwrap()], &setting)
     };
     let selectors = |faults: &[ScheduledFault]| {
@@ -217,7 +224,7 @@ fn faults_at_events_respect_the_quorum_and_leave_time_to_see_their_effect() {
     assert!((1..faults.len() / 10).contains(&controls.len()), "{} beside {}", controls.len(), faults.len());
     assert!(faults.iter().all(|fault| fault.kind == "power@acked:2"));
     let gap = Nanos::from_millis(600);
-    assert!(powerless.windows(2).all(|pair| pair[0].at + pair[0].duration + gap <= pair[1].at));
+    assert!(powerless.windows(2).all(|pair| end(&pair[0]) + gap <= pair[1].at));
     assert_eq!(selectors(&planned("power@acked", Quorum::Never, 5)), "leader minority one");
     assert_eq!(selectors(&planned("kill@hub", Quorum::AtMost, 3)), "destination source");
     assert!(planned("kill@hub", Quorum::AtMost, 1).is_empty(), "it needs links between nodes");
@@ -230,8 +237,7 @@ fn scenario_that_may_break_the_quorum_is_not_planned_with_quorum_never() {
     let scripts = Scripts::load(&nemeses).unwrap();
     let setting = Setting { scripts, ..setting(1, LOAD * 3, FAST, 5) };
     let planned = |quorum, nodes| -> BTreeSet<String> {
-        let timing = Timing { quorum, ..Timing::default() };
-        let setting = Setting { timing, nodes, ..setting.clone() };
+        let setting = Setting { timing: with_quorum(quorum), nodes, ..setting.clone() };
         super::plan(&nemeses, &setting).into_iter().map(|fault| fault.kind).collect()
     };
     let both: BTreeSet<String> = nemeses.iter().map(ToString::to_string).collect();
@@ -252,9 +258,8 @@ fn membership_changes_need_enough_remaining_members() {
 
 #[test]
 fn schedule_does_not_depend_on_the_order_of_kinds() {
-    let unit = USUAL;
     let reversed: Vec<Kind> = Kind::ALL.into_iter().rev().collect();
-    assert_eq!(plan(&Kind::ALL, 5, LOAD, unit, 3), plan(&reversed, 5, LOAD, unit, 3));
+    assert_eq!(plan(&Kind::ALL, 5, LOAD, USUAL, 3), plan(&reversed, 5, LOAD, USUAL, 3));
 }
 
 #[test]
@@ -322,10 +327,10 @@ fn long_schedules_of_a_seed_never_change() {
     let mut text = String::new();
     for (nodes, has_leader) in [(1, true), (2, true), (3, true), (5, true), (5, false)] {
         for quorum in Quorum::ALL {
-            let timing = Timing { quorum, ..Timing::default() };
-            let setting = Setting { timing, has_leader, ..setting(1, LOAD * 9, FAST, nodes) };
+            let setting =
+                Setting { timing: with_quorum(quorum), has_leader, ..setting(1, LOAD * 9, FAST, nodes) };
             let faults = super::plan(&nemeses, &setting);
-            let ends_ms: u64 = faults.iter().map(|fault| (fault.at + fault.duration).0 / 1_000_000).sum();
+            let ends_ms: u64 = faults.iter().map(|fault| end(fault).0 / 1_000_000).sum();
             let letters: usize = faults.iter().map(|fault| fault.kind.len() + fault.selector.len()).sum();
             let sums = format!("{} faults, {ends_ms} ms, {letters} letters", faults.len());
             writeln!(text, "{nodes} nodes, leader {has_leader}, {quorum}: {sums}").unwrap();

@@ -115,23 +115,17 @@ history::parsed_by_name!(Quorum);
 mod tests {
     use super::*;
 
-    fn mean(interval: &str) -> f64 {
-        let (interval, mut rng) = (interval.parse::<Interval>().unwrap(), SeededRng::new(1));
-        (0..4000).map(|_| interval.draw(&mut rng)).sum::<f64>() / 4000.0
-    }
-
     #[test]
-    fn intervals_have_the_mean_that_they_name() {
-        for (text, expected) in [("fixed:500ms", 0.5), ("uniform:1s..4s", 2.5), ("exp:3s", 3.0)] {
-            assert!((mean(text) / expected - 1.0).abs() < 0.05, "{text}: {}", mean(text));
+    fn intervals_have_the_mean_and_the_ends_that_they_name() {
+        for (text, expected, ends) in
+            [("fixed:500ms", 0.5, 0.5..0.501), ("uniform:1s..4s", 2.5, 1.0..4.0), ("exp:3s", 3.0, 0.01..30.1)]
+        {
+            let (interval, mut rng) = (text.parse::<Interval>().unwrap(), SeededRng::new(1));
+            let times: Vec<f64> = (0..4000).map(|_| interval.draw(&mut rng)).collect();
+            let mean = times.iter().sum::<f64>() / 4000.0;
+            assert!((mean / expected - 1.0).abs() < 0.05, "{text}: {mean}");
+            assert!(times.iter().all(|time| ends.contains(time)), "{text}");
         }
-    }
-
-    #[test]
-    fn uniform_intervals_stay_between_their_ends() {
-        let interval = "uniform:1s..4s".parse::<Interval>().unwrap();
-        let mut rng = SeededRng::new(3);
-        assert!((0..1000).map(|_| interval.draw(&mut rng)).all(|time| (1.0..4.0).contains(&time)));
     }
 
     #[test]

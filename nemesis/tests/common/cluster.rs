@@ -110,14 +110,8 @@ impl TestHost {
         let (sender, events) = mpsc::channel(4096);
         let sink = EventSink::new(Clock::start(), sender);
         let processes = Processes::start(guardian, sink.clone()).unwrap();
-        Self {
-            processes,
-            events,
-            received: Vec::new(),
-            read: 0,
-            sink,
-            directory: tempfile::tempdir().unwrap(),
-        }
+        let directory = tempfile::tempdir().unwrap();
+        Self { processes, events, received: Vec::new(), read: 0, sink, directory }
     }
 
     /// A path in its directory.

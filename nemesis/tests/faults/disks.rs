@@ -8,6 +8,7 @@ use std::time::Duration;
 use history::FaultPhase::*;
 use history::ScheduledFault;
 use nemesis::Kind;
+use nemesis::runner::Rules;
 
 use crate::common::{n, within};
 use crate::scene::*;
@@ -115,9 +116,7 @@ async fn no_data_is_damaged_while_a_member_is_away_or_damaged() {
             fault(SOME_RECORDS, FOR_EVER, first.0, first.1),
             fault(SOME_RECORDS + A_WHILE, A_WHILE, kind, selector),
         ];
-        let handle = scene.run(&faults);
-        scene.reports(1, Skipped, "n1 is not a member").await;
-        scene.end(handle).await;
+        scene.skips_last(&faults, Rules::default(), "n1 is not a member").await;
     }
 }
 
@@ -137,9 +136,8 @@ async fn node_starts_with_damaged_data() {
         scene.run_one(fault(SOME_RECORDS, A_WHILE, Kind::Damage, selector)).await;
         let left = std::fs::read_dir(scene.host.directory.path()).unwrap();
         let names = left.map(|entry| entry.unwrap().file_name().into_string().unwrap());
-        let copies: Vec<String> =
-            names.filter(|name| name.ends_with(".kept") || name.ends_with(".old")).collect();
-        assert_eq!(copies, [""; 0], "{selector}");
+        let copies = names.filter(|name| name.ends_with(".kept") || name.ends_with(".old"));
+        assert_eq!(Vec::from_iter(copies), [""; 0], "{selector}");
     }
 }
 

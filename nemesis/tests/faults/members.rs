@@ -5,6 +5,7 @@ use std::time::Instant;
 use history::FaultPhase;
 use history::FaultPhase::*;
 use history::{NodeId, RunEvent};
+use nemesis::runner::Rules;
 use nemesis::{Cluster, Kind};
 
 use crate::common::{eventually, n};
@@ -25,8 +26,8 @@ fn leave_a_trace(scene: &Scene, node: &NodeId) -> std::path::PathBuf {
     trace
 }
 
-fn arguments(scene: &Scene, node: &NodeId) -> String {
-    let pid = scene.processes.identity(node).unwrap().pid;
+fn arguments(scene: &Scene, node: usize) -> String {
+    let pid = scene.process(node).pid;
     std::fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap().replace('\0', " ")
 }
 
@@ -47,8 +48,8 @@ async fn removed_node_rejoins_as_a_new_member_with_empty_data() {
     assert!(healed.ends_with("list n1, n2, n3"), "{healed}");
     assert_eq!(members(&scene), [n(1), n(2), n(3)]);
     assert!(!trace.exists());
-    assert!(arguments(&scene, &n(1)).contains("joins-n1 joins-n2 joins-n3"));
-    assert!(!arguments(&scene, &n(2)).contains("joins"));
+    assert!(arguments(&scene, 1).contains("joins-n1 joins-n2 joins-n3"));
+    assert!(!arguments(&scene, 2).contains("joins"));
     scene.flows().await;
 }
 
@@ -116,7 +117,7 @@ async fn replaced_node_rejoins_while_the_fault_is_active() {
     let (handle, _) = scene.begin(Kind::Membership, "replace nodes n2").await;
     let acted = scene.phase(0, Acted).await;
     assert!(acted.starts_with("n2 is back"), "{acted}");
-    assert!(arguments(&scene, &n(2)).contains("joins-n1 joins-n2 joins-n3"));
+    assert!(arguments(&scene, 2).contains("joins-n1 joins-n2 joins-n3"));
     scene.end(handle).await;
     assert!(scene.processes.is_active(&n(2)));
 }
@@ -156,10 +157,8 @@ async fn node_is_wiped_only_when_all_others_are_up() {
         (Scene::new().await, Kind::Membership, "remove leader", "n1 is not a member at this moment"),
         (Scene::without_membership().await, Kind::Partition, "links n1→n2", "n1→n2 is cut"),
     ] {
-        let handle =
-            scene.run(&[for_ever(active, selector), fault(A_WHILE, A_WHILE, Kind::Wipe, "nodes n3")]);
-        scene.reports(1, Skipped, reason).await;
-        scene.end(handle).await;
+        let faults = [for_ever(active, selector), fault(A_WHILE, A_WHILE, Kind::Wipe, "nodes n3")];
+        scene.skips_last(&faults, Rules::default(), reason).await;
     }
 }
 
@@ -187,9 +186,7 @@ async fn leader_that_alone_accepts_changes_is_asked_to_remove_itself() {
 #[tokio::test]
 async fn wipe_in_place_takes_the_majority_of_three() {
     let mut scene = Scene::without_membership().await;
-    let handle = scene.run_with(&[at_once(Kind::Wipe, "one")], KEEP_QUORUM);
-    scene.reports(0, Skipped, "no majority would be left").await;
-    scene.end(handle).await;
+    scene.skips_last(&[at_once(Kind::Wipe, "one")], KEEP_QUORUM, "no majority would be left").await;
 }
 
 #[tokio::test]
@@ -220,7 +217,7 @@ async fn wiped_node_restarts_with_empty_data() {
         scene.run_one(at_once(Kind::Wipe, "leader")).await;
         assert_ne!(scene.processes.identity(&n(1)), Some(before));
         assert!(!trace.exists());
-        assert_eq!(arguments(&scene, &n(1)).contains("joins"), scene.offers_membership());
+        assert_eq!(arguments(&scene, 1).contains("joins"), scene.offers_membership());
     }
 }
 
@@ -255,5 +252,5 @@ async fn scenario_ends_with_all_nodes_as_members() {
     let events = scene.run_well(&[scenario(script, FOR_EVER)]).await;
     assert_eq!(details(&events, Effect).len(), 1, "{events:#?}");
     assert_eq!(members(&scene).len(), NODES);
-    assert!(arguments(&scene, &n(2)).contains("joins") && arguments(&scene, &n(3)).contains("joins"));
+    assert!(arguments(&scene, 2).contains("joins") && arguments(&scene, 3).contains("joins"));
 }

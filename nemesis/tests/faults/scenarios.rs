@@ -86,18 +86,13 @@ async fn follower_is_not_the_leader_and_a_removed_one_returns_after_the_leader()
 
 #[tokio::test]
 async fn scenario_counts_the_nodes_of_other_faults_and_of_repeated_names() {
-    for (other, script) in [
-        (Kind::Pause, "wait leader as L; kill L"),
-        (Kind::Latency, "wait leader as L; kill L; wait new leader as L; kill L"),
+    for (other, selector, script) in [
+        (Kind::Pause, "nodes n2", "wait leader as L; kill L"),
+        (Kind::Latency, "one", "wait leader as L; kill L; wait new leader as L; kill L"),
     ] {
         let mut scene = Scene::new().await;
         let later = history::ScheduledFault { at: A_WHILE.into(), ..scenario(script, FOR_EVER) };
-        let handle = scene.run_with(
-            &[for_ever(other, if other == Kind::Pause { "nodes n2" } else { "one" }), later],
-            KEEP_QUORUM,
-        );
-        scene.reports(1, Skipped, "no majority would be left").await;
-        scene.end(handle).await;
+        scene.skips_last(&[for_ever(other, selector), later], KEEP_QUORUM, "no majority would be left").await;
     }
 }
 
@@ -128,8 +123,7 @@ async fn every_step_has_its_effect() {
     let handle = scene.run(&[scenario(script, FOR_EVER)]);
     scene.phase(0, Verified).await;
     let (processes, links) = (scene.processes.clone(), scene.links.clone());
-    eventually("the others stand still", || scene.tasks(2).all_stopped() && scene.tasks(3).all_stopped())
-        .await;
+    eventually("the others stand still", || (2..=NODES).all(|i| scene.tasks(i).all_stopped())).await;
     eventually("the leader is gone", || processes.identity(&n(1)).is_none()).await;
     for (from, to, held) in [(1, 2, true), (1, 3, true), (2, 1, false), (2, 3, false)] {
         assert_eq!(links.rule(&Link::new(n(from), n(to))).held, held, "n{from} to n{to}");

@@ -13,8 +13,7 @@ use history::FaultPhase::*;
 use history::{Framing, NodeId, RunEvent, ScheduledFault};
 use nemesis::links::{ANY_PORT, LinkStats, Unattributed};
 use nemesis::procfs::{Identity, Image, TaskCount};
-use nemesis::runner::Part;
-use nemesis::runner::{Rules, Summary, run};
+use nemesis::runner::{Part, Rules, Summary, run};
 use nemesis::scenario::Scripts;
 use nemesis::schedule::{self, Quorum, Setting, Timing};
 use nemesis::{
@@ -31,7 +30,7 @@ use crate::{MESSAGE, PREAMBLE, READ};
 
 pub(crate) const NODES: usize = 3;
 /// The number of scenes of this process.
-pub(crate) static SCENES: AtomicU8 = AtomicU8::new(0);
+static SCENES: AtomicU8 = AtomicU8::new(0);
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(100);
 /// The interval at which a node sends a byte to each peer.
 pub(crate) const BEAT: Duration = Duration::from_millis(5);
@@ -354,8 +353,7 @@ impl Scene {
             let peers: Vec<SocketAddr> =
                 proxies.iter().filter(|(peer, _)| *peer != node).map(|(_, proxy)| *proxy).collect();
             host.add_beating(node, upstreams[node], &peers).await;
-            let clock = host.directory.path().join(format!("{node}.clock"));
-            host.processes.give_clock(node, &clock).unwrap();
+            host.processes.give_clock(node, &host.path(&format!("{node}.clock"))).unwrap();
         }
         Self::of(host, links, upstreams)
     }
@@ -444,6 +442,13 @@ impl Scene {
         self.host.all_events().to_vec()
     }
 
+    /// Runs faults until the last one is skipped with some words, and stops the run.
+    pub(crate) async fn skips_last(&mut self, faults: &[ScheduledFault], rules: Rules, words: &str) {
+        let run = self.run_with(faults, rules);
+        self.reports(u32::try_from(faults.len() - 1).unwrap(), Skipped, words).await;
+        self.end(run).await;
+    }
+
     /// Waits until a fault reaches a phase; returns its detail.
     pub(crate) async fn phase(&mut self, index: u32, wanted: FaultPhase) -> String {
         let is_it = |event: &RunEvent| matches!(event, RunEvent::Fault { fault, phase, .. } if (*fault, *phase) == (index, wanted));
@@ -476,7 +481,7 @@ pub(crate) fn script(scene: &Scene, text: &str) -> String {
 }
 
 /// A unique address of a scene. Sockets without an explicit address use 127.0.0.1 and never get it.
-pub(crate) fn own_address(scene: u8, node: usize) -> SocketAddr {
+fn own_address(scene: u8, node: usize) -> SocketAddr {
     let [_, _, high, low] = std::process::id().to_be_bytes();
     let port = 20_000 + u16::from(scene) * 10 + u16::try_from(node).unwrap();
     SocketAddr::from(([127, 128 | (high >> 1), low, 1 + (high & 1)], port))
@@ -503,10 +508,9 @@ pub(crate) fn for_ever(kind: impl ToString, selector: &str) -> ScheduledFault {
 pub(crate) fn plan(nemeses: &[Nemesis], seed: u64, seconds: u64, timing: Timing) -> Vec<ScheduledFault> {
     let (time_limit, election_timeout) = (Duration::from_secs(seconds), ELECTION_TIMEOUT);
     let (nodes, has_leader, cuts_clients, scripts) = (NODES, true, true, Scripts::default());
-    schedule::plan(
-        nemeses,
-        &Setting { seed, time_limit, election_timeout, nodes, has_leader, cuts_clients, timing, scripts },
-    )
+    let setting =
+        Setting { seed, time_limit, election_timeout, nodes, has_leader, cuts_clients, timing, scripts };
+    schedule::plan(nemeses, &setting)
 }
 
 /// A scenario with this script.

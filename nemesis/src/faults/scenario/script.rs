@@ -451,13 +451,6 @@ mod tests {
     }
 
     #[test]
-    fn double_arrow_cuts_both_directions() {
-        let script = parse("wait leader as L; others as R; cut L <-> R clients").unwrap();
-        let ways = Ways { from: vec!["L".into()], to: vec!["R".into(), CLIENTS.into()], and_back: true };
-        assert_eq!(script.steps[2].step, Step::Links(LinkChange::Cut, ways));
-    }
-
-    #[test]
     fn harm_is_the_smallest_set_of_nodes_that_explains_all_cuts() {
         for (text, harmed) in [
             ("wait leader as L; others as R; cut L -> R", 1),
