@@ -22,9 +22,7 @@ use crate::{CustomFault, Links, Processes};
 /// Another executable for the nodes, which accepts the same arguments.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Upgrade {
-    /// The executable before the upgrade.
     pub from: OpenExecutable,
-    /// The executable after the upgrade.
     pub to: OpenExecutable,
     /// The file of the new executable, by which `/proc` identifies it.
     pub image: Image,
@@ -46,17 +44,14 @@ pub enum Operation {
     /// Gives a vote to a member that joined without one.
     #[display("promote {_0}")]
     Promote(NodeId),
-    /// Removes a node from the members.
     #[display("remove {_0}")]
     Remove(NodeId),
     /// An operation with a name of the system's own.
     Named(String),
 }
 
-/// The status that a node reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NodeStatus {
-    /// Whether it leads.
     pub leads: bool,
     /// The number of its log entries that it does not know to be committed; `None` when the system does not report it.
     pub uncommitted: Option<u64>,
@@ -74,7 +69,6 @@ pub type Answer<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 /// A running cluster. Faults use it as a trait object, so that each is compiled once and not for every cluster.
 #[async_trait]
 pub trait Cluster: Send + Sync + 'static {
-    /// The processes of the nodes.
     fn processes(&self) -> &Processes;
 
     /// The links between nodes, and between clients and nodes.
@@ -111,7 +105,6 @@ pub trait Cluster: Send + Sync + 'static {
     /// may have to restore it.
     async fn is_whole(&self, node: &NodeId) -> bool;
 
-    /// Whether members can be added and removed.
     fn offers_membership(&self) -> bool;
 
     /// The members, by a linearizable read from `asked` without the links: every change that was committed before is
@@ -177,12 +170,10 @@ pub struct EventSink {
 }
 
 impl EventSink {
-    /// Sends to `events`, with times of `clock`.
     pub fn new(clock: Clock, events: mpsc::Sender<RunEvent>) -> Self {
         Self { clock, events }
     }
 
-    /// The current time of the run.
     pub fn now(&self) -> Nanos {
         self.clock.now()
     }

@@ -30,7 +30,6 @@ const LIMIT: Duration = Duration::from_secs(5);
 /// How long to wait for a message that must not arrive.
 const CUT_WAIT: Duration = Duration::from_millis(100);
 const DAY_NS: i64 = 86_400_000_000_000;
-/// A program that does nothing for a while.
 const IDLER: &str = "sleep";
 
 type Failure = Box<dyn Error + Send + Sync>;
@@ -40,11 +39,8 @@ type ProbeResult = Result<String, Failure>;
 /// The result for one mechanism.
 #[derive(Debug, Clone)]
 pub struct Probe {
-    /// The name of the mechanism.
     pub mechanism: &'static str,
-    /// What depends on it.
     pub used_for: String,
-    /// Whether it works on this machine.
     pub available: bool,
     /// What the test observed.
     pub detail: String,
@@ -66,7 +62,6 @@ impl Probe {
     }
 }
 
-/// A mechanism that can be tested.
 struct Mechanism {
     name: &'static str,
     /// What depends on it, beside the faults in `needed_by`.
@@ -183,7 +178,6 @@ async fn examine_processes(guardian: Command) -> Result<[ProbeResult; 3], Failur
     Ok([Ok(format!("started and listed {node}")), pause, parent_death])
 }
 
-/// Starts a process that does nothing for a while.
 async fn start_idler(guardian: &Guardian, account: Option<Account>) -> Result<Identity, Failure> {
     let executable = guardian.open(&find_program(IDLER)?).await?;
     let command = SpawnCommand::new(executable, vec![IDLER.into(), "60".into()]);

@@ -23,16 +23,13 @@ pub(crate) const EVIDENCE_LIMIT: Duration = Duration::from_secs(10);
 pub(crate) const HEAL_LIMIT: Duration = Duration::from_secs(15);
 /// The time limit for a restarted node to answer.
 pub(crate) const READY_LIMIT: Duration = Duration::from_secs(30);
-/// The interval at which conditions are polled.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Why a fault could not be applied, verified or healed.
 #[derive(Debug, thiserror::Error)]
 pub enum FaultError {
-    /// A process could not be changed.
     #[error(transparent)]
     Process(#[from] ProcessError),
-    /// A probe could not be sent.
     #[error("cannot send a probe: {0}; is loopback usable?")]
     Probe(#[from] io::Error),
     /// The evidence was not observed, or a command of the user failed.
@@ -65,7 +62,6 @@ impl FaultError {
         )
     }
 
-    /// Other faults have cut all links of this fault since it was chosen.
     pub(crate) fn links_are_cut() -> Self {
         Self::NotApplicable("other faults have cut all of its links meanwhile".to_owned())
     }
@@ -102,14 +98,12 @@ impl<E: std::error::Error> From<E> for Skip {
 pub(crate) struct Request<'a> {
     pub(crate) id: FaultId,
     pub(crate) kind: Kind,
-    /// The argument of the fault, if it takes one.
     pub(crate) argument: Option<&'a str>,
     /// The variant of the fault after [`Request::split_variant`], or nothing.
     pub(crate) variant: &'a str,
     pub(crate) selector: &'a str,
     /// The seed of every choice that the selector leaves open.
     pub(crate) seed: u64,
-    /// Whether it waits for an event.
     pub(crate) at_event: bool,
     pub(crate) quorum: Quorum,
 }
@@ -159,7 +153,6 @@ pub(crate) const LINKS_PREFIX: &str = "links ";
 /// What a fault is about to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Scope {
-    /// The affected nodes.
     pub(crate) nodes: Vec<NodeId>,
     pub(crate) detail: String,
     /// Whether a majority stays up and connected.
@@ -253,7 +246,6 @@ impl Activity {
         Self::new(end, &watch::Sender::default(), mpsc::channel(1).0)
     }
 
-    /// Moves its end.
     pub(crate) fn extend(&self, by: Duration) {
         *self.end.lock() += by;
     }

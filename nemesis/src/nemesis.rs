@@ -39,17 +39,14 @@ impl Nemesis {
         }
     }
 
-    /// The kind.
     pub fn kind(&self) -> Kind {
         self.kind
     }
 
-    /// The argument, for kinds that take one.
     pub fn argument(&self) -> Option<&str> {
         self.argument.as_deref()
     }
 
-    /// The event that it waits for.
     pub fn trigger(&self) -> Option<Trigger> {
         self.trigger
     }
@@ -69,7 +66,6 @@ impl Nemesis {
         Self { kind: Kind::Hold, ..self }
     }
 
-    /// Whether the nodes need simulated disks.
     pub fn needs_disks(&self) -> bool {
         self.kind.needs_disks() || self.trigger.is_some_and(|trigger| trigger.event.needs_disks())
     }
@@ -105,7 +101,6 @@ impl fmt::Display for Nemesis {
 /// A text that names no fault.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UnknownNemesis {
-    /// There is no such kind.
     #[error("unknown nemesis {0:?}; possible are {names}", names = list(Kind::ALL.map(Kind::usage)))]
     Kind(String),
     /// Its argument or its event does not fit the kind.

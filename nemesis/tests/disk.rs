@@ -44,7 +44,6 @@ fn writer_process() {
     std::thread::sleep(std::time::Duration::from_secs(3600));
 }
 
-/// A node with a simulated disk.
 struct Scene {
     host: TestHost,
     mount_point: PathBuf,
@@ -178,7 +177,7 @@ const RENAMES: &str = "
     echo changed; sleep 3600
 ";
 
-/// The expected names.
+/// The names on the disk, with their contents.
 fn names(scene: &Scene) -> BTreeMap<String, String> {
     let read = |path: PathBuf| fs::read_to_string(&path).unwrap_or_else(|_| "a directory".to_owned());
     let entries = fs::read_dir(&scene.backing).unwrap().map(|entry| entry.unwrap());

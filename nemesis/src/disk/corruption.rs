@@ -25,7 +25,6 @@ history::named_enum! {
 
 history::parsed_by_name!(Form);
 
-/// A corrupt page.
 #[derive(Debug)]
 pub(crate) struct Corruption {
     pub(crate) form: Form,

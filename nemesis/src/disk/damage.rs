@@ -72,7 +72,6 @@ const FIND_OUT_UNITS: u32 = 3;
 /// Prints a checksum of all files of a directory.
 const CHECKSUM: &str = "cd \"$0\" && find . -type f -exec cksum {} + | sort | cksum";
 
-/// Damage to the data of a node.
 struct Damage {
     /// Whether an old copy is restored, or else a file truncated.
     is_old_copy: bool,

@@ -64,7 +64,6 @@ const OTHER_CALLS: usize = 16;
 const COUNT_CALLS: &str =
     "dd if=/dev/zero of=\"$0\" bs=512 count=BLOCKS 2>&1 && sed -n 's/syscw: //p' /proc/$$/io; rm -f \"$0\"";
 
-/// A fault of the disks of some nodes.
 struct DiskFault {
     id: FaultId,
     victims: Victims,

@@ -18,7 +18,6 @@ use crate::trigger::tap::{Observation, Tap};
 /// unsaved data. Drawn log-uniformly.
 const SYNC_SECONDS: (f64, f64) = (0.000_5, 0.005);
 
-/// A fault of a disk.
 #[derive(Debug, Clone)]
 pub(crate) enum Failure {
     /// One in so many operations on these files goes wrong.
@@ -50,7 +49,6 @@ pub(crate) enum Files {
     WrittenLast(Option<u64>),
 }
 
-/// The file that probes write.
 pub(crate) const PROBE_FILE: &str = ".shakedown-probe";
 
 /// The file of an operation.
@@ -122,7 +120,6 @@ struct State {
     saved_until: Option<Instant>,
 }
 
-/// All active faults of a disk.
 #[derive(Debug, Default)]
 pub(crate) struct Failures {
     state: Mutex<State>,
@@ -160,7 +157,6 @@ impl Failures {
         self.shown.get_or_init(|| (Arc::clone(tap), node.clone()));
     }
 
-    /// An fsync begins.
     pub(super) fn syncs(&self) {
         if let Some((tap, node)) = self.shown.get() {
             tap.show(|| Observation::Sync(node));
@@ -210,13 +206,11 @@ impl Failures {
         left
     }
 
-    /// Records a write to a file.
     pub(super) fn written(&self, number: u64) {
         let mut state = self.state.lock();
         (state.written_last, state.written_at) = (Some(number), Some(Instant::now()));
     }
 
-    /// The time of the last write.
     pub(super) fn written_at(&self) -> Option<Instant> {
         self.state.lock().written_at
     }
@@ -239,7 +233,6 @@ impl Failures {
         state.freezes > 0 || state.pace == Pace::Held || state.activity.iter().any(delays)
     }
 
-    /// Whether there is no space left.
     pub(super) fn is_full(&self) -> bool {
         self.meet(|failure, _| matches!(failure, Failure::Full { .. }))
     }

@@ -36,7 +36,6 @@ use super::journal::{Journal, Place};
 
 /// How long the kernel may cache names and attributes. They only change through the kernel.
 const REMEMBERED: Duration = Duration::from_secs(3600);
-/// The maximum size of a write.
 const WRITE_BYTES: u32 = 1 << 20;
 
 /// A mounted disk.
@@ -257,7 +256,6 @@ impl DiskFilesystem {
     }
 }
 
-/// Answers a request with a result.
 macro_rules! answer {
     ($reply:ident, $result:expr, $value:ident => $answer:expr) => {
         match $result {

@@ -93,7 +93,6 @@ pub struct Loss {
 }
 
 impl Loss {
-    /// Whether nothing is lost.
     pub fn is_none(&self) -> bool {
         self.pages + self.bytes + self.names == 0
     }
@@ -206,7 +205,6 @@ impl Image {
         self.present_layer(size);
     }
 
-    /// The truncation was saved.
     pub(super) fn keep_truncation(&mut self, truncation: Truncation) {
         let Truncation { number, length } = truncation;
         for layer in self.layers.iter_mut().filter(|layer| layer.number <= number) {

@@ -19,7 +19,6 @@ use rustix::fs::{AtFlags, Mode, OFlags, Stat, Timespec};
 use super::image::Image;
 use super::journal::Journal;
 
-/// The number of the root directory.
 pub(super) const ROOT: u64 = 1;
 
 /// A file, a directory, or any other inode.
@@ -37,7 +36,6 @@ impl Inode {
         Arc::new(Self { handle, file: OnceLock::new(), image: Mutex::default() })
     }
 
-    /// The entry of a directory with this name.
     pub(super) fn child(&self, name: &OsStr) -> io::Result<Arc<Self>> {
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         Ok(Self::new(rustix::fs::openat(self, name, flags, Mode::empty())?))

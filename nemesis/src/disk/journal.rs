@@ -29,7 +29,6 @@ pub(super) struct Place {
 }
 
 impl Place {
-    /// The attributes of the inode with this name.
     pub(super) fn stat(&self) -> io::Result<Stat> {
         Ok(statat(&*self.directory, &self.name, AtFlags::SYMLINK_NOFOLLOW)?)
     }
@@ -115,7 +114,6 @@ impl Journal {
         Ok(Self { trash: trash.to_owned(), state: Mutex::default() })
     }
 
-    /// The number of names of an inode in the trash directory.
     pub(super) fn trashed_links(&self, inode: u64) -> u64 {
         self.state.lock().trash.get(&inode).copied().unwrap_or_default()
     }

@@ -40,7 +40,6 @@ pub(crate) use failure::{Failure, Failures, Files, Operation, PROBE_FILE, Pace};
 pub use image::Loss;
 pub(crate) use inodes::Inodes;
 
-/// Why a disk cannot be used.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct DiskError(String);
@@ -61,7 +60,6 @@ history::named_enum! {
 
 history::parsed_by_name!(Promises);
 
-/// The simulated disk of a node.
 #[derive(Debug, Default)]
 pub struct Disk {
     /// Its path for processes of the run.
@@ -69,7 +67,6 @@ pub struct Disk {
     backing: PathBuf,
     /// The directory for removed files, in strict mode.
     trash: Option<PathBuf>,
-    /// Whether the helper must mount it.
     by_helper: bool,
     pub(crate) failures: Arc<Failures>,
     mounted: Mutex<Option<Mounted>>,
@@ -95,7 +92,6 @@ impl Disk {
         Self { by_helper: true, ..self }
     }
 
-    /// The program that mounted it.
     pub(crate) async fn mounter(&self) -> Option<Mounter> {
         self.mounted.lock().await.as_ref().map(|mounted| mounted.by)
     }
@@ -130,9 +126,6 @@ impl Disk {
     }
 
     /// Chooses settled data that can be corrupted, in a file with a matching path; `None` when there is none.
-    ///
-    /// # Errors
-    /// When a backing file cannot be read.
     pub(crate) async fn choose_corruption(
         &self,
         form: Form,

@@ -54,7 +54,6 @@ const ONE_IN: [usize; 3] = [1, 1, 2];
 /// Prints a checksum of the page on the disk, without the page cache.
 const READ_PAGE: &str = "dd if=\"$0\" iflag=direct bs=4096 skip=PAGE count=1 2>/dev/null | cksum";
 
-/// A corrupt page of a node.
 pub(super) struct WrongPage {
     id: FaultId,
     form: Form,

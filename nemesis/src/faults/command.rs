@@ -39,10 +39,8 @@ pub(crate) const COMMAND: Description = Description {
     )
 };
 
-/// The time limit of a command.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// A fault that the user defined.
 struct Command {
     nodes: Vec<NodeId>,
     file: String,

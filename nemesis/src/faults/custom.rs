@@ -39,12 +39,10 @@ pub(crate) const CUSTOM: Description = Description {
     ..KILL
 };
 
-/// The pause between two attempts of `check`.
 const CHECK_PAUSE: Duration = Duration::from_millis(200);
 /// The time limit for a connection that shows whether a node closes it.
 const CONNECT_LIMIT: Duration = Duration::from_millis(500);
 
-/// A fault that the user described.
 struct Custom {
     victims: Victims,
     nodes: Vec<Affected>,
@@ -52,7 +50,7 @@ struct Custom {
     printed: Vec<String>,
 }
 
-/// One node of it.
+/// One node of a [`Custom`] fault.
 struct Affected {
     node: NodeId,
     commands: CustomFault,
@@ -169,7 +167,6 @@ fn shown(words: &[String]) -> String {
     program.unwrap_or_default().to_string_lossy().into_owned()
 }
 
-/// An idle connection to a node.
 async fn connected(cluster: &dyn Cluster, node: &NodeId) -> Option<TcpStream> {
     let connecting = tokio::net::TcpStream::connect(cluster.address(node)?);
     let stream = timeout(CONNECT_LIMIT, connecting).await.ok()?.ok()?;

@@ -67,7 +67,6 @@ pub(crate) enum Argument {
     Required(&'static str),
 }
 
-/// What a fault needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub(crate) enum Need {
     /// Permission to pause processes and to read their state.
@@ -79,16 +78,13 @@ pub(crate) enum Need {
     /// Nodes with their data on simulated disks.
     #[display("/dev/fuse, and root, unprivileged user namespaces or fusermount3")]
     Disks,
-    /// A target that declares how it frames messages.
     #[display("a target that declares how it frames messages")]
     Framing,
     /// Proxies between the nodes, or connections to a node from loopback. A switch offers neither.
     #[display("--net links")]
     Links,
-    /// A switch between the nodes.
     #[display("--net switch, which needs root or unprivileged user namespaces")]
     Switch,
-    /// Anything else.
     Other(&'static str),
 }
 
@@ -110,7 +106,6 @@ impl Need {
 pub(crate) enum Removes {
     /// None, or none for long.
     Nothing,
-    /// One at a time.
     One,
     /// All chosen nodes: they do nothing while the fault is active.
     Chosen,

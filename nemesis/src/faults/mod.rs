@@ -128,17 +128,14 @@ impl Kind {
         self.has(Need::EVENT)
     }
 
-    /// Whether the nodes need simulated disks.
     pub fn needs_disks(self) -> bool {
         self.has(Need::Disks)
     }
 
-    /// Whether the target must declare how it frames messages.
     pub fn needs_framing(self) -> bool {
         self.has(Need::Framing)
     }
 
-    /// Whether a switch must connect the nodes.
     pub fn needs_switch(self) -> bool {
         self.has(Need::Switch)
     }

@@ -55,19 +55,15 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(20);
 /// The time limit for killing everything at the end.
 const END_LIMIT: Duration = Duration::from_secs(20);
 
-/// Why a request to the guardian failed.
 #[derive(Debug, thiserror::Error)]
 pub enum GuardianError {
-    /// The guardian's process could not be started.
     #[error("cannot start the guardian: {0}")]
     Start(#[source] io::Error),
-    /// The guardian refused the request.
     #[error("{0}")]
     Refused(String),
     /// The guardian has exited, with everything that it started.
     #[error("the guardian has exited; the run cannot continue")]
     Gone,
-    /// The guardian did not answer.
     #[error("the guardian did not answer within {} s; is the machine paused?", ANSWER_LIMIT.as_secs())]
     Silent,
 }
@@ -107,9 +103,6 @@ impl Guardian {
     /// The calling process becomes a child subreaper. Its other child processes must stay in its session; those that
     /// leave it are treated as orphans when a guardian dies.
     ///
-    /// # Errors
-    /// When the process cannot be started.
-    ///
     /// # Panics
     /// Outside of a tokio runtime.
     pub fn start(command: Command) -> Result<(Self, mpsc::Receiver<GuardianEvent>), GuardianError> {
@@ -125,15 +118,11 @@ impl Guardian {
         Ok((Self { orders, ended, pid }, reported))
     }
 
-    /// The pid of the guardian.
     pub fn pid(&self) -> i32 {
         self.pid
     }
 
     /// Opens an executable for the lifetime of the guardian.
-    ///
-    /// # Errors
-    /// When it cannot be opened.
     pub async fn open(&self, path: &Path) -> Result<OpenExecutable, GuardianError> {
         self.ask(Request::Open { path: path.to_owned() }).await.map(|(answer, [])| answer)
     }

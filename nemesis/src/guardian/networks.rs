@@ -22,17 +22,14 @@ use super::wire::Transport;
 use super::{Context, sys};
 use crate::links::netlink::{Interfaces, Mac};
 
-/// The interface of a host.
 const INTERFACE: &str = "eth0";
 /// The hardware address of every host: locally administered. Without ARP the kernel sends to its own address, so all
 /// hosts have the same one.
 const MAC: Mac = [0x02, 0, 0, 0, 0, 0x01];
-/// The prefix length of the network.
 const PREFIX: u8 = 24;
 /// The receive buffer for frames of a host, in bytes; an ordinary user gets less (`net.core.rmem_max`).
 const BACKLOG_BYTES: usize = 8 << 20;
 
-/// The network namespaces of a guardian.
 #[derive(Default)]
 pub(super) struct Networks {
     /// The namespace of the far ends of the cables, once it exists.
@@ -62,12 +59,10 @@ impl Networks {
         Ok(cable)
     }
 
-    /// The namespace of a host, if it has one.
     pub(super) fn of(&self, host: &NodeId) -> Option<&OwnedFd> {
         self.hosts.iter().find(|(name, _)| name == host).map(|(_, namespace)| namespace)
     }
 
-    /// Opens sockets in the namespace of a host.
     pub(super) fn sockets(
         &self,
         host: &NodeId,

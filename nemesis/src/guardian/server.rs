@@ -41,7 +41,6 @@ const ORPHAN_INTERVAL: Duration = Duration::from_millis(100);
 const REMAINS_INTERVAL: Duration = Duration::from_millis(2);
 /// The maximum time that a followed process waits at each stop.
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(1);
-/// How much is read from the control socket at once.
 const READ_BYTES: usize = 64 << 10;
 /// The maximum number of readings of a growing tree. A tree that is being paused or killed settles after a few.
 const READINGS_LIMIT: usize = 200;

@@ -34,7 +34,6 @@ const PAUSE: Duration = Duration::from_millis(2);
 /// afterwards.
 const KILL_LIMIT: Duration = Duration::from_secs(15);
 
-/// A request of the handle to the session.
 pub(super) enum Order {
     Ask { line: String, reply: oneshot::Sender<Result<Answer, String>> },
     End,

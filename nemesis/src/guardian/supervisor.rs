@@ -23,9 +23,6 @@ const EXIT_LIMIT: Duration = Duration::from_millis(500);
 const SIGNAL_BASE: i32 = 128;
 
 /// Runs a program until it exits or standard input is closed; returns its exit code.
-///
-/// # Errors
-/// When it cannot be started.
 pub fn supervise(program: &OsString, arguments: &[OsString]) -> io::Result<u8> {
     set_child_subreaper(Some(getpid()))?;
     let mut child = Command::new(program).args(arguments).spawn()?;

@@ -257,7 +257,6 @@ fn leave_as(namespaces: UnshareFlags, uid: u32, gid: u32) -> io::Result<()> {
     fs::write("/proc/self/gid_map", format!("{gid} {outer_gid} 1"))
 }
 
-/// Enters new namespaces.
 pub(super) fn leave(namespaces: UnshareFlags) -> io::Result<()> {
     // SAFETY: the guardian has one thread and holds no memory that depends on a namespace.
     Ok(unsafe { unshare_unsafe(namespaces) }?)

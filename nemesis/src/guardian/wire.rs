@@ -27,7 +27,6 @@ use crate::clock::ClockFile;
 /// The maximum length of a line on the control socket, in bytes; environment and arguments of a node fit.
 pub(super) const LINE_LIMIT_BYTES: usize = 4 << 20;
 
-/// An executable that the guardian has opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct OpenExecutable(pub(super) u32);
@@ -51,7 +50,6 @@ pub enum Account {
 /// How to start the process of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct SpawnCommand {
-    /// The executable.
     pub executable: OpenExecutable,
     /// All arguments, starting with the name of the program.
     pub arguments: Vec<String>,
@@ -91,18 +89,12 @@ impl SpawnCommand {
 /// A signal for all processes of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum NodeSignal {
-    /// `SIGSTOP`.
     Stop,
-    /// `SIGCONT`.
     Continue,
-    /// `SIGTERM`.
     #[default]
     Terminate,
-    /// `SIGINT`.
     Interrupt,
-    /// `SIGQUIT`.
     Quit,
-    /// `SIGKILL`.
     Kill,
 }
 
@@ -119,20 +111,16 @@ impl From<NodeSignal> for rustix::process::Signal {
     }
 }
 
-/// The exit status of a process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
 #[serde(rename_all = "kebab-case")]
 pub enum ExitStatus {
-    /// It exited with this code.
     #[display("exit status {_0}")]
     Code(i32),
-    /// It was killed by this signal.
     #[display("signal {_0}")]
     Signal(i32),
 }
 
 impl ExitStatus {
-    /// Killed by `SIGKILL`.
     pub const KILLED: Self = Self::Signal(libc::SIGKILL);
 
     /// Whether this is a normal reaction to the request to stop: exited without an error, killed by the signal, or
@@ -162,25 +150,43 @@ pub enum Mounter {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Request {
     /// Opens an executable and keeps it open: [`OpenExecutable`].
-    Open { path: PathBuf },
+    Open {
+        path: PathBuf,
+    },
     /// Starts the process of a node: its [`crate::process::procfs::Identity`].
-    Spawn { node: NodeId, command: SpawnCommand },
+    Spawn {
+        node: NodeId,
+        command: SpawnCommand,
+    },
     /// Signals the process tree of a node: the number of processes.
-    Signal { node: NodeId, signal: NodeSignal },
+    Signal {
+        node: NodeId,
+        signal: NodeSignal,
+    },
     /// Mounts a file system, and sends the device that serves it: [`Mounter`].
-    Mount { target: PathBuf, by_helper: bool },
-    /// Unmounts it.
-    Unmount { target: PathBuf },
+    Mount {
+        target: PathBuf,
+        by_helper: bool,
+    },
+    Unmount {
+        target: PathBuf,
+    },
     /// Gives a host a network namespace, and sends the other end of its cable.
-    Attach { host: NodeId, address: Ipv4Addr },
+    Attach {
+        host: NodeId,
+        address: Ipv4Addr,
+    },
     /// Opens sockets in the network namespace of a host, and sends them.
-    Sockets { host: NodeId, transport: Transport, count: usize },
+    Sockets {
+        host: NodeId,
+        transport: Transport,
+        count: usize,
+    },
 }
 
 /// The answer to a request, and the descriptors that come with it.
 pub(super) type Answer = (Value, Vec<OwnedFd>);
 
-/// The protocol of a socket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Transport {
     /// Over IPv4.
@@ -191,7 +197,6 @@ pub(crate) enum Transport {
     SockDiag,
 }
 
-/// A message of the guardian.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Message {
     /// The answer to a request and the number of descriptors that were sent before it, or its error.

@@ -4,7 +4,6 @@ use std::fs::{self, Metadata};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The contents of a directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, derive_more::Display)]
 #[display("{files} files of {bytes} bytes")]
 pub(crate) struct Contents {

@@ -41,7 +41,6 @@ pub(crate) struct Change {
     words: String,
 }
 
-/// A node whose membership changes.
 #[derive(Clone, Copy)]
 pub(crate) struct Member<'a> {
     pub(crate) cluster: &'a dyn Cluster,

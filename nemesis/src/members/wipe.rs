@@ -50,7 +50,6 @@ pub(crate) const WIPE: Description = Description {
     )
 };
 
-/// A node that loses its data.
 struct Wipe {
     /// Keeps the node locked.
     _victims: Victims,

@@ -71,7 +71,6 @@ const DOWN_UNITS: (f64, f64) = (0.01, 0.2);
 /// How long the nodes that saved least have for an election before the others restart.
 const ELECTION_UNITS: u32 = 4;
 
-/// An end of some processes.
 struct Kill {
     end: End,
     victims: Victims,
@@ -180,7 +179,6 @@ impl Fault for Kill {
     }
 }
 
-/// A way to end a process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum End {
     /// `SIGKILL`.

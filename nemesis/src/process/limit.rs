@@ -62,7 +62,6 @@ const MORE_CONNECTIONS: u64 = 16;
 /// The time limit of a connection to a node; with a full backlog it takes longer.
 const CONNECT_LIMIT: Duration = Duration::from_secs(1);
 
-/// A resource that can be limited.
 struct Limited {
     resource: Resource,
     /// The name of the limit in `/proc/PID/limits`.
@@ -227,7 +226,6 @@ impl Limit {
         }
     }
 
-    /// The number of connections that were not accepted.
     fn unanswered(&self) -> usize {
         let Ok(diag) = SockDiag::open() else { return 0 };
         let waits = |(node, stream): &&(SocketAddr, TcpStream)| {
@@ -252,7 +250,6 @@ fn set(process: Identity, resource: Resource, limit: Rlimit) -> Result<(), Fault
     }
 }
 
-/// The open descriptors of a process.
 fn descriptors(pid: i32) -> io::Result<BTreeSet<u64>> {
     let names = fs::read_dir(format!("/proc/{pid}/fd"))?.flatten().map(|entry| entry.file_name());
     Ok(names.filter_map(|name| name.to_str()?.parse().ok()).collect())

@@ -45,33 +45,28 @@ const EXIT_LIMIT: Duration = Duration::from_secs(10);
 pub(crate) type Running = Vec<(NodeId, Identity)>;
 type Query<'a, T> = &'a (dyn Fn(&State) -> T + Sync);
 
-/// Why an operation on a node's process failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ProcessError {
-    /// The guardian failed.
     #[error("{0}: {1}")]
     Guardian(NodeId, #[source] GuardianError),
     /// The node was never added.
     #[error("{0} is not a node of this cluster")]
     Unknown(NodeId),
-    /// The node's disk cannot be used.
     #[error("{0}: {1}")]
     Disk(NodeId, #[source] DiskError),
     /// The node was removed from the cluster and has not rejoined.
     #[error("{0} is not a member of the cluster and cannot be started as one")]
     NoMember(NodeId),
-    /// The node's data directory cannot be emptied.
     #[error("{0}: cannot empty its data directory: {1}")]
     Data(NodeId, #[source] io::Error),
-    /// The node has no process.
     #[error("{0} is not running")]
     NotRunning(NodeId),
-    /// The main process of the node has not exited.
     #[error("{0} ({1}) has not ended within {limit} s of the signal", limit = EXIT_LIMIT.as_secs())]
     Immortal(NodeId, Identity),
 }
 
-/// The processes of all nodes of a cluster.
+/// The processes of all nodes of a cluster. A request to kill, terminate, pause or resume a node that has no process fails
+/// with [`ProcessError::NotRunning`].
 #[derive(Debug)]
 pub struct Processes {
     guardian: Guardian,
@@ -84,9 +79,6 @@ pub struct Processes {
 impl Processes {
     /// Starts the guardian, and a task that receives its events. `command` must run [`crate::guardian::serve`] before
     /// anything else.
-    ///
-    /// # Errors
-    /// When it cannot be started.
     ///
     /// # Panics
     /// Outside of a tokio runtime.
@@ -112,9 +104,6 @@ impl Processes {
     }
 
     /// Opens an executable for the whole run.
-    ///
-    /// # Errors
-    /// When it cannot be opened.
     pub async fn open(&self, path: &Path) -> Result<OpenExecutable, GuardianError> {
         self.guardian.open(path).await
     }
@@ -152,7 +141,6 @@ impl Processes {
         self.modify(node, |state| state.disk = Some(Arc::new(disk)));
     }
 
-    /// The disk of a node, if it has one.
     pub(crate) fn disk(&self, node: &NodeId) -> Option<Arc<Disk>> {
         self.state.borrow().nodes.get(node).and_then(|state| state.disk.clone())
     }
@@ -179,7 +167,6 @@ impl Processes {
         disk.offline(&self.guardian, change).await.map_err(|error| ProcessError::Disk(node.clone(), error))
     }
 
-    /// Sets how pending fsyncs of a node end.
     fn set_pace(&self, node: &NodeId, pace: Pace) {
         if let Some(disk) = self.disk(node) {
             disk.failures.set_pace(pace);
@@ -187,9 +174,6 @@ impl Processes {
     }
 
     /// Gives a node simulated clocks from its next start on, through a file at an absolute path.
-    ///
-    /// # Errors
-    /// When the file cannot be written.
     pub fn give_clock(&self, node: &NodeId, path: &Path) -> io::Result<Arc<NodeClock>> {
         let clock = Arc::new(NodeClock::create(path)?);
         self.modify(node, |state| {
@@ -199,7 +183,6 @@ impl Processes {
         Ok(clock)
     }
 
-    /// The simulated clocks of a node, if there are any.
     pub fn clock(&self, node: &NodeId) -> Option<Arc<NodeClock>> {
         self.state.borrow().nodes.get(node).and_then(|state| state.clock.clone())
     }
@@ -224,9 +207,6 @@ impl Processes {
 
     /// Runs a command that is not a node below the guardian, until it exits. Its name must be unique among running
     /// commands. `None` when it exceeds the time limit; then it is killed.
-    ///
-    /// # Errors
-    /// When it cannot be executed or killed.
     pub async fn execute(
         &self,
         name: &NodeId,
@@ -275,17 +255,11 @@ impl Processes {
     }
 
     /// Expects the exit and sends `SIGKILL` to the whole process tree, paused or not.
-    ///
-    /// # Errors
-    /// When the node is not running.
     pub async fn kill(&self, node: &NodeId) -> Result<Identity, ProcessError> {
         self.kill_and(node, Pace::Usual, Pace::Hurried).await
     }
 
     /// The same for a power failure: the node's disk saves nothing more.
-    ///
-    /// # Errors
-    /// When the node is not running.
     pub async fn kill_powerless(&self, node: &NodeId) -> Result<Identity, ProcessError> {
         self.kill_and(node, Pace::Held, Pace::Powerless).await
     }
@@ -306,9 +280,6 @@ impl Processes {
     }
 
     /// Expects an orderly exit and sends its signal to the whole process tree. A paused tree does not react.
-    ///
-    /// # Errors
-    /// When the node is not running.
     pub async fn terminate(&self, node: &NodeId) -> Result<Identity, ProcessError> {
         let identity = self.must_run(node)?;
         self.modify(node, |state| state.term_expected = true);
@@ -333,9 +304,6 @@ impl Processes {
     }
 
     /// Pauses the process tree of a node; returns how many processes got `SIGSTOP`.
-    ///
-    /// # Errors
-    /// When the node is not running.
     pub async fn pause(&self, node: &NodeId) -> Result<usize, ProcessError> {
         self.modify(node, |state| state.paused = true);
         let stopped = self.signal(node, NodeSignal::Stop).await;
@@ -348,9 +316,6 @@ impl Processes {
     }
 
     /// Resumes the process tree of a node; returns how many processes got `SIGCONT`.
-    ///
-    /// # Errors
-    /// When the node is not running.
     pub async fn resume(&self, node: &NodeId) -> Result<usize, ProcessError> {
         let reached = self.signal(node, NodeSignal::Continue).await?;
         self.set_pace(node, Pace::Usual);
@@ -358,7 +323,6 @@ impl Processes {
         Ok(reached)
     }
 
-    /// The nodes that were added.
     pub fn nodes(&self) -> Vec<NodeId> {
         self.state.borrow().nodes.keys().cloned().collect()
     }
@@ -368,12 +332,10 @@ impl Processes {
         self.state.borrow().nodes.get(node).and_then(|state| state.running)
     }
 
-    /// All processes of a node.
     pub fn tree(&self, node: &NodeId) -> BTreeSet<Identity> {
         self.registry.tree(node)
     }
 
-    /// Whether a node is paused.
     pub fn is_paused(&self, node: &NodeId) -> bool {
         self.state.borrow().nodes.get(node).is_some_and(|state| state.paused)
     }
@@ -389,7 +351,6 @@ impl Processes {
         state.nodes.iter().filter(|(_, state)| state.is_restarting).map(|(node, _)| node.clone()).collect()
     }
 
-    /// The output files of a node.
     pub(crate) fn outputs(&self, node: &NodeId) -> Vec<PathBuf> {
         let both = |state: &NodeState| vec![state.command.stderr.clone(), state.command.stdout.clone()];
         let mut files = self.get(node, both).unwrap_or_default();

@@ -29,7 +29,6 @@ struct Pause {
     traffic_before: Vec<Traffic>,
 }
 
-/// The bytes that a node received and sent.
 pub(crate) struct Traffic {
     pub(crate) received: usize,
     sent: usize,

@@ -32,7 +32,6 @@ pub(crate) fn mark(node: &NodeId) -> u64 {
 )]
 #[display("pid {pid} started at tick {start_time}")]
 pub struct Identity {
-    /// The process id.
     pub pid: i32,
     /// Its start time, in clock ticks since boot.
     pub start_time: u64,
@@ -63,23 +62,15 @@ pub struct Image {
 }
 
 impl Image {
-    /// The file at a path.
-    ///
-    /// # Errors
-    /// When it cannot be looked at.
     pub fn of_file(path: &Path) -> io::Result<Self> {
         Ok(Self::of(&fs::metadata(path)?))
     }
 
-    /// The file with this metadata.
     pub(crate) fn of(metadata: &fs::Metadata) -> Self {
         Self { device: metadata.dev(), inode: metadata.ino() }
     }
 
     /// The executable of a process; for a script that is its interpreter.
-    ///
-    /// # Errors
-    /// When there is no such process.
     pub fn of_process(pid: i32) -> io::Result<Self> {
         Self::of_file(Path::new(&format!("/proc/{pid}/exe")))
     }
@@ -90,7 +81,6 @@ impl Image {
 pub(crate) struct Stat {
     /// The state letter: `R`, `S`, `D`, `T`, `Z`, …
     pub(crate) state: char,
-    /// The session that the process belongs to.
     pub(crate) session: i32,
     /// Clock ticks since the machine booted.
     pub(crate) start_time: u64,
@@ -207,7 +197,6 @@ pub(crate) fn socket_inode(target: &str) -> Option<u64> {
 /// The number of stopped and of running tasks of a tree.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct TaskCount {
-    /// The number of processes.
     pub processes: usize,
     /// Tasks in state `T` or `t`.
     pub stopped: usize,
@@ -216,7 +205,6 @@ pub struct TaskCount {
 }
 
 impl TaskCount {
-    /// Counts the tasks of a tree.
     pub fn of(tree: &BTreeSet<Identity>) -> Self {
         let mut count = Self { processes: tree.len(), ..Self::default() };
         for state in tree.iter().flat_map(|process| task_states(process.pid)) {
@@ -234,7 +222,6 @@ impl TaskCount {
         self.stopped > 0 && self.running == 0
     }
 
-    /// Whether no task of the tree is stopped.
     pub fn none_stopped(&self) -> bool {
         self.stopped == 0
     }

@@ -22,12 +22,10 @@ pub struct Registry {
 }
 
 impl Registry {
-    /// An empty table for the nodes below a guardian.
     pub(super) fn below(guardian: i32) -> Self {
         Self { guardian, ..Self::default() }
     }
 
-    /// Sets or clears the main process of a node.
     pub(super) fn set_main(&self, node: &NodeId, main: Option<i32>) {
         let mut mains = self.mains.write();
         mains.retain(|(other, _)| other != node);

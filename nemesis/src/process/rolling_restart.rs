@@ -47,7 +47,6 @@ struct RollingRestart {
     upgrade: Option<Upgrade>,
     /// The restarted nodes, in order.
     restarted: Vec<NodeId>,
-    /// The number of nodes that were tried.
     tried: usize,
 }
 

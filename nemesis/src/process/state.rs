@@ -16,11 +16,9 @@ use crate::disk::Disk;
 use crate::guardian::{ExitStatus, GuardianEvent, NodeSignal, SpawnCommand};
 use crate::{EventSink, Registry};
 
-/// The state of a node's process.
 #[derive(Debug, Default)]
 pub(super) struct NodeState {
     pub(super) command: SpawnCommand,
-    /// The simulated disk with its data, if there is one.
     pub(super) disk: Option<Arc<Disk>>,
     pub(super) running: Option<Identity>,
     /// Whether it ran before the run began, so that it has no process here.
@@ -42,7 +40,6 @@ pub(super) struct NodeState {
     pub(super) lock: Arc<Mutex<()>>,
     /// The signal that stops it in order.
     pub(super) stop: NodeSignal,
-    /// Its simulated clocks, if there are any.
     pub(super) clock: Option<Arc<NodeClock>>,
     pub(super) place: Place,
     /// The fault that could not bring it back.
@@ -161,7 +158,6 @@ pub(crate) struct Removal {
 }
 
 impl Processes {
-    /// Sets the membership state of a node.
     pub(crate) fn set_place(&self, node: &NodeId, place: Place) {
         self.modify(node, |state| {
             state.place = place;
@@ -209,7 +205,6 @@ impl Processes {
         self.state.borrow().nodes.get(node).is_some_and(|state| state.place == place)
     }
 
-    /// The nodes that are members.
     pub fn members(&self) -> Vec<NodeId> {
         self.nodes().into_iter().filter(|node| !self.is_away(node)).collect()
     }

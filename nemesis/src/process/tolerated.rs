@@ -16,7 +16,6 @@ use super::{NodeState, Processes};
 use crate::Upgrade;
 use crate::guardian::OpenExecutable;
 
-/// The state of a node's downgrade.
 #[derive(Debug, Clone, Default)]
 pub(super) enum Downgrade {
     /// It was never upgraded, or is still.
@@ -25,7 +24,6 @@ pub(super) enum Downgrade {
     /// The older version was started again, and may still refuse.
     Tried {
         newer: OpenExecutable,
-        /// The log messages of a refusal.
         refusals: &'static [&'static str],
         /// The lengths of the logs when it was started.
         begins: [u64; 2],
@@ -34,7 +32,6 @@ pub(super) enum Downgrade {
     Refused,
 }
 
-/// The parts of logs with a refusal.
 pub(super) type Refusal = Vec<(PathBuf, Range<u64>)>;
 
 impl Processes {
@@ -126,7 +123,6 @@ fn refusal_in(log: &Path, begin: u64, refusals: &[&str]) -> io::Result<Option<u6
     Ok(None)
 }
 
-/// The length of a file in bytes.
 fn length(file: &Path) -> u64 {
     std::fs::metadata(file).map_or(0, |metadata| metadata.len())
 }

@@ -18,7 +18,6 @@ use tokio::time::Instant;
 use super::{Ready, Record, WAIT_SHARE};
 use crate::fault::{NODES_PREFIX, Scope, Skip};
 
-/// The interval at which the output is read.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// The maximum length of a line, in bytes; longer lines are ignored.
 const LINE_LIMIT_BYTES: u64 = 256 << 10;

@@ -63,7 +63,6 @@ impl Served {
     }
 }
 
-/// The result of a schedule.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Summary {
     /// What could not be healed at the end. Empty when the cluster is whole.
@@ -75,7 +74,6 @@ pub struct Summary {
 /// A schedule; or the rest of one, for a load that lasts longer than planned.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Part<'a> {
-    /// The whole schedule.
     pub schedule: &'a [ScheduledFault],
     /// The number of its faults that were executed before.
     pub done: usize,

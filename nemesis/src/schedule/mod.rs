@@ -87,24 +87,18 @@ const KINDS_PER_COMPOSITION: usize = 4;
 /// The maximum number of faults: enough for a day of a system with an election timeout of 200 ms.
 const FAULTS_LIMIT: usize = 200_000;
 
-/// The input of a schedule.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Setting {
-    /// The seed of all random choices.
     pub seed: u64,
     /// The duration of the load.
     pub time_limit: Duration,
-    /// The election timeout of the system.
     pub election_timeout: Duration,
-    /// The number of nodes.
     pub nodes: usize,
     /// Whether the system reports its leader. Otherwise no fault chooses nodes by their role.
     pub has_leader: bool,
     /// Whether a partition may separate a node from its clients.
     pub cuts_clients: bool,
-    /// The timing that the user requested.
     pub timing: Timing,
-    /// The scripts of the scenarios among the nemeses.
     pub scripts: Scripts,
 }
 

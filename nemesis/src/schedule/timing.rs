@@ -15,16 +15,13 @@ const SHORTEST: Duration = Duration::from_millis(10);
 pub struct Timing {
     /// The time between the starts of two faults or compositions.
     pub interval: Option<Interval>,
-    /// The fault-free times.
     pub quiet: Option<Quiet>,
-    /// Whether faults may break the quorum.
     pub quorum: Quorum,
 }
 
 /// A distribution of times: `fixed:5s`, `uniform:1s..4s`, `exp:3s`.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Interval {
-    /// A constant.
     Fixed(Duration),
     /// Uniform between two times.
     Uniform(Duration, Duration),
@@ -37,7 +34,6 @@ pub enum Interval {
 pub struct Quiet {
     /// The fault-free time at the end of each period.
     pub quiet: Duration,
-    /// The length of a period.
     pub period: Duration,
 }
 

@@ -5,7 +5,6 @@ use history::NodeId;
 use crate::links::Rule;
 use crate::{Cluster, Endpoint, Link};
 
-/// The size of a majority of `nodes` nodes.
 pub(crate) fn majority(nodes: usize) -> usize {
     nodes / 2 + 1
 }

@@ -17,7 +17,6 @@ const SUCCESSOR_LIMIT_UNITS: u32 = 4;
 /// Whether a fault can be applied to a node.
 type Eligible<'a> = &'a (dyn Fn(&NodeId) -> bool + Sync);
 
-/// The chosen nodes, with their locks.
 pub(crate) struct Victims {
     pub(crate) nodes: Vec<NodeId>,
     pub(crate) locks: Vec<OwnedMutexGuard<()>>,

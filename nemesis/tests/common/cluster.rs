@@ -21,7 +21,6 @@ const GUARDIAN: &str = "guardian";
 /// The variable that identifies the processes of one test.
 pub(crate) const MARK: &str = "SHAKEDOWN_TEST_MARK";
 
-/// The path of this test binary.
 pub(crate) fn own_program() -> String {
     std::env::current_exe().unwrap().display().to_string()
 }
@@ -114,7 +113,6 @@ impl TestHost {
         Self { processes, events, received: Vec::new(), read: 0, sink, directory }
     }
 
-    /// A path in its directory.
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
     }
@@ -190,7 +188,6 @@ impl TestHost {
         backing
     }
 
-    /// Adds a node that is a shell script.
     pub(crate) async fn add_shell(&self, node: &NodeId, script: &str) -> Result<(), GuardianError> {
         self.processes.add(node.clone(), self.command(node, "/bin/sh", &["sh", "-c", script]).await?);
         Ok(())
@@ -210,7 +207,6 @@ impl TestHost {
         }
     }
 
-    /// The next relevant event.
     pub(crate) async fn next_event(&mut self, wanted: impl Fn(&RunEvent) -> bool) -> RunEvent {
         super::within(async {
             while !self.received[self.read..].iter().any(&wanted) {

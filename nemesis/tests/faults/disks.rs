@@ -22,7 +22,6 @@ const RECORD_BYTES: usize = 2048;
 
 /// A seed that selects short writes.
 const SHORT_WRITES_SEED: u64 = 3;
-/// The time in which some records are written.
 const SOME_RECORDS: Duration = Duration::from_millis(500);
 
 /// Writes a log and saves every record. Exits when the disk fails, or when a record other than the last is corrupt.

@@ -11,7 +11,6 @@ use nemesis::{Kind, Nemesis};
 use crate::common::{eventually, n};
 use crate::scene::*;
 
-/// The variable with the number of seeds.
 const SEEDS: &str = "SHAKEDOWN_TEST_OVERLAPS";
 const SEEDS_BY_DEFAULT: u64 = 3;
 /// The number of started faults before a run is stopped.

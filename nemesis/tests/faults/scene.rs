@@ -29,7 +29,6 @@ use crate::preconditions::Change;
 use crate::{MESSAGE, PREAMBLE, READ};
 
 pub(crate) const NODES: usize = 3;
-/// The number of scenes of this process.
 static SCENES: AtomicU8 = AtomicU8::new(0);
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(100);
 /// The interval at which a node sends a byte to each peer.
@@ -86,7 +85,6 @@ pub(crate) struct Behaviour {
     pub(crate) lagging_answers: usize,
     /// Whether the reads that are sent to its nodes are lost.
     pub(crate) loses_reads: bool,
-    /// The fault that the user describes.
     pub(crate) custom: Option<CustomFault>,
     /// The effect of the next request for the leader; for a fault that names its nodes it comes after their choice.
     pub(crate) meanwhile: Option<Change>,
@@ -513,7 +511,6 @@ pub(crate) fn plan(nemeses: &[Nemesis], seed: u64, seconds: u64, timing: Timing)
     schedule::plan(nemeses, &setting)
 }
 
-/// A scenario with this script.
 pub(crate) fn scenario(script: &str, duration: Duration) -> ScheduledFault {
     fault(Duration::ZERO, duration, "scenario:a", script)
 }

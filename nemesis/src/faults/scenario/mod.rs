@@ -81,18 +81,11 @@ pub const SHIPPED: &[Shipped] = shipped![
     "long-partition",
 ];
 
-/// Why a scenario cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum UnknownScenario {
     /// There is neither a scenario nor a file of that name.
     #[error("scenario {name}: cannot read a file of that name ({error})")]
-    Unreadable {
-        /// The requested name.
-        name: String,
-        /// Why it cannot be read.
-        error: std::io::Error,
-    },
-    /// The script is invalid.
+    Unreadable { name: String, error: std::io::Error },
     #[error("{0}")]
     Wrong(String),
 }
@@ -114,9 +107,6 @@ pub struct Scripts(HashMap<String, Script>);
 
 impl Scripts {
     /// Reads the scripts: shipped ones by name, others from files.
-    ///
-    /// # Errors
-    /// When a script does not exist or is invalid.
     pub fn load(nemeses: &[Nemesis]) -> Result<Self, UnknownScenario> {
         let names =
             nemeses.iter().filter(|nemesis| nemesis.kind() == Kind::Scenario).filter_map(Nemesis::argument);
@@ -133,7 +123,6 @@ impl Scripts {
         self.0.values().any(|script| script.has(Step::needs_disks))
     }
 
-    /// The script of a scenario.
     pub(crate) fn get(&self, nemesis: &Nemesis) -> Option<&Script> {
         self.0.get(nemesis.argument()?).filter(|_| nemesis.kind() == Kind::Scenario)
     }
@@ -145,7 +134,6 @@ pub fn needs_disks(scheduled: &ScheduledFault) -> bool {
     is_scenario && Script::parse("", &scheduled.selector).is_ok_and(|script| script.has(Step::needs_disks))
 }
 
-/// A running scenario.
 struct Scenario {
     id: FaultId,
     script: Script,

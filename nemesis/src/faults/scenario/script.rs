@@ -138,7 +138,6 @@ pub(crate) struct Ways {
 /// The word for the clients among the names of a side.
 pub(crate) const CLIENTS: &str = "clients";
 
-/// A duration.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Span {
     /// Random between two numbers of election timeouts.
@@ -295,7 +294,6 @@ impl Step {
         matches!(self, Self::Pick(_) | Self::Others(_))
     }
 
-    /// Whether it affects links of clients.
     pub(crate) fn is_about_clients(&self) -> bool {
         matches!(self, Self::Links(_, ways) if ways.from.iter().chain(&ways.to).any(|end| end == CLIENTS))
     }
