@@ -51,7 +51,6 @@ pub(crate) struct Throttle {
 impl Throttle {
     const PAUSE: Duration = Duration::from_secs(1);
 
-    /// Whether an event may be logged now.
     pub(crate) fn allows(&mut self) -> bool {
         let allowed = self.last.is_none_or(|last| last.elapsed() >= Self::PAUSE);
         if allowed {

@@ -53,8 +53,7 @@ impl Identity {
         EventLog(self.node)
     }
 
-    /// The cluster id, if this node has one.
-    pub(crate) fn get(&self) -> Option<ClusterId> {
+    pub(crate) fn cluster_id(&self) -> Option<ClusterId> {
         *self.known.borrow()
     }
 
@@ -69,7 +68,7 @@ impl Identity {
     ///
     /// Blocks on the disk: this happens once per data directory, and the node can do nothing else before.
     pub(crate) fn get_or_adopt(&self, offered: ClusterId) -> Result<ClusterId, WalError> {
-        if let Some(cluster) = self.get() {
+        if let Some(cluster) = self.cluster_id() {
             return Ok(cluster);
         }
         cluster_id::store(&self.folder, offered, &BTreeSet::new())?;

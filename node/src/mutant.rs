@@ -51,7 +51,6 @@ pub enum Detector {
 /// Generates the enum, the list and the parser from one table.
 macro_rules! catalogue {
     ($($id:ident: $title:literal $(, $detector:ident)*;)*) => {
-        /// One faulty variant.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum Mutant {
             $(#[doc = $title] $id,)*
@@ -63,7 +62,6 @@ macro_rules! catalogue {
             /// All mutants, including controls.
             pub const ALL: &[Self] = &[$(Self::$id,)*];
 
-            /// The tests that detect it.
             pub fn detected_by(self) -> &'static [Detector] {
                 match self {
                     $(Self::$id => &[$(Detector::$detector,)*],)*

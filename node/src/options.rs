@@ -9,7 +9,6 @@ use crate::NodeError;
 use crate::mutant::{Mutant, mutant, mutant_ids};
 use crate::raft::{Config, Membership, Millis, NODE_ID_BYTES, NodeId};
 
-/// The options of one node.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// The name of this node, one of the keys of `cluster`.
@@ -59,7 +58,6 @@ impl Options {
         others.map(|(name, &address)| Ok((node_id(name)?, address))).collect()
     }
 
-    /// The configuration of the protocol core.
     pub(crate) fn config(&self) -> Result<Config, NodeError> {
         let mutant = self.mutant.as_deref().map(find_mutant).transpose()?;
         let id = node_id(&self.id)?;

@@ -35,8 +35,7 @@ use tokio::time::{sleep, timeout};
 pub(crate) use self::service::{Limits, Service};
 use crate::events::Throttle;
 
-/// The pause after a failed accept.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+const FAILED_ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// The maximum number of connections that are being rejected with a response; further ones are closed at
 /// once.
 const MAX_REJECTED_CONNECTIONS: usize = 64;
@@ -73,7 +72,7 @@ pub(crate) async fn serve(listener: TcpListener, service: Service, mut stopping:
                 if log_throttle.allows() {
                     service.log.warn("accept-failed", json!({ "error": error.to_string() }));
                 }
-                sleep(ACCEPT_PAUSE).await;
+                sleep(FAILED_ACCEPT_PAUSE).await;
             }
         }
     }

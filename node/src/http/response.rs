@@ -61,7 +61,6 @@ impl SizeLimit {
     }
 }
 
-/// The response for a reply of the driver.
 pub(super) fn reply(reply: Reply) -> HttpResponse {
     match reply {
         Reply::Applied(applied) => applied_response(applied),
@@ -101,7 +100,6 @@ fn core_response(response: raft::Response) -> HttpResponse {
     }
 }
 
-/// The response to a request for a listing.
 pub(super) fn list(text: Bytes, revision: Revision) -> HttpResponse {
     let mut response = with_body(StatusCode::OK, "application/json", text);
     response.headers_mut().insert(STORE_REVISION, revision.0.into());
@@ -261,7 +259,6 @@ fn json_response(status: StatusCode, body: &Json) -> HttpResponse {
     with_body(status, "application/json", body.to_string().into())
 }
 
-/// A response with a complete body.
 fn with_body(status: StatusCode, content_type: &'static str, body: Bytes) -> HttpResponse {
     let mut response = Response::new(Either::Left(Full::new(body)));
     *response.status_mut() = status;

@@ -40,7 +40,6 @@ pub(crate) struct Transaction {
     pub(crate) otherwise: Vec<Step>,
 }
 
-/// A condition of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Guard {
     pub(crate) key: Bytes,
@@ -126,15 +125,13 @@ pub(crate) struct Outcome {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Effect {
     /// A single write; if the condition did not match, nothing changed.
-    Single {
-        matched: bool,
-    },
+    Single { matched: bool },
+    /// Shared with the session that keeps it for a repeated write.
     Transaction(Arc<Transacted>),
     /// A transaction that failed; nothing changed.
     Failed(TransactionError),
 }
 
-/// The result of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Transacted {
     /// Whether the guards held.

@@ -21,7 +21,6 @@ const MAX_LEAF_KEYS: usize = 64;
 
 type Leaf = BTreeMap<Bytes, Stored>;
 
-/// All keys with their values.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Keys {
     /// Leaves by their lower bound; the first bound is the empty key. No leaf is empty.

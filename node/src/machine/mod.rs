@@ -39,7 +39,6 @@ use crate::hash::{FNV_OFFSET_BASIS, fnv1a, hash_words};
 use crate::mutant::mutant;
 use crate::raft::{Committed, Entry, Index, LogPosition, Membership, Payload};
 
-/// The version of the encoded state.
 const STATE_VERSION: u8 = 3;
 
 /// The applied state.

@@ -71,7 +71,6 @@ struct Session {
     kept_bytes: usize,
 }
 
-/// All sessions, and the log time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Sessions {
     now_ms: u64,
@@ -82,7 +81,6 @@ pub(crate) struct Sessions {
 }
 
 impl Sessions {
-    /// Advances the log time.
     pub(crate) fn advance_time(&mut self, elapsed_ms: u64) {
         let before_ms = self.now_ms;
         self.now_ms = self.now_ms.saturating_add(elapsed_ms);

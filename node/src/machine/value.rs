@@ -16,7 +16,6 @@ use crate::raft::Index;
 pub(crate) struct Revision(pub(crate) u64);
 
 impl Revision {
-    /// The next possible revision.
     pub(crate) fn next(self) -> Self {
         Self(self.0 + 1)
     }
@@ -28,7 +27,6 @@ impl From<Index> for Revision {
     }
 }
 
-/// The value of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Value {
     /// An opaque byte string.
@@ -97,7 +95,6 @@ impl Value {
     }
 }
 
-/// A stored value with its revisions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Stored {
     pub(crate) value: Value,

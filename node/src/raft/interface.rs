@@ -40,7 +40,6 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// The default limits.
     pub const DEFAULT: Self = Self {
         append_bytes: 1 << 20,
         inflight_messages: 64,
@@ -58,26 +57,21 @@ impl Limits {
     };
 }
 
-/// The configuration of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Config {
-    /// This node.
     pub id: NodeId,
     /// The interval between heartbeats of a leader.
     pub heartbeat: Millis,
     /// The minimum election timeout; the maximum is twice as long.
     pub election: Millis,
-    /// Bounds on batches and queues.
     pub limits: Limits,
     /// Whether leaders answer reads under a lease (see `reads`). This and `election` must be the same on all
     /// nodes.
     pub lease_reads: bool,
-    /// The mutant to run.
     pub mutant: Option<crate::mutant::Mutant>,
 }
 
 impl Config {
-    /// A configuration with default limits and without a mutant.
     pub fn new(id: NodeId, heartbeat: Millis, election: Millis) -> Self {
         Self { id, heartbeat, election, limits: Limits::DEFAULT, lease_reads: false, mutant: None }
     }
@@ -89,12 +83,7 @@ pub enum Input {
     /// Time has passed; checks all timeouts. Election timeouts that start before the next tick get the jitter.
     Tick(Jitter),
     /// A message arrived. Loss, delay, duplication and reordering are all allowed.
-    Receive {
-        /// The sender, as established by the connection.
-        from: NodeId,
-        /// The message.
-        message: Message,
-    },
+    Receive { from: NodeId, message: Message },
     /// This write and all earlier ones are durable.
     Persisted(IoId),
     /// Append a command to the log.
@@ -105,13 +94,8 @@ pub enum Input {
     Change(RequestId, Change),
     /// Transfer the leadership; by default to the active voter whose log matches furthest.
     Transfer(RequestId, Option<NodeId>),
-    /// The encoded state machine, for a new snapshot.
-    Snapshot {
-        /// The last applied index of that state.
-        applied: Index,
-        /// The encoded state.
-        state: Bytes,
-    },
+    /// The encoded state machine as of the entry `applied`, for a new snapshot.
+    Snapshot { applied: Index, state: Bytes },
     /// The snapshot of [`Effects::store`] that ends with this entry is durable.
     Stored(LogPosition),
 }
@@ -135,10 +119,8 @@ pub struct Persist {
     pub restored: bool,
 }
 
-/// A snapshot to store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Store {
-    /// The snapshot.
     pub snapshot: Snapshot,
     /// The leader that sent it, so that it may replace the applied state; `None` if this node made it.
     pub from: Option<NodeId>,
@@ -147,7 +129,6 @@ pub struct Store {
 /// A committed entry, and the local request that waits for its result.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Committed {
-    /// The entry to apply.
     pub entry: Entry,
     /// The request of this node that proposed this entry (same index and term).
     pub request: Option<RequestId>,
@@ -166,9 +147,7 @@ pub enum Response {
     UnknownOutcome,
     /// No majority confirmed the read.
     NoQuorum,
-    /// The membership change was rejected.
     ChangeRejected(ChangeError),
-    /// The leadership transfer succeeded.
     Transferred,
     /// The leadership transfer failed or timed out; this node still leads.
     NotTransferred,
@@ -180,7 +159,6 @@ pub enum Response {
 /// Why a leader regards its entries up to `index` as committed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Counted {
-    /// The term of the leader.
     pub term: Term,
     /// The new commit index.
     pub index: Index,
@@ -221,25 +199,17 @@ pub struct Effects {
     pub responses: Vec<(RequestId, Response)>,
 }
 
-/// The role of a node, as shown by its status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RoleName {
-    /// A follower, with or without a known leader.
     Follower,
-    /// Runs a pre-vote.
     PreCandidate,
-    /// Runs for leader.
     Candidate,
-    /// The leader.
     Leader,
 }
 
-/// A summary of a node's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// The role.
     pub role: RoleName,
-    /// The current term.
     pub term: Term,
     /// The leader of the current term, if known.
     pub leader: Option<NodeId>,
@@ -247,7 +217,6 @@ pub struct Status {
     pub commit: Index,
     /// Highest index passed to the state machine.
     pub applied: Index,
-    /// End of the log.
     pub last: LogPosition,
     /// The last compacted entry; a snapshot covers the log up to here.
     pub base: LogPosition,

@@ -21,7 +21,6 @@ pub(super) struct Leadership {
     /// How far its own log is durable. A leader counts itself for an entry only when that entry is stored
     /// (thesis, section 10.2.1).
     pub(super) own_durable: Index,
-    /// Pending reads and their heartbeat rounds.
     pub(super) reads: Reads,
     /// The request that started the current membership change.
     pub(super) change: Option<RequestId>,

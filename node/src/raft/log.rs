@@ -45,7 +45,6 @@ impl Log {
         Self { issued_last: log.last_index(), dirty_from: log.last_index().next(), ..log }
     }
 
-    /// The last compacted entry.
     pub fn base(&self) -> LogPosition {
         self.base
     }
@@ -55,7 +54,6 @@ impl Log {
         Index(self.base.index.0 + self.entries.len() as u64)
     }
 
-    /// Index and term of the last entry.
     pub fn last(&self) -> LogPosition {
         self.position(self.last_index()).expect("invariant: the last index has a term")
     }
@@ -83,7 +81,6 @@ impl Log {
         self.term_at(index).map(|term| LogPosition { term, index })
     }
 
-    /// The current members.
     pub fn members(&self) -> &Membership {
         &self.memberships.last().expect("invariant: the base has members").1
     }

@@ -27,7 +27,6 @@ pub struct Membership {
 pub struct Change {
     /// New learners, with their peer address unless the other nodes know it.
     pub add: BTreeMap<NodeId, Option<SocketAddr>>,
-    /// Learners to promote to voters.
     pub promote: BTreeSet<NodeId>,
     /// Voters and learners to remove.
     pub remove: BTreeSet<NodeId>,
@@ -36,7 +35,6 @@ pub struct Change {
 /// Why a membership change is rejected. The members are unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ChangeError {
-    /// The change is empty.
     Empty,
     /// Another change is in progress.
     Pending,
@@ -66,7 +64,6 @@ impl Membership {
             && (self.outgoing.is_empty() || !self.voters.is_empty())
     }
 
-    /// Whether this is a joint configuration.
     pub fn is_joint(&self) -> bool {
         !self.outgoing.is_empty()
     }
@@ -131,9 +128,6 @@ impl Membership {
     }
 
     /// The members after `change`, as a joint configuration if the voters change.
-    ///
-    /// # Errors
-    /// If the change does not apply to these members, or leaves no voters.
     pub(crate) fn with_change(&self, change: &Change) -> Result<Self, ChangeError> {
         if *change == Change::default() {
             return Err(ChangeError::Empty);

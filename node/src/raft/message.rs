@@ -14,37 +14,25 @@ use super::types::{Entry, Index, LogPosition, Nonce, Round, Term};
 pub struct Message {
     /// The sender's current term.
     pub term: Term,
-    /// The content.
     pub body: Body,
 }
 
-/// The kinds of messages.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Body {
     /// Asks whether the receiver would grant a vote in the next term. Changes no state at the receiver
-    /// (thesis, section 9.6).
-    PreVote {
-        /// End of the candidate's log.
-        last: LogPosition,
-    },
+    /// (thesis, section 9.6). `last` is the end of the candidate's log, as in a [`Body::Vote`].
+    PreVote { last: LogPosition },
     /// Response to [`Body::PreVote`].
-    PreVoteReply {
-        /// Whether the receiver would grant its vote.
-        granted: bool,
-    },
+    PreVoteReply { granted: bool },
     /// `RequestVote`.
     Vote {
-        /// End of the candidate's log.
         last: LogPosition,
         /// Set if a leadership transfer started this election: voters grant their vote although the old
         /// leader is active (thesis, section 4.2.3).
         transferred: bool,
     },
     /// Response to [`Body::Vote`]. A granted vote is sent only after it is durable.
-    VoteReply {
-        /// Whether the vote was granted.
-        granted: bool,
-    },
+    VoteReply { granted: bool },
     /// `AppendEntries`.
     Append(Append),
     /// Response to [`Body::Append`].
@@ -57,16 +45,12 @@ pub enum Body {
         round: Round,
     },
     /// Response to [`Body::Heartbeat`]; confirms the leader in this term.
-    HeartbeatReply {
-        /// The round of the heartbeat.
-        round: Round,
-    },
+    HeartbeatReply { round: Round },
     /// `InstallSnapshot`: a chunk of a snapshot, for a follower that needs compacted entries.
     Chunk(Chunk),
     /// Response to [`Body::Chunk`] while the snapshot is incomplete. After the last chunk,
     /// [`AppendReply::Accepted`] reports that the snapshot is stored.
     ChunkReply {
-        /// The transfer of the chunk.
         transfer: u64,
         /// Bytes received so far, which is the offset of the next chunk.
         received: u64,
@@ -81,11 +65,8 @@ pub enum Body {
         /// The last matching durable index; `None` in responses to heartbeats.
         matched: Option<Index>,
     },
-    /// The node has recovered everything that it may have acknowledged.
-    Restored {
-        /// The nonce of [`Body::Damaged`].
-        nonce: Nonce,
-    },
+    /// The process that sent [`Body::Damaged`] has recovered everything that it may have acknowledged.
+    Restored { nonce: Nonce },
     /// Response to a request of an older term. [`Message::term`] has the current one.
     Outdated,
 }
@@ -133,21 +114,15 @@ pub struct Chunk {
     pub checksum: u32,
     /// Byte offset of this chunk.
     pub offset: u64,
-    /// The bytes of this chunk.
     pub data: Bytes,
 }
 
-/// The response of a follower to an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum AppendReply {
     /// The follower's log matches the leader's up to this index and is durable.
-    Accepted {
-        /// The last matching index.
-        matched: Index,
-    },
+    Accepted { matched: Index },
     /// The follower lacks `previous`.
     Rejected {
-        /// The index of the rejected `previous`.
         previous: Index,
         /// The last position in the follower's log that can still match.
         hint: LogPosition,

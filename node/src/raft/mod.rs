@@ -183,7 +183,6 @@ impl Core {
         std::mem::take(&mut self.outbox.effects)
     }
 
-    /// A summary for the status page and tests.
     pub fn status(&self) -> Status {
         let role = match self.role {
             Role::Follower => RoleName::Follower,
@@ -197,17 +196,14 @@ impl Core {
         Status { role, term, leader, commit, applied, last, base, damaged }
     }
 
-    /// The configuration of this node.
     pub fn config(&self) -> &Config {
         &self.config
     }
 
-    /// The log in memory.
     pub fn log(&self) -> &Log {
         &self.log
     }
 
-    /// Term and vote in memory.
     pub fn hard_state(&self) -> HardState {
         self.hard_state
     }

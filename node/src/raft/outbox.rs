@@ -67,7 +67,6 @@ impl Outbox {
         });
     }
 
-    /// A write is durable.
     pub(crate) fn durable(&mut self, io: IoId) {
         assert!(io.sequence <= self.issued, "invariant: only issued writes become durable");
         self.durable = self.durable.max(io.sequence);

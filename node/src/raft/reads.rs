@@ -32,7 +32,6 @@ const DRIFT_PERCENT: u64 = 10;
 /// The rounding error of two times in whole milliseconds.
 const ROUNDING_MS: u64 = 2;
 
-/// The pending reads of a leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Reads {
     /// Reads that arrived after the latest round was sent.

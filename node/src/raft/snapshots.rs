@@ -39,7 +39,6 @@ impl Snapshots {
 }
 
 impl Receiving {
-    /// Whether the chunk belongs to the same transfer.
     fn is_same_transfer(&self, from: NodeId, chunk: &Chunk) -> bool {
         self.from == from && self.chunk.transfer == chunk.transfer && self.chunk.last == chunk.last
     }

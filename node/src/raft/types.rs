@@ -11,7 +11,6 @@ use super::membership::Membership;
 pub struct Term(pub u64);
 
 impl Term {
-    /// The next term.
     pub fn next(self) -> Self {
         Self(self.0 + 1)
     }
@@ -22,7 +21,6 @@ impl Term {
 pub struct Index(pub u64);
 
 impl Index {
-    /// The next index.
     pub fn next(self) -> Self {
         Self(self.0 + 1)
     }
@@ -38,7 +36,6 @@ impl Index {
 pub struct Millis(pub u64);
 
 impl Millis {
-    /// This time plus `delta`.
     pub fn plus(self, delta: Millis) -> Self {
         Self(self.0 + delta.0)
     }
@@ -99,14 +96,12 @@ impl NodeId {
         (id.0 == bytes).then_some(id)
     }
 
-    /// The name as text.
     pub fn as_str(&self) -> &str {
         let length = self.0.iter().position(|&byte| byte == 0).unwrap_or(NODE_ID_BYTES);
         std::str::from_utf8(&self.0[..length]).expect("invariant: a node id is ASCII")
     }
 }
 
-/// The payload of a log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Payload {
     /// The first entry of a leader's term, with which entries of earlier terms are committed (Raft, section
@@ -131,16 +126,13 @@ impl Payload {
 /// One entry of the replicated log. Index and term together identify it in the whole cluster (Log Matching, section 5.3).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Entry {
-    /// Its index.
     pub index: Index,
     /// The term of the leader that created it.
     pub term: Term,
-    /// Its payload.
     pub payload: Payload,
 }
 
 impl Entry {
-    /// Its index and term.
     pub fn position(&self) -> LogPosition {
         LogPosition { term: self.term, index: self.index }
     }
@@ -165,7 +157,6 @@ pub struct Snapshot {
 pub struct LogPosition {
     /// Term of the entry at `index`; compared first.
     pub term: Term,
-    /// Position of the entry.
     pub index: Index,
 }
 

@@ -129,7 +129,7 @@ impl Driver {
     /// A node to add whose address is unknown.
     fn without_address(&self, change: &Change) -> Option<NodeId> {
         let mut unknown =
-            change.add.iter().filter(|(id, address)| address.is_none() && !self.peers.knows(**id));
+            change.add.iter().filter(|(id, address)| address.is_none() && !self.peers.knows_address(**id));
         unknown.next().map(|(id, _)| *id)
     }
 

@@ -18,7 +18,6 @@ pub(super) struct Clock {
 }
 
 impl Clock {
-    /// Starts a clock at 0.
     pub(super) fn start(config: &Config) -> Self {
         let source = if mutant!(config, C6) { ClockId::Realtime } else { ClockId::Boottime };
         Self { source, origin_ms: read_ms(source) }

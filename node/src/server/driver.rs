@@ -38,8 +38,7 @@ use crate::raft::{
 use crate::transport::Peers;
 use crate::wal::{Folder, RealDisk, Recovered, Wal, WalConfig};
 
-/// The interval between ticks of the core.
-const TICK: Duration = Duration::from_millis(10);
+const TICK_INTERVAL: Duration = Duration::from_millis(10);
 /// The maximum number of requests, and of messages, in one step; the others wait for the next one.
 const MAX_STEP_INPUTS: usize = 4_096;
 
@@ -53,14 +52,12 @@ const DAMAGED_NEXT_STEP: &str = "none if a majority of the other voters works: t
     (damaged files end in .damaged), and delete the file DAMAGED on as few nodes as a majority needs. \
     Acknowledged writes that only damaged files had are then lost";
 
-/// The queues of inputs for the driver.
 #[derive(Debug)]
 pub(crate) struct Inbox {
     pub(crate) requests: Receiver<Request>,
     pub(crate) messages: Receiver<Input>,
 }
 
-/// Owns the state of the node.
 pub(crate) struct Driver {
     pub(super) core: Core,
     pub(super) machine: Machine,
@@ -78,8 +75,7 @@ pub(crate) struct Driver {
     snapshot_entries: u64,
     /// The last index of the latest snapshot.
     snapshot_at: Index,
-    /// Whether a snapshot is being encoded.
-    is_encoding: bool,
+    is_encoding_snapshot: bool,
     /// The decoded state of a received snapshot, until the core installs it.
     received: Option<Machine>,
     /// Payload bytes applied since the latest snapshot.
@@ -143,12 +139,12 @@ impl Driver {
             metrics,
             snapshot_entries: options.snapshot_entries.max(1),
             snapshot_at: base.index,
-            is_encoding: false,
+            is_encoding_snapshot: false,
             received: None,
             applied_bytes: 0,
             members: founders,
             clock,
-            next_tick: started + TICK,
+            next_tick: started + TICK_INTERVAL,
             log_time: LogTime { counted: started },
             inputs: Vec::new(),
             counters: Counters::default(),
@@ -206,7 +202,7 @@ impl Driver {
     }
 
     fn snapshot_done(&mut self, SnapshotResult { input, received }: SnapshotResult) {
-        self.is_encoding &= !matches!(input, Input::Snapshot { .. });
+        self.is_encoding_snapshot &= !matches!(input, Input::Snapshot { .. });
         self.received = received.or(self.received.take());
         self.inputs.push(input);
     }
@@ -214,7 +210,7 @@ impl Driver {
     fn tick(&mut self) {
         let now = Instant::now();
         if now >= self.next_tick {
-            self.next_tick = now + TICK;
+            self.next_tick = now + TICK_INTERVAL;
             if self.reported.role != RoleName::Leader {
                 // The time before this node leads is counted by the previous leader.
                 self.log_time.counted = now;
@@ -282,13 +278,13 @@ impl Driver {
     fn take_snapshot(&mut self) {
         let applied = self.core.status().applied;
         let is_due = applied.0 >= self.snapshot_at.0 + self.snapshot_entries;
-        if self.is_encoding || !is_due && self.applied_bytes < SNAPSHOT_BYTES {
+        if self.is_encoding_snapshot || !is_due && self.applied_bytes < SNAPSHOT_BYTES {
             return;
         }
         self.snapshot_at = applied;
         self.counters.snapshots_made += 1;
         self.applied_bytes = 0;
-        self.is_encoding = true;
+        self.is_encoding_snapshot = true;
         self.snapshots.send(SnapshotTask::Encode(applied, self.machine.view()));
     }
 
@@ -391,8 +387,8 @@ mod tests {
             cluster_token: String::new(),
             join: false,
             snapshot_entries: 1000,
-            heartbeat: TICK,
-            election: 10 * TICK,
+            heartbeat: TICK_INTERVAL,
+            election: 10 * TICK_INTERVAL,
             trace: None,
             lease_reads: false,
             mutant: None,

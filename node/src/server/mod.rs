@@ -44,17 +44,11 @@ const STOP_LIMIT: Duration = Duration::from_secs(2);
 pub struct Listeners {
     client: TcpListener,
     peer: TcpListener,
-    /// The address for clients.
     pub client_address: SocketAddr,
-    /// The address for peers.
     pub peer_address: SocketAddr,
 }
 
 impl Listeners {
-    /// Binds both sockets.
-    ///
-    /// # Errors
-    /// If an address is not available.
     pub async fn bind(client: SocketAddr, peer: SocketAddr) -> Result<Self, NodeError> {
         let (client_address, client) = bind("clients", client).await?;
         let (peer_address, peer) = bind("peers", peer).await?;
@@ -69,9 +63,6 @@ async fn bind(purpose: &'static str, address: SocketAddr) -> Result<(SocketAddr,
 }
 
 /// Completes when the process receives SIGTERM or SIGINT.
-///
-/// # Errors
-/// If signal handlers cannot be installed.
 pub fn termination() -> Result<impl Future<Output = ()>, NodeError> {
     let refused = |error| NodeError(format!("cannot handle signals: {error}"));
     let mut terminate = signal(SignalKind::terminate()).map_err(refused)?;

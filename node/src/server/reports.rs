@@ -17,7 +17,7 @@ impl Driver {
         let (status, config) = (self.core.status(), self.core.config());
         json!({
             "id": config.id.as_str(),
-            "cluster": self.peers.identity.get().map(|cluster| cluster.to_string()),
+            "cluster": self.peers.identity.cluster_id().map(|cluster| cluster.to_string()),
             "role": name_of(status.role),
             "term": status.term.0,
             "leader": status.leader.map(|leader| leader.to_string()),

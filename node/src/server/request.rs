@@ -6,7 +6,6 @@ use tokio::sync::oneshot;
 use crate::machine::{Action, Applied, Batch, Compacted, Listing, Revision, Selection, Stored};
 use crate::raft::{Change, Index, NodeId, Response};
 
-/// One client request for the driver.
 #[derive(Debug)]
 pub(crate) struct Request {
     pub(crate) operation: Operation,
@@ -67,20 +66,12 @@ pub(crate) enum Reply {
     /// The membership change was rejected: the address of this node is unknown.
     NoAddress(NodeId),
     /// The value of a key, and the revision of the state.
-    Value {
-        found: Option<Stored>,
-        revision: Revision,
-    },
+    Value { found: Option<Stored>, revision: Revision },
     /// Keys with their values, and the revision of the state.
-    Listing {
-        listing: Listing,
-        revision: Revision,
-    },
+    Listing { listing: Listing, revision: Revision },
     /// Changes, and the last applied index of this node.
-    Changes {
-        batch: Batch,
-        applied: Index,
-    },
+    Changes { batch: Batch, applied: Index },
+    /// The history no longer has the changes that a watcher needs next.
     Compacted(Compacted),
     /// Status, members, log or digests of this node, or the end of a membership change.
     Report(Json),

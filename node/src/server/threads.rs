@@ -95,15 +95,12 @@ pub(crate) enum SnapshotTask {
 }
 
 pub(crate) struct SnapshotResult {
-    /// The input for the core.
     pub(crate) input: Input,
     /// The decoded state of a received snapshot, which the core may install next.
     pub(crate) received: Option<Machine>,
 }
 
 impl SnapshotTask {
-    /// Executes the task.
-    ///
     /// # Errors
     /// If the disk fails, or a received snapshot has another format version.
     pub(crate) fn perform(self, folder: &Folder, config: WalConfig) -> Result<SnapshotResult, NodeError> {

@@ -33,7 +33,6 @@ impl WriteId {
     }
 }
 
-/// The purpose of a request.
 #[derive(Clone, Copy, Debug)]
 enum Purpose {
     /// A session for this client.
@@ -50,7 +49,6 @@ struct Client {
     open: BTreeMap<u64, (WriteId, Command)>,
 }
 
-/// All clients.
 #[derive(Default)]
 pub(crate) struct Clients {
     clients: [Client; CLIENTS],
@@ -125,7 +123,6 @@ impl Clients {
         (Purpose::Write(id, in_session), encode(Action::Write { in_session, command }, rng))
     }
 
-    /// Handles the result of a request.
     pub(crate) fn answered(&mut self, request: RequestId, applied: Applied, oracle: &Oracle) {
         match (self.sent.remove(&request), applied) {
             (None, _) => {}
@@ -158,7 +155,6 @@ impl Clients {
         self.clients.iter_mut().find(|client| client.session == Some(write.session))
     }
 
-    /// Handles a request without a result.
     pub(crate) fn unanswered(&mut self, request: RequestId) {
         self.sent.remove(&request);
     }

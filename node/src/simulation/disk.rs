@@ -46,7 +46,6 @@ pub(crate) struct State {
     pub(crate) has_failed: bool,
 }
 
-/// The disk of a node.
 #[derive(Clone, Default)]
 pub(crate) struct SimulatedDisk(Arc<Mutex<State>>);
 
@@ -211,7 +210,6 @@ impl Disk for SimulatedDisk {
     }
 }
 
-/// An open file of the disk.
 struct SimulatedFile {
     disk: SimulatedDisk,
     inode: Inode,
@@ -266,7 +264,6 @@ const SECTOR_BYTES: usize = 512;
 /// After this number of later syncs, a sector does not belong to the last batch of a log.
 const LATER_SYNCS: u64 = 2;
 
-/// The content of a file.
 #[derive(Debug, Default)]
 struct Content {
     /// The current content, as seen by readers.

@@ -8,7 +8,6 @@ use crate::raft::{Change, Input, Membership, NodeId, RoleName};
 const MAX_OPERATIONS_LEFT: usize = 40;
 
 impl Cluster {
-    /// Executes one random event.
     pub(super) fn random_event(&mut self) {
         let node = self.any_node();
         match self.rng.below(2000) {

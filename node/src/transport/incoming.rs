@@ -27,7 +27,6 @@ const MAX_HANDSHAKES: usize = 64;
 /// The maximum number of remembered peers of other clusters. Each is logged once; further ones are not
 /// logged.
 const MAX_FOREIGN_PEERS: usize = 64;
-/// The size of the read buffer per connection.
 const READ_BUFFER_BYTES: usize = 64 << 10;
 
 /// Accepts peers. Dropping it closes their connections.
@@ -99,7 +98,7 @@ impl Incoming {
         if self.foreign_peers.len() < MAX_FOREIGN_PEERS && !self.foreign_peers.contains(&(from, cluster)) {
             self.foreign_peers.push((from, cluster));
             let reason = WireError::OtherCluster(from, cluster).to_string();
-            let own = self.identity.get().map(|own| own.to_string());
+            let own = self.identity.cluster_id().map(|own| own.to_string());
             self.identity.log().warn("peer-of-another-cluster", json!({ "reason": reason, "cluster": own }));
         }
     }

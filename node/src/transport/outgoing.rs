@@ -46,7 +46,7 @@ impl Peers {
             tasks: JoinSet::new(),
         };
         for (id, address) in known.into_iter().chain(members.addresses.clone()) {
-            if !peers.knows(id) {
+            if !peers.knows_address(id) {
                 peers.add(id, address);
             }
         }
@@ -82,8 +82,7 @@ impl Peers {
         }
     }
 
-    /// Whether the address of a node is known.
-    pub(crate) fn knows(&self, id: NodeId) -> bool {
+    pub(crate) fn knows_address(&self, id: NodeId) -> bool {
         id == self.identity.node || self.senders.contains_key(&id)
     }
 }
@@ -170,7 +169,7 @@ impl Peer {
     /// Logs a peer of another cluster once, although it rejects every connection.
     fn log_rejection(&mut self, cluster: ClusterId) {
         if self.other_cluster.replace(cluster) != Some(cluster) {
-            let (peer, own) = (self.peer.as_str(), self.identity.get().map(|own| own.to_string()));
+            let (peer, own) = (self.peer.as_str(), self.identity.cluster_id().map(|own| own.to_string()));
             let detail = "one of the two has the data directory, or the addresses, of another cluster";
             let fields = json!({ "peer": peer, "of": cluster.to_string(), "cluster": own, "detail": detail });
             self.identity.log().warn("refused-by-another-cluster", fields);

@@ -105,11 +105,11 @@ async fn new_node_stores_the_cluster_id_of_the_first_handshake_that_is_meant_for
     let (address, mut received) = receive(identity(&directory)).await;
     for (from, to) in [("n2", "n3"), ("n1", "n1")] {
         rest_of(connect(address, from, to, &frame(1)).await).await;
-        assert_eq!(identity(&directory).get(), None, "from {from} to {to}");
+        assert_eq!(identity(&directory).cluster_id(), None, "from {from} to {to}");
     }
     let _stream = connect(address, "n2", "n1", &frame(2)).await;
     assert_eq!(next(&mut received).await, (id("n2"), 2));
-    assert_eq!(identity(&directory).get(), Some(CLUSTER));
+    assert_eq!(identity(&directory).cluster_id(), Some(CLUSTER));
 }
 
 #[tokio::test]

@@ -44,7 +44,6 @@ pub(super) enum WireError {
     Io(#[from] std::io::Error),
 }
 
-/// The content of a handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Hello {
     pub(super) cluster: ClusterId,

@@ -15,9 +15,6 @@ const DAMAGED_SUFFIX: &str = ".damaged";
 
 /// Marks the directory and renames the damaged snapshot, or the whole log if that is damaged. Returns all
 /// errors other than [`WalError::Corrupt`].
-///
-/// # Errors
-/// If `error` is not about corruption, or the disk fails.
 pub(super) fn set_aside(folder: &Folder, error: WalError) -> Result<(), WalError> {
     let WalError::Corrupt { path, .. } = &error else {
         return Err(error);

@@ -9,7 +9,6 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-/// An open file, or the error of the system.
 pub(crate) type Opened = io::Result<Box<dyn DiskFile>>;
 /// Holds the lock on a directory until it is dropped.
 pub(crate) type Lock = Box<dyn Send>;

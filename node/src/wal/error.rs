@@ -27,7 +27,6 @@ pub(crate) fn cannot(operation: &'static str, path: &Path) -> impl FnOnce(io::Er
     move |source| WalError::Io { operation, path: path.to_owned(), source }
 }
 
-/// An error for corrupt data at `offset`.
 pub(crate) fn corrupt(path: &Path, offset: u64, reason: impl fmt::Display) -> WalError {
     WalError::Corrupt { path: path.to_owned(), offset, reason: reason.to_string() }
 }

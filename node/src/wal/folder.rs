@@ -16,7 +16,6 @@ pub(super) const TEMPORARY_SUFFIX: &str = ".tmp";
 /// The parent of a relative path with one component.
 const CURRENT_DIRECTORY: &str = ".";
 
-/// A directory on a disk.
 #[derive(Clone)]
 pub(crate) struct Folder {
     pub(super) disk: Arc<dyn Disk>,
@@ -28,7 +27,6 @@ impl Folder {
         Self { disk: Arc::new(disk), directory: directory.to_owned() }
     }
 
-    /// The path of a file in the directory.
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.directory.join(name)
     }
@@ -106,7 +104,6 @@ impl Folder {
         Ok(File { size: handle.size().map_err(cannot("read", path))?, handle, path: path.to_owned() })
     }
 
-    /// The whole content of a file.
     pub(crate) fn read(&self, path: &Path) -> Result<Bytes, WalError> {
         self.open(path).and_then(|file| file.read(file.size))
     }
@@ -153,7 +150,6 @@ impl File {
         self.handle.sync().map_err(cannot("sync", &self.path))
     }
 
-    /// Writes and syncs.
     pub(super) fn write_durably(&self, bytes: &[u8], offset: u64) -> Result<(), WalError> {
         self.write(bytes, offset).and_then(|()| self.sync())
     }
@@ -163,7 +159,6 @@ pub(super) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     path.with_file_name(format!("{}{suffix}", name_of(path)))
 }
 
-/// The file name of a path.
 pub(crate) fn name_of(path: &Path) -> &str {
     path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
 }

@@ -71,7 +71,6 @@ pub(crate) struct WalConfig {
 }
 
 impl WalConfig {
-    /// A configuration with default sizes and without a mutant.
     pub(crate) fn new(id: NodeId) -> Self {
         Self { id, sizes: SegmentSizes::DEFAULT, salt: random() as u32, mutant: None }
     }

@@ -65,7 +65,6 @@ pub(super) fn create_blank(
     file.sync().map(|()| file)
 }
 
-/// The path of the segment with this sequence number.
 pub(super) fn path(folder: &Folder, sequence: u64) -> PathBuf {
     folder.path(&format!("{sequence:010}{SUFFIX}"))
 }

@@ -7,7 +7,6 @@ use tokio::time::timeout;
 
 use crate::harness::{Cluster, TIMEOUT};
 
-/// A stream of changes.
 struct Watch {
     stream: BufReader<TcpStream>,
     text: Vec<u8>,

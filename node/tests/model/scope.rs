@@ -7,12 +7,10 @@ use crate::cluster::Condition;
 use crate::host::{Host, Storage, id};
 use crate::step::Event;
 
-/// The heartbeat interval.
 pub(crate) const HEARTBEAT: Millis = Millis(1);
 /// The election timeout; the check-quorum timeout of a leader is twice as long.
 pub(crate) const ELECTION: Millis = Millis(10);
 
-/// The bounds and the initial state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Scope {
     pub(crate) servers: usize,
