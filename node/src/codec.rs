@@ -29,14 +29,8 @@ pub(crate) enum DecodeError {
     /// An unknown code, possibly of a later version.
     #[error("has an unknown {what} code {code}")]
     UnknownCode { what: &'static str, code: u8 },
-    #[error("has a gap between its entries")]
-    NotContiguous,
-    #[error("has an impossibly high term")]
-    InvalidTerm,
-    #[error("has an inconsistent membership")]
-    InvalidMembership,
-    #[error("has an invalid node id")]
-    InvalidNodeId,
+    #[error("has {0}")]
+    Invalid(&'static str),
 }
 
 impl From<TryGetError> for DecodeError {
@@ -170,6 +164,7 @@ integer!(u32, put_u32_le, try_get_u32_le);
 integer!(u64, put_u64_le, try_get_u64_le);
 
 type Vote = Option<NodeId>;
+type PeerAddress = (NodeId, SocketAddr);
 
 codec!(Index(number));
 codec!(Round(number));
@@ -177,6 +172,7 @@ codec!(Nonce(number));
 codec!(HardState { term, vote });
 codec!(LogPosition { term, index });
 codec!(Entry { term, index, payload });
+codec!(PeerAddress: [id, address] { (id, address) });
 codec! { bool, "flag";
     0 [] { false }
     1 [] { true }
@@ -197,7 +193,8 @@ impl Codec for Term {
     }
 
     fn read(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Some(u64::read(input)?).filter(|term| *term <= MAX_TERM).map(Self).ok_or(DecodeError::InvalidTerm)
+        let term = u64::read(input)?;
+        if term <= MAX_TERM { Ok(Self(term)) } else { Err(DecodeError::Invalid("an impossibly high term")) }
     }
 
     #[cfg(test)]
@@ -212,7 +209,7 @@ impl Codec for NodeId {
     }
 
     fn read(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Self::from_bytes(array(input)?).ok_or(DecodeError::InvalidNodeId)
+        Self::from_bytes(array(input)?).ok_or(DecodeError::Invalid("an invalid node id"))
     }
 
     #[cfg(test)]
@@ -285,22 +282,6 @@ impl<T: Codec> Codec for Arc<T> {
     }
 }
 
-impl<A: Codec, B: Codec> Codec for (A, B) {
-    fn put(&self, out: &mut Vec<u8>) {
-        self.0.put(out);
-        self.1.put(out);
-    }
-
-    fn read(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok((A::read(input)?, B::read(input)?))
-    }
-
-    #[cfg(test)]
-    fn any() -> BoxedStrategy<Self> {
-        (A::any(), B::any()).boxed()
-    }
-}
-
 const ADDRESS_V4: u8 = 4;
 const ADDRESS_V6: u8 = 6;
 
@@ -341,8 +322,8 @@ impl Codec for Membership {
         let mut ids = || Ok::<BTreeSet<_>, DecodeError>(Vec::read(input)?.into_iter().collect());
         let (voters, outgoing, learners) = (ids()?, ids()?, ids()?);
         let mut members = Self { voters, outgoing, learners, ..Self::default() };
-        members.addresses.extend(Vec::<(NodeId, SocketAddr)>::read(input)?);
-        Some(members).filter(Self::is_consistent).ok_or(DecodeError::InvalidMembership)
+        members.addresses.extend(Vec::<PeerAddress>::read(input)?);
+        Some(members).filter(Self::is_consistent).ok_or(DecodeError::Invalid("an inconsistent membership"))
     }
 
     /// Two to five members of any kind, some with an address.
@@ -386,7 +367,8 @@ pub(crate) mod tests {
 
     #[test]
     fn impossibly_high_term_is_rejected() {
-        assert_eq!(Term::decode(Term(MAX_TERM + 1).encode()), Err(DecodeError::InvalidTerm));
+        let decoded = Term::decode(Term(MAX_TERM + 1).encode());
+        assert_eq!(decoded, Err(DecodeError::Invalid("an impossibly high term")));
     }
 
     #[test]
@@ -397,7 +379,8 @@ pub(crate) mod tests {
             Membership { outgoing: [id].into(), ..Membership::default() },
             Membership { addresses: [(id, ([127, 0, 0, 1], 7).into())].into(), ..Membership::default() },
         ] {
-            assert_eq!(Membership::decode(members.encode()), Err(DecodeError::InvalidMembership));
+            let decoded = Membership::decode(members.encode());
+            assert_eq!(decoded, Err(DecodeError::Invalid("an inconsistent membership")));
         }
     }
 }

@@ -120,10 +120,10 @@ async fn accept_handshake(
     timeout(STALL_LIMIT, stream.read_exact(&mut hello)).await.map_err(io::Error::from)??;
     let Hello { cluster, from, to } = wire::read_handshake(hello)?;
     if to != identity.node {
-        return Err(WireError::WrongReceiver(to));
+        return Err(WireError::Invalid(format!("for node {to}")));
     }
     if from == identity.node {
-        return Err(WireError::FromSelf(from));
+        return Err(WireError::Invalid(format!("from {from}, which is this node")));
     }
     let own = identity.get_or_adopt(cluster).unwrap_or_else(|error| identity.log().storage_failed(&error));
     if own != cluster {

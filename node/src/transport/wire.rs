@@ -24,18 +24,10 @@ pub(super) const FRAME_HEADER_BYTES: usize = 8;
 /// Why a connection is closed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum WireError {
-    #[error("not a connection of this protocol")]
-    Magic,
-    #[error("protocol version {0}, this node uses {VERSION}")]
-    Version(u32),
-    #[error("for node {0}")]
-    WrongReceiver(NodeId),
-    #[error("from {0}, which is this node")]
-    FromSelf(NodeId),
+    #[error("{0}")]
+    Invalid(String),
     #[error("from {0} of cluster {1}, and this node belongs to another one")]
     OtherCluster(NodeId, ClusterId),
-    #[error("a frame of {0} bytes, at most {MAX_FRAME_BYTES} are allowed")]
-    TooLong(usize),
     #[error("checksum mismatch")]
     Checksum,
     #[error("a message that {0}")]
@@ -63,11 +55,11 @@ pub(super) fn handshake(hello: Hello) -> Vec<u8> {
 pub(super) fn read_handshake(bytes: [u8; HANDSHAKE_BYTES]) -> Result<Hello, WireError> {
     let mut input = Bytes::copy_from_slice(&bytes);
     if u32::read(&mut input)? != MAGIC {
-        return Err(WireError::Magic);
+        return Err(WireError::Invalid("not a connection of this protocol".into()));
     }
     let version = u32::read(&mut input)?;
     if version != VERSION {
-        return Err(WireError::Version(version));
+        return Err(WireError::Invalid(format!("protocol version {version}, this node uses {VERSION}")));
     }
     if !ends_with_checksum(&bytes) {
         return Err(WireError::Checksum);
@@ -90,7 +82,8 @@ pub(super) fn read_frame_header(header: [u8; FRAME_HEADER_BYTES]) -> Result<(usi
     let word = |at: usize| u32::from_le_bytes(header[at..at + 4].try_into().expect("invariant: four bytes"));
     let length = word(0) as usize;
     if length > MAX_FRAME_BYTES {
-        return Err(WireError::TooLong(length));
+        let reason = format!("a frame of {length} bytes, at most {MAX_FRAME_BYTES} are allowed");
+        return Err(WireError::Invalid(reason));
     }
     Ok((length, word(4)))
 }
@@ -138,7 +131,7 @@ impl Codec for Append {
         let entries = Vec::<Entry>::read(input)?;
         let expected = (1..).map(|step| previous.index.0.checked_add(step));
         if !entries.iter().zip(expected).all(|(entry, index)| Some(entry.index.0) == index) {
-            return Err(DecodeError::NotContiguous);
+            return Err(DecodeError::Invalid("a gap between its entries"));
         }
         Ok(Self { previous, entries, commit })
     }

@@ -45,14 +45,15 @@ pub(super) fn load(folder: &Folder, id: NodeId) -> Result<Option<Snapshot>, WalE
     Ok(Some(snapshot))
 }
 
+type Header = (u64, u32, NodeId);
+
+codec!(Header: [magic, version, node] { (magic, version, node) });
 codec!(Snapshot { last, members, members_since, state });
 
-/// Writes magic, version, node and snapshot; then a checksum.
+/// Writes the header, the snapshot, and a checksum of both.
 fn write(folder: &Folder, id: NodeId, snapshot: &Snapshot) -> Result<PathBuf, WalError> {
     let mut out = Vec::with_capacity(snapshot.state.len() + 1024);
-    out.put_u64_le(MAGIC);
-    out.put_u32_le(VERSION);
-    id.put(&mut out);
+    (MAGIC, VERSION, id).put(&mut out);
     snapshot.put(&mut out);
     out.put_u32_le(crc32fast::hash(&out));
     let path = folder.path(&format!("{:020}{SUFFIX}", snapshot.last.index.0));
@@ -68,8 +69,7 @@ fn decode(path: &Path, id: NodeId, bytes: Bytes) -> Result<Snapshot, WalError> {
         return Err(damaged(&"the checksum does not match"));
     }
     let mut content = bytes.slice(..end);
-    let (magic, (version, owner)) =
-        <(u64, (u32, NodeId))>::read(&mut content).map_err(|error| damaged(&error))?;
+    let (magic, version, owner) = Header::read(&mut content).map_err(|error| damaged(&error))?;
     if magic != MAGIC {
         return Err(damaged(&"the file is not a snapshot"));
     }

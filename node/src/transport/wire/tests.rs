@@ -35,7 +35,8 @@ fn append_with_a_gap_is_rejected() {
         Append { previous: LogPosition::default(), entries: vec![entry(1), entry(3)], commit: Index(0) };
     let mut out = Vec::new();
     put_frame(&mut out, &Message { term: Term(1), body: Body::Append(append) });
-    assert!(matches!(read_whole_frame(&out), Err(WireError::Decode(DecodeError::NotContiguous))));
+    let error = read_whole_frame(&out).expect_err("a gap");
+    assert_eq!(error.to_string(), "a message that has a gap between its entries");
 }
 
 #[test]
@@ -50,6 +51,6 @@ fn handshake_round_trips_and_detects_damage() {
 
 #[test]
 fn too_long_frame_is_rejected_before_memory_is_reserved() {
-    let header = (u64::from(u32::MAX)).to_le_bytes();
-    assert!(matches!(read_frame_header(header), Err(WireError::TooLong(_))));
+    let error = read_frame_header(u64::from(u32::MAX).to_le_bytes()).expect_err("too long");
+    assert_eq!(error.to_string(), "a frame of 4294967295 bytes, at most 4194304 are allowed");
 }
