@@ -68,9 +68,8 @@ impl Options {
             )));
         }
         let (heartbeat_ms, election_ms) = (millis(self.heartbeat), millis(self.election));
-        if heartbeat_ms == 0
-            || election_ms < MIN_ELECTION_MS.max(heartbeat_ms.saturating_mul(MIN_HEARTBEATS_PER_ELECTION))
-        {
+        let shortest_ms = MIN_ELECTION_MS.max(heartbeat_ms.saturating_mul(MIN_HEARTBEATS_PER_ELECTION));
+        if heartbeat_ms == 0 || election_ms < shortest_ms {
             return Err(NodeError(format!(
                 "heartbeat of {heartbeat_ms} ms and election timeout of {election_ms} ms are incompatible; \
                  the election timeout must be at least three heartbeats, and {MIN_ELECTION_MS} ms"

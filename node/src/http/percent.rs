@@ -1,7 +1,9 @@
 //! Percent-encoding of bytes, for URLs and JSON strings.
 
+use std::borrow::Cow;
+
 use bytes::Bytes;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 
 use super::response::{Rejection, bad_request};
 
@@ -14,15 +16,11 @@ pub(super) fn encode(bytes: &[u8]) -> String {
 /// Decodes `%` and two hexadecimal digits to a byte and keeps all other characters. Rejects the request if a
 /// `%` is not followed by two digits; `what` names the text.
 pub(super) fn decode(what: &str, encoded: &str) -> Result<Bytes, Rejection> {
-    let digit = |byte: Option<u8>| match byte.and_then(|byte| char::from(byte).to_digit(16)) {
-        Some(digit) => Ok(digit as u8),
-        None => Err(bad_request(&format!("{what} is not percent-encoded"))),
-    };
-    let (mut decoded, mut bytes) = (Vec::with_capacity(encoded.len()), encoded.bytes());
-    while let Some(byte) = bytes.next() {
-        decoded.push(if byte == b'%' { digit(bytes.next())? << 4 | digit(bytes.next())? } else { byte });
+    let begins_with_digits = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    if !encoded.split('%').skip(1).all(begins_with_digits) {
+        return Err(bad_request(&format!("{what} is not percent-encoded")));
     }
-    Ok(decoded.into())
+    Ok(Cow::from(percent_decode_str(encoded)).into_owned().into())
 }
 
 #[cfg(test)]

@@ -68,7 +68,7 @@ pub(super) fn reply(reply: Reply) -> HttpResponse {
         Reply::NoAddress(id) => {
             error(400, "no-address", &format!("the address of {id} is unknown; give it in the request"))
         }
-        Reply::Value { found, revision } => value(found, revision),
+        Reply::Value { found, revision } => at_revision(value(found), revision),
         Reply::Report(report) => json_response(StatusCode::OK, &report),
         Reply::Compacted(Compacted { oldest }) => {
             let detail = "these changes are no longer available; read the data and watch from its revision";
@@ -101,9 +101,7 @@ fn core_response(response: raft::Response) -> HttpResponse {
 }
 
 pub(super) fn list(text: Bytes, revision: Revision) -> HttpResponse {
-    let mut response = with_body(StatusCode::OK, "application/json", text);
-    response.headers_mut().insert(STORE_REVISION, revision.0.into());
-    response
+    at_revision(with_body(StatusCode::OK, "application/json", text), revision)
 }
 
 const REVISION: HeaderName = HeaderName::from_static("x-revision");
@@ -111,11 +109,14 @@ const CREATED_REVISION: HeaderName = HeaderName::from_static("x-created-revision
 const VERSION: HeaderName = HeaderName::from_static("x-version");
 const STORE_REVISION: HeaderName = HeaderName::from_static("x-store-revision");
 
-fn value(found: Option<Stored>, revision: Revision) -> HttpResponse {
+fn at_revision(mut response: HttpResponse, revision: Revision) -> HttpResponse {
+    response.headers_mut().insert(STORE_REVISION, revision.0.into());
+    response
+}
+
+fn value(found: Option<Stored>) -> HttpResponse {
     let Some(Stored { value, created, modified, version, .. }) = found else {
-        let mut absent = error(404, "absent", "");
-        absent.headers_mut().insert(STORE_REVISION, revision.0.into());
-        return absent;
+        return error(404, "absent", "");
     };
     let mut found = match value {
         Value::Raw(bytes) => with_body(StatusCode::OK, "application/octet-stream", bytes),
@@ -125,7 +126,6 @@ fn value(found: Option<Stored>, revision: Revision) -> HttpResponse {
     headers.insert(REVISION, modified.0.into());
     headers.insert(CREATED_REVISION, created.0.into());
     headers.insert(VERSION, version.into());
-    headers.insert(STORE_REVISION, revision.0.into());
     found
 }
 

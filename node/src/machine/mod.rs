@@ -194,10 +194,8 @@ impl Machine {
 
 fn proposal_in(entry: &Entry) -> Option<Proposal> {
     let Payload::Command(command) = &entry.payload else { return None };
-    Some(
-        Proposal::decode(command.clone())
-            .expect("invariant: committed commands were encoded by this version"),
-    )
+    let proposal = Proposal::decode(command.clone());
+    Some(proposal.expect("invariant: committed commands were encoded by this version"))
 }
 
 /// Adds an entry to the digest of all entries, in one pass over its bytes.

@@ -66,9 +66,7 @@ impl Core {
 
     /// Handles the report of a damaged follower whose log matches up to `matched`.
     pub(super) fn on_damaged(&mut self, from: NodeId, nonce: Nonce, matched: Option<Index>) {
-        let Role::Leader(leadership) = &mut self.role else {
-            return;
-        };
+        let Role::Leader(leadership) = &mut self.role else { return };
         let Some(progress) = leadership.progress.get_mut(&from) else {
             return;
         };

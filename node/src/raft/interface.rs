@@ -199,7 +199,8 @@ pub struct Effects {
     pub responses: Vec<(RequestId, Response)>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, derive_more::Display)]
+#[display(rename_all = "kebab-case")]
 pub enum RoleName {
     Follower,
     PreCandidate,

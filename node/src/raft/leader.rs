@@ -30,14 +30,8 @@ pub(super) struct Leadership {
     last_heartbeat: Millis,
     /// Pending proposals by the position of their entry. The term is part of the key because another leader
     /// may have replaced the entry at the same index.
-    proposals: BTreeMap<LogPosition, Proposal>,
+    proposals: BTreeMap<LogPosition, RequestId>,
     proposal_bytes: usize,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-struct Proposal {
-    request: RequestId,
-    size_bytes: usize,
 }
 
 impl Leadership {
@@ -89,13 +83,13 @@ impl Core {
 
     /// Answers all pending requests of a leader that stepped down.
     pub(super) fn fail_pending_requests(&mut self, leadership: Leadership) {
-        for (_position, proposal) in leadership.proposals {
+        for (_position, request) in leadership.proposals {
             #[cfg(feature = "mutants")]
             if mutant!(self.config, B7) {
-                self.orphans.insert(_position.index, proposal.request);
+                self.orphans.insert(_position.index, request);
                 continue;
             }
-            self.outbox.respond(proposal.request, Response::UnknownOutcome);
+            self.outbox.respond(request, Response::UnknownOutcome);
         }
         for request in leadership.reads.into_requests() {
             self.outbox.respond(request, Response::NoQuorum);
@@ -126,7 +120,7 @@ impl Core {
             return self.outbox.respond(request, Response::Appended(position.index));
         }
         leadership.proposal_bytes += size_bytes;
-        leadership.proposals.insert(position, Proposal { request, size_bytes });
+        leadership.proposals.insert(position, request);
     }
 
     /// The request that proposed this entry.
@@ -135,12 +129,10 @@ impl Core {
         if let Some(request) = self.orphans.remove(&entry.index) {
             return Some(request);
         }
-        let Role::Leader(leadership) = &mut self.role else {
-            return None;
-        };
-        let proposal = leadership.proposals.remove(&entry.position())?;
-        leadership.proposal_bytes -= proposal.size_bytes;
-        Some(proposal.request)
+        let Role::Leader(leadership) = &mut self.role else { return None };
+        let request = leadership.proposals.remove(&entry.position())?;
+        leadership.proposal_bytes -= entry.payload.size_bytes();
+        Some(request)
     }
 
     /// Handles a leader's tick: steps down without a quorum (check-quorum, thesis section 6.2) or if its disk
@@ -149,9 +141,7 @@ impl Core {
     /// The check-quorum timeout is the maximum election timeout, so that a short delay does not depose a leader that
     /// its followers still accept. Reads do not depend on it: each has its own round.
     pub(super) fn tick_leader(&mut self) {
-        let Role::Leader(leadership) = &mut self.role else {
-            return;
-        };
+        let Role::Leader(leadership) = &mut self.role else { return };
         let (me, now, quorum_timeout) = (self.config.id, self.now, Millis(2 * self.config.election.0));
         let alive =
             |id: NodeId| id == me || now.since(leadership.progress[&id].last_contact) < quorum_timeout;
@@ -176,9 +166,7 @@ impl Core {
 
     /// Sends a heartbeat with the latest read round to every follower.
     pub(super) fn send_heartbeats(&mut self) {
-        let Role::Leader(leadership) = &self.role else {
-            return;
-        };
+        let Role::Leader(leadership) = &self.role else { return };
         let (term, round) = (self.hard_state.term, leadership.reads.latest);
         for (&peer, progress) in &leadership.progress {
             let body = Body::Heartbeat { commit: self.commit.min(progress.matched), round };
@@ -245,9 +233,7 @@ impl Core {
     /// Commits the entries that a majority has stored, provided that the last one is of the current term: an
     /// older entry can be on a majority and still be replaced (Raft, section 5.4.2, figure 8).
     pub(super) fn advance_commit(&mut self) {
-        let Role::Leader(leadership) = &self.role else {
-            return;
-        };
+        let Role::Leader(leadership) = &self.role else { return };
         let is_mutant = mutant!(self.config, B14);
         let needed = |voters: usize| if is_mutant { (voters / 2).max(1) } else { majority(voters) };
         let members = self.log.members();

@@ -41,9 +41,7 @@ impl Core {
 
     /// Sends `TimeoutNow` to the target once it has the whole log.
     pub(super) fn send_timeout_now_if_ready(&mut self) {
-        let Role::Leader(leadership) = &mut self.role else {
-            return;
-        };
+        let Role::Leader(leadership) = &mut self.role else { return };
         let Some(transfer) = leadership.leader_transfer.as_mut().filter(|transfer| !transfer.sent) else {
             return;
         };

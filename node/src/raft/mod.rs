@@ -345,7 +345,6 @@ impl Core {
             self.outbox.effects.committed.push(Committed { entry, request });
             // The core applies entries in the step that commits them. This mutant applies one entry per step,
             // so that reads can overtake.
-            #[cfg(feature = "mutants")]
             if mutant!(self.config, C5) {
                 break;
             }

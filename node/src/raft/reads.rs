@@ -95,9 +95,7 @@ impl Core {
     /// Answers the waiting reads if the lease is valid, else sends a heartbeat round for them. Runs after
     /// `apply`.
     pub(super) fn open_read_round(&mut self) {
-        let Role::Leader(leadership) = &mut self.role else {
-            return;
-        };
+        let Role::Leader(leadership) = &mut self.role else { return };
         let reads = &mut leadership.reads;
         let current = self.log.term_at(self.commit) == Some(self.hard_state.term) || mutant!(self.config, C3);
         if reads.waiting.is_empty() || !current {
@@ -120,9 +118,7 @@ impl Core {
 
     /// Answers the reads of confirmed rounds. Runs after `apply`, so that their index is applied.
     pub(super) fn respond_to_reads(&mut self) {
-        let Role::Leader(leadership) = &mut self.role else {
-            return;
-        };
+        let Role::Leader(leadership) = &mut self.role else { return };
         if leadership.reads.sent.is_empty() {
             return;
         }

@@ -91,14 +91,11 @@ impl NodeId {
 
     /// Reads the stored form; `None` if the bytes are not a valid name.
     pub fn from_bytes(bytes: [u8; NODE_ID_BYTES]) -> Option<Self> {
-        let length = bytes.iter().position(|&byte| byte == 0).unwrap_or(NODE_ID_BYTES);
-        let id = Self::new(std::str::from_utf8(&bytes[..length]).ok()?)?;
-        (id.0 == bytes).then_some(id)
+        Self::new(std::str::from_utf8(&bytes).ok()?.trim_end_matches('\0'))
     }
 
     pub fn as_str(&self) -> &str {
-        let length = self.0.iter().position(|&byte| byte == 0).unwrap_or(NODE_ID_BYTES);
-        std::str::from_utf8(&self.0[..length]).expect("invariant: a node id is ASCII")
+        std::str::from_utf8(&self.0).expect("invariant: a node id is ASCII").trim_end_matches('\0')
     }
 }
 

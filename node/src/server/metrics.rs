@@ -6,8 +6,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use super::driver::Driver;
-use super::reports::name_of;
+
 use super::request::HttpLoad;
+use crate::raft::RoleName;
 
 /// The HTTP statuses of this server; any other is counted as 500.
 const STATUSES: [u16; 14] = [200, 400, 404, 405, 408, 409, 410, 413, 414, 421, 429, 431, 503, 500];
@@ -71,8 +72,8 @@ fn protocol(page: &mut Page, driver: &Driver) {
     let (status, members, counters) = (driver.core.status(), driver.core.log().members(), driver.counters);
     page.metric("raft_term", "The current term.", status.term.0);
     page.family("raft_role", "gauge", "1 for the role of this node.");
-    for role in ["follower", "pre-candidate", "candidate", "leader"] {
-        page.labelled("role", role, u8::from(role == name_of(status.role)));
+    for role in [RoleName::Follower, RoleName::PreCandidate, RoleName::Candidate, RoleName::Leader] {
+        page.labelled("role", role, u8::from(role == status.role));
     }
     page.metric("raft_has_leader", "Whether this node knows a leader.", u8::from(status.leader.is_some()));
     let help = "Changes of the known leader, including to none.";

@@ -30,7 +30,7 @@ pub(crate) use self::threads::{SnapshotResult, SnapshotTask};
 use crate::NodeError;
 use crate::http;
 use crate::options::Options;
-use crate::transport::Incoming;
+use crate::transport;
 
 /// The capacity of the queue of client requests; further ones are rejected as overload.
 const REQUEST_QUEUE: usize = 16_384;
@@ -91,7 +91,7 @@ pub async fn serve(
     let mut inbox = Inbox { requests: requests_in, messages: messages_in };
     let mut driver = Driver::open(&options, &listeners)?;
     let (log, mut peers, mut clients) = (driver.log, JoinSet::new(), JoinSet::new());
-    peers.spawn(Incoming::new(driver.peers.identity.clone(), messages).run(listeners.peer));
+    peers.spawn(transport::receive(listeners.peer, driver.peers.identity.clone(), messages));
     let (stopping, is_stopping) = watch::channel(false);
     let service = http::Service::new(requests, driver.metrics.clone(), log, http::Limits::of_this_process());
     clients.spawn(http::serve(listeners.client, service, is_stopping));

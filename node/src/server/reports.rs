@@ -4,7 +4,7 @@ use serde_json::{Value as Json, json};
 
 use super::driver::Driver;
 use crate::codec::Codec;
-use crate::raft::{Entry, Index, NodeId, Payload, RoleName};
+use crate::raft::{Entry, Index, NodeId, Payload};
 
 /// The maximum number of entries in one log report.
 const MAX_LOG_ENTRIES: u64 = 1_000;
@@ -18,7 +18,7 @@ impl Driver {
         json!({
             "id": config.id.as_str(),
             "cluster": self.peers.identity.cluster_id().map(|cluster| cluster.to_string()),
-            "role": name_of(status.role),
+            "role": status.role.to_string(),
             "term": status.term.0,
             "leader": status.leader.map(|leader| leader.to_string()),
             "commit": status.commit.0,
@@ -103,16 +103,6 @@ fn report(entry: &Entry) -> Json {
         "size_bytes": entry.payload.size_bytes(),
         "checksum": format!("{:08x}", crc32fast::hash(&entry.encode())),
     })
-}
-
-/// The name of a role in reports and metrics.
-pub(super) fn name_of(role: RoleName) -> &'static str {
-    match role {
-        RoleName::Follower => "follower",
-        RoleName::PreCandidate => "pre-candidate",
-        RoleName::Candidate => "candidate",
-        RoleName::Leader => "leader",
-    }
 }
 
 pub(super) fn names<'a>(ids: impl IntoIterator<Item = &'a NodeId>) -> Json {

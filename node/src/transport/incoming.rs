@@ -29,8 +29,28 @@ const MAX_HANDSHAKES: usize = 64;
 const MAX_FOREIGN_PEERS: usize = 64;
 const READ_BUFFER_BYTES: usize = 64 << 10;
 
-/// Accepts peers. Dropping it closes their connections.
-pub(crate) struct Incoming {
+/// Accepts peers, and forwards the messages of all other nodes of the same cluster to `messages`. Whether the
+/// sender is a member is up to the protocol core. Dropping the future closes the connections.
+pub(crate) async fn receive(listener: TcpListener, identity: Identity, messages: mpsc::Sender<Input>) {
+    let mut incoming = Incoming {
+        identity,
+        messages,
+        log_throttle: Throttle::default(),
+        foreign_peers: Vec::new(),
+        handshakes: JoinSet::new(),
+        readers: JoinSet::new(),
+        current: BTreeMap::new(),
+    };
+    loop {
+        tokio::select! {
+            accepted = listener.accept() => incoming.accepted(accepted.map(|(stream, _)| stream)).await,
+            Some(Ok(result)) = incoming.handshakes.join_next() => incoming.finish_handshake(result),
+            Some(Ok(Err(reason))) = incoming.readers.join_next() => incoming.log_error(&reason),
+        }
+    }
+}
+
+struct Incoming {
     identity: Identity,
     messages: mpsc::Sender<Input>,
     log_throttle: Throttle,
@@ -41,31 +61,6 @@ pub(crate) struct Incoming {
 }
 
 impl Incoming {
-    /// Forwards the messages of all other nodes of the same cluster to `messages`. Whether the sender is a
-    /// member is up to the protocol core.
-    pub(crate) fn new(identity: Identity, messages: mpsc::Sender<Input>) -> Self {
-        Self {
-            identity,
-            messages,
-            log_throttle: Throttle::default(),
-            foreign_peers: Vec::new(),
-            handshakes: JoinSet::new(),
-            readers: JoinSet::new(),
-            current: BTreeMap::new(),
-        }
-    }
-
-    /// Accepts connections until the future is dropped.
-    pub(crate) async fn run(mut self, listener: TcpListener) {
-        loop {
-            tokio::select! {
-                accepted = listener.accept() => self.accepted(accepted.map(|(stream, _)| stream)).await,
-                Some(Ok(result)) = self.handshakes.join_next() => self.finish_handshake(result),
-                Some(Ok(Err(reason))) = self.readers.join_next() => self.log_error(&reason),
-            }
-        }
-    }
-
     async fn accepted(&mut self, accepted: io::Result<TcpStream>) {
         match accepted {
             Ok(stream) if self.handshakes.len() < MAX_HANDSHAKES => {

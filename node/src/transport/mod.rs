@@ -21,7 +21,7 @@ mod outgoing;
 mod tests;
 mod wire;
 
-pub(crate) use self::incoming::Incoming;
+pub(crate) use self::incoming::receive;
 pub(crate) use self::outgoing::Peers;
 #[cfg(test)]
 pub(crate) use self::wire::put_frame;

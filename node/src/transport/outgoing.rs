@@ -37,11 +37,10 @@ impl Peers {
     /// Connects to the `known` peers of the options, and to the other members of the recovered log: an
     /// address in the options is newer. Those may differ from node to node, for example if they are proxies.
     pub(crate) fn new(identity: Identity, known: Vec<(NodeId, SocketAddr)>, members: &Membership) -> Self {
-        let logged_addresses = members.addresses.clone();
         let mut peers = Self {
             identity,
             senders: BTreeMap::new(),
-            logged_addresses,
+            logged_addresses: members.addresses.clone(),
             unknown: BTreeSet::new(),
             tasks: JoinSet::new(),
         };
@@ -76,9 +75,8 @@ impl Peers {
             let _ = peer.try_send(message);
         } else if self.unknown.insert(to) {
             let next_step = "if this node does not catch up, start it with that peer in --cluster";
-            self.identity
-                .log()
-                .warn("peer-without-address", json!({ "peer": to.as_str(), "next_step": next_step }));
+            let fields = json!({ "peer": to.as_str(), "next_step": next_step });
+            self.identity.log().warn("peer-without-address", fields);
         }
     }
 

@@ -55,9 +55,9 @@ async fn rest_of(mut stream: TcpStream) -> Vec<u8> {
 }
 
 /// Starts the receiving side of `n1`.
-async fn receive(identity: Identity) -> (SocketAddr, mpsc::Receiver<Input>) {
+async fn start_receiver(identity: Identity) -> (SocketAddr, mpsc::Receiver<Input>) {
     let ((listener, address), (messages, received)) = (listen().await, mpsc::channel(8));
-    tokio::spawn(Incoming::new(identity, messages).run(listener));
+    tokio::spawn(receive(listener, identity, messages));
     (address, received)
 }
 
@@ -87,7 +87,7 @@ async fn accept(listener: &TcpListener) -> TcpStream {
 #[tokio::test]
 async fn newer_connection_replaces_only_that_of_the_same_peer() {
     let directory = TempDir::new().expect("a directory");
-    let (address, mut received) = receive(identity(&directory)).await;
+    let (address, mut received) = start_receiver(identity(&directory)).await;
     let older = connect(address, "n2", "n1", &frame(1)).await;
     assert_eq!(next(&mut received).await, (id("n2"), 1));
     let mut other = connect(address, "n3", "n1", &frame(2)).await;
@@ -102,7 +102,7 @@ async fn newer_connection_replaces_only_that_of_the_same_peer() {
 #[tokio::test]
 async fn new_node_stores_the_cluster_id_of_the_first_handshake_that_is_meant_for_it() {
     let directory = TempDir::new().expect("a directory");
-    let (address, mut received) = receive(identity(&directory)).await;
+    let (address, mut received) = start_receiver(identity(&directory)).await;
     for (from, to) in [("n2", "n3"), ("n1", "n1")] {
         rest_of(connect(address, from, to, &frame(1)).await).await;
         assert_eq!(identity(&directory).cluster_id(), None, "from {from} to {to}");
@@ -115,7 +115,7 @@ async fn new_node_stores_the_cluster_id_of_the_first_handshake_that_is_meant_for
 #[tokio::test]
 async fn damaged_frame_ends_the_connection() {
     let directory = TempDir::new().expect("a directory");
-    let (address, mut received) = receive(identity(&directory)).await;
+    let (address, mut received) = start_receiver(identity(&directory)).await;
     let mut damaged = frame(2);
     damaged[wire::FRAME_HEADER_BYTES] ^= 1;
     rest_of(connect(address, "n2", "n1", &[frame(1), damaged, frame(3)].concat()).await).await;

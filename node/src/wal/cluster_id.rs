@@ -35,10 +35,8 @@ pub(crate) fn load(folder: &Folder) -> Result<Option<(ClusterId, BTreeSet<NodeId
     let Some(path) = folder.ending_with(FILE)?.pop() else {
         return Ok(None);
     };
-    match std::str::from_utf8(&folder.read(&path)?).ok().and_then(parse) {
-        Some(known) => Ok(Some(known)),
-        None => Err(corrupt(&path, 0, "the file has no valid cluster id")),
-    }
+    let known = std::str::from_utf8(&folder.read(&path)?).ok().and_then(parse);
+    known.map(Some).ok_or_else(|| corrupt(&path, 0, "the file has no valid cluster id"))
 }
 
 fn parse(stored: &str) -> Option<(ClusterId, BTreeSet<NodeId>)> {

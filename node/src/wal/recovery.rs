@@ -139,7 +139,6 @@ impl Replay {
         if entry.index <= self.base.index {
             return Ok(());
         }
-        #[cfg(feature = "mutants")]
         if mutant!(self, G7)
             && let Some(stored) = self.recovered.entries.iter_mut().find(|stored| stored.index == entry.index)
         {
