@@ -34,7 +34,7 @@ impl EventLog {
 
     fn line(&self, level: &str, event: &str, fields: Value) {
         let ts_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
-        let mut line = json!({ "ts_ms": ts_ms, "node": self.0.as_str(), "level": level, "event": event });
+        let mut line = json!({ "ts_ms": ts_ms, "node": self.0, "level": level, "event": event });
         fields.as_object().into_iter().flatten().for_each(|(name, value)| line[name] = value.clone());
         let text = format!("{line}\n");
         // A closed standard error must not stop the node.

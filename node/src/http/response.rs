@@ -235,11 +235,10 @@ fn change_rejected(error: ChangeError) -> HttpResponse {
 }
 
 fn not_leader(leader: Option<NodeId>) -> HttpResponse {
-    let name = leader.map(|leader| leader.to_string());
-    let body = json!({ "error": "not-leader", "leader": name, "leader_client": null });
+    let body = json!({ "error": "not-leader", "leader": leader, "leader_client": null });
     let mut response = json_response(StatusCode::MISDIRECTED_REQUEST, &body);
-    if let Some(name) = name {
-        let value = HeaderValue::from_str(&name).expect("invariant: node ids are printable ASCII");
+    if let Some(leader) = leader {
+        let value = HeaderValue::from_str(leader.as_str()).expect("invariant: node ids are printable ASCII");
         response.headers_mut().insert("x-raft-leader", value);
     }
     response

@@ -3,6 +3,7 @@
 //! Every number has its own type, so that an index cannot be passed as a term.
 
 use bytes::Bytes;
+use serde::{Serialize, Serializer};
 
 use super::membership::Membership;
 
@@ -96,6 +97,12 @@ impl NodeId {
 
     pub fn as_str(&self) -> &str {
         std::str::from_utf8(&self.0).expect("invariant: a node id is ASCII").trim_end_matches('\0')
+    }
+}
+
+impl Serialize for NodeId {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.as_str())
     }
 }
 

@@ -314,7 +314,7 @@ impl Driver {
         if vote != self.reported_vote {
             self.reported_vote = vote;
             if let Some(candidate) = vote.vote {
-                self.log.info("voted", json!({ "term": vote.term.0, "for": candidate.as_str() }));
+                self.log.info("voted", json!({ "term": vote.term.0, "for": candidate }));
             }
         }
         if self.reported.damaged && !status.damaged {
@@ -339,8 +339,8 @@ impl Driver {
             (_, _, Some(_)) => "following",
             (_, _, None) => "leaderless",
         };
-        let leader = status.leader.map(|leader| leader.to_string());
-        self.log.info(event, json!({ "term": status.term.0, "leader": leader, "commit": status.commit.0 }));
+        let fields = json!({ "term": status.term.0, "leader": status.leader, "commit": status.commit.0 });
+        self.log.info(event, fields);
         self.reported = status;
     }
 }

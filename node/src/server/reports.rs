@@ -4,7 +4,7 @@ use serde_json::{Value as Json, json};
 
 use super::driver::Driver;
 use crate::codec::Codec;
-use crate::raft::{Entry, Index, NodeId, Payload};
+use crate::raft::{Entry, Index, Payload};
 
 /// The maximum number of entries in one log report.
 const MAX_LOG_ENTRIES: u64 = 1_000;
@@ -15,12 +15,13 @@ impl Driver {
     /// The body of `GET /status`. Nodes with equal `applied` must have equal `applied_digest`.
     pub(super) fn status_report(&self) -> Json {
         let (status, config) = (self.core.status(), self.core.config());
+        let peers = self.core.log().members().members().into_iter().filter(|id| *id != config.id);
         json!({
-            "id": config.id.as_str(),
+            "id": config.id,
             "cluster": self.peers.identity.cluster_id().map(|cluster| cluster.to_string()),
             "role": status.role.to_string(),
             "term": status.term.0,
-            "leader": status.leader.map(|leader| leader.to_string()),
+            "leader": status.leader,
             "commit": status.commit.0,
             "applied": status.applied.0,
             "applied_digest": self.machine.digest(),
@@ -29,7 +30,7 @@ impl Driver {
             // The last compacted index.
             "snapshot_index": status.base.index.0,
             "damaged": status.damaged,
-            "peers": names(self.core.log().members().members().iter().filter(|id| **id != config.id)),
+            "peers": peers.collect::<Vec<_>>(),
             "version": env!("CARGO_PKG_VERSION"),
             "mutant": config.mutant.map(|mutant| format!("{mutant:?}")),
         })
@@ -38,15 +39,14 @@ impl Driver {
     /// The body of `GET /members`.
     pub(super) fn members_report(&self) -> Json {
         let (log, commit) = (self.core.log(), self.core.status().commit);
-        let (members, mut addresses) = (log.members(), json!({}));
-        members.addresses.iter().for_each(|(id, address)| addresses[id.as_str()] = json!(address));
+        let members = log.members();
         json!({
-            "voters": names(&members.voters),
+            "voters": members.voters,
             // The old voters in a joint configuration, else empty.
-            "outgoing": names(&members.outgoing),
-            "learners": names(&members.learners),
+            "outgoing": members.outgoing,
+            "learners": members.learners,
             // Only of members that were added at run time.
-            "addresses": addresses,
+            "addresses": members.addresses,
             // The entry that set these members; 0 for the founders.
             "index": log.members_since().0,
             "committed": log.members_since() <= commit,
@@ -103,8 +103,4 @@ fn report(entry: &Entry) -> Json {
         "size_bytes": entry.payload.size_bytes(),
         "checksum": format!("{:08x}", crc32fast::hash(&entry.encode())),
     })
-}
-
-pub(super) fn names<'a>(ids: impl IntoIterator<Item = &'a NodeId>) -> Json {
-    ids.into_iter().map(NodeId::as_str).collect()
 }

@@ -30,7 +30,6 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::reports::names;
 use crate::codec::Codec;
 use crate::raft::{
     AppendReply, Body, Core, Counted, Effects, Entry, HardState, Index, Input, LogPosition, Message, NodeId,
@@ -107,7 +106,7 @@ impl Trace {
         if status.role == RoleName::Leader
             && (self.status.role, self.status.term) != (status.role, status.term)
         {
-            let votes = names(self.votes.keys().filter(|id| self.votes[id] == status.term));
+            let votes = json!(Vec::from_iter(self.votes.keys().filter(|id| self.votes[id] == status.term)));
             self.line(&format!(r#""elected","term":{},"votes":{votes}"#, status.term.0));
             self.line(&format!(r#""lead","term":{}"#, status.term.0));
         }
@@ -132,7 +131,7 @@ impl Trace {
         for ReadBasis { round, index, .. } in &effects.reads {
             let Some(round) = round else { continue };
             let current = self.rounds.iter().filter(|(_, (of, _))| *of == term);
-            let answered = pairs(current.map(|(id, (_, round))| (*id, round.0)));
+            let answered: Value = current.map(|(id, (_, round))| json!([id, round.0])).collect();
             self.line(&format!(
                 r#""read","term":{},"index":{},"round":{},"answered":{answered}"#,
                 term.0, index.0, round.0
@@ -141,7 +140,7 @@ impl Trace {
     }
 
     fn counted(&mut self, Counted { term, index, stored }: &Counted) {
-        let stored = pairs(stored.iter().map(|(id, index)| (*id, index.0)));
+        let stored: Value = stored.iter().map(|(id, index)| json!([id, index.0])).collect();
         let position = format!(r#""term":{},"index":{}"#, term.0, index.0);
         self.line(&format!(r#""counted",{position},"stored":{stored}"#));
         self.line(&format!(r#""commit",{position}"#));
@@ -158,7 +157,7 @@ impl Trace {
         let all = at_base.map(|(since, members)| (since.0, members)).chain(later);
         // A new member does not know them yet.
         for (since, members) in all.filter(|(_, members)| !members.voters.is_empty()) {
-            let (voters, outgoing) = (names(members.voters.iter()), names(members.outgoing.iter()));
+            let (voters, outgoing) = (json!(members.voters), json!(members.outgoing));
             self.line(&format!(r#""members","since":{since},"voters":{voters},"outgoing":{outgoing}"#));
         }
     }
@@ -195,12 +194,8 @@ impl Trace {
     }
 }
 
-fn pairs(nodes: impl Iterator<Item = (NodeId, u64)>) -> Value {
-    nodes.map(|(id, number)| json!([id.to_string(), number])).collect()
-}
-
 fn term_and_vote(HardState { term, vote }: HardState) -> String {
-    format!(r#""term":{},"vote":{}"#, term.0, json!(vote.as_ref().map(NodeId::as_str)))
+    format!(r#""term":{},"vote":{}"#, term.0, json!(vote))
 }
 
 fn position(position: LogPosition) -> String {

@@ -75,8 +75,7 @@ impl Peers {
             let _ = peer.try_send(message);
         } else if self.unknown.insert(to) {
             let next_step = "if this node does not catch up, start it with that peer in --cluster";
-            let fields = json!({ "peer": to.as_str(), "next_step": next_step });
-            self.identity.log().warn("peer-without-address", fields);
+            self.identity.log().warn("peer-without-address", json!({ "peer": to, "next_step": next_step }));
         }
     }
 
@@ -167,7 +166,7 @@ impl Peer {
     /// Logs a peer of another cluster once, although it rejects every connection.
     fn log_rejection(&mut self, cluster: ClusterId) {
         if self.other_cluster.replace(cluster) != Some(cluster) {
-            let (peer, own) = (self.peer.as_str(), self.identity.cluster_id().map(|own| own.to_string()));
+            let (peer, own) = (self.peer, self.identity.cluster_id().map(|own| own.to_string()));
             let detail = "one of the two has the data directory, or the addresses, of another cluster";
             let fields = json!({ "peer": peer, "of": cluster.to_string(), "cluster": own, "detail": detail });
             self.identity.log().warn("refused-by-another-cluster", fields);
@@ -179,7 +178,7 @@ impl Peer {
         if (self.other_cluster.is_none() || since.elapsed() >= STALL_LIMIT) && self.log_throttle.allows() {
             self.other_cluster = None;
             let after_ms = since.elapsed().as_millis() as u64;
-            let fields = json!({ "peer": self.peer.as_str(), "after_ms": after_ms, "reason": reason });
+            let fields = json!({ "peer": self.peer, "after_ms": after_ms, "reason": reason });
             self.identity.log().info("peer-disconnected", fields);
         }
     }
