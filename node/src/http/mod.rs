@@ -4,12 +4,11 @@
 //! they read. Requests are neither forwarded to the leader nor retried: a client must know which node executed
 //! them.
 //!
-//! Start reading at `route`, then `service` and `response`.
+//! Start reading at `parse`, then `service` and `response`.
 
-mod bodies;
+mod parse;
 mod percent;
 mod response;
-mod route;
 mod service;
 #[cfg(test)]
 mod tests;

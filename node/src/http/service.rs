@@ -15,9 +15,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit, TryAcquireEr
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
+use super::parse::{self, Route};
 use super::response::{self, HttpResponse, Rejection, SizeLimit, bad_request, error};
-use super::route::{self, Route};
-use super::{bodies, percent, watch};
+use super::{percent, watch};
 use crate::events::{EventLog, Throttle};
 use crate::machine::{Action, Command, Listing, Revision};
 use crate::raft::Response;
@@ -133,7 +133,7 @@ impl Service {
     }
 
     async fn handle(&self, request: HttpRequest<Incoming>) -> Result<HttpResponse, Rejection> {
-        let route = route::route(request.method(), request.uri())?;
+        let route = parse::route(request.method(), request.uri())?;
         let body = request.into_body();
         let is_limited = matches!(route, Route::Operation(_) | Route::Put(..) | Route::Transact(_));
         let _slot = is_limited.then(|| self.requests.try_acquire()).transpose().map_err(overloaded)?;
@@ -146,11 +146,11 @@ impl Service {
             }
             Route::Metrics => return Ok(self.metrics().await),
             Route::Report(operation) | Route::Operation(operation) => (operation, None),
-            Route::Change => (bodies::change(&self.body(body, &SizeLimit::CONTROL).await?.0)?, None),
-            Route::Transfer => (bodies::transfer(&self.body(body, &SizeLimit::CONTROL).await?.0)?, None),
+            Route::Change => (parse::change(&self.body(body, &SizeLimit::CONTROL).await?.0)?, None),
+            Route::Transfer => (parse::transfer(&self.body(body, &SizeLimit::CONTROL).await?.0)?, None),
             Route::Transact(in_session) => {
                 let (body, permit) = self.body(body, &SizeLimit::TRANSACTION).await?;
-                (write(in_session, Command::Transaction(bodies::transaction(&body)?)), permit)
+                (write(in_session, Command::Transaction(parse::transaction(&body)?)), permit)
             }
             Route::Put(key, expected, in_session) => {
                 let (value, permit) = self.body(body, &SizeLimit::VALUE).await?;

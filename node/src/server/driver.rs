@@ -19,10 +19,9 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 
 use super::Listeners;
-use super::client_requests::Waiting;
 use super::clock::{Clock, LogTime};
 use super::metrics::{Counters, Metrics};
-use super::request::{Operation, Reply, Request, Watch};
+use super::requests::{Operation, Reply, Request, Waiting, Watch};
 use super::threads::{self, SnapshotResult, SnapshotTask, Worker};
 use super::trace::Trace;
 use crate::NodeError;

@@ -6,8 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use super::driver::Driver;
-
-use super::request::HttpLoad;
+use super::requests::HttpLoad;
 use crate::raft::RoleName;
 
 /// The HTTP statuses of this server; any other is counted as 500.

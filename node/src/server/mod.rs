@@ -4,12 +4,11 @@
 //! parse and forward messages. Everything runs on one thread, except for the write-ahead log and snapshots:
 //! the nodes of a test cluster share few cores, and more threads would add context switches.
 
-mod client_requests;
 mod clock;
 mod driver;
 pub(crate) mod metrics;
 mod reports;
-mod request;
+mod requests;
 mod threads;
 mod trace;
 
@@ -24,7 +23,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use self::driver::{Driver, Inbox};
-pub(crate) use self::request::{HttpLoad, Operation, Reply, Request, Watch};
+pub(crate) use self::requests::{HttpLoad, Operation, Reply, Request, Watch};
 #[cfg(test)]
 pub(crate) use self::threads::{SnapshotResult, SnapshotTask};
 use crate::NodeError;

@@ -3,8 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::error::{WalError, corrupt};
-use super::folder::Folder;
+use super::folder::{Folder, WalError, corrupt};
 use crate::hash::{FNV_OFFSET_BASIS, fnv1a};
 use crate::raft::NodeId;
 

@@ -5,8 +5,7 @@
 //! whichever of the old files a crash leaves in place. The damaged files are kept as long as the mark, in
 //! case a majority is damaged and an operator has to restore data from them.
 
-use super::error::WalError;
-use super::folder::{Folder, name_of, with_suffix};
+use super::folder::{Folder, WalError, name_of, with_suffix};
 use super::{segment, snapshot_file};
 
 /// The file that marks a damaged directory. It contains the reason, for the operator.

@@ -28,7 +28,6 @@
 pub(crate) mod cluster_id;
 mod damage_mark;
 pub(crate) mod disk;
-mod error;
 mod folder;
 mod frame;
 mod recovery;
@@ -40,14 +39,12 @@ use std::sync::mpsc::{Receiver, channel};
 
 pub(crate) use self::cluster_id::ClusterId;
 pub(crate) use self::disk::RealDisk;
-pub(crate) use self::error::WalError;
-pub(crate) use self::folder::Folder;
+pub(crate) use self::folder::{Folder, WalError};
 pub(crate) use self::recovery::Recovered;
 pub(crate) use self::segment::SegmentSizes;
 
 use self::disk::{IsFinished, Lock};
-use self::error::corrupt;
-use self::folder::File;
+use self::folder::{File, corrupt};
 use self::frame::FRAME_HEADER_BYTES;
 use self::recovery::Replay;
 use self::segment::{Segment, create_blank};

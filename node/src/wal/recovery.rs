@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use super::error::{WalError, corrupt};
+use super::folder::{WalError, corrupt};
 use super::frame::{self, FRAME_HEADER_BYTES, Record};
 use super::segment::{HEADER_BYTES, Segment};
 use crate::codec::Codec;

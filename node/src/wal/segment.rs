@@ -11,8 +11,7 @@ use std::path::{Path, PathBuf};
 use bytes::{Buf, BufMut};
 
 use super::WalConfig;
-use super::error::{WalError, check_origin, corrupt};
-use super::folder::{File, Folder, name_of};
+use super::folder::{File, Folder, WalError, check_origin, corrupt, name_of};
 use super::frame::FRAME_HEADER_BYTES;
 use crate::codec::{Codec, ends_with_checksum};
 use crate::mutant::mutant;

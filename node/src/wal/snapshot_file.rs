@@ -8,8 +8,7 @@ use std::path::{Path, PathBuf};
 use bytes::{BufMut, Bytes};
 
 use super::WalConfig;
-use super::error::{WalError, check_origin, corrupt};
-use super::folder::{Folder, TEMPORARY_SUFFIX};
+use super::folder::{Folder, TEMPORARY_SUFFIX, WalError, check_origin, corrupt};
 use crate::codec::{Codec, codec, ends_with_checksum};
 use crate::mutant::mutant;
 use crate::raft::{NodeId, Snapshot};

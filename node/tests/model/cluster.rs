@@ -13,12 +13,15 @@
 //! * All servers are equal in the initial state, so the first election timeout is that of the first server.
 //! * There are no further actions after a violation.
 
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::Arc;
+
 use node::raft::{Body, Log, Message, RoleName};
+use stateright::semantics::register::{Register, RegisterOp, RegisterRet};
+use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
 use stateright::{Model, Property};
 
-use crate::clients::Clients;
 use crate::describe;
-use crate::hashed::Hashed;
 use crate::host::Host;
 use crate::safety::{
     ASSERTIONS, ELECTION_SAFETY, LEADER_COMPLETENESS, LINEARIZABILITY, STATE_MACHINE_SAFETY, Safety,
@@ -214,4 +217,72 @@ pub(crate) fn describe_path(path: &Path) -> String {
     });
     let ends = path.last_state().servers.iter().map(|host| describe::node(host.core()));
     steps.chain((1..).zip(ends).map(|(server, end)| format!("\n    {server}: {end}"))).collect()
+}
+
+/// An operation of a client. The register is 0 before the first write.
+pub(crate) type Operation = RegisterOp<u8>;
+
+/// The clients of a register, and the linearizability of what they have seen.
+#[derive(Clone, Debug, PartialEq, Hash)]
+pub(crate) struct Clients {
+    /// The number of invoked operations of each client.
+    pub(crate) invoked: Vec<usize>,
+    /// The number of those that are complete.
+    pub(crate) completed: Vec<usize>,
+    register: LinearizabilityTester<usize, Register<u8>>,
+    pub(crate) is_linearizable: bool,
+}
+
+impl Clients {
+    pub(crate) fn new(count: usize) -> Self {
+        let register = LinearizabilityTester::new(Register(0));
+        Self { invoked: vec![0; count], completed: vec![0; count], register, is_linearizable: true }
+    }
+
+    /// The clients after a request has reached a leader.
+    pub(crate) fn invoke(&self, client: usize, operation: Operation) -> Self {
+        let mut next = self.clone();
+        next.invoked[client] += 1;
+        next.register.on_invoke(client, operation).expect("a client has one operation at a time");
+        next
+    }
+
+    /// The clients after a response.
+    pub(crate) fn complete(&self, client: usize, result: RegisterRet<u8>) -> Self {
+        let mut next = self.clone();
+        next.completed[client] += 1;
+        next.register.on_return(client, result).expect("only invoked operations return");
+        next.is_linearizable &= next.register.is_consistent();
+        next
+    }
+}
+
+/// A shared value with a cached hash, which is cheap to clone, hash and compare. A step of the model changes
+/// one node and a few messages, but the checker clones and hashes the whole state.
+#[derive(Clone, Debug, PartialEq, derive_more::Deref)]
+pub(crate) struct Hashed<T> {
+    pub(crate) hash: u64,
+    #[deref(forward)]
+    value: Arc<T>,
+}
+
+impl<T: Hash + PartialEq> Hashed<T> {
+    pub(crate) fn new(value: T) -> Self {
+        let mut hasher = DefaultHasher::new();
+        value.hash(&mut hasher);
+        Self { hash: hasher.finish(), value: Arc::new(value) }
+    }
+
+    /// Replaces the value. Most steps change nothing, and comparing is faster than hashing.
+    pub(crate) fn set(&mut self, value: T) {
+        if *self.value != value {
+            *self = Self::new(value);
+        }
+    }
+}
+
+impl<T> Hash for Hashed<T> {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        state.write_u64(self.hash);
+    }
 }

@@ -1,6 +1,6 @@
 //! The protocol core under a model checker (stateright), which explores all states of small clusters.
 //!
-//! Servers (`host`, `step`) and `clients` form a stateright model (`cluster`): the network loses, duplicates,
+//! Servers (`host`, `step`) and clients form a stateright model (`cluster`): the network loses, duplicates,
 //! delays and reorders messages, timers fire at any time, and servers crash and lose unsynced data or their
 //! whole disk. A `scope` bounds the model. Every state is checked for the properties of Raft (figure 3),
 //! linearizability of the clients' operations, and the assertions of the core. `mutants` shows that faulty
@@ -15,11 +15,9 @@
 //! cargo test --release -p node --test model -- --ignored --nocapture
 //! ```
 
-mod clients;
 mod cluster;
 #[path = "../core/describe.rs"]
 mod describe;
-mod hashed;
 #[path = "../core/host.rs"]
 mod host;
 #[cfg(feature = "mutants")]

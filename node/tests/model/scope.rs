@@ -2,8 +2,7 @@
 
 use node::raft::{Config, Jitter, Membership, Millis};
 
-use crate::clients::Operation;
-use crate::cluster::Condition;
+use crate::cluster::{Condition, Operation};
 use crate::host::{Host, Storage, id};
 use crate::step::Event;
 

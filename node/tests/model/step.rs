@@ -8,10 +8,8 @@ use node::raft::{
 };
 use stateright::semantics::register::RegisterRet;
 
-use crate::clients::Operation;
-use crate::cluster::World;
+use crate::cluster::{Hashed, Operation, World};
 use crate::describe::parse_change;
-use crate::hashed::Hashed;
 use crate::host::{Host, id, number_of};
 use crate::safety::Safety;
 use crate::scope::{ELECTION, HEARTBEAT, Scope};

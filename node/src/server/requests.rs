@@ -1,4 +1,5 @@
-//! Client requests in the driver: from the queue to the core, and from the core's response to the reply.
+//! Client requests and replies, independent of HTTP, and their way through the driver: from the queue to the
+//! core, and from the core's response to the reply.
 //!
 //! A watcher requests the changes from a revision on, gets a batch, and requests the next one. Nothing is
 //! buffered for it: the changes stay in the bounded history, and a watcher that is too slow finds that its
@@ -6,14 +7,87 @@
 
 use std::time::Duration;
 
+use serde_json::Value as Json;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::driver::Driver;
-use super::request::{Operation, Reply, Request, Watch};
 use crate::codec::Codec;
-use crate::machine::{Action, Proposal, Revision, Selection};
-use crate::raft::{Change, Input, NodeId, RequestId, Response};
+use crate::machine::{Action, Applied, Batch, Compacted, Listing, Proposal, Revision, Selection, Stored};
+use crate::raft::{Change, Index, Input, NodeId, RequestId, Response};
+
+#[derive(Debug)]
+pub(crate) struct Request {
+    pub(crate) operation: Operation,
+    /// Receives the reply; closed if the client has disconnected.
+    pub(crate) reply: oneshot::Sender<Reply>,
+}
+
+#[derive(Debug)]
+pub(crate) enum Operation {
+    /// A write to the state machine.
+    Write(Action),
+    /// A linearizable read.
+    Read(Selection),
+    /// A read of the state that this node has applied, which may be stale.
+    ReadLocal(Selection),
+    Status,
+    /// The members in the log of this node.
+    Members,
+    Change(Change),
+    Transfer(Option<NodeId>),
+    /// The next changes that a watcher has not seen.
+    Watch(Watch),
+    /// The metrics of this node, with those that other tasks count.
+    Metrics(HttpLoad),
+    /// Entries in the log of this node; by default from the first one in the log to the last.
+    Log {
+        from: Option<Index>,
+        to: Option<Index>,
+    },
+    /// The digests of the applied state.
+    Hash,
+}
+
+/// The current work of the HTTP server.
+#[derive(Debug)]
+pub(crate) struct HttpLoad {
+    pub(crate) connections: usize,
+    pub(crate) requests: usize,
+    pub(crate) watchers: usize,
+}
+
+/// The next request of a watcher.
+#[derive(Debug)]
+pub(crate) struct Watch {
+    pub(crate) selection: Selection,
+    /// The first revision to return; by default the next one.
+    pub(crate) next: Option<Revision>,
+    /// Whether to wait for a limited time if there is no change yet.
+    pub(crate) waits: bool,
+}
+
+#[derive(Debug)]
+pub(crate) enum Reply {
+    /// The write was committed and applied, with this result.
+    Applied(Applied),
+    /// The core rejected the request, or completed it without an entry.
+    Core(Response),
+    /// The membership change was rejected: the address of this node is unknown.
+    NoAddress(NodeId),
+    /// The value of a key, and the revision of the state.
+    Value { found: Option<Stored>, revision: Revision },
+    /// Keys with their values, and the revision of the state.
+    Listing { listing: Listing, revision: Revision },
+    /// Changes, and the last applied index of this node.
+    Changes { batch: Batch, applied: Index },
+    /// The history no longer has the changes that a watcher needs next.
+    Compacted(Compacted),
+    /// Status, members, log or digests of this node, or the end of a membership change.
+    Report(Json),
+    /// The metrics of this node, for Prometheus.
+    Metrics(String),
+}
 
 /// The timeout of a request. A leader without a quorum fails its requests much earlier; this limit is for a
 /// quorum that answers but cannot write.
