@@ -40,6 +40,8 @@ pub mod raft;
 pub mod server;
 #[cfg(test)]
 mod simulation;
+#[cfg(test)]
+mod testing;
 mod transport;
 mod wal;
 

@@ -13,11 +13,11 @@ use crate::events::EventLog;
 use crate::machine::{
     Action, Batch, Command, Expected, MAX_VALUE_BYTES, Machine, Proposal, Revision, Stored, Value,
 };
-use crate::raft::{Index, LogPosition, NodeId, Response, Term};
+use crate::raft::{Index, LogPosition, Response, Term};
 use crate::server::metrics::Metrics;
 use crate::server::{Operation, Reply, Request};
+use crate::testing::{TIMEOUT, id, in_time, listen};
 
-const TIMEOUT: Duration = Duration::from_secs(30);
 const SMALL: Limits = Limits {
     connections: 4,
     requests: 2,
@@ -37,10 +37,9 @@ struct Fixture {
 }
 
 async fn start(limits: Limits) -> Fixture {
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-    let address = listener.local_addr().expect("a bound socket");
+    let (listener, address) = listen().await;
     let (driver, requests) = mpsc::channel(16);
-    let log = EventLog(NodeId::new("n1").expect("a legal name"));
+    let log = EventLog(id("n1"));
     let (stopping, is_stopping) = watch::channel(false);
     let service = Service::new(driver, Arc::new(Metrics::default()), log, limits);
     let server = tokio::spawn(serve(listener, service, is_stopping));
@@ -59,8 +58,7 @@ impl Fixture {
     /// Sends a request and waits until the driver has it.
     async fn open(&mut self, head: &str, body: &[u8]) -> (TcpStream, Request) {
         let stream = self.send(head, body).await;
-        let request = timeout(TIMEOUT, self.requests.recv()).await.expect("a request in time");
-        (stream, request.expect("a running server"))
+        (stream, in_time(self.requests.recv()).await.expect("a running server"))
     }
 
     /// Sends a request until the limit allows it. Until then the response is this error.
@@ -70,39 +68,32 @@ impl Fixture {
                 let mut stream = self.send(head, b"").await;
                 tokio::select! {
                     Some(request) = self.requests.recv() => return request,
-                    found = read_error(&mut stream) => assert_eq!(found, limit_error(error)),
+                    found = read_error(&mut stream) => assert_eq!(found, error),
                 }
             }
         };
-        timeout(TIMEOUT, retried).await.expect("room")
+        in_time(retried).await
     }
 
-    async fn error_of(&self, head: &str, body: &[u8]) -> (u16, String) {
+    async fn error_of(&self, head: &str, body: &[u8]) -> String {
         read_error(&mut self.send(head, body).await).await
     }
 }
 
-/// Status and identifier of an error response. Does not wait for the end of the connection.
-async fn read_error(stream: &mut TcpStream) -> (u16, String) {
+/// Status and identifier of an error, as in `429 overloaded`. Does not wait for the end of the connection.
+async fn read_error(stream: &mut TcpStream) -> String {
     let mut text = String::new();
-    let body = timeout(TIMEOUT, async {
-        let mut buffer = [0; 4096];
-        loop {
-            if let Some(body) = text.split_once("\r\n\r\n").and_then(|(_, body)| body.parse::<Json>().ok()) {
-                return body;
-            }
-            let read = stream.read(&mut buffer).await.expect("a response");
-            assert!(read > 0, "the connection ends after {text:?}");
-            text.push_str(std::str::from_utf8(&buffer[..read]).expect("text"));
+    let body = loop {
+        if let Some(body) = text.split_once("\r\n\r\n").and_then(|(_, body)| body.parse::<Json>().ok()) {
+            break body;
         }
-    });
-    let body = body.await.expect("a response in time");
-    let status = text.split(' ').nth(1).and_then(|status| status.parse().ok()).expect("a status");
-    (status, body["error"].as_str().expect("a word").to_owned())
-}
-
-fn limit_error(word: &str) -> (u16, String) {
-    (429, word.to_owned())
+        let mut buffer = [0; 4096];
+        let read = in_time(stream.read(&mut buffer)).await.expect("a response");
+        assert!(read > 0, "the connection ends after {text:?}");
+        text.push_str(std::str::from_utf8(&buffer[..read]).expect("text"));
+    };
+    let status = text.split(' ').nth(1).expect("a status");
+    format!("{status} {}", body["error"].as_str().expect("a word"))
 }
 
 #[tokio::test]
@@ -110,12 +101,12 @@ async fn concurrent_requests_are_limited_except_for_those_of_operators() {
     let mut fixture = start(SMALL).await;
     let (_first, one) = fixture.open("PUT /kv/a", b"1").await;
     let (_second, _two) = fixture.open("GET /kv/a", b"").await;
-    assert_eq!(fixture.error_of("PUT /kv/b", b"1").await, limit_error("overloaded"));
+    assert_eq!(fixture.error_of("PUT /kv/b", b"1").await, "429 overloaded");
     let (_status, asked) = fixture.open("GET /status", b"").await;
     assert!(matches!(asked.operation, Operation::Status));
     drop(one);
     // The slot of the first request is released some time after its response.
-    fixture.retry("PUT /kv/b", "overloaded").await;
+    fixture.retry("PUT /kv/b", "429 overloaded").await;
 }
 
 #[tokio::test]
@@ -123,18 +114,18 @@ async fn outcome_is_unknown_only_if_a_change_has_reached_the_driver() {
     let mut fixture = start(Limits { connections: 8, ..SMALL }).await;
     for head in ["PUT /kv/a", "POST /members", "POST /leader", "GET /kv/a"] {
         let (mut stream, _) = fixture.open(head, b"").await;
-        let error = if head.starts_with("GET") { "no-quorum" } else { "unknown-outcome" };
-        assert_eq!(read_error(&mut stream).await, (503, error.to_owned()), "{head}");
+        let error = if head.starts_with("GET") { "503 no-quorum" } else { "503 unknown-outcome" };
+        assert_eq!(read_error(&mut stream).await, error, "{head}");
     }
     fixture.requests.close();
-    assert_eq!(fixture.error_of("PUT /kv/a", b"").await, (421, "not-leader".to_owned()));
+    assert_eq!(fixture.error_of("PUT /kv/a", b"").await, "421 not-leader");
 }
 
 #[tokio::test]
 async fn total_size_of_bodies_is_limited() {
     let mut fixture = start(Limits { requests: 4, ..SMALL }).await;
     let (_first, _one) = fixture.open("PUT /kv/a", &vec![b'x'; 60 << 10]).await;
-    assert_eq!(fixture.error_of("PUT /kv/b", &vec![b'x'; 8 << 10]).await, limit_error("overloaded"));
+    assert_eq!(fixture.error_of("PUT /kv/b", &vec![b'x'; 8 << 10]).await, "429 overloaded");
     fixture.open("PUT /kv/b", b"small").await;
 }
 
@@ -145,7 +136,7 @@ async fn connection_over_the_limit_gets_an_error() {
     for _ in 0..SMALL.connections {
         open.push(fixture.open("GET /status", b"").await);
     }
-    assert_eq!(fixture.error_of("GET /status", b"").await, limit_error("too-many-connections"));
+    assert_eq!(fixture.error_of("GET /status", b"").await, "429 too-many-connections");
 }
 
 /// A state larger than the buffers of two sockets.
@@ -167,18 +158,15 @@ async fn unread_listings_count_towards_the_limit_until_the_client_disconnects() 
     let machine = large_state();
     let mut list = async || {
         let (stream, request) = fixture.open("GET /kv?prefix=", b"").await;
-        let reply = Reply::Listing {
-            listing: machine.data.keys.listing(&Bytes::new()),
-            revision: machine.data.revision,
-        };
-        request.reply.send(reply).expect("a client that waits");
+        let (listing, revision) = (machine.data.keys.listing(&Bytes::new()), machine.data.revision);
+        request.reply.send(Reply::Listing { listing, revision }).expect("a client that waits");
         stream
     };
     let mut unread = list().await;
     let mut begin = [0; 15];
     unread.read_exact(&mut begin).await.expect("a response");
     assert_eq!(&begin, b"HTTP/1.1 200 OK");
-    assert_eq!(read_error(&mut list().await).await, limit_error("overloaded"));
+    assert_eq!(read_error(&mut list().await).await, "429 overloaded");
     drop(unread);
     let again = async {
         loop {
@@ -189,7 +177,7 @@ async fn unread_listings_count_towards_the_limit_until_the_client_disconnects() 
             }
         }
     };
-    timeout(TIMEOUT, again).await.expect("room");
+    in_time(again).await;
 }
 
 #[tokio::test]
@@ -201,8 +189,7 @@ async fn idle_connection_is_closed() {
     }
     open[0].write_all(b"GET /status HTTP/1.1\r\nhost:").await.expect("a socket that takes it");
     for mut stream in open {
-        let end = timeout(TIMEOUT, stream.read_to_end(&mut Vec::new())).await;
-        end.expect("an end in time").expect("an orderly end");
+        in_time(stream.read_to_end(&mut Vec::new())).await.expect("an orderly end");
     }
     fixture.open("GET /status", b"").await;
 }
@@ -216,33 +203,32 @@ async fn connection_of_a_client_that_does_not_read_is_closed() {
     let found = Some(Stored::after(None, value, Revision(1)));
     request.reply.send(Reply::Value { found, revision: Revision(1) }).expect("a client that waits");
     fixture.stopping.send_replace(true);
-    timeout(TIMEOUT, fixture.server).await.expect("an end").expect("no panic");
+    in_time(fixture.server).await.expect("no panic");
 }
 
 #[tokio::test]
 async fn watchers_are_limited_until_a_client_disconnects() {
     let mut fixture = start(SMALL).await;
     let (mut watcher, request) = fixture.open("GET /watch?prefix=", b"").await;
-    assert_eq!(fixture.error_of("GET /watch?key=k", b"").await, limit_error("too-many-watchers"));
+    assert_eq!(fixture.error_of("GET /watch?key=k", b"").await, "429 too-many-watchers");
     let batch = Batch { changes: Vec::new(), next: Revision(8) };
     request.reply.send(Reply::Changes { batch, applied: Index(7) }).expect("a watcher that waits");
     let mut begin = vec![0; 64];
     watcher.read_exact(&mut begin).await.expect("a response");
     assert!(begin.starts_with(b"HTTP/1.1 200 OK"), "{begin:?}");
-    assert_eq!(fixture.error_of("GET /watch?key=k", b"").await, limit_error("too-many-watchers"));
-    let _waiting = timeout(TIMEOUT, fixture.requests.recv()).await.expect("the next request of the watch");
+    assert_eq!(fixture.error_of("GET /watch?key=k", b"").await, "429 too-many-watchers");
+    let _waiting = in_time(fixture.requests.recv()).await;
     drop(watcher);
-    fixture.retry("GET /watch?prefix=", "too-many-watchers").await;
+    fixture.retry("GET /watch?prefix=", "429 too-many-watchers").await;
 }
 
 #[tokio::test]
 async fn client_that_sends_its_whole_body_first_gets_the_error() {
     let fixture = start(SMALL).await;
-    for head in ["PUT /kv/k", "PUT /nowhere"] {
-        // More than the buffers of both sockets.
-        let (status, _) = fixture.error_of(head, &vec![b'x'; 16 << 20]).await;
-        assert!(matches!(status, 404 | 413), "{status}");
-    }
+    // More than the buffers of both sockets.
+    let body = vec![b'x'; 16 << 20];
+    assert_eq!(fixture.error_of("PUT /kv/k", &body).await, "413 value-too-large");
+    assert_eq!(fixture.error_of("PUT /nowhere", &body).await, "404 no-such-path");
 }
 
 #[tokio::test]
@@ -251,17 +237,17 @@ async fn stopping_server_answers_pending_requests_and_accepts_no_connections() {
     let idle = TcpStream::connect(fixture.address).await.expect("a connection");
     let (mut asking, request) = fixture.open("GET /kv/a", b"").await;
     fixture.stopping.send_replace(true);
-    let error_of = async {
+    let port_is_closed = async {
         while TcpStream::connect(fixture.address).await.is_ok() {
             tokio::task::yield_now().await;
         }
     };
-    timeout(TIMEOUT, error_of).await.expect("a closed port");
+    in_time(port_is_closed).await;
     assert!(!fixture.server.is_finished(), "a request is pending");
     request.reply.send(Reply::Core(Response::NoQuorum)).expect("a client that waits");
     let mut response = String::new();
-    timeout(TIMEOUT, asking.read_to_string(&mut response)).await.expect("an end").expect("a response");
+    in_time(asking.read_to_string(&mut response)).await.expect("a response");
     assert!(response.starts_with("HTTP/1.1 503") && response.contains("no-quorum"), "{response}");
-    timeout(TIMEOUT, fixture.server).await.expect("an end").expect("no panic");
+    in_time(fixture.server).await.expect("no panic");
     drop(idle);
 }

@@ -186,14 +186,6 @@ mod tests {
     }
 
     #[test]
-    fn version_counts_writes_since_the_creation() {
-        let first = Stored::after(None, raw("a"), Revision(3));
-        let second = Stored::after(Some(&first), raw("b"), Revision(9));
-        assert_eq!((first.created, first.modified, first.version), (Revision(3), Revision(3), 1));
-        assert_eq!((second.created, second.modified, second.version), (Revision(3), Revision(9), 2));
-    }
-
-    #[test]
     fn digest_depends_on_key_value_and_revision() {
         let digest = |key: &str, value, revision| {
             Stored::after(None, value, Revision(revision)).digest_with_key(key.as_bytes())

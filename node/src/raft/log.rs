@@ -231,6 +231,8 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
+    use crate::simulation::describe::describe_members;
+    use crate::simulation::host::id;
 
     fn log(terms: &[u64]) -> Log {
         let mut log = Log::recovered(None, Membership::default(), Vec::new());
@@ -314,38 +316,32 @@ mod tests {
         assert_eq!(log.count_back(Index(3), 9, 1000), 0);
     }
 
-    fn members(log: &Log) -> Vec<String> {
-        log.members().voters.iter().map(ToString::to_string).collect()
-    }
-
-    fn naming(names: &[&str]) -> Payload {
-        let ids = names.iter().map(|name| super::super::NodeId::new(name).expect("legal name"));
-        Payload::Members(Membership::of_voters(ids))
+    fn voters(count: usize) -> Payload {
+        Payload::Members(Membership::of_voters((1..=count).map(id)))
     }
 
     #[test]
     fn truncation_restores_the_members_of_the_previous_membership_entry() {
         let mut log = log(&[1]);
-        log.append(Term(1), naming(&["a"]));
-        log.append(Term(1), naming(&["a", "b"]));
-        assert_eq!((members(&log), log.members_since()), (vec!["a".to_owned(), "b".to_owned()], Index(3)));
+        log.append(Term(1), voters(1));
+        log.append(Term(1), voters(2));
+        assert_eq!((describe_members(log.members()), log.members_since()), ("1+2".into(), Index(3)));
         assert_eq!(log.members_at(Index(2)).voters.len(), 1);
         log.truncate_from(Index(3));
-        assert_eq!((members(&log), log.members_since()), (vec!["a".to_owned()], Index(2)));
+        assert_eq!((describe_members(log.members()), log.members_since()), ("1".into(), Index(2)));
     }
 
     #[test]
     fn compacted_log_keeps_later_entries_and_its_members() {
         let mut log = log(&[1, 1]);
-        log.append(Term(2), naming(&["a"]));
+        log.append(Term(2), voters(1));
         log.append(Term(2), Payload::Noop);
         log.take_unwritten();
         log.compact(LogPosition { term: Term(2), index: Index(3) });
-        assert_eq!(
-            (log.get(Index(3)), log.term_at(Index(3)), log.term_at(Index(2))),
-            (None, Some(Term(2)), None)
-        );
-        assert_eq!((indices(&log.slice(Index(4), 10)), members(&log)), (vec![4], vec!["a".to_owned()]));
+        assert_eq!(log.get(Index(3)), None);
+        assert_eq!((log.term_at(Index(3)), log.term_at(Index(2))), (Some(Term(2)), None));
+        assert_eq!(indices(&log.slice(Index(4), 10)), [4]);
+        assert_eq!(describe_members(log.members()), "1");
         assert_eq!(log.append(Term(2), Payload::Noop).index, Index(5));
         assert_eq!(log.take_unwritten().truncate_from, None);
     }
@@ -368,7 +364,7 @@ mod tests {
         let last = LogPosition { term: Term(2), index: Index(9) };
         let mut log = Log::recovered(Some(&snapshot(last, Index(4))), Membership::default(), Vec::new());
         assert_eq!((log.base(), log.members_since()), (last, Index(4)));
-        log.append(Term(2), naming(&["a"]));
+        log.append(Term(2), voters(1));
         assert_eq!((log.members_since(), log.membership_at(last.index).0), (Index(10), Index(4)));
         log.truncate_from(Index(10));
         assert_eq!(log.members_since(), Index(4));

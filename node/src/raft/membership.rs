@@ -193,21 +193,14 @@ pub(crate) fn majority(voters: usize) -> usize {
 mod tests {
     use super::*;
     use crate::simulation::describe::{describe_members, parse_change};
-
-    fn id(number: usize) -> NodeId {
-        NodeId::new(&number.to_string()).expect("legal name")
-    }
+    use crate::simulation::host::{id, number_of};
 
     fn voters(count: usize) -> Membership {
         Membership::of_voters((1..=count).map(id))
     }
 
-    fn number(id: NodeId) -> usize {
-        id.as_str().parse().expect("a numbered node")
-    }
-
     fn among(numbers: &'static [usize]) -> impl Fn(NodeId) -> bool {
-        move |id| numbers.contains(&number(id))
+        move |id| numbers.contains(&number_of(id))
     }
 
     /// The voters change from 1..=3 to 3..=5; node 6 is a learner.
@@ -225,15 +218,15 @@ mod tests {
 
     #[test]
     fn value_reached_by_a_majority_is_the_median_of_an_odd_cluster() {
-        assert_eq!(voters(5).quorum_value(number), Some(3));
-        assert_eq!(voters(4).quorum_value(number), Some(2));
-        assert_eq!(voters(1).quorum_value(number), Some(1));
+        assert_eq!(voters(5).quorum_value(number_of), Some(3));
+        assert_eq!(voters(4).quorum_value(number_of), Some(2));
+        assert_eq!(voters(1).quorum_value(number_of), Some(1));
     }
 
     #[test]
     fn half_of_an_even_cluster_does_not_agree() {
-        assert!(!voters(4).has_quorum(|id| number(id) <= 2));
-        assert!(voters(4).has_quorum(|id| number(id) <= 3));
+        assert!(!voters(4).has_quorum(|id| number_of(id) <= 2));
+        assert!(voters(4).has_quorum(|id| number_of(id) <= 3));
     }
 
     #[test]
@@ -250,7 +243,7 @@ mod tests {
     fn membership_without_voters_has_no_quorum() {
         let empty = Membership::default();
         assert!(!empty.has_quorum(|_| true));
-        assert_eq!(empty.quorum_value(number), None);
+        assert_eq!(empty.quorum_value(number_of), None);
     }
 
     #[test]
@@ -259,7 +252,7 @@ mod tests {
         assert!(joint.is_joint());
         assert!(!joint.has_quorum(among(&[1, 2, 3])) && !joint.has_quorum(among(&[3, 4, 5])));
         assert!(joint.has_quorum(among(&[1, 2, 4, 5])) && joint.has_quorum(among(&[1, 3, 4])));
-        assert_eq!(joint.quorum_value(number), Some(2), "the old voters are behind");
+        assert_eq!(joint.quorum_value(number_of), Some(2), "the old voters are behind");
     }
 
     #[test]

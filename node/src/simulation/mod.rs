@@ -27,7 +27,7 @@ pub(crate) mod describe;
 mod disk;
 mod faults;
 #[path = "../../tests/core/host.rs"]
-mod host;
+pub(crate) mod host;
 mod member;
 #[cfg(feature = "mutants")]
 mod mutants;

@@ -204,7 +204,8 @@ async fn flush(writer: &mut (impl AsyncWriteExt + Unpin), buffer: &mut Vec<u8>) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::transport::tests::{id, identity, in_time, listen, message};
+    use crate::testing::{id, in_time, listen};
+    use crate::transport::tests::{identity, message};
 
     /// A part of the batch may have been sent, so further bytes would not begin at a frame.
     #[tokio::test]

@@ -6,19 +6,15 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
-use tokio::time::timeout;
 
 use super::wire::{HANDSHAKE_BYTES, Hello, handshake, read_handshake};
 use super::*;
 use crate::identity::Identity;
 use crate::raft::{Body, Input, Membership, Message, NodeId, Term};
+use crate::testing::{id, in_time, listen};
 use crate::wal::{ClusterId, Folder, RealDisk};
 
 const CLUSTER: ClusterId = ClusterId(7);
-
-pub(super) fn id(name: &str) -> NodeId {
-    NodeId::new(name).expect("a legal name")
-}
 
 /// The identity of `n1`, which has no cluster id if its directory is new.
 pub(super) fn identity(directory: &TempDir) -> Identity {
@@ -28,16 +24,6 @@ pub(super) fn identity(directory: &TempDir) -> Identity {
 
 pub(super) fn message(term: u64) -> Message {
     Message { term: Term(term), body: Body::Outdated }
-}
-
-pub(super) async fn listen() -> (TcpListener, SocketAddr) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-    let address = listener.local_addr().expect("a bound socket");
-    (listener, address)
-}
-
-pub(super) async fn in_time<T>(work: impl Future<Output = T>) -> T {
-    timeout(Duration::from_secs(30), work).await.expect("an end within the time limit")
 }
 
 fn frame(term: u64) -> Vec<u8> {

@@ -154,6 +154,7 @@ mod tests {
 
     use super::*;
     use crate::codec::tests::check;
+    use crate::testing::id;
 
     fn read_whole_frame(bytes: &[u8]) -> Result<Message, WireError> {
         let header = bytes[..FRAME_HEADER_BYTES].try_into().expect("a frame has a header");
@@ -191,8 +192,7 @@ mod tests {
 
     #[test]
     fn handshake_round_trips_and_detects_damage() {
-        let (from, to) = (NodeId::new("n1").expect("legal"), NodeId::new("n2").expect("legal"));
-        let hello = Hello { cluster: ClusterId(7), from, to };
+        let hello = Hello { cluster: ClusterId(7), from: id("n1"), to: id("n2") };
         let mut bytes: [u8; HANDSHAKE_BYTES] = handshake(hello).try_into().expect("fixed size");
         assert_eq!(read_handshake(bytes).expect("whole"), hello);
         bytes[9] ^= 1;

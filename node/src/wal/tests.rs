@@ -8,12 +8,9 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::raft::{Entry, HardState, Index, LogPosition, Membership, Payload, Snapshot, Term};
+use crate::testing::id;
 
 const FIRST_SEGMENT: &str = "0000000001.wal";
-
-fn node(name: &str) -> NodeId {
-    NodeId::new(name).expect("a legal name")
-}
 
 fn entry(index: u64, term: u64, size: usize) -> Entry {
     let payload = Payload::Command(vec![index as u8; size].into());
@@ -29,12 +26,12 @@ fn write(hard_state: Option<HardState>, truncate_from: Option<u64>, entries: Vec
 }
 
 fn voted(term: u64) -> Option<HardState> {
-    Some(HardState { term: Term(term), vote: Some(node("n2")) })
+    Some(HardState { term: Term(term), vote: Some(id("n2")) })
 }
 
 fn snapshot(index: u64, term: u64) -> Snapshot {
     let last = LogPosition { term: Term(term), index: Index(index) };
-    let members = Membership::of_voters([node("n1")]);
+    let members = Membership::of_voters([id("n1")]);
     Snapshot { last, members, members_since: Index(index / 2), state: "state".into() }
 }
 
@@ -63,7 +60,7 @@ impl Directory {
     }
 
     fn open(&self) -> (Wal, Recovered) {
-        self.open_with(WalConfig::new(node("n1")))
+        self.open_with(WalConfig::new(id("n1")))
     }
 
     fn open_with(&self, config: WalConfig) -> (Wal, Recovered) {
@@ -96,7 +93,7 @@ impl Directory {
     }
 
     fn save(&self, snapshot: &Snapshot) {
-        snapshot_file::save(&self.folder(), WalConfig::new(node("n1")), snapshot).expect("a working disk");
+        snapshot_file::save(&self.folder(), WalConfig::new(id("n1")), snapshot).expect("a working disk");
     }
 }
 
@@ -120,7 +117,7 @@ fn three_batches() -> (Directory, [u64; 3]) {
 fn new_directory_has_nothing_to_recover() {
     let directory = Directory::new();
     let folder = Folder::new(RealDisk, &directory.path("deep/er"));
-    let (_, recovered) = Wal::open(folder, WalConfig::new(node("n1"))).expect("a new log");
+    let (_, recovered) = Wal::open(folder, WalConfig::new(id("n1"))).expect("a new log");
     assert_eq!(recovered, Recovered::default());
 }
 
@@ -130,8 +127,8 @@ fn log_survives_restarts_and_can_be_appended_to() {
     let (mut wal, recovered) = directory.open();
     let mut entries = vec![entry(1, 1, 10), entry(2, 1, 0), entry(3, 2, 20), entry(4, 2, 5)];
     assert_eq!((Some(recovered.hard_state), recovered.entries), (voted(2), entries.clone()));
-    wal.append(&[write(voted(3), None, vec![]), write(None, None, vec![entry(5, 3, 7)])])
-        .expect("a working disk");
+    let batch = [write(voted(3), None, vec![]), write(None, None, vec![entry(5, 3, 7)])];
+    wal.append(&batch).expect("a working disk");
     drop(wal);
     entries.push(entry(5, 3, 7));
     let recovered = directory.recover();
@@ -286,7 +283,7 @@ fn damaged_or_missing_segment_before_others_is_detected() {
 #[test]
 fn old_batches_in_a_recycled_segment_are_ignored() {
     let sizes = SegmentSizes { first_bytes: 8 << 10, max_bytes: 8 << 10, part_bytes: 4 << 10 };
-    let config = WalConfig { sizes, ..WalConfig::new(node("n1")) };
+    let config = WalConfig { sizes, ..WalConfig::new(id("n1")) };
     let directory = Directory::new();
     let (mut wal, _) = directory.open_with(config);
     append(&mut wal, [write(voted(1), None, vec![])]);
@@ -401,7 +398,7 @@ fn damaged_snapshot_is_set_aside_and_a_complete_log_is_kept() {
 fn vote_survives_compaction_after_an_empty_segment() {
     let directory = Directory::new();
     directory.append([write(voted(3), None, vec![entry(1, 1, 10)])]);
-    let (folder, config) = (directory.folder(), WalConfig::new(node("n1")));
+    let (folder, config) = (directory.folder(), WalConfig::new(id("n1")));
     let blank = create_blank(&folder, NEXT, 1 << 20, config.sizes).expect("a working disk");
     Segment::begin(&folder, config, blank, 2, 2).expect("a working disk");
 

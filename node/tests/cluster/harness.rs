@@ -18,7 +18,9 @@ use tokio::time::{sleep, timeout};
 
 /// The time limit for conditions that must become true.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
-pub(crate) const POLL: Duration = Duration::from_millis(10);
+const POLL: Duration = Duration::from_millis(10);
+/// Enough writes for a snapshot.
+pub(crate) const MANY: usize = 250;
 
 pub(crate) struct Node {
     pub(crate) options: Options,
@@ -47,8 +49,8 @@ impl Response {
         self.head.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
     }
 
-    pub(crate) fn error(&self) -> (u16, String) {
-        (self.status, self.json()["error"].as_str().expect("a word").to_owned())
+    pub(crate) fn error(&self) -> String {
+        format!("{} {}", self.status, self.json()["error"].as_str().expect("a word"))
     }
 }
 
@@ -163,19 +165,18 @@ impl Cluster {
         }
     }
 
-    pub(crate) async fn request(
-        &self,
-        position: usize,
-        method: &str,
-        path: &str,
-        body: &[u8],
-    ) -> Option<Response> {
-        request(self.nodes[position].options.client, method, path, body).await
+    pub(crate) fn address(&self, position: usize) -> SocketAddr {
+        self.nodes[position].options.client
+    }
+
+    /// Sends a request to a node that must respond.
+    pub(crate) async fn request(&self, position: usize, method: &str, path: &str, body: &[u8]) -> Response {
+        request(self.address(position), method, path, body).await.expect("a response")
     }
 
     /// The JSON at this path of a running node.
     pub(crate) async fn json(&self, position: usize, path: &str) -> Value {
-        self.request(position, "GET", path, b"").await.expect("a response").json()
+        self.request(position, "GET", path, b"").await.json()
     }
 
     pub(crate) async fn status(&self, position: usize) -> Value {
@@ -187,7 +188,7 @@ impl Cluster {
         eventually("a leader", async || {
             for position in (0..self.nodes.len()).filter(|&position| self.nodes[position].running.is_some()) {
                 // Only a leader answers linearizable reads.
-                let response = self.request(position, "GET", "/kv/no-such-key", b"").await;
+                let response = request(self.address(position), "GET", "/kv/no-such-key", b"").await;
                 if response.is_some_and(|response| response.status == 404) {
                     return Some(position);
                 }
@@ -201,7 +202,7 @@ impl Cluster {
     /// twice.
     async fn ask_until(&self, method: &str, path: &str, body: &str, accepts: fn(u16) -> bool) -> Response {
         eventually("a response", async || {
-            let response = self.request(self.leader().await, method, path, body.as_bytes()).await;
+            let response = request(self.address(self.leader().await), method, path, body.as_bytes()).await;
             response.filter(|response| accepts(response.status))
         })
         .await
@@ -247,7 +248,7 @@ impl Cluster {
     pub(crate) async fn wait_for_local(&self, position: usize, key: &str, value: &str) {
         let path = format!("/kv/{key}?consistency=local");
         eventually("replication", async || {
-            let response = self.request(position, "GET", &path, b"").await?;
+            let response = request(self.address(position), "GET", &path, b"").await?;
             (response.status == 200 && response.body == value.as_bytes()).then_some(())
         })
         .await;

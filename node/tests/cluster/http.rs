@@ -58,7 +58,7 @@ async fn responses_are_as_written() {
                 let mut parts = request.splitn(3, ' ');
                 let [method, address, body] = std::array::from_fn(|_| parts.next().unwrap_or_default());
                 let response = cluster.request(0, method, address, body.as_bytes()).await;
-                replayed += &describe(&response.expect("a response"), &term);
+                replayed += &describe(&response, &term);
             }
         }
         expect_file![path].assert_eq(&replayed);

@@ -44,8 +44,8 @@ async fn follower_names_the_leader_and_answers_local_reads() {
     let follower = (leader + 1) % 3;
     cluster.wait_for_local(follower, "k", "v").await;
     for (method, path) in [("PUT", "/kv/k"), ("GET", "/kv/k"), ("DELETE", "/kv/k")] {
-        let response = cluster.request(follower, method, path, b"").await.expect("a response");
-        assert_eq!(response.error(), (421, "not-leader".to_owned()));
+        let response = cluster.request(follower, method, path, b"").await;
+        assert_eq!(response.error(), "421 not-leader");
         let name = &cluster.nodes[leader].options.id;
         assert_eq!(response.json()["leader"], name.as_str());
         assert!(response.head.contains(&format!("x-raft-leader: {name}")), "{}", response.head);
@@ -105,13 +105,13 @@ async fn leader_without_followers_reports_unknown_outcomes_and_steps_down() {
         cluster.request(leader, "PUT", "/kv/k", b"w"),
         cluster.request(leader, "GET", "/kv/k", b""),
     );
-    assert_eq!(write.expect("a response").error(), (503, "unknown-outcome".to_owned()));
-    assert_eq!(read.expect("a response").error(), (503, "no-quorum".to_owned()));
+    assert_eq!(write.error(), "503 unknown-outcome");
+    assert_eq!(read.error(), "503 no-quorum");
 
     // The leader has stepped down, so later requests have no effect.
-    let refused = cluster.request(leader, "PUT", "/kv/k", b"x").await.expect("a response");
-    assert_eq!(refused.error(), (421, "not-leader".to_owned()));
-    let local = cluster.request(leader, "GET", "/kv/k?consistency=local", b"").await.expect("a response");
+    let refused = cluster.request(leader, "PUT", "/kv/k", b"x").await;
+    assert_eq!(refused.error(), "421 not-leader");
+    let local = cluster.request(leader, "GET", "/kv/k?consistency=local", b"").await;
     assert_eq!(local.body, b"v");
 }
 
@@ -139,8 +139,7 @@ async fn pipelined_requests_are_answered_in_order() {
     cluster.put("a", "1").await;
     let requests = "PUT /kv/a HTTP/1.1\r\nhost: test\r\ncontent-length: 1\r\n\r\n2\
                     GET /kv/a HTTP/1.1\r\nhost: test\r\nconnection: close\r\n\r\n";
-    let responses =
-        harness::exchange(cluster.nodes[0].options.client, requests.as_bytes()).await.expect("responses");
+    let responses = harness::exchange(cluster.address(0), requests.as_bytes()).await.expect("responses");
     let text = String::from_utf8(responses.body).expect("text");
     assert!(text.starts_with("{\"index\"") && text.ends_with("\r\n\r\n2"), "{text}");
 }

@@ -75,15 +75,15 @@ async fn check_data(cluster: &Cluster) {
 async fn malformed_requests_are_rejected_without_harm() {
     let cluster = Cluster::start(1).await;
     cluster.put("kept", "v").await;
-    let client = cluster.nodes[0].options.client;
+    let client = cluster.address(0);
     send_all(client, vec(any::<u8>(), 0..256)).await;
     send_all(client, corrupted_requests()).await;
     send_bytes(client, &b"GET /kv/k HTTP/1.1\r\nx: y\r\n".repeat(50_000)).await;
     send_bytes(client, format!("GET /kv/{} HTTP/1.1\r\n\r\n", "k".repeat(500_000)).as_bytes()).await;
     send_bytes(client, format!("PUT /kv/k HTTP/1.1\r\nx: {}\r\n\r\n", "y".repeat(900_000)).as_bytes()).await;
     for body in [&b"{\"then\":"[..], b"\xff\xfe", &b"[".repeat(100_000)] {
-        let response = cluster.request(0, "POST", "/txn", body).await.expect("a response");
-        assert_eq!(response.error(), (400, "bad-request".to_owned()));
+        let response = cluster.request(0, "POST", "/txn", body).await;
+        assert_eq!(response.error(), "400 bad-request");
     }
     check_data(&cluster).await;
 }
@@ -185,7 +185,7 @@ async fn node_with_a_directory_of_another_cluster_does_not_count() {
 
     cluster.stop(third).await;
     for position in [leader, foreign] {
-        let response = cluster.request(position, "PUT", "/kv/more", b"x").await.expect("a response");
+        let response = cluster.request(position, "PUT", "/kv/more", b"x").await;
         assert_ne!(response.status, 200, "{response:?}");
     }
     assert_eq!(identity(&cluster, foreign).await, identity(&other, leader).await);

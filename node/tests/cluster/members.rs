@@ -2,15 +2,11 @@
 
 use serde_json::{Value, json};
 
-use crate::harness::{Cluster, any_port};
-
-/// Enough writes for a snapshot.
-const MANY: usize = 250;
+use crate::harness::{Cluster, MANY, any_port};
 
 async fn request(cluster: &Cluster, path: &str, body: &Value) -> (u16, Value) {
     let leader = cluster.leader().await;
-    let response =
-        cluster.request(leader, "POST", path, body.to_string().as_bytes()).await.expect("a response");
+    let response = cluster.request(leader, "POST", path, body.to_string().as_bytes()).await;
     (response.status, response.json())
 }
 

@@ -8,7 +8,7 @@ use crate::harness::{Cluster, eventually};
 
 /// The samples of `GET /metrics`, after checking the Prometheus format.
 async fn metrics(cluster: &Cluster, position: usize) -> BTreeMap<String, f64> {
-    let response = cluster.request(position, "GET", "/metrics", b"").await.expect("a response");
+    let response = cluster.request(position, "GET", "/metrics", b"").await;
     assert!(response.head.contains("content-type: text/plain; version=0.0.4"), "{}", response.head);
     let text = String::from_utf8(response.body).expect("text");
     let mut family = String::new();

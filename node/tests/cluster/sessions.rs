@@ -1,9 +1,6 @@
 //! Sessions: a repeated write is applied once, whichever node receives it.
 
-use crate::harness::Cluster;
-
-/// Enough writes for a snapshot.
-const MANY: usize = 250;
+use crate::harness::{Cluster, MANY};
 
 async fn register(cluster: &Cluster) -> u64 {
     cluster.ask("POST", "/sessions", "").await.json()["session"].as_u64().expect("a number")

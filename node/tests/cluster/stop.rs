@@ -49,7 +49,7 @@ async fn writes_acknowledged_by_a_stopping_node_survive() {
     cluster.put("k", "1").await;
     let old = cluster.leader().await;
     let (acknowledged, mut so_far) = watch::channel(0);
-    let writing = tokio::spawn(write_until_the_end(cluster.nodes[old].options.client, acknowledged));
+    let writing = tokio::spawn(write_until_the_end(cluster.address(old), acknowledged));
     so_far.wait_for(|count| *count >= 20).await.expect("a writer");
     cluster.stop(old).await;
     let acknowledged = writing.await.expect("no panic");

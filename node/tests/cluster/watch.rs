@@ -14,8 +14,7 @@ struct Watch {
 
 impl Watch {
     async fn begin(cluster: &Cluster, position: usize, query: &str) -> Self {
-        let mut stream =
-            TcpStream::connect(cluster.nodes[position].options.client).await.expect("a connection");
+        let mut stream = TcpStream::connect(cluster.address(position)).await.expect("a connection");
         let head = format!("GET /watch?{query} HTTP/1.1\r\nhost: test\r\n\r\n");
         stream.write_all(head.as_bytes()).await.expect("a socket that takes it");
         let mut watch = Self { stream: BufReader::new(stream), text: Vec::new() };
@@ -111,9 +110,7 @@ async fn watch_under_load_has_no_missing_and_no_repeated_changes() {
     let follower = (cluster.leader().await + 1) % 3;
     cluster.wait_for_local(follower, "k", "-1").await;
     let mut watch = Watch::begin(&cluster, follower, "key=k").await;
-    let writing = async {
-        cluster.put_numbers("k", 300).await;
-    };
+    let writing = cluster.put_numbers("k", 300);
     let reading = async {
         let mut seen: Vec<(u64, i64)> = Vec::new();
         while seen.last().is_none_or(|last| last.1 < 299) {
@@ -142,7 +139,7 @@ async fn watch_from_a_dropped_revision_reports_the_oldest_available_one() {
     cluster.restart(0).await;
     cluster.leader().await;
     let refused = cluster.ask("GET", &format!("/watch?key=k&from={first}"), "").await;
-    assert_eq!(refused.error(), (410, "compacted".to_owned()));
+    assert_eq!(refused.error(), "410 compacted");
     let oldest = refused.json()["oldest"].as_u64().expect("a revision");
     assert!(oldest > 100, "there was a snapshot: {oldest}");
     let mut watch = Watch::begin(&cluster, 0, &format!("key=k&from={oldest}")).await;
@@ -185,8 +182,8 @@ async fn watch_from_a_revision_before_an_installed_snapshot_is_rejected() {
     cluster.restart(behind).await;
     cluster.wait_for_local(behind, "k", &last.to_string()).await;
     let path = format!("/watch?key=k&from={}", revision + 1);
-    let refused = cluster.request(behind, "GET", &path, b"").await.expect("a response");
-    assert_eq!(refused.error(), (410, "compacted".to_owned()));
+    let refused = cluster.request(behind, "GET", &path, b"").await;
+    assert_eq!(refused.error(), "410 compacted");
 }
 
 #[tokio::test]

@@ -24,7 +24,7 @@ pub(crate) struct Host {
     /// Writes that are not durable, oldest first.
     pub(crate) writes: VecDeque<Persist>,
     /// The snapshot that is being stored, independently of the writes.
-    storing: Option<Snapshot>,
+    pub(crate) storing: Option<Snapshot>,
 }
 
 impl Host {

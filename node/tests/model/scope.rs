@@ -74,8 +74,7 @@ impl Scope {
         if self.one_by_one {
             (config.limits.append_bytes, config.limits.inflight_messages) = (1, 1);
         }
-        let mut host = Host::default();
-        host.storage = storage;
+        let mut host = Host { storage, ..Host::default() };
         host.start(config, &self.founders, Millis(0), Jitter(0));
         host.core.iter_mut().for_each(|core| core.rebase());
         host

@@ -30,8 +30,7 @@ impl Node {
     fn start(voters: usize, storage: Storage, configure: impl FnOnce(&mut Config)) -> Self {
         let mut config = Config::new(id(1), Millis(20), Millis(ELECTION_MS));
         configure(&mut config);
-        let mut host = Host::default();
-        host.storage = storage;
+        let mut host = Host { storage, ..Host::default() };
         host.start(config, &Membership::of_voters((1..=voters).map(id)), Millis(0), Jitter(0));
         Self { host, now: Millis(0) }
     }
