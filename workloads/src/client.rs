@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::pin::Pin;
 
+use history::EventKind;
 use serde_json::Value;
 
 use crate::Request;
@@ -25,6 +26,14 @@ impl Completion {
     /// Whether it took effect.
     pub fn is_ok(&self) -> bool {
         matches!(self, Self::Ok(_))
+    }
+
+    pub fn kind(&self) -> EventKind {
+        match self {
+            Self::Ok(_) => EventKind::Ok,
+            Self::Fail(_) => EventKind::Fail,
+            Self::Info(_) => EventKind::Info,
+        }
     }
 }
 

@@ -17,30 +17,34 @@ pub const CUT_OFF: &str = "empty without Content-Length, perhaps cut off";
 /// The reason of [`Exchange::Compacted`], before the revision.
 const COMPACTED: &str = "compacted: the oldest revision is ";
 
-/// How an exchange ended.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// How an exchange ended. Its text is the reason that a history records.
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub enum Exchange {
     /// No connection was made.
+    #[display("not-connected: {_0}")]
     NotConnected(String),
     /// The connection broke, or the request timed out, after something may have been sent.
+    #[display("no-answer: {_0}")]
     NoAnswer(String),
     /// A response with this status, which is not a success, and the reason that the server gives.
+    #[display("{_0}: {_1}")]
     Rejected(u16, String),
     /// A success with a body that cannot be parsed.
+    #[display("{UNREADABLE}: {_0}")]
     Unreadable(String),
     /// A watch was refused or ended, because the node has only the changes from this revision on.
+    #[display("{COMPACTED}{_0}")]
     Compacted(i64),
 }
 
 /// The completion of a request that did not succeed, or whose answer cannot be parsed.
 pub fn completion(is_read: bool, exchange: Exchange) -> Completion {
-    let (definite, why) = match exchange {
-        Exchange::NotConnected(why) => (true, format!("not-connected: {why}")),
-        Exchange::NoAnswer(why) => (false, format!("no-answer: {why}")),
-        Exchange::Rejected(status, why) => (is_definite(status), format!("{status}: {why}")),
-        Exchange::Unreadable(why) => (false, format!("{UNREADABLE}: {why}")),
-        Exchange::Compacted(oldest) => (true, format!("{COMPACTED}{oldest}")),
+    let definite = match exchange {
+        Exchange::NotConnected(_) | Exchange::Compacted(_) => true,
+        Exchange::NoAnswer(_) | Exchange::Unreadable(_) => false,
+        Exchange::Rejected(status, _) => is_definite(status),
     };
+    let why = exchange.to_string();
     if definite || is_read { Completion::Fail(why) } else { Completion::Info(why) }
 }
 
@@ -71,14 +75,15 @@ fn is_definite(status: u16) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use history::EventKind::{Fail, Info};
+
     use super::*;
 
     #[test]
     fn only_complete_answers_to_reads_raise_a_doubt() {
-        let doubt = |f: &str, exchange| {
-            let Completion::Fail(why) = completion(true, exchange) else { unreachable!() };
-            let row =
-                Operation { f: f.into(), outcome: Outcome::Fail, error: Some(why), ..Operation::default() };
+        let doubt = |f: &str, exchange: Exchange| {
+            let error = Some(exchange.to_string());
+            let row = Operation { f: f.into(), outcome: Outcome::Fail, error, ..Operation::default() };
             unreadable_reads(&[row].into_iter().collect()).and_then(|finding| finding.result.note)
         };
         assert!(doubt("read", Exchange::Unreadable("#x57".into())).unwrap().contains("#x57"));
@@ -88,35 +93,44 @@ mod tests {
     }
 
     #[test]
+    fn reason_names_the_kind_of_exchange() {
+        for (exchange, reason) in [
+            (Exchange::NotConnected("refused".into()), "not-connected: refused"),
+            (Exchange::NoAnswer("timeout".into()), "no-answer: timeout"),
+            (Exchange::Rejected(503, "no leader".into()), "503: no leader"),
+            (Exchange::Unreadable("{".into()), "unreadable: {"),
+            (Exchange::Compacted(9), "compacted: the oldest revision is 9"),
+        ] {
+            assert_eq!(completion(true, exchange), Completion::Fail(reason.into()));
+        }
+    }
+
+    #[test]
     fn outcome_of_every_kind_of_exchange() {
         let why = || String::from("why");
         let table = [
             // exchange, a read becomes, a write becomes
-            (Exchange::NotConnected(why()), "fail", "fail"),
-            (Exchange::NoAnswer(why()), "fail", "info"),
-            (Exchange::Rejected(400, why()), "fail", "fail"),
-            (Exchange::Rejected(404, why()), "fail", "fail"),
-            (Exchange::Rejected(408, why()), "fail", "info"),
-            (Exchange::Rejected(412, why()), "fail", "fail"),
-            (Exchange::Rejected(413, why()), "fail", "fail"),
-            (Exchange::Rejected(421, why()), "fail", "fail"),
-            (Exchange::Rejected(429, why()), "fail", "fail"),
-            (Exchange::Rejected(499, why()), "fail", "info"),
-            (Exchange::Rejected(500, why()), "fail", "info"),
-            (Exchange::Rejected(502, why()), "fail", "info"),
-            (Exchange::Rejected(503, why()), "fail", "info"),
-            (Exchange::Rejected(504, why()), "fail", "info"),
-            (Exchange::Rejected(302, why()), "fail", "info"),
-            (Exchange::Unreadable(why()), "fail", "info"),
+            (Exchange::NotConnected(why()), Fail, Fail),
+            (Exchange::NoAnswer(why()), Fail, Info),
+            (Exchange::Rejected(400, why()), Fail, Fail),
+            (Exchange::Rejected(404, why()), Fail, Fail),
+            (Exchange::Rejected(408, why()), Fail, Info),
+            (Exchange::Rejected(412, why()), Fail, Fail),
+            (Exchange::Rejected(413, why()), Fail, Fail),
+            (Exchange::Rejected(421, why()), Fail, Fail),
+            (Exchange::Rejected(429, why()), Fail, Fail),
+            (Exchange::Rejected(499, why()), Fail, Info),
+            (Exchange::Rejected(500, why()), Fail, Info),
+            (Exchange::Rejected(502, why()), Fail, Info),
+            (Exchange::Rejected(503, why()), Fail, Info),
+            (Exchange::Rejected(504, why()), Fail, Info),
+            (Exchange::Rejected(302, why()), Fail, Info),
+            (Exchange::Unreadable(why()), Fail, Info),
         ];
-        let name = |completion| match completion {
-            Completion::Ok(_) => "ok",
-            Completion::Fail(_) => "fail",
-            Completion::Info(_) => "info",
-        };
+
         for (exchange, read, write) in table {
-            assert_eq!(name(completion(true, exchange.clone())), read, "read after {exchange:?}");
-            assert_eq!(name(completion(false, exchange.clone())), write, "write after {exchange:?}");
+            assert_eq!(completion(true, exchange.clone()).kind(), read, "read after {exchange:?}");
+            assert_eq!(completion(false, exchange.clone()).kind(), write, "write after {exchange:?}");
         }
     }
 }

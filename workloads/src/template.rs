@@ -147,10 +147,10 @@ impl Invocation {
 
     /// The event of its completion. The caller fills in time, process and node.
     pub fn completed(&self, completion: &Completion) -> Event {
+        let kind = completion.kind();
         match completion {
-            Completion::Ok(value) => self.event(EventKind::Ok, value.clone(), None),
-            Completion::Fail(why) => self.event(EventKind::Fail, Value::Null, Some(why.clone())),
-            Completion::Info(why) => self.event(EventKind::Info, Value::Null, Some(why.clone())),
+            Completion::Ok(value) => self.event(kind, value.clone(), None),
+            Completion::Fail(why) | Completion::Info(why) => self.event(kind, Value::Null, Some(why.clone())),
         }
     }
 

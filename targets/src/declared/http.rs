@@ -220,14 +220,13 @@ impl HttpCall {
     /// The outcome that an answer means.
     fn completion(&self, function: Function, answer: &Answer) -> Completion {
         let is_read = function.is_read();
-        let failed = completion(true, answer.rejected());
-        match (self.meaning(answer), failed) {
-            (Meaning::Mismatch, _) => Completion::Ok(false.into()),
-            (Meaning::Absent, _) => Completion::Ok(Value::Null),
-            (Meaning::Info, Completion::Fail(why)) if !is_read => Completion::Info(why),
-            (Meaning::Fail | Meaning::Info, failed) => failed,
-            (Meaning::Unlisted, _) => completion(is_read, answer.rejected()),
-            (Meaning::Ok, _) => {
+        match self.meaning(answer) {
+            Meaning::Mismatch => Completion::Ok(false.into()),
+            Meaning::Absent => Completion::Ok(Value::Null),
+            Meaning::Info if !is_read => Completion::Info(answer.rejected().to_string()),
+            Meaning::Fail | Meaning::Info => Completion::Fail(answer.rejected().to_string()),
+            Meaning::Unlisted => completion(is_read, answer.rejected()),
+            Meaning::Ok => {
                 let observed = self.observed(function, answer).map(Completion::Ok);
                 observed.unwrap_or_else(|exchange| completion(is_read, exchange))
             }

@@ -200,6 +200,8 @@ fn was_rolled_back(state: &SqlState) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use history::EventKind::{Fail, Info};
+
     use super::*;
 
     #[test]
@@ -207,39 +209,35 @@ mod tests {
         let refused = |code| RequestError::Refused(SqlState::from_code(code), String::new());
         let table = [
             // error, outcome of a write before COMMIT was sent, and after
-            (refused("40001"), "fail", "fail"), // serialization failure
-            (refused("40P01"), "fail", "fail"), // deadlock
-            (refused("40002"), "fail", "fail"), // integrity constraint violation of the transaction
-            (refused("40003"), "fail", "info"), // statement completion unknown
-            (refused("23505"), "fail", "fail"), // unique violation
-            (refused("08003"), "fail", "info"), // connection does not exist
-            (refused("08006"), "fail", "info"), // connection failure
-            (refused("08007"), "fail", "info"), // transaction resolution unknown
-            (refused("25P03"), "fail", "info"), // idle transaction timed out, session terminated
-            (refused("25P04"), "fail", "info"), // transaction timed out, session terminated
-            (refused("53100"), "fail", "info"), // disk full
-            (refused("53200"), "fail", "info"), // out of memory
-            (refused("53300"), "fail", "info"), // too many connections
-            (refused("57014"), "fail", "info"), // cancelled
+            (refused("40001"), Fail, Fail), // serialization failure
+            (refused("40P01"), Fail, Fail), // deadlock
+            (refused("40002"), Fail, Fail), // integrity constraint violation of the transaction
+            (refused("40003"), Fail, Info), // statement completion unknown
+            (refused("23505"), Fail, Fail), // unique violation
+            (refused("08003"), Fail, Info), // connection does not exist
+            (refused("08006"), Fail, Info), // connection failure
+            (refused("08007"), Fail, Info), // transaction resolution unknown
+            (refused("25P03"), Fail, Info), // idle transaction timed out, session terminated
+            (refused("25P04"), Fail, Info), // transaction timed out, session terminated
+            (refused("53100"), Fail, Info), // disk full
+            (refused("53200"), Fail, Info), // out of memory
+            (refused("53300"), Fail, Info), // too many connections
+            (refused("57014"), Fail, Info), // cancelled
             // Terminated by the administrator: a commit that waits for a standby has been applied by then.
-            (refused("57P01"), "fail", "info"),
-            (refused("57P02"), "fail", "info"), // terminated by a crash of another session
-            (refused("57P03"), "fail", "info"), // starting up
-            (refused("57P05"), "fail", "info"), // idle session timed out
-            (refused("58030"), "fail", "info"), // I/O error
-            (refused("XX000"), "fail", "info"), // internal error
-            (refused("XX001"), "fail", "info"), // data corrupted
-            (RequestError::NoAnswer("reset".into()), "fail", "info"),
+            (refused("57P01"), Fail, Info),
+            (refused("57P02"), Fail, Info), // terminated by a crash of another session
+            (refused("57P03"), Fail, Info), // starting up
+            (refused("57P05"), Fail, Info), // idle session timed out
+            (refused("58030"), Fail, Info), // I/O error
+            (refused("XX000"), Fail, Info), // internal error
+            (refused("XX001"), Fail, Info), // data corrupted
+            (RequestError::NoAnswer("reset".into()), Fail, Info),
         ];
-        let name = |completion| match completion {
-            Completion::Ok(_) => "ok",
-            Completion::Fail(_) => "fail",
-            Completion::Info(_) => "info",
-        };
+
         for (error, open, committing) in table {
             for (stage, expected) in [(Stage::Open, open), (Stage::Committing, committing)] {
-                assert_eq!(name(completion(false, stage, error.clone())), expected, "{error:?} {stage:?}");
-                assert_eq!(name(completion(true, stage, error.clone())), "fail", "{error:?} {stage:?}");
+                assert_eq!(completion(false, stage, error.clone()).kind(), expected, "{error:?} {stage:?}");
+                assert_eq!(completion(true, stage, error.clone()).kind(), Fail, "{error:?} {stage:?}");
             }
         }
     }

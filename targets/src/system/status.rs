@@ -14,8 +14,7 @@ use history::cluster::RequestError::Unanswered;
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use workloads::Completion;
-use workloads::outcome::completion;
+use workloads::outcome::Exchange;
 
 use super::System;
 use super::file::{Members, Question, Ready, Status, Words};
@@ -134,10 +133,7 @@ impl Probe {
     }
 
     async fn get(&self, url: &str, limit: Duration) -> Result<String, String> {
-        let failed = |exchange| match completion(true, exchange) {
-            Completion::Fail(why) | Completion::Info(why) => format!("{url}: {why}"),
-            Completion::Ok(_) => unreachable!("invariant: this exchange has no result"),
-        };
+        let failed = |exchange: Exchange| format!("{url}: {exchange}");
         let answer = http::exchange(self.http.get(url).timeout(limit)).await.map_err(failed)?;
         match answer.status {
             200..300 => Ok(String::from_utf8_lossy(&answer.body).into_owned()),

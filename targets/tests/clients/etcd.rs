@@ -5,6 +5,7 @@ use std::sync::Mutex;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use history::EventKind::{self, Fail, Info};
 use history::NodeId;
 use serde_json::{Value, json};
 use targets::etcd::Etcd;
@@ -149,10 +150,10 @@ async fn member_reports_its_status_and_is_administered() {
 
 #[tokio::test]
 async fn lease_whose_key_is_refused_has_an_unknown_outcome() {
-    for (refused, expected) in [("lease/grant", "fail"), ("kv/put", "info"), ("nothing", "ok")] {
+    for (refused, expected) in [("lease/grant", Fail), ("kv/put", Info), ("nothing", EventKind::Ok)] {
         let status = move |request: &str| if request.contains(refused) { 400 } else { 200 };
         let (address, _) = serve(move |request| answer(status(request), json!({"header": {}})));
         let grant = Request::Grant { key: "k".into(), seconds: 5 };
-        assert_eq!(crate::outcome(&client_of(&Etcd, address).invoke(&grant).await), expected, "{refused}");
+        assert_eq!(client_of(&Etcd, address).invoke(&grant).await.kind(), expected, "{refused}");
     }
 }

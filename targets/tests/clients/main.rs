@@ -54,14 +54,6 @@ fn options(nodes: &[SocketAddr], follow_hints: bool) -> ClientOptions {
     ClientOptions { home, endpoints, reads, isolation: None, follow_hints }
 }
 
-fn outcome(completion: &Completion) -> &'static str {
-    match completion {
-        Completion::Ok(_) => "ok",
-        Completion::Fail(_) => "fail",
-        Completion::Info(_) => "info",
-    }
-}
-
 /// Repeats an attempt until it succeeds; `None` if that takes too long.
 async fn eventually<T>(attempt: impl AsyncFn() -> Option<T>) -> Option<T> {
     let begin = Instant::now();

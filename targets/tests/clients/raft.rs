@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::Receiver;
 
-use history::NodeId;
+use history::{EventKind, NodeId};
 use serde_json::json;
 use targets::raft::Raft;
 use targets::{Leadership, Peer, Target};
@@ -11,7 +11,7 @@ use workloads::request::Copies;
 use workloads::{Completion, Request};
 
 use crate::servers::{answer, serve};
-use crate::{eventually, options, outcome, read, write};
+use crate::{eventually, options, read, write};
 
 /// A node that has applied so many entries, and its requests. `n1` leads, and has committed 7 of 9.
 fn node(number: usize, applied: u64) -> (Peer, Receiver<String>) {
@@ -87,17 +87,17 @@ async fn request_is_sent_again_only_after_a_rejection_or_with_its_number() {
     let once = |copies| Request::AppendOnce { key: "k".into(), element: 1, copies };
     // Whether hints are followed, the statuses of two nodes that name each other, and how often each is asked.
     let table = [
-        (write("k", 1), true, [421, 200], "ok", [1, 1]),
-        (write("k", 1), false, [421, 200], "fail", [1, 0]),
-        (write("k", 1), true, [503, 200], "info", [1, 0]),
-        (write("k", 1), true, [200, 200], "ok", [1, 0]),
-        (write("k", 1), true, [421, 503], "info", [1, 1]),
-        (write("k", 1), true, [421, 421], "fail", [2, 1]),
-        (read("k"), true, [503, 200], "fail", [1, 0]),
-        (once(Copies::One), false, [503, 200], "ok", [1, 1]),
-        (once(Copies::One), false, [503, 421], "info", [2, 1]),
-        (once(Copies::One), false, [421, 200], "fail", [1, 0]),
-        (once(Copies::Hedged), false, [421, 503], "info", [3, 3]),
+        (write("k", 1), true, [421, 200], EventKind::Ok, [1, 1]),
+        (write("k", 1), false, [421, 200], EventKind::Fail, [1, 0]),
+        (write("k", 1), true, [503, 200], EventKind::Info, [1, 0]),
+        (write("k", 1), true, [200, 200], EventKind::Ok, [1, 0]),
+        (write("k", 1), true, [421, 503], EventKind::Info, [1, 1]),
+        (write("k", 1), true, [421, 421], EventKind::Fail, [2, 1]),
+        (read("k"), true, [503, 200], EventKind::Fail, [1, 0]),
+        (once(Copies::One), false, [503, 200], EventKind::Ok, [1, 1]),
+        (once(Copies::One), false, [503, 421], EventKind::Info, [2, 1]),
+        (once(Copies::One), false, [421, 200], EventKind::Fail, [1, 0]),
+        (once(Copies::Hedged), false, [421, 503], EventKind::Info, [3, 3]),
     ];
     for (request, follows, statuses, expected, times) in table {
         let [first, second] = [(statuses[0], "n2"), (statuses[1], "n1")].map(|(status, leader)| {
@@ -110,6 +110,6 @@ async fn request_is_sent_again_only_after_a_rejection_or_with_its_number() {
         let completion = Raft.client(&options(&[first.0, second.0], follows)).invoke(&request).await;
         let asked =
             [first.1, second.1].map(|all| all.try_iter().filter(|one| !one.contains("/sessions")).count());
-        assert_eq!((outcome(&completion), asked), (expected, times), "{request:?} {statuses:?}");
+        assert_eq!((completion.kind(), asked), (expected, times), "{request:?} {statuses:?}");
     }
 }
