@@ -65,7 +65,7 @@ pub(crate) async fn lines(
         let body = response.bytes().await.map_err(broken)?.to_vec();
         return Err(match wants_more(&String::from_utf8_lossy(&body)) {
             Err(compacted @ Exchange::Compacted(_)) => compacted,
-            _ => Answer { status, body, ..Answer::default() }.rejected(),
+            _ => Answer::new(status, body).rejected(),
         });
     }
     let mut unread = Vec::new();
@@ -93,6 +93,11 @@ pub struct Answer {
 }
 
 impl Answer {
+    /// An answer without headers.
+    pub(crate) fn new(status: u16, body: impl Into<Vec<u8>>) -> Self {
+        Self { status, headers: HeaderMap::new(), body: body.into() }
+    }
+
     /// A header, if it is there and is text.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name)?.to_str().ok()

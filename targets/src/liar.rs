@@ -7,8 +7,7 @@
 use workloads::{Client, Feature};
 
 use crate::raft::Raft;
-use crate::target::Properties;
-use crate::target::StatusProbe;
+use crate::target::{Properties, StatusProbe};
 use crate::{ClientOptions, Executable, Launch, NodeCommand, Peering, Target};
 
 /// The target `liar`.

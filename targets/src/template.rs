@@ -5,7 +5,6 @@
 //! table `values` of a system's description.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::LazyLock;
 
 use regex_lite::Regex;
@@ -102,7 +101,8 @@ pub(crate) fn missing(name: &str) -> String {
 }
 
 /// Values of environment variables and others, by the names of their placeholders. They are never shown.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, derive_more::Debug)]
+#[debug("{:?}", _0.keys())]
 pub(crate) struct Secrets(pub(crate) BTreeMap<String, String>);
 
 impl Secrets {
@@ -110,12 +110,6 @@ impl Secrets {
     pub(crate) fn add_set_variables(&mut self, text: &Template) {
         let value = |name: &str| Some((name.to_owned(), std::env::var(variable(name)?).ok()?));
         self.0.extend(text.names().filter_map(value));
-    }
-}
-
-impl fmt::Debug for Secrets {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_set().entries(self.0.keys()).finish()
     }
 }
 

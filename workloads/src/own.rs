@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use checker::{Budget, CheckError, Finding, Requirements};
 use history::History;
+use history::sorting::distinct;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -156,9 +157,7 @@ impl Definition {
 
     /// The names of its functions, each once.
     pub fn functions(&self) -> Vec<&'static str> {
-        let mut all = BTreeSet::new();
-        all.extend(self.operations.iter().map(Operation::function));
-        all.into_iter().collect()
+        distinct(self.operations.iter().map(Operation::function))
     }
 
     /// One request for each operation that needs no earlier one, on a key of the caller; the final operations come first. There are none

@@ -1,6 +1,6 @@
 //! Several workloads in one run. Clients perform their operations in turns, and each is checked as if it had run alone.
 
-use checker::{Budget, CheckError, CheckOutcome, CheckResult, Claim, Finding};
+use checker::{Budget, CheckError, Claim, Finding};
 use history::{History, Operation};
 
 use crate::exactly_once::{self, EXACTLY_ONCE};
@@ -114,24 +114,14 @@ fn check_for(claim: Claim, history: &History, budget: &Budget) -> Result<Vec<Fin
         None => {
             let able: Vec<&dyn Workload> =
                 POSSIBLE.into_iter().map(|(part, _)| part).filter(|part| supports(*part).is_some()).collect();
-            findings
-                .push(undefined(claim, &format!("record a run with one of the workloads {}", names(&able))));
+            let doubt = format!(
+                "it is not defined for the operations of this run; record a run with one of the workloads {}",
+                names(&able)
+            );
+            findings.push(Finding::new(&claim.to_string(), 0, Vec::new(), Some(doubt)));
         }
     }
     Ok(findings)
-}
-
-/// The result of a claim that is defined for no operation of the history.
-fn undefined(claim: Claim, advice: &str) -> Finding {
-    let result = CheckResult {
-        name: claim.to_string(),
-        outcome: CheckOutcome::Unknown,
-        examined: 0,
-        duration_ms: 0,
-        peak_memory_bytes: 0,
-        note: Some(format!("it is not defined for the operations of this run; {advice}")),
-    };
-    Finding { result, anomalies: Vec::new() }
 }
 
 /// The parts that have operations, with their histories.

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use history::canonical::with_long_integers_as_text;
 use percent_encoding::utf8_percent_encode;
 use reqwest::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, TRANSFER_ENCODING};
 use reqwest::{Method, RequestBuilder};
@@ -23,7 +24,6 @@ use super::{Call, Function, Table, Values, is_constant, names};
 use crate::http::{self, Answer, RESERVED, unreadable};
 use crate::sized;
 use crate::template::{Secrets, Template};
-use history::canonical::with_long_integers_as_text;
 
 /// The headers of all requests.
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -528,8 +528,7 @@ mod tests {
 
     #[test]
     fn empty_answer_that_may_have_been_cut_off_is_no_absent_key() {
-        let cut_off = Answer { status: 200, ..Answer::default() };
-        assert_eq!(outcome("", Function::Read, &cut_off), "fail");
-        assert_eq!(outcome("", Function::Read, &Answer { status: 204, ..Answer::default() }), "ok null");
+        assert_eq!(outcome("", Function::Read, &Answer::new(200, "")), "fail");
+        assert_eq!(outcome("", Function::Read, &Answer::new(204, "")), "ok null");
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! <https://redis.io/docs/latest/develop/reference/protocol-spec/>
 
-use std::{fmt, io};
+use std::io;
 
 use history::text::shortened;
 use serde_json::Value;
@@ -13,14 +13,21 @@ use crate::sized;
 /// The longest reply, with all its parts.
 const MAX_REPLY_BYTES: u64 = 64 << 20;
 const MAX_DEPTH: u8 = 8;
+const SHOWN_CHARS: usize = 80;
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// It is displayed as `redis-cli` shows it, without the parts of arrays.
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub(super) enum Reply {
     Simple(String),
+    #[display("(error) {_0}")]
     Error(String),
+    #[display("(integer) {_0}")]
     Integer(i64),
+    #[display("{:?}", shortened(&String::from_utf8_lossy(_0), SHOWN_CHARS))]
     Bulk(Vec<u8>),
+    #[display("(nil)")]
     Nil,
+    #[display("(array of {})", _0.len())]
     Array(Vec<Reply>),
 }
 
@@ -49,23 +56,6 @@ impl Reply {
             Self::Array(parts) => parts.iter().map(Self::json).collect::<Option<_>>()?,
             Self::Error(_) => return None,
         })
-    }
-}
-
-impl fmt::Display for Reply {
-    /// As `redis-cli` shows it, without the parts of arrays.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const SHOWN_CHARS: usize = 80;
-        match self {
-            Self::Simple(text) => f.write_str(text),
-            Self::Error(why) => write!(f, "(error) {why}"),
-            Self::Integer(value) => write!(f, "(integer) {value}"),
-            Self::Bulk(text) => {
-                write!(f, "{:?}", shortened(&String::from_utf8_lossy(text), SHOWN_CHARS))
-            }
-            Self::Nil => f.write_str("(nil)"),
-            Self::Array(parts) => write!(f, "(array of {})", parts.len()),
-        }
     }
 }
 
@@ -124,7 +114,6 @@ async fn bulk(input: &mut (impl AsyncBufRead + Unpin), length: i64) -> io::Resul
 }
 
 fn malformed(line: &str) -> io::Error {
-    const SHOWN_CHARS: usize = 80;
     let shown = shortened(line, SHOWN_CHARS);
     io::Error::new(io::ErrorKind::InvalidData, format!("not a reply of Redis's protocol: `{shown}`"))
 }

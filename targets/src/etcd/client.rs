@@ -42,9 +42,7 @@ impl Client for EtcdClient {
                 Request::ReadAll => self.elements().await,
                 Request::Grant { key, seconds } => self.grant(key, *seconds).await,
                 Request::Renew { key, .. } => self.renew(key).await,
-                _ => {
-                    http::exchange(self.build(request)).await.and_then(|answer| read_answer(request, &answer))
-                }
+                _ => self.send(request).await.and_then(|answer| read_answer(request, &answer)),
             };
             observed.map_or_else(|exchange| completion(request.is_read(), exchange), Completion::Ok)
         })
@@ -52,9 +50,14 @@ impl Client for EtcdClient {
 }
 
 impl EtcdClient {
-    fn build(&self, request: &Request) -> RequestBuilder {
+    async fn call(&self, path: &str, body: &Value) -> Result<Answer, Exchange> {
+        http::exchange(self.post(path, body)).await
+    }
+
+    /// Sends a request that is a single call.
+    async fn send(&self, request: &Request) -> Result<Answer, Exchange> {
         let (path, body) = body(request, self.serializable);
-        self.post(&format!("kv/{path}"), &body)
+        self.call(&format!("kv/{path}"), &body).await
     }
 
     pub(super) fn post(&self, path: &str, body: &Value) -> RequestBuilder {
@@ -88,7 +91,7 @@ impl EtcdClient {
             if let Some(revision) = &revision {
                 range["revision"] = revision.as_str().into();
             }
-            let answer = http::exchange(self.post("kv/range", &range)).await?;
+            let answer = self.call("kv/range", &range).await?;
             let (page, unreadable) = (answer.json::<Response<E>>()?, || unreadable(&answer.body));
             // Responses have the latest revision in their header, whatever the request says.
             let revision = revision.get_or_insert(page.header.revision);
@@ -108,25 +111,23 @@ impl EtcdClient {
     /// Creates a lease, and then its key.
     async fn grant(&self, key: &str, seconds: i64) -> Result<Value, Exchange> {
         let lease = json!({ "ID": lease_id(key), "TTL": seconds.to_string() });
-        response(&http::exchange(self.post("lease/grant", &lease)).await?)?;
+        response(&self.call("lease/grant", &lease).await?)?;
         let mut attached = put(key, seconds);
         attached["lease"] = lease_id(key).into();
-        let written =
-            http::exchange(self.post("kv/put", &attached)).await.and_then(|answer| response(&answer));
+        let written = self.call("kv/put", &attached).await.and_then(|answer| response(&answer));
         // The first request has had its effect, whatever became of the second.
-        written
-            .map(|_| Value::Null)
-            .map_err(|why| Exchange::NoAnswer(format!("a lease without its key: {why:?}")))
+        written.map_err(|why| Exchange::NoAnswer(format!("a lease without its key: {why:?}")))?;
+        Ok(Value::Null)
     }
 
     async fn renew(&self, key: &str) -> Result<Value, Exchange> {
-        renewed(&http::exchange(self.post("lease/keepalive", &json!({ "ID": lease_id(key) }))).await?)
+        renewed(&self.call("lease/keepalive", &json!({ "ID": lease_id(key) })).await?)
     }
 
     /// The changes of a key after a revision, from a watch on the client's node. It ends with the last change that a read on the
     /// same node has returned.
     async fn watch(&self, key: &str, after: i64, is_final: bool) -> Result<Value, Exchange> {
-        let read = http::exchange(self.build(&Request::Scan { key: key.to_owned() })).await?;
+        let read = self.send(&Request::Scan { key: key.to_owned() }).await?;
         let mut response = response(&read)?;
         let Some(found) = response.kvs.pop() else {
             return changes_of_absent_key(after, response.revision(), is_final);
@@ -350,10 +351,6 @@ impl Watches for EtcdClient {
 mod tests {
     use super::*;
 
-    fn answer(status: u16, body: &str) -> Answer {
-        Answer { status, body: body.as_bytes().to_vec(), ..Answer::default() }
-    }
-
     #[test]
     fn responses_are_read_with_defaults_for_omitted_fields() {
         let key = || "k".to_owned();
@@ -370,22 +367,25 @@ mod tests {
             // The deletion of an absent key has no revision.
             (Request::Remove { key: key() }, empty, json!(false)),
         ] {
-            assert_eq!(read_answer(&request, &answer(200, body)), Ok(expected), "{request:?}");
+            assert_eq!(read_answer(&request, &Answer::new(200, body)), Ok(expected), "{request:?}");
         }
-        assert!(matches!(read_answer(&put, &answer(200, r#"{"header":{}}"#)), Err(Exchange::Unreadable(_))));
+        assert!(matches!(
+            read_answer(&put, &Answer::new(200, r#"{"header":{}}"#)),
+            Err(Exchange::Unreadable(_))
+        ));
     }
 
     #[test]
     fn response_without_header_is_unreadable() {
         let write = Request::Write { key: "k".into(), value: 2 };
-        assert!(matches!(read_answer(&write, &answer(200, "{}")), Err(Exchange::Unreadable(_))));
-        assert!(matches!(read_answer(&write, &answer(503, "{}")), Err(Exchange::Rejected(503, _))));
+        assert!(matches!(read_answer(&write, &Answer::new(200, "{}")), Err(Exchange::Unreadable(_))));
+        assert!(matches!(read_answer(&write, &Answer::new(503, "{}")), Err(Exchange::Rejected(503, _))));
     }
 
     #[test]
     fn write_that_exceeds_the_quota_has_an_unknown_outcome() {
         let write = Request::Write { key: "k".into(), value: 2 };
-        let full = answer(429, r#"{"error":"etcdserver: mvcc: database space exceeded","code":8}"#);
+        let full = Answer::new(429, r#"{"error":"etcdserver: mvcc: database space exceeded","code":8}"#);
         let refused = read_answer(&write, &full).unwrap_err();
         assert!(matches!(completion(write.is_read(), refused), Completion::Info(_)));
     }
@@ -395,7 +395,10 @@ mod tests {
         let (path, sent) = body(&Request::Write { key: "k".into(), value: 42 }, false);
         assert_eq!((path, sent), ("put", json!({"key": "aw==", "value": encode(sized::text(42))})));
         let body = r#"{"header":{},"kvs":[{"key":"aw==","value":"NDI="}]}"#;
-        assert_eq!(read_answer(&Request::Read { key: "k".into() }, &answer(200, body)), Ok(Value::from(42)));
+        assert_eq!(
+            read_answer(&Request::Read { key: "k".into() }, &Answer::new(200, body)),
+            Ok(Value::from(42))
+        );
     }
 
     #[test]
@@ -407,15 +410,15 @@ mod tests {
             {"response_range":{"header":{},"kvs":[{"key":"aw==","value":"NDI="}],"count":"1"}},
             {"response_put":{"header":{}}},{"response_range":{"header":{}}}]}"#;
         let observed = json!([["r", "k", 42], ["w", "k", 7], ["r", "absent", null]]);
-        assert_eq!(read_answer(&transaction, &answer(200, body)), Ok(observed));
-        assert_eq!(read_answer(&transaction, &answer(200, r#"{"header":{}}"#)), Ok(Value::Bool(false)));
+        assert_eq!(read_answer(&transaction, &Answer::new(200, body)), Ok(observed));
+        assert_eq!(read_answer(&transaction, &Answer::new(200, r#"{"header":{}}"#)), Ok(Value::Bool(false)));
         let short = r#"{"header":{},"succeeded":true}"#;
-        assert!(matches!(read_answer(&transaction, &answer(200, short)), Err(Exchange::Unreadable(_))));
+        assert!(matches!(read_answer(&transaction, &Answer::new(200, short)), Err(Exchange::Unreadable(_))));
     }
 
     #[test]
     fn renewal_without_a_time_to_live_means_that_the_lease_is_gone() {
-        let answer = |status, body: &str| renewed(&Answer { status, body: body.into(), ..Answer::default() });
+        let answer = |status, body: &str| renewed(&Answer::new(status, body));
         assert_eq!(answer(200, r#"{"result":{"header":{},"ID":"7","TTL":"2"}}"#), Ok(json!(true)));
         assert_eq!(answer(200, r#"{"result":{"header":{},"ID":"7"}}"#), Ok(json!(false)));
         assert!(matches!(answer(200, r#"{"error":{"code":14}}"#), Err(Exchange::Unreadable(_))));

@@ -44,12 +44,9 @@ impl ClientPrograms {
     pub async fn prepare(&self, home: &NodeId, count: usize) -> Result<(), String> {
         let programs: Vec<_> = (0..count).map(|_| self.take(home)).collect();
         for program in programs {
-            let started =
-                program.started.clone().wait_for(Option::is_some).await.map(|started| started.clone());
-            started
-                .ok()
-                .flatten()
-                .expect("invariant: the task runs while there is a sender of operations")?;
+            let mut started = program.started.clone();
+            let started = started.wait_for(Option::is_some).await.ok().and_then(|started| started.clone());
+            started.expect("invariant: the task runs while there is a sender of operations")?;
             self.put_back(home, program);
         }
         Ok(())

@@ -100,7 +100,7 @@ pub(super) struct Call<'a> {
 impl<'a> Call<'a> {
     /// Asks whether the node of the client leads.
     pub(super) const LEADER: Self =
-        Self { id: 0, client: None, function: "leader", key: None, value: Value::Null, guards: Vec::new() };
+        Self { id: 0, client: None, function: LEADER, key: None, value: Value::Null, guards: Vec::new() };
 
     /// A request, not numbered yet. Functions, keys and arguments are those of the history, except for logs, whose partitions are
     /// keys, and for registers with `texts` as values.
@@ -113,12 +113,11 @@ impl<'a> Call<'a> {
             Request::Poll { positions } => (None, json!(positions)),
             other => (other.key(), other.argument()),
         };
-        let guards = match request {
-            Request::Transaction { guards, .. } => &guards[..],
-            _ => &[],
-        };
         let guard = |Guard { key, expected }: &'a Guard| (key.as_str(), *expected);
-        let guards = guards.iter().map(guard).collect();
+        let guards = match request {
+            Request::Transaction { guards, .. } => guards.iter().map(guard).collect(),
+            _ => Vec::new(),
+        };
         Self { id: 0, client: None, function: request.function(), key, value, guards }
     }
 }

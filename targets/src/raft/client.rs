@@ -305,14 +305,10 @@ impl Watches for RaftClient {
 mod tests {
     use super::*;
 
-    fn answer(status: u16, body: &str) -> Answer {
-        Answer { status, body: body.as_bytes().to_vec(), ..Answer::default() }
-    }
-
     #[test]
     fn compare_and_set_that_does_not_match_is_ok_with_false() {
         let cas = Request::Cas { key: "k".into(), expected: 1, new: 2 };
-        let read = |body| read_answer(&cas, &answer(200, body));
+        let read = |body: &str| read_answer(&cas, &Answer::new(200, body));
         assert_eq!(read(r#"{"matched":false,"revision":3}"#), Ok(json!(false)));
         assert_eq!(read(r#"{"matched":true,"index":4,"revision":4}"#), Ok(json!(true)));
     }
@@ -320,16 +316,16 @@ mod tests {
     #[test]
     fn absent_key_reads_as_null_and_a_rejection_is_an_error() {
         let read = Request::Read { key: "k".into() };
-        assert_eq!(read_answer(&read, &answer(404, "")), Ok(Value::Null));
-        assert_eq!(read_answer(&read, &answer(200, "17")), Ok(Value::from(17)));
-        assert!(matches!(read_answer(&read, &answer(421, "")), Err(Exchange::Rejected(421, _))));
-        assert!(matches!(read_answer(&read, &answer(200, "x")), Err(Exchange::Unreadable(_))));
+        assert_eq!(read_answer(&read, &Answer::new(404, "")), Ok(Value::Null));
+        assert_eq!(read_answer(&read, &Answer::new(200, "17")), Ok(Value::from(17)));
+        assert!(matches!(read_answer(&read, &Answer::new(421, "")), Err(Exchange::Rejected(421, _))));
+        assert!(matches!(read_answer(&read, &Answer::new(200, "x")), Err(Exchange::Unreadable(_))));
     }
 
     #[test]
     fn set_reads_as_a_list_of_elements() {
         let body = r#"{"entries":[["set.1","1"],["set.20","20"]]}"#;
-        assert_eq!(read_answer(&Request::ReadAll, &answer(200, body)), Ok(json!([1, 20])));
+        assert_eq!(read_answer(&Request::ReadAll, &Answer::new(200, body)), Ok(json!([1, 20])));
     }
 
     #[test]
@@ -344,9 +340,9 @@ mod tests {
         let body = r#"{"index":9,"term":1,"revision":9,"matched":true,"results":[{"length":2},
             {"list":["1","3"],"revision":9,"created":4,"version":2},{"value":"5","revision":3,"created":3,"version":1},{"absent":true}]}"#;
         let observed = json!([["append", "l", 3], ["r", "l", [1, 3]], ["r", "r", 5], ["r", "none", null]]);
-        assert_eq!(read_answer(&request, &answer(200, body)), Ok(observed));
+        assert_eq!(read_answer(&request, &Answer::new(200, body)), Ok(observed));
         let short = r#"{"matched":true,"results":[{"length":2}]}"#;
-        assert!(matches!(read_answer(&request, &answer(200, short)), Err(Exchange::Unreadable(_))));
+        assert!(matches!(read_answer(&request, &Answer::new(200, short)), Err(Exchange::Unreadable(_))));
     }
 
     #[test]
@@ -361,7 +357,7 @@ mod tests {
             })
         );
         let guarded = Request::Transaction { guards: vec![guard(None)], steps };
-        let missed = answer(200, r#"{"matched":false,"results":[]}"#);
+        let missed = Answer::new(200, r#"{"matched":false,"results":[]}"#);
         assert_eq!(read_answer(&guarded, &missed), Ok(Value::Bool(false)));
     }
 
@@ -381,10 +377,8 @@ mod tests {
     #[test]
     fn changes_are_recorded_with_their_revision() {
         let done = |existed| {
-            answer(
-                200,
-                &json!({"matched": true, "revision": 4, "results": [{"deleted": existed}]}).to_string(),
-            )
+            let body = json!({"matched": true, "revision": 4, "results": [{"deleted": existed}]});
+            Answer::new(200, body.to_string())
         };
         let (put, remove) = (Request::Put { key: "k".into(), value: 1 }, Request::Remove { key: "k".into() });
         assert_eq!(read_answer(&put, &done(false)), Ok(json!(4)));

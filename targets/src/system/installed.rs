@@ -73,9 +73,8 @@ impl System {
             let install = self.description.install.as_ref().map(|text| self.shown().fill(text.get_ref()));
             let has = |program: &str| find_in_path(program).is_some();
             lines.extend(install.as_ref().and_then(|line| installer(line, has)));
-            lines.push(
-                install.unwrap_or_else(|| "get it from its maker, and name it with --binary PATH".to_owned()),
-            );
+            let by_hand = || "get it from its maker, and name it with --binary PATH".to_owned();
+            lines.push(install.unwrap_or_else(by_hand));
         }
         if self.lacks_packages() {
             let python = names(&self.description);

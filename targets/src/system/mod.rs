@@ -121,7 +121,7 @@ impl System {
         check_name(description.name.get_ref())
             .map_err(|reason| TextError::at(description.name.span(), reason))?;
         description.check_nodes()?;
-        if description.command.get_ref().is_empty() && description.command.span() != (0..0) {
+        if description.command.get_ref().is_empty() && !description.lacks_command() {
             return Err(TextError::at(description.command.span(), "name the program and its arguments"));
         }
         let mut secrets = check::placeholders(&description)?;

@@ -94,7 +94,7 @@ impl Description {
     }
 
     /// Whether it does not say how to start a node.
-    fn lacks_command(&self) -> bool {
+    pub(super) fn lacks_command(&self) -> bool {
         self.command.span() == (0..0)
     }
 

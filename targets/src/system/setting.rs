@@ -27,9 +27,8 @@ impl System {
     pub(super) fn check_settings(&self) -> Result<(), String> {
         let settings = &self.description.settings;
         for (name, setting) in settings {
-            if let Some(unknown) =
-                setting.values.keys().find(|key| !self.description.values.contains_key(*key))
-            {
+            let is_unknown = |key: &&String| !self.description.values.contains_key(*key);
+            if let Some(unknown) = setting.values.keys().find(is_unknown) {
                 return Err(format!("settings.{name}: `{unknown}` needs a value in [values]"));
             }
         }
@@ -78,10 +77,8 @@ impl System {
 
     /// A word with the values of the environment variables that the description names.
     pub fn with_secrets(&self, word: &str) -> String {
-        self.secrets
-            .0
-            .iter()
-            .fold(word.to_owned(), |word, (name, value)| word.replace(&format!("{{{name}}}"), value))
+        let secrets = self.secrets.0.iter();
+        secrets.fold(word.to_owned(), |word, (name, value)| word.replace(&format!("{{{name}}}"), value))
     }
 }
 

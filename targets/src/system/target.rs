@@ -9,11 +9,10 @@ use history::NodeId;
 use parking_lot::Mutex;
 use toml::Spanned;
 
-use super::LEAST_SECRET_CHARS;
-use super::System;
 use super::file::{Client, Ready, StopSignal, TextError, Words};
 use super::running::Nodes;
 use super::template::{Values, index};
+use super::{LEAST_SECRET_CHARS, System};
 use crate::program::{ClientPrograms, Offer, ProgramCommand, greeting};
 use crate::target::{Membership, Properties, StatusProbe};
 use crate::template::RUN;
@@ -66,13 +65,8 @@ impl System {
         let mut values = self.common().of(node).with("dir", directory.display()).with("data", data.display());
         values.texts.values_mut().for_each(|value| *value = glob::Pattern::escape(value));
         let patterns = values.words(&self.description.logs);
-        patterns
-            .iter()
-            .flat_map(|log| glob::glob(log))
-            .flatten()
-            .flatten()
-            .filter(|path| path.is_file())
-            .collect()
+        let paths = patterns.iter().flat_map(|log| glob::glob(log)).flatten().flatten();
+        paths.filter(|path| path.is_file()).collect()
     }
 
     /// Texts of harmless lines in logs, which may contain a forbidden text.
@@ -182,7 +176,7 @@ impl Target for System {
             election_timeout: self.description.election_timeout,
             request_timeout: self.description.request_timeout,
             compares_replicas: false,
-            reports_leader: self.description.status.is_some() || self.offer.functions.has("leader"),
+            reports_leader: self.description.status.is_some() || self.client_names_leader(),
             claim: self.description.claim,
             offers: &self.features,
             isolation_levels: self.isolation.as_slice(),

@@ -2,10 +2,11 @@
 //!
 //! The names are those of [`PLACES`], and others are mistakes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use history::NodeId;
+use history::sorting::distinct;
 use serde::Deserialize;
 use toml::Spanned;
 
@@ -77,7 +78,7 @@ impl TryFrom<String> for Template {
             Some(closest) => format!("unknown placeholder `{{{name}}}`; did you mean `{{{closest}}}`?"),
             None => format!(
                 "unknown placeholder `{{{name}}}`; there are {}; write `{{{{{name}}}}}` for this text itself",
-                Vec::from_iter(BTreeSet::from_iter(PLACES.concat())).join(", ")
+                distinct(PLACES.concat()).join(", ")
             ),
         })
     }

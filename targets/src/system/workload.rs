@@ -1,7 +1,6 @@
 //! The workloads that a description defines: `docs/own-workloads.md`.
 
-use std::collections::BTreeSet;
-
+use history::sorting::distinct;
 use toml::Spanned;
 use workloads::Feature;
 use workloads::own::{Definition, JudgedBy};
@@ -64,7 +63,7 @@ impl System {
                 functions.retain(|name| table.entry(Function::named(name)).is_some());
             }
         }
-        self.features.extend(BTreeSet::from_iter(functions).into_iter().map(Feature::Function));
+        self.features.extend(distinct(functions).into_iter().map(Feature::Function));
         Ok(())
     }
 }
@@ -111,10 +110,8 @@ pub(super) fn check(description: &Description) -> Result<(), TextError> {
         let secret =
             |word: &&Spanned<Template>| word.get_ref().0.names().any(|name| variable(name).is_some());
         if let Some(word) = words.iter().find(secret) {
-            return Err(TextError::at(
-                word.span(),
-                "the program inherits all environment variables; read it there",
-            ));
+            let reason = "the program inherits all environment variables; read it there";
+            return Err(TextError::at(word.span(), reason));
         }
     }
     Ok(())
