@@ -117,6 +117,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+    use crate::memory::turns;
 
     #[test]
     fn slow_worker_skips_whole_sequences() {
@@ -126,8 +127,8 @@ mod tests {
 
     #[test]
     fn neighbouring_workers_and_templates_draw_different_numbers() {
-        let draw = |worker, i| Rng::of(1, worker, i).below(u64::MAX);
-        let all: BTreeSet<u64> = (0..20).flat_map(|worker| (0..50).map(move |i| draw(worker, i))).collect();
+        let draw = |(worker, i)| Rng::of(1, worker, i).below(u64::MAX);
+        let all: BTreeSet<u64> = turns(20, 50).map(draw).collect();
         assert_eq!(all.len(), 1000);
     }
 
@@ -151,15 +152,14 @@ mod tests {
 
     #[test]
     fn unique_numbers_are_unique() {
-        let numbers: BTreeSet<i64> =
-            (0..7).flat_map(|worker| (0..50).map(move |i| unique(worker, 7, i))).collect();
+        let numbers: BTreeSet<i64> = turns(7, 50).map(|(worker, i)| unique(worker, 7, i)).collect();
         assert_eq!(numbers, (1..=350).collect());
     }
 
     #[test]
     fn every_worker_starts_one_operation_per_interval() {
         let pace = Pace { seed: 1, workers: 10, rate: 100.0 };
-        for (worker, i) in (0..10).flat_map(|worker| (0..100).map(move |i| (worker, i))) {
+        for (worker, i) in turns(10, 100) {
             let tenths = pace.intended(worker, i).as_secs_f64() * 10.0;
             assert_eq!(tenths.floor(), i as f64, "worker {worker}, operation {i}");
         }

@@ -69,16 +69,14 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::memory::request;
+    use crate::memory::{request, turns};
 
     /// A second grant would bring an expired lease back, which is a violation.
     #[test]
     fn every_lease_is_granted_once_and_renewed_for_the_same_time() {
         for workers in [1, 2, 3, 10] {
             let (mut granted, mut renewed) = (BTreeMap::new(), Vec::new());
-            for (worker, i) in
-                (0..workers).flat_map(|worker| (0..4 * TEMPLATES_EACH).map(move |i| (worker, i)))
-            {
+            for (worker, i) in turns(workers, 4 * TEMPLATES_EACH) {
                 match request(template(1, worker, workers, i)) {
                     Request::Grant { key, seconds } => assert_eq!(granted.insert(key, seconds), None),
                     Request::Renew { key, seconds } => renewed.push((key, seconds)),

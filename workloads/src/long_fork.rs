@@ -81,12 +81,13 @@ mod tests {
 
     use super::*;
     use crate::Invocation;
+    use crate::memory::turns;
 
     #[test]
     fn no_element_is_inserted_twice_with_any_number_of_workers() {
         for workers in 1..=8 {
             let mut inserted = BTreeSet::new();
-            for (worker, i) in (0..workers).flat_map(|worker| (0..20).map(move |i| (worker, i))) {
+            for (worker, i) in turns(workers, 20) {
                 if let Template::Known(Invocation::Update(update)) = template(1, worker, workers, i)
                     && update.function == "insert"
                 {

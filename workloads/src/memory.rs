@@ -240,6 +240,15 @@ fn first_half(request: &Request) -> Request {
     half
 }
 
+/// A client whose completions a function decides.
+pub(crate) struct Mock<F>(pub(crate) F);
+
+impl<F: FnMut(&Request) -> Completion + Send> Client for Mock<F> {
+    fn invoke<'a>(&'a mut self, request: &'a Request) -> Pending<'a> {
+        Box::pin(std::future::ready((self.0)(request)))
+    }
+}
+
 /// The value of a future that is ready at once.
 pub(crate) fn now<T>(future: impl Future<Output = T>) -> T {
     match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
@@ -261,8 +270,8 @@ pub(crate) fn run(
     let mut pairing = Pairing::default();
     let mut observed: Vec<Observed> = (0..=workers).map(|_| Observed::default()).collect();
     let opening = workload.opening_templates().into_iter().map(|template| (workers, template, false));
-    let turns = (0..templates_each).flat_map(|i| (0..workers).map(move |worker| (worker, i)));
-    let load = turns.map(|(worker, i)| (worker, workload.template(1, worker, workers, i), false));
+    let load = turns(workers, templates_each)
+        .map(|(worker, i)| (worker, workload.template(1, worker, workers, i), false));
     let end = workload.final_templates(templates_each).into_iter().map(|template| (workers, template, true));
     let mut index = 0;
     let mut processes: Vec<u32> = (0..=workers).collect();
@@ -288,22 +297,29 @@ pub(crate) fn run(
     pairing.finish(None)
 }
 
-/// The request of a worker that has observed nothing.
+/// The operation of a worker that has observed nothing.
+pub(crate) fn invocation(template: &Template) -> Invocation {
+    Observed::default().resolve(template).unwrap()
+}
+
+/// The same for an operation that is a single request.
 pub(crate) fn request(template: Template) -> Request {
-    let Some(Invocation::Request(request)) = Observed::default().resolve(&template) else {
-        panic!("{template:?}")
-    };
+    let Invocation::Request(request) = invocation(&template) else { panic!("{template:?}") };
     request
 }
 
-/// The outcome of an operation of a worker that has observed nothing.
 pub(crate) fn perform(store: &mut Store, template: &Template) -> Completion {
-    now(Observed::default().resolve(template).unwrap().perform(store))
+    now(invocation(template).perform(store))
+}
+
+/// Each worker with the number of each of its templates, in turns.
+pub(crate) fn turns(workers: u32, templates_each: u64) -> impl Iterator<Item = (u32, u64)> {
+    (0..templates_each).flat_map(move |i| (0..workers).map(move |worker| (worker, i)))
 }
 
 /// The first requests of each of ten workers, in turns.
 pub(crate) fn requests(workload: &dyn Workload, each: u64) -> impl Iterator<Item = Request> {
-    (0..each).flat_map(move |i| (0..10).map(move |worker| request(workload.template(1, worker, 10, i))))
+    turns(10, each).map(|(worker, i)| request(workload.template(1, worker, 10, i)))
 }
 
 /// Asserts that transactions write unique values. Returns their number, and how many go to a key that their transaction has written.

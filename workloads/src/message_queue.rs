@@ -102,7 +102,7 @@ impl Delivery {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::memory::{Store, now};
+    use crate::memory::{Mock, Store, now};
 
     #[test]
     fn message_is_delivered_until_it_is_acknowledged() {
@@ -115,22 +115,15 @@ mod tests {
         assert_eq!(taken, [Some(7), Some(7), Some(8), Some(8), None]);
     }
 
-    /// A store that executes writes, but does not answer them.
-    struct Unconfirming(Store);
-
-    impl Client for Unconfirming {
-        fn invoke<'a>(&'a mut self, request: &'a Request) -> crate::client::Pending<'a> {
-            let answer = now(self.0.invoke(request));
-            let lost = Completion::Info("timeout".into());
-            Box::pin(std::future::ready(if request.is_read() { answer } else { lost }))
-        }
-    }
-
     /// Otherwise the message would count as lost.
     #[test]
     fn message_is_recorded_although_its_acknowledgement_has_no_answer() {
-        let mut client = Unconfirming(Store::default());
-        now(append("publish", "q1".into(), 7).perform(&mut client.0)).unwrap();
+        let mut store = Store::default();
+        now(append("publish", "q1".into(), 7).perform(&mut store)).unwrap();
+        let mut client = Mock(|request: &Request| {
+            let answer = now(store.invoke(request));
+            if request.is_read() { answer } else { Completion::Info("timeout".into()) }
+        });
         let delivery = Delivery { key: "q1".into(), acknowledges: true };
         assert_eq!(now(delivery.perform(&mut client)), Ok(Value::from(7)));
         assert_eq!(now(delivery.perform(&mut client)), Ok(Value::Null));

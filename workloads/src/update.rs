@@ -112,7 +112,7 @@ mod tests {
 
     use super::*;
     use crate::Invocation;
-    use crate::memory::{Store, now};
+    use crate::memory::{Mock, Store, now};
     use crate::outcome::{Exchange, completion};
 
     fn increment(update: &Update, found: &[Option<i64>]) -> Decision {
@@ -125,75 +125,48 @@ mod tests {
         Update::of("next", "k".into(), Value::Null, increment)
     }
 
-    /// A store in which a concurrent update comes first, so many times.
-    struct Contended {
-        store: Store,
-        others: u32,
-    }
-
-    impl Client for Contended {
-        fn invoke<'a>(&'a mut self, request: &'a Request) -> crate::client::Pending<'a> {
-            if !request.is_read() && self.others > 0 {
-                self.others -= 1;
-                let other = Request::Write { key: "k".into(), value: i64::from(self.others) + 10 };
-                now(self.store.invoke(&other));
+    /// The result of an update before which a concurrent one comes first, so many times.
+    fn contended(store: &mut Store, mut others: u32) -> Result<Value, Completion> {
+        let mut client = Mock(|request: &Request| {
+            if !request.is_read() && others > 0 {
+                others -= 1;
+                now(store.invoke(&Request::Write { key: "k".into(), value: i64::from(others) + 10 }));
             }
-            self.store.invoke(request)
-        }
+            now(store.invoke(request))
+        });
+        now(update().perform(&mut client))
     }
 
     #[test]
     fn update_starts_over_after_a_concurrent_update() {
-        let mut client = Contended { store: Store::default(), others: 2 };
-        assert_eq!(now(update().perform(&mut client)), Ok(json!(11)));
+        assert_eq!(contended(&mut Store::default(), 2), Ok(json!(11)));
     }
 
     #[test]
     fn update_that_never_succeeds_has_no_effect() {
-        let mut client = Contended { store: Store::default(), others: ATTEMPTS };
-        assert!(
-            matches!(now(update().perform(&mut client)), Err(Completion::Fail(why)) if why.starts_with(DECLINED))
-        );
-        assert_eq!(now(client.store.invoke(&Request::Read { key: "k".into() })), Completion::Ok(json!(10)));
+        let mut store = Store::default();
+        let result = contended(&mut store, ATTEMPTS);
+        assert!(matches!(result, Err(Completion::Fail(why)) if why.starts_with(DECLINED)));
+        assert_eq!(now(store.invoke(&Request::Read { key: "k".into() })), Completion::Ok(json!(10)));
     }
 
     #[test]
     fn store_that_rejects_every_guard_is_to_blame() {
-        struct Rejecting;
-        impl Client for Rejecting {
-            fn invoke<'a>(&'a mut self, request: &'a Request) -> crate::client::Pending<'a> {
-                Box::pin(std::future::ready(Completion::Ok(if request.is_read() {
-                    json!(1)
-                } else {
-                    json!(false)
-                })))
-            }
-        }
-        assert!(
-            matches!(now(update().perform(&mut Rejecting)), Err(Completion::Fail(why)) if !why.starts_with(DECLINED))
-        );
-    }
-
-    /// A store that does not answer reads, or writes.
-    struct Silent {
-        store: Store,
-        to_reads: bool,
-    }
-
-    impl Client for Silent {
-        fn invoke<'a>(&'a mut self, request: &'a Request) -> crate::client::Pending<'a> {
-            let answer = self.store.invoke(request);
-            let lost = completion(request.is_read(), Exchange::NoAnswer("timeout".into()));
-            if request.is_read() == self.to_reads { Box::pin(std::future::ready(lost)) } else { answer }
-        }
+        let answer =
+            |request: &Request| Completion::Ok(if request.is_read() { json!(1) } else { json!(false) });
+        let result = now(update().perform(&mut Mock(answer)));
+        assert!(matches!(result, Err(Completion::Fail(why)) if !why.starts_with(DECLINED)));
     }
 
     #[test]
     fn outcome_is_unknown_only_if_the_write_was_not_answered() {
-        let outcome = |update: Update, to_reads| {
+        let outcome = |update: Update, loses_reads| {
+            let mut client = Mock(|request: &Request| match request.is_read() == loses_reads {
+                true => completion(request.is_read(), Exchange::NoAnswer("timeout".into())),
+                false => now(Store::default().invoke(request)),
+            });
             let invocation = Invocation::Update(update);
-            let completion = now(invocation.perform(&mut Silent { store: Store::default(), to_reads }));
-            invocation.completed(&completion).kind
+            invocation.completed(&now(invocation.perform(&mut client))).kind
         };
         assert_eq!(outcome(update(), true), EventKind::Fail);
         assert_eq!(outcome(update(), false), EventKind::Info);

@@ -252,11 +252,10 @@ mod tests {
 
     use checker::CheckOutcome;
     use expect_test::{expect, expect_file};
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
-    use crate::memory::{self, Defect};
-    use crate::template::Observed;
+    use crate::memory::{self, Defect, invocation};
     use crate::{Invocation, Request, Update, all, find};
 
     const WORKERS: u32 = 9;
@@ -287,14 +286,11 @@ mod tests {
                 let fitted = workload.fitted(offers);
                 let workload = fitted.as_deref().unwrap_or(&*workload);
                 let templates = templates(workload, 1).into_iter().chain(workload.final_templates(USED));
-                let features =
-                    |template| match Observed::default().resolve(&template).unwrap().for_target(offers) {
-                        Invocation::Request(request) => request.features(),
-                        Invocation::Update(_) | Invocation::Delivery(_) => Update::FEATURES.to_vec(),
-                        Invocation::Log(action) => {
-                            action.request().iter().flat_map(Request::features).collect()
-                        }
-                    };
+                let features = |template| match invocation(&template).for_target(offers) {
+                    Invocation::Request(request) => request.features(),
+                    Invocation::Update(_) | Invocation::Delivery(_) => Update::FEATURES.to_vec(),
+                    Invocation::Log(action) => action.request().iter().flat_map(Request::features).collect(),
+                };
                 templates.flat_map(features).collect()
             };
             let (name, needs) = (workload.name(), workload.needs());
@@ -372,12 +368,11 @@ mod tests {
         for workload in all() {
             let mut done = BTreeSet::new();
             for template in templates(&*workload, 1) {
-                let invocation = Observed::default().resolve(&template).unwrap();
+                let invocation = invocation(&template);
                 let argument = invocation.argument();
                 let steps = argument.as_array().filter(|_| invocation.function() == "txn");
-                done.extend(
-                    steps.into_iter().flatten().filter_map(|step| Some(step[0].as_str()?.to_owned())),
-                );
+                let name = |step: &Value| Some(step[0].as_str()?.to_owned());
+                done.extend(steps.into_iter().flatten().filter_map(name));
                 done.insert(invocation.function().to_owned());
             }
             let Requirements { functions, readers, writers, .. } = workload.requirements(20.0);
@@ -395,11 +390,8 @@ mod tests {
             let keys = |templates: &[Template]| -> BTreeSet<String> {
                 templates.iter().flat_map(Template::keys).map(str::to_owned).collect()
             };
-            let missing: Vec<String> = keys(&templates(&*workload, 1))
-                .difference(&keys(&workload.final_templates(USED)))
-                .cloned()
-                .collect();
-            assert!(missing.is_empty(), "{} ends without {missing:?}", workload.name());
+            let (used, read) = (keys(&templates(&*workload, 1)), keys(&workload.final_templates(USED)));
+            assert!(used.is_subset(&read), "{} ends without {:?}", workload.name(), &used - &read);
         }
     }
 
@@ -443,7 +435,7 @@ mod tests {
             let offers = [Feature::CompareAndSet, Feature::Creates, Feature::Deletes];
             let offers = Vec::from_iter(offers.into_iter().chain(workload.native()));
             for template in templates(&*workload, 1) {
-                let invocation = Observed::default().resolve(&template).unwrap().for_target(&offers);
+                let invocation = invocation(&template).for_target(&offers);
                 let Invocation::Request(request) = &invocation else { continue };
                 let expected = match request.function() {
                     "txn" => request.argument().as_array().unwrap().iter().all(|step| step[0] == "r"),

@@ -4,6 +4,7 @@ use expect_test::{expect, expect_file};
 use serde_json::{Value, json};
 
 use super::*;
+use crate::memory::{invocation, turns};
 use crate::template::Observed;
 use crate::{Completion, Invocation};
 
@@ -31,9 +32,8 @@ const SEATS: &str = r#"{"keys": 5, "operations": [
 /// The arguments of the first operations of each worker.
 fn arguments(value: &Value) -> Vec<Value> {
     let workload = workload(&json!({"operations": [{"f": "order", "value": value}]}).to_string());
-    let template = |worker, i| workload.template(7, worker, WORKERS, i);
-    let templates = (0..WORKERS).flat_map(|worker| (0..50).map(move |i| template(worker, i)));
-    templates.map(|template| Observed::default().resolve(&template).unwrap().argument()).collect()
+    let argument = |(worker, i)| invocation(&workload.template(7, worker, WORKERS, i)).argument();
+    turns(WORKERS, 50).map(argument).collect()
 }
 
 #[test]
@@ -93,15 +93,12 @@ fn operations_depend_on_the_seed_alone_and_have_their_weights() {
 #[test]
 fn final_operations_cover_every_key_that_was_used() {
     let workload = workload(SEATS);
-    let used: BTreeSet<String> = (0..300)
-        .flat_map(|i| {
-            workload.template(1, 0, WORKERS, i).keys().into_iter().map(str::to_owned).collect::<Vec<_>>()
-        })
-        .collect();
+    let load: Vec<Template> = (0..300).map(|i| workload.template(1, 0, WORKERS, i)).collect();
     let last = workload.final_templates(300);
-    let read: BTreeSet<String> = last.iter().flat_map(Template::keys).map(str::to_owned).collect();
+    let used: BTreeSet<&str> = load.iter().flat_map(Template::keys).collect();
+    let read: BTreeSet<&str> = last.iter().flat_map(Template::keys).collect();
     assert!(used.is_subset(&read) && read.len() == last.len());
-    let owner = Observed::default().resolve(&last[0]).unwrap();
+    let owner = invocation(&last[0]);
     assert_eq!((owner.function(), owner.key(), owner.argument()), ("owner", Some("k0"), Value::Null));
 }
 
