@@ -343,25 +343,4 @@ mod tests {
         assert_eq!(peers[2], Err("member 7 advertises https://elsewhere".to_owned()));
         assert_eq!(members[1].id, "4919374818554738628");
     }
-
-    #[test]
-    fn joining_node_lists_only_current_members() {
-        let address = |text: &str| text.parse::<SocketAddr>().unwrap();
-        let (one, two) = (address("127.0.0.1:2380"), address("127.0.0.2:2380"));
-        let launch = Launch {
-            node: NodeId::numbered(2),
-            data: "data".into(),
-            trace: "trace".into(),
-            client_listen: two,
-            peer_listen: two,
-            peers: [(1, one), (2, two), (3, two)].map(|(n, peer)| (NodeId::numbered(n), peer)).into(),
-            mutant: None,
-            joins: Some([1, 2].map(NodeId::numbered).into()),
-            loses_power: false,
-        };
-        let args = Etcd.command(&launch).args;
-        let has = |wanted: &str| args.iter().any(|arg| arg == wanted);
-        assert!(has("--initial-cluster-state=existing"), "{args:?}");
-        assert!(has("--initial-cluster=n1=http://127.0.0.1:2380,n2=http://127.0.0.2:2380"), "{args:?}");
-    }
 }

@@ -418,3 +418,39 @@ pub fn all() -> Vec<Box<dyn Target>> {
 pub fn find(name: &str) -> Option<Box<dyn Target>> {
     all().into_iter().find(|target| target.name() == name)
 }
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    /// The second of three nodes.
+    pub(crate) fn launch() -> Launch {
+        let address = |n: usize| SocketAddr::from(([127, 0, 0, n as u8], 8001));
+        Launch {
+            node: NodeId::numbered(2),
+            data: "/run/nodes/n2/data".into(),
+            trace: "trace".into(),
+            client_listen: address(2),
+            peer_listen: address(2),
+            peers: (1..=3).map(|n| (NodeId::numbered(n), address(50 + n))).collect(),
+            mutant: None,
+            joins: None,
+            loses_power: false,
+        }
+    }
+
+    #[test]
+    fn every_second_raft_node_makes_snapshots_early() {
+        let args = |n| Raft.command(&Launch { node: NodeId::numbered(n), ..launch() }).args;
+        assert_eq!([1, 2, 3].map(|n| args(n).contains(&"--snapshot-entries".into())), [true, false, true]);
+    }
+
+    #[test]
+    fn joining_etcd_node_lists_only_current_members() {
+        let args =
+            Etcd.command(&Launch { joins: Some([1, 2].map(NodeId::numbered).into()), ..launch() }).args;
+        let has = |wanted: &str| args.iter().any(|arg| arg == wanted);
+        assert!(has("--initial-cluster-state=existing"), "{args:?}");
+        assert!(has("--initial-cluster=n1=http://127.0.0.51:8001,n2=http://127.0.0.52:8001"), "{args:?}");
+    }
+}

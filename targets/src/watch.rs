@@ -125,30 +125,30 @@ impl<C: Watches> Client for Watcher<C> {
 #[cfg(test)]
 mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    use tokio::net::TcpListener;
+    use tokio::net::{TcpListener, TcpStream};
 
     use super::*;
 
-    /// Watches until revision 9. Each line is a revision. After the last line the server closes the stream if `ends`.
-    async fn watch(lines: &str, ends: bool) -> Result<Value, Exchange> {
+    async fn listen() -> (TcpListener, Numbers) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let client = http::client(Duration::from_secs(5));
-        let url = format!("http://{}", listener.local_addr().unwrap());
-        let answer = format!("HTTP/1.1 200 OK\r\n\r\n{lines}");
-        let server = async {
-            let (mut stream, _) = listener.accept().await.unwrap();
-            _ = stream.read(&mut [0; 1024]).await.unwrap();
-            stream.write_all(answer.as_bytes()).await.unwrap();
-            if !ends {
-                std::future::pending::<()>().await;
-            }
-        };
-        let change = |line: &str| Ok(vec![(line.parse().unwrap(), Some(1))]);
-        let changes = changes_until(9, client.get(url), change);
-        tokio::select! {
-            changes = changes => changes,
-            () = async { server.await; std::future::pending().await } => unreachable!(),
-        }
+        let client = Numbers(listener.local_addr().unwrap().to_string());
+        (listener, client)
+    }
+
+    /// Accepts a watch from a revision, and answers with some lines.
+    async fn accept(listener: &TcpListener, after: i64, lines: &str) -> TcpStream {
+        let ((mut stream, _), mut asked) = (listener.accept().await.unwrap(), [0; 1024]);
+        _ = stream.read(&mut asked).await.unwrap();
+        assert!(asked.starts_with(format!("GET /{after} ").as_bytes()));
+        stream.write_all(format!("HTTP/1.1 200 OK\r\n\r\n{lines}").as_bytes()).await.unwrap();
+        stream
+    }
+
+    /// Watches until revision 9. After the last line the server closes the stream if `ends`.
+    async fn watch(lines: &str, ends: bool) -> Result<Value, Exchange> {
+        let (listener, client) = listen().await;
+        let server = async { Some(accept(&listener, 0, lines).await).filter(|_| !ends) };
+        tokio::join!(changes_until(9, client.watch_request("k", 0), Numbers::changes), server).0
     }
 
     #[tokio::test]
@@ -192,22 +192,11 @@ mod tests {
 
     #[tokio::test]
     async fn open_watch_delivers_what_arrives_and_continues_after_its_end() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let mut watcher = Watcher::new(Numbers(listener.local_addr().unwrap().to_string()));
+        let (listener, client) = listen().await;
+        let mut watcher = Watcher::new(client);
         let request = |after| Request::TakeChanges { key: "k".to_owned(), after };
-        let accept = async |after: i64| {
-            let ((mut stream, _), mut asked) = (listener.accept().await.unwrap(), [0; 1024]);
-            _ = stream.read(&mut asked).await.unwrap();
-            assert!(asked.starts_with(format!("GET /{after} ").as_bytes()));
-            stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();
-            stream
-        };
-        let first = async {
-            let mut stream = accept(3).await;
-            stream.write_all(b"5\n").await.unwrap();
-            stream
-        };
-        let (changes, mut stream) = tokio::join!(taken(&mut watcher, request(3)), first);
+        let (changes, mut stream) =
+            tokio::join!(taken(&mut watcher, request(3)), accept(&listener, 3, "5\n"));
         assert_eq!(changes, Completion::Ok(json!([[5, 1]])));
         // A change that comes again is not hidden.
         stream.write_all(b"4\n").await.unwrap();
@@ -215,14 +204,11 @@ mod tests {
         // The watch of another key leaves the first one open.
         let of_other = Request::TakeChanges { key: "other".to_owned(), after: 2 };
         assert!(watcher.has_nothing_for(&of_other));
-        let mut other = accept(2).await;
-        other.write_all(b"6\n").await.unwrap();
+        let _other = accept(&listener, 2, "6\n").await;
         assert_eq!(taken(&mut watcher, of_other).await, Completion::Ok(json!([[6, 1]])));
         assert!(watcher.has_nothing_for(&request(4)));
         drop(stream);
-        let second = async { accept(4).await.write_all(b"cancelled\n").await.unwrap() };
-        assert!(
-            matches!(tokio::join!(taken(&mut watcher, request(4)), second).0, Completion::Fail(why) if why.contains("cancelled"))
-        );
+        let (end, _) = tokio::join!(taken(&mut watcher, request(4)), accept(&listener, 4, "cancelled\n"));
+        assert!(matches!(end, Completion::Fail(why) if why.contains("cancelled")));
     }
 }

@@ -203,6 +203,8 @@ mod tests {
     #[test]
     fn result_is_found_in_every_form_of_a_reply() {
         let (ok, five) = (Reply::Simple("OK".into()), Reply::Bulk(b"5".to_vec()));
+        let numbers = Reply::Array(vec![five.clone(), Reply::Integer(7)]);
+        let mixed = Reply::Array(vec![five.clone(), Reply::Nil, Reply::Bulk(b"5 a".to_vec())]);
         let table = [
             (Function::Read, five.clone(), Some(Value::from(5))),
             (Function::Read, Reply::Integer(5), Some(Value::from(5))),
@@ -216,18 +218,10 @@ mod tests {
             (Function::Cas, Reply::Integer(0), Some(false.into())),
             (Function::Cas, Reply::Nil, Some(false.into())),
             (Function::Cas, Reply::Integer(2), None),
-            (
-                Function::Elements,
-                Reply::Array(vec![five.clone(), Reply::Integer(7)]),
-                Some(vec![5, 7].into()),
-            ),
+            (Function::Elements, numbers, Some(vec![5, 7].into())),
             (Function::Elements, Reply::Array(vec![Reply::Nil]), None),
             (Function::Own("reserve"), Reply::Simple("OK".into()), Some(true.into())),
-            (
-                Function::Own("seats"),
-                Reply::Array(vec![five.clone(), Reply::Nil, Reply::Bulk(b"5 a".to_vec())]),
-                Some(serde_json::json!([5, null, "5 a"])),
-            ),
+            (Function::Own("seats"), mixed, Some(serde_json::json!([5, null, "5 a"]))),
             (Function::Elements, five, None),
         ];
         for (function, reply, expected) in table {

@@ -351,6 +351,10 @@ impl Watches for EtcdClient {
 mod tests {
     use super::*;
 
+    fn read_success(request: &Request, body: &str) -> Result<Value, Exchange> {
+        read_answer(request, &Answer::new(200, body))
+    }
+
     #[test]
     fn responses_are_read_with_defaults_for_omitted_fields() {
         let key = || "k".to_owned();
@@ -367,18 +371,15 @@ mod tests {
             // The deletion of an absent key has no revision.
             (Request::Remove { key: key() }, empty, json!(false)),
         ] {
-            assert_eq!(read_answer(&request, &Answer::new(200, body)), Ok(expected), "{request:?}");
+            assert_eq!(read_success(&request, body), Ok(expected), "{request:?}");
         }
-        assert!(matches!(
-            read_answer(&put, &Answer::new(200, r#"{"header":{}}"#)),
-            Err(Exchange::Unreadable(_))
-        ));
+        assert!(matches!(read_success(&put, r#"{"header":{}}"#), Err(Exchange::Unreadable(_))));
     }
 
     #[test]
     fn response_without_header_is_unreadable() {
         let write = Request::Write { key: "k".into(), value: 2 };
-        assert!(matches!(read_answer(&write, &Answer::new(200, "{}")), Err(Exchange::Unreadable(_))));
+        assert!(matches!(read_success(&write, "{}"), Err(Exchange::Unreadable(_))));
         assert!(matches!(read_answer(&write, &Answer::new(503, "{}")), Err(Exchange::Rejected(503, _))));
     }
 
@@ -395,10 +396,7 @@ mod tests {
         let (path, sent) = body(&Request::Write { key: "k".into(), value: 42 }, false);
         assert_eq!((path, sent), ("put", json!({"key": "aw==", "value": encode(sized::text(42))})));
         let body = r#"{"header":{},"kvs":[{"key":"aw==","value":"NDI="}]}"#;
-        assert_eq!(
-            read_answer(&Request::Read { key: "k".into() }, &Answer::new(200, body)),
-            Ok(Value::from(42))
-        );
+        assert_eq!(read_success(&Request::Read { key: "k".into() }, body), Ok(Value::from(42)));
     }
 
     #[test]
@@ -410,10 +408,10 @@ mod tests {
             {"response_range":{"header":{},"kvs":[{"key":"aw==","value":"NDI="}],"count":"1"}},
             {"response_put":{"header":{}}},{"response_range":{"header":{}}}]}"#;
         let observed = json!([["r", "k", 42], ["w", "k", 7], ["r", "absent", null]]);
-        assert_eq!(read_answer(&transaction, &Answer::new(200, body)), Ok(observed));
-        assert_eq!(read_answer(&transaction, &Answer::new(200, r#"{"header":{}}"#)), Ok(Value::Bool(false)));
+        assert_eq!(read_success(&transaction, body), Ok(observed));
+        assert_eq!(read_success(&transaction, r#"{"header":{}}"#), Ok(Value::Bool(false)));
         let short = r#"{"header":{},"succeeded":true}"#;
-        assert!(matches!(read_answer(&transaction, &Answer::new(200, short)), Err(Exchange::Unreadable(_))));
+        assert!(matches!(read_success(&transaction, short), Err(Exchange::Unreadable(_))));
     }
 
     #[test]

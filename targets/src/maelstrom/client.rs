@@ -230,88 +230,62 @@ mod tests {
         "k12".to_owned()
     }
 
-    fn steps() -> Vec<Step> {
-        let (read, append) = (Step::Read { key: key() }, Step::Append { key: "l3".into(), element: 6 });
-        vec![read, append]
+    fn read(field: &'static str, shape: Shape) -> Request {
+        Request::Call(Call::reading("read", field, shape))
     }
 
-    /// Requests, their messages, answers and results.
+    fn transaction() -> Request {
+        Request::transaction(vec![Step::Read { key: key() }, Step::Append { key: "l3".into(), element: 6 }])
+    }
+
     #[test]
     fn requests_are_translated_to_messages_and_back() {
-        let table = [
+        let positions = [("p1".into(), 2), ("p2".into(), 0)].into();
+        let answers = [
+            (Request::Call(Call::writing("broadcast", "message", json!(7))), json!({"type": "broadcast_ok"})),
+            (read("messages", Shape::List), json!({"type": "read_ok", "messages": [7]})),
+            (read("value", Shape::List), json!({"type": "read_ok", "value": null})),
+            (Request::Read { key: key() }, json!({"type": "read_ok", "value": 5})),
+            (Request::Write { key: key(), value: 5 }, json!({"type": "write_ok"})),
+            (Request::Cas { key: key(), expected: 5, new: 6 }, json!({"type": "cas_ok"})),
+            (Request::Send { partition: "p1".into(), value: 7 }, json!({"type": "send_ok", "offset": 1000})),
             (
-                Request::Call(Call::writing("broadcast", "message", json!(7))),
-                json!({"type": "broadcast", "message": 7}),
-                json!({"type": "broadcast_ok"}),
-                Value::Null,
-            ),
-            (
-                Request::Call(Call::reading("read", "messages", Shape::List)),
-                json!({"type": "read"}),
-                json!({"type": "read_ok", "messages": [7]}),
-                json!([7]),
-            ),
-            (
-                Request::Read { key: key() },
-                json!({"type": "read", "key": 12}),
-                json!({"type": "read_ok", "value": 5}),
-                json!(5),
-            ),
-            (
-                Request::Write { key: key(), value: 5 },
-                json!({"type": "write", "key": 12, "value": 5}),
-                json!({"type": "write_ok"}),
-                Value::Null,
-            ),
-            (
-                Request::Cas { key: key(), expected: 5, new: 6 },
-                json!({"type": "cas", "key": 12, "from": 5, "to": 6}),
-                json!({"type": "cas_ok"}),
-                json!(true),
-            ),
-            (
-                Request::Send { partition: "p1".into(), value: 7 },
-                json!({"type": "send", "key": "p1", "msg": 7}),
-                json!({"type": "send_ok", "offset": 1000}),
-                json!(1000),
-            ),
-            (
-                Request::Poll { positions: [("p1".into(), 2), ("p2".into(), 0)].into() },
-                json!({"type": "poll", "offsets": {"p1": 2, "p2": 0}}),
+                Request::Poll { positions },
                 json!({"type": "poll_ok", "msgs": {"p1": [[2, 9], [4, 5]], "p2": null}}),
-                json!([["p1", 2, 9], ["p1", 4, 5]]),
             ),
-            (
-                Request::transaction(steps()),
-                json!({"type": "txn", "txn": [["r", 12, null], ["append", 3, 6]]}),
-                json!({"type": "txn_ok", "txn": [["r", 12, [1]], ["append", 3, 6]]}),
-                json!([["r", "k12", [1]], ["append", "l3", 6]]),
-            ),
+            (transaction(), json!({"type": "txn_ok", "txn": [["r", 12, [1]], ["append", 3, 6]]})),
         ];
-        for (request, sent, answer, expected) in table {
-            assert_eq!(message(&request), Some(sent));
-            assert_eq!(outcome(&request, &answer), Ok(Completion::Ok(expected)), "{request:?}");
-        }
+        let line = |(request, answer)| match outcome(&request, &answer) {
+            Ok(Completion::Ok(result)) => format!("{} -> {result}\n", message(&request).unwrap()),
+            other => panic!("{request:?}: {other:?}"),
+        };
+        expect![[r#"
+            {"message":7,"type":"broadcast"} -> null
+            {"type":"read"} -> [7]
+            {"type":"read"} -> []
+            {"key":12,"type":"read"} -> 5
+            {"key":12,"type":"write","value":5} -> null
+            {"from":5,"key":12,"to":6,"type":"cas"} -> true
+            {"key":"p1","msg":7,"type":"send"} -> 1000
+            {"offsets":{"p1":2,"p2":0},"type":"poll"} -> [["p1",2,9],["p1",4,5]]
+            {"txn":[["r",12,null],["append",3,6]],"type":"txn"} -> [["r","k12",[1]],["append","l3",6]]
+        "#]]
+        .assert_eq(&answers.map(line).concat());
     }
 
     #[test]
     fn wrong_answer_is_an_error_that_says_what_is_missing() {
         let wrong = |request: Request, answer: Value| result(&request, &answer).unwrap_err();
         assert_eq!(wrong(Request::Read { key: key() }, json!({"val": 5})), "it has no field `value`");
-        let read = |shape| Request::Call(Call::reading("read", "value", shape));
-        assert_eq!(wrong(read(Shape::List), json!({"value": 5})), "`value` must be a list, not 5");
-        assert_eq!(
-            wrong(read(Shape::Integer), json!({"value": null})),
-            "`value` must be an integer, not null"
-        );
-        let empty = json!({"value": null});
-        assert_eq!(result(&read(Shape::List), &empty), Ok(json!([])));
+        let (list, integer) = (read("value", Shape::List), read("value", Shape::Integer));
+        assert_eq!(wrong(list, json!({"value": 5})), "`value` must be a list, not 5");
+        assert_eq!(wrong(integer, json!({"value": null})), "`value` must be an integer, not null");
         let positions = [("p1".to_owned(), 2)].into();
         expect!["`msgs` must be {key: [[offset, msg], …]}"]
             .assert_eq(&wrong(Request::Poll { positions }, json!({"msgs": {"p1": [2, 9]}})));
         // A program that executes other steps than it was asked for.
         for other in [json!([["r", 12, [1]]]), json!([["r", 11, [1]], ["append", 3, 6]]), json!(5)] {
-            wrong(Request::transaction(steps()), json!({"txn": other}));
+            wrong(transaction(), json!({"txn": other}));
         }
     }
 
@@ -335,14 +309,13 @@ mod tests {
 
     #[test]
     fn answer_without_a_meaning_is_an_error() {
-        let read = Request::Call(Call::reading("read", "messages", Shape::List));
         for (wrong, expected) in [
             (json!({"type": "read_ok", "value": [1]}), "`read_ok`: it has no field `messages`"),
             (json!({"type": "read"}), "the answer has the type `read`, not `read_ok`"),
             (json!({}), "the answer has the type `null`, not `read_ok`"),
             (json!({"type": "error"}), "the error has no `code`, which must be a number"),
         ] {
-            assert_eq!(outcome(&read, &wrong).unwrap_err(), expected);
+            assert_eq!(outcome(&read("messages", Shape::List), &wrong).unwrap_err(), expected);
         }
     }
 }

@@ -308,6 +308,10 @@ mod tests {
         assert_eq!(offered.unknown(&["reserve", "wirte"]), None);
     }
 
+    fn key() -> String {
+        "k".to_owned()
+    }
+
     fn written(request: &Request) -> Value {
         let mut written = serde_json::to_value(Call::new(request, false)).unwrap();
         written.as_object_mut().unwrap().remove("id");
@@ -316,23 +320,22 @@ mod tests {
 
     #[test]
     fn requests_are_written_as_the_protocol_says() {
-        let key = || String::from("k3");
         let table = [
-            (Request::Read { key: key() }, json!({"f": "read", "key": "k3"})),
-            (Request::Write { key: key(), value: 5 }, json!({"f": "write", "key": "k3", "value": 5})),
+            (Request::Read { key: key() }, json!({"f": "read", "key": "k"})),
+            (Request::Write { key: key(), value: 5 }, json!({"f": "write", "key": "k", "value": 5})),
             (
                 Request::Cas { key: key(), expected: 4, new: 6 },
-                json!({"f": "cas", "key": "k3", "value": [4, 6]}),
+                json!({"f": "cas", "key": "k", "value": [4, 6]}),
             ),
             (Request::Add { element: 7 }, json!({"f": "add", "value": 7})),
             (Request::ReadAll, json!({"f": "read"})),
-            (Request::Enqueue { key: key(), value: 5 }, json!({"f": "enqueue", "key": "k3", "value": 5})),
-            (Request::Dequeue { key: key() }, json!({"f": "dequeue", "key": "k3"})),
-            (Request::Send { partition: key(), value: 5 }, json!({"f": "send", "key": "k3", "value": 5})),
-            (Request::Poll { positions: [(key(), 2)].into() }, json!({"f": "poll", "value": {"k3": 2}})),
+            (Request::Enqueue { key: key(), value: 5 }, json!({"f": "enqueue", "key": "k", "value": 5})),
+            (Request::Dequeue { key: key() }, json!({"f": "dequeue", "key": "k"})),
+            (Request::Send { partition: key(), value: 5 }, json!({"f": "send", "key": "k", "value": 5})),
+            (Request::Poll { positions: [(key(), 2)].into() }, json!({"f": "poll", "value": {"k": 2}})),
             (
                 Request::Own { function: "reserve", key: Some(key()), value: json!({"seats": [7]}) },
-                json!({"f": "reserve", "key": "k3", "value": {"seats": [7]}}),
+                json!({"f": "reserve", "key": "k", "value": {"seats": [7]}}),
             ),
         ];
         for (request, line) in table {
@@ -361,10 +364,6 @@ mod tests {
 
     fn completion(request: &Request, answer: &str) -> Result<Completion, String> {
         serde_json::from_str::<Answer>(answer).unwrap().completion(request, false)
-    }
-
-    fn key() -> String {
-        "k".to_owned()
     }
 
     /// A request, valid values, and invalid ones.

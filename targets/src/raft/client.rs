@@ -306,26 +306,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn compare_and_set_that_does_not_match_is_ok_with_false() {
-        let cas = Request::Cas { key: "k".into(), expected: 1, new: 2 };
-        let read = |body: &str| read_answer(&cas, &Answer::new(200, body));
-        assert_eq!(read(r#"{"matched":false,"revision":3}"#), Ok(json!(false)));
-        assert_eq!(read(r#"{"matched":true,"index":4,"revision":4}"#), Ok(json!(true)));
-    }
-
-    #[test]
-    fn absent_key_reads_as_null_and_a_rejection_is_an_error() {
-        let read = Request::Read { key: "k".into() };
-        assert_eq!(read_answer(&read, &Answer::new(404, "")), Ok(Value::Null));
-        assert_eq!(read_answer(&read, &Answer::new(200, "17")), Ok(Value::from(17)));
+    fn responses_are_recorded_as_results() {
+        let key = || "k".to_owned();
+        let (read, cas) = (Request::Read { key: key() }, Request::Cas { key: key(), expected: 1, new: 2 });
+        let (put, remove) = (Request::Put { key: key(), value: 1 }, Request::Remove { key: key() });
+        let deleted = r#"{"matched":true,"revision":4,"results":[{"deleted":true}]}"#;
+        let absent = r#"{"matched":true,"revision":4,"results":[{"deleted":false}]}"#;
+        for (request, status, body, expected) in [
+            (&read, 404, "", Value::Null),
+            (&read, 200, "17", json!(17)),
+            (&cas, 200, r#"{"matched":false,"revision":3}"#, json!(false)),
+            (&cas, 200, r#"{"matched":true,"index":4,"revision":4}"#, json!(true)),
+            (&Request::ReadAll, 200, r#"{"entries":[["set.1","1"],["set.20","20"]]}"#, json!([1, 20])),
+            // Changes are recorded with their revision.
+            (&put, 200, absent, json!(4)),
+            (&remove, 200, deleted, json!(4)),
+            (&remove, 200, absent, json!(false)),
+        ] {
+            assert_eq!(read_answer(request, &Answer::new(status, body)), Ok(expected), "{request:?}");
+        }
         assert!(matches!(read_answer(&read, &Answer::new(421, "")), Err(Exchange::Rejected(421, _))));
         assert!(matches!(read_answer(&read, &Answer::new(200, "x")), Err(Exchange::Unreadable(_))));
-    }
-
-    #[test]
-    fn set_reads_as_a_list_of_elements() {
-        let body = r#"{"entries":[["set.1","1"],["set.20","20"]]}"#;
-        assert_eq!(read_answer(&Request::ReadAll, &Answer::new(200, body)), Ok(json!([1, 20])));
     }
 
     #[test]
@@ -372,17 +373,5 @@ mod tests {
         for other in ["{", r#"{"revision":6,"changes":[{"put":"k","value":"x"}]}"#] {
             assert!(matches!(changes(other), Err(Exchange::Unreadable(_))), "{other}");
         }
-    }
-
-    #[test]
-    fn changes_are_recorded_with_their_revision() {
-        let done = |existed| {
-            let body = json!({"matched": true, "revision": 4, "results": [{"deleted": existed}]});
-            Answer::new(200, body.to_string())
-        };
-        let (put, remove) = (Request::Put { key: "k".into(), value: 1 }, Request::Remove { key: "k".into() });
-        assert_eq!(read_answer(&put, &done(false)), Ok(json!(4)));
-        assert_eq!(read_answer(&remove, &done(true)), Ok(json!(4)));
-        assert_eq!(read_answer(&remove, &done(false)), Ok(json!(false)));
     }
 }

@@ -10,6 +10,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::target::StatusProbe;
+use crate::target::tests::launch;
 use crate::{ClientOptions, Executable, Launch, Promise, Target};
 
 const FILE: &str = r#"
@@ -35,29 +36,6 @@ fn read(text: &str) -> (TempDir, Result<System, String>) {
     let system = System::read(&path, None);
     let folder = format!("{}/", dir.path().display());
     (dir, system.map_err(|error| error.replace(&folder, "")))
-}
-
-/// The second of three nodes.
-fn launch() -> Launch {
-    let address = |n: usize| SocketAddr::from(([127, 0, 0, n as u8], 8001));
-    Launch {
-        node: NodeId::numbered(2),
-        data: "/run/nodes/n2/data".into(),
-        trace: "trace".into(),
-        client_listen: address(2),
-        peer_listen: address(2),
-        peers: (1..=3).map(|n| (NodeId::numbered(n), address(50 + n))).collect(),
-        mutant: None,
-        joins: None,
-        loses_power: false,
-    }
-}
-
-#[test]
-fn every_second_raft_node_makes_snapshots_early() {
-    let raft = crate::find("raft").unwrap();
-    let args = |n| raft.command(&Launch { node: NodeId::numbered(n), ..launch() }).args;
-    assert_eq!([1, 2, 3].map(|n| args(n).contains(&"--snapshot-entries".into())), [true, false, true]);
 }
 
 #[test]
@@ -333,13 +311,8 @@ fn workloads_of_the_user_are_read_with_their_programs() {
     assert_eq!(names, ["seats", "all"]);
     let words = ["python3", "mykv.py", "--kind=seat"].map(str::to_owned).to_vec();
     assert_eq!(workloads[0].judged_by, workloads::own::JudgedBy::Model(words));
-    let offered = [
-        Feature::Registers,
-        Feature::Function("owner"),
-        Feature::Function("read"),
-        Feature::Function("reserve"),
-    ];
-    assert_eq!(system.offers(), offered);
+    let own = ["owner", "read", "reserve"].map(Feature::Function);
+    assert_eq!(system.offers(), [&[Feature::Registers][..], &own].concat());
 }
 
 #[test]

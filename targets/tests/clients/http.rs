@@ -1,7 +1,7 @@
 //! The table `[client.http]`, against servers that answer as the tests tell them.
 
 use std::collections::BTreeMap;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::sync::Mutex;
 
 use serde_json::Value;
@@ -89,11 +89,8 @@ async fn request_is_sent_as_the_table_describes_it() {
     let mut client = calls.client(address, LONG);
     assert_eq!(client.invoke(&write("k 1", -5)).await, Completion::Ok(Value::Null));
     let request = requests.recv_timeout(LONG).expect("a request");
-    assert!(
-        request
-            .starts_with("PUT /kv/k%201?value=-5&token=a%2Fb%20%26c&level=strong%20%26%20safe HTTP/1.1\r\n"),
-        "{request}"
-    );
+    let line = "PUT /kv/k%201?value=-5&token=a%2Fb%20%26c&level=strong%20%26%20safe HTTP/1.1\r\n";
+    assert!(request.starts_with(line), "{request}");
     let headers =
         ["authorization: Bearer a/b &c", "x-consistency: strong & safe", "content-type: application/json"];
     for header in headers {
@@ -123,12 +120,8 @@ async fn unanswered_write_has_an_unknown_outcome_and_is_sent_once() {
 
 #[tokio::test]
 async fn refused_connection_means_no_effect() {
-    let address = TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).expect("a free port");
-    let completion = client(WRITE, address).invoke(&write("k", 1)).await;
-    assert!(
-        matches!(&completion, Completion::Fail(why) if why.starts_with("not-connected")),
-        "{completion:?}"
-    );
+    let refused = client(WRITE, servers::free()).invoke(&write("k", 1)).await;
+    assert!(matches!(&refused, Completion::Fail(why) if why.starts_with("not-connected")), "{refused:?}");
 }
 
 #[tokio::test]
@@ -143,12 +136,10 @@ async fn redirect_is_not_followed() {
 
 #[tokio::test]
 async fn server_that_ends_before_its_value_has_not_lost_the_key() {
-    for (bytes, expected) in [("", None), ("5", Some(5))] {
+    let answered = async |bytes: &'static str| {
         let (address, _) = serve(move |_| format!("HTTP/1.0 200 OK\r\n\r\n{bytes}"));
-        let completion = client(READ, address).invoke(&read("k")).await;
-        match expected {
-            Some(value) => assert_eq!(completion, Completion::Ok(value.into())),
-            None => assert!(matches!(&completion, Completion::Fail(why) if why.contains("Content-Length"))),
-        }
-    }
+        client(READ, address).invoke(&read("k")).await
+    };
+    assert!(matches!(answered("").await, Completion::Fail(why) if why.contains("Content-Length")));
+    assert_eq!(answered("5").await, Completion::Ok(5.into()));
 }
