@@ -11,22 +11,39 @@
 
 mod exchange;
 mod pool;
-mod process;
 mod protocol;
 #[cfg(test)]
 mod tests;
 
 pub use pool::ClientPrograms;
-pub use process::ProgramCommand;
 pub(crate) use protocol::result as validated;
 pub use protocol::{Functions, Offer};
 
+use std::fs::OpenOptions;
+use std::io;
 use std::mem::discriminant;
+use std::path::PathBuf;
+use std::process::Stdio;
 use std::time::Duration;
 
+use history::canonical::with_long_integers_as_text;
+use history::text::{last_message, quoted};
+use serde::de::DeserializeOwned;
+use serde_json::error::Category;
+use serde_json::json;
 use tempfile::NamedTempFile;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::process::{Child, ChildStdin, ChildStdout, Command};
+use tokio::time::timeout;
 
-use process::{LINE_LIMIT_MIB, Program};
+use protocol::{Greeted, VERSION, line};
+
+/// The time limit for a start: many interpreters start at once on a busy machine.
+const START_LIMIT: Duration = Duration::from_secs(60);
+/// The longest line. The longest answer is a read of the whole set at the end of a long run.
+const LINE_LIMIT_MIB: usize = if cfg!(test) { 1 } else { 64 };
+/// How long a program may take to exit after its standard input was closed.
+const EXIT_LIMIT: Duration = Duration::from_secs(2);
 
 /// What is wrong with a client program, as opposed to the system that it uses. Lines are shortened and quoted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -86,7 +103,7 @@ impl ProgramError {
 /// # Panics
 /// When no thread can be started.
 pub fn greeting(command: &ProgramCommand, limit: Duration) -> Result<Offer, String> {
-    let cannot = |error: std::io::Error| ProgramError::Start(error.to_string());
+    let cannot = |error: io::Error| ProgramError::Start(error.to_string());
     let greet = || -> Result<Offer, ProgramError> {
         let log = NamedTempFile::new().map_err(cannot)?;
         let command = ProgramCommand { log: log.path().to_owned(), ..command.clone() };
@@ -101,4 +118,150 @@ pub fn greeting(command: &ProgramCommand, limit: Duration) -> Result<Offer, Stri
     // A runtime cannot block a thread that belongs to another one.
     let greeted = std::thread::scope(|scope| scope.spawn(greet).join());
     greeted.expect("invariant: no step panics").map_err(|error| error.to_string())
+}
+
+/// How to start a client program.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ProgramCommand {
+    /// Its executable: a path, or a name on the search path.
+    pub program: PathBuf,
+    /// Its arguments.
+    pub args: Vec<String>,
+    /// Its working directory.
+    pub directory: PathBuf,
+    /// The file to which its standard error is appended.
+    pub log: PathBuf,
+    /// The executable of shakedown, usually [`THIS`](Self::THIS). Its hidden command [`SUPERVISE`](Self::SUPERVISE) becomes the
+    /// parent of the program, and ends it with all its children when this process closes the program's standard input or is killed.
+    /// `None` only in tests.
+    pub supervisor: Option<PathBuf>,
+}
+
+impl ProgramCommand {
+    /// The executable of this process, even if its file was replaced.
+    pub const THIS: &str = "/proc/self/exe";
+    /// The hidden command of shakedown that starts a client program.
+    pub const SUPERVISE: &str = "client-program";
+
+    /// Starts it. Interrupts of the terminal do not reach it: it is needed until the final reads.
+    fn spawn(&self) -> io::Result<Child> {
+        let log = OpenOptions::new().create(true).append(true).open(&self.log).map_err(|error| {
+            io::Error::new(error.kind(), format!("its log {}: {error}", self.log.display()))
+        })?;
+        let mut command = Command::new(self.supervisor.as_ref().unwrap_or(&self.program));
+        if self.supervisor.is_some() {
+            command.arg0("shakedown").arg(Self::SUPERVISE).arg(&self.program);
+        }
+        command
+            .args(&self.args)
+            .current_dir(&self.directory)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(log)
+            .process_group(0)
+            // A supervisor ends by itself, after the program.
+            .kill_on_drop(self.supervisor.is_none());
+        command.spawn()
+    }
+}
+
+/// The process of a client program: its start, the greeting, and lines in both directions.
+///
+/// After an error the program is in an unknown state and must be dropped. That closes its standard input, which ends it.
+struct Program {
+    child: Child,
+    input: ChildStdin,
+    output: BufReader<ChildStdout>,
+    offer: Offer,
+    log: PathBuf,
+}
+
+impl Program {
+    /// Starts a program, which has to answer the greeting within `limit`.
+    async fn start(
+        command: &ProgramCommand,
+        answer_timeout: Duration,
+        limit: Duration,
+    ) -> Result<Self, ProgramError> {
+        let mut child = command
+            .spawn()
+            .map_err(|error| ProgramError::Start(format!("`{}`: {error}", command.program.display())))?;
+        let input = child.stdin.take().expect("invariant: it is a pipe");
+        let output = BufReader::new(child.stdout.take().expect("invariant: it is a pipe"));
+        let mut program = Self { child, input, output, offer: Offer::default(), log: command.log.clone() };
+        let greeted = timeout(limit, program.greet(answer_timeout)).await;
+        greeted.map_err(|_| ProgramError::NoGreeting(limit))?.map(|()| program)
+    }
+
+    async fn greet(&mut self, answer_timeout: Duration) -> Result<(), ProgramError> {
+        let timeout_ms = u64::try_from(answer_timeout.as_millis()).unwrap_or(u64::MAX);
+        let written =
+            self.input.write_all(&line(&json!({ "shakedown": VERSION, "timeout_ms": timeout_ms }))).await;
+        let mut answer = Vec::new();
+        if written.is_err() || !read_line(&mut self.output, &mut answer).await? {
+            return Err(self.exited().await);
+        }
+        let invalid = |reason| ProgramError::Invalid { function: "shakedown", line: quoted(&answer), reason };
+        let greeted: Greeted = parse(&answer, invalid)?;
+        if greeted.shakedown != VERSION {
+            return Err(ProgramError::Version(greeted.shakedown));
+        }
+        self.offer = Offer { functions: greeted.functions, is_concurrent: greeted.concurrent };
+        Ok(())
+    }
+
+    /// The error of a program that has closed its standard output.
+    async fn exited(&mut self) -> ProgramError {
+        let status = match timeout(EXIT_LIMIT, self.child.wait()).await {
+            Ok(Ok(status)) => status.to_string(),
+            _ => "it closed its standard output".to_owned(),
+        };
+        let message = std::fs::File::open(&self.log).ok().as_ref().and_then(last_message);
+        ProgramError::Exited { status, message: message.unwrap_or_else(|| "missing".to_owned()) }
+    }
+
+    /// Closes its standard input and waits until it has exited.
+    async fn end(mut self) {
+        drop(self.input);
+        // One that does not exit is killed when it is dropped.
+        let _ = timeout(EXIT_LIMIT, self.child.wait()).await;
+    }
+}
+
+/// Reads the rest of a line; returns whether it has an end. Cancel-safe: `line` keeps what was read.
+async fn read_line(output: &mut BufReader<ChildStdout>, line: &mut Vec<u8>) -> Result<bool, ProgramError> {
+    let mut output = output.take(((LINE_LIMIT_MIB << 20) - line.len()) as u64);
+    // An error of a pipe means the same as its end.
+    let _ = output.read_until(b'\n', line).await;
+    match (line.ends_with(b"\n"), output.limit()) {
+        (true, _) => Ok(true),
+        (false, 0) => Err(ProgramError::LongLine(quoted(line))),
+        (false, _) => Ok(false),
+    }
+}
+
+/// The next line, if it has arrived as a whole. To read it costs a fraction of [`read_line`].
+fn arrived_line(output: &mut BufReader<ChildStdout>) -> Option<Vec<u8>> {
+    let length = output.buffer().iter().position(|byte| *byte == b'\n')? + 1;
+    let line = output.buffer()[..length].to_vec();
+    output.consume(length);
+    Some(line)
+}
+
+/// Parses a line. `invalid` makes the error of one that is JSON, but not a `T`.
+fn parse<T: DeserializeOwned>(
+    line: &[u8],
+    invalid: impl FnOnce(String) -> ProgramError,
+) -> Result<T, ProgramError> {
+    let exact = std::str::from_utf8(line).map(with_long_integers_as_text);
+    serde_json::from_slice(exact.as_ref().map_or(line, String::as_bytes)).map_err(|error| {
+        match error.classify() {
+            // The position is that of a single line, which is quoted.
+            Category::Data => {
+                let reason = error.to_string();
+                invalid(reason.rsplit_once(" at line ").map_or(&*reason, |(reason, _)| reason).to_owned())
+            }
+            _ => ProgramError::NoJson(quoted(line)),
+        }
+    })
 }

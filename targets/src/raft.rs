@@ -1,11 +1,10 @@
 //! shakedown's own Raft server, as a black box: a process with sockets and an HTTP API.
 //!
 //! It guarantees linearizability. A follower rejects requests and names the leader. Such a rejection is definite, so the client
-//! sends the same operation to the leader. It does not retry requests with an unknown outcome, except for numbered writes
-//! (`once`). Local reads are answered from the state of the contacted node, and may be stale: they are a way to see a violation.
+//! sends the same operation to the leader. It does not retry requests with an unknown outcome, except for numbered writes.
+//! Local reads are answered from the state of the contacted node, and may be stale: they are a way to see a violation.
 
 mod client;
-mod once;
 
 use std::collections::BTreeSet;
 use std::fmt::Display;

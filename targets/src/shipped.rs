@@ -103,4 +103,12 @@ mod tests {
             assert!(!shipped.description().is_empty(), "{}: `description` is missing", shipped.name);
         }
     }
+
+    /// They have stubs in place of drivers and servers. The tests are in Python, as the programs are.
+    #[test]
+    fn client_programs_pass_their_tests() {
+        let tests = concat!(env!("CARGO_MANIFEST_DIR"), "/systems/shared/test_clients.py");
+        let output = std::process::Command::new("python3").arg(tests).output().expect("python3 starts");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    }
 }

@@ -141,3 +141,71 @@ fn part_of(operation: &Operation) -> usize {
     // The register's check rejects what belongs to no part.
     POSSIBLE.iter().position(|(_, own)| *own == prefix).unwrap_or_default()
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use expect_test::expect;
+    use history::{Nanos, Outcome};
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::memory::{self, Defect};
+    use crate::{Invocation, Request, find};
+
+    #[test]
+    fn checks_of_different_parts_have_different_names() {
+        let operations = [
+            ("write", Some("k1"), json!(1)),
+            ("write", Some("k1"), json!(2)),
+            ("txn", None, json!([["append", "l1", 1]])),
+            ("txn", None, json!([["append", "o1", 1]])),
+        ];
+        let row = |(at, (f, key, input)): (u64, (&str, Option<&str>, Value))| Operation {
+            index: 2 * at,
+            f: f.to_owned(),
+            key: key.map(str::to_owned),
+            output: if f == "txn" { input.clone() } else { Value::Null },
+            input,
+            call: Nanos(2 * at),
+            ret: Some(Nanos(2 * at + 1)),
+            outcome: Outcome::Ok,
+            ..Operation::default()
+        };
+        let history = History { header: None, operations: (0..).zip(operations).map(row).collect() };
+        let names = |workload: &dyn Workload| -> Vec<String> {
+            let findings = workload.check(&history, &Budget::default()).unwrap();
+            findings.into_iter().map(|finding| finding.result.name).collect()
+        };
+        let mixed = find("mixed").unwrap();
+        let expected =
+            ["linearizable", "strict-serializable of list-append", "strict-serializable of exactly-once"];
+        assert_eq!(names(&*mixed), expected);
+        let sequential = names(&*mixed.for_claim(Claim::Sequential).unwrap());
+        assert_eq!(sequential.iter().collect::<BTreeSet<_>>().len(), 3, "{sequential:?}");
+    }
+
+    #[test]
+    fn readers_of_several_parts_only_read_registers() {
+        let mixed = find("mixed").unwrap();
+        let is_read =
+            |template| matches!(template, Template::Known(Invocation::Request(Request::Read { .. })));
+        let only_reads = |worker: &u32| (0..200).all(|i| is_read(mixed.template(1, *worker, 15, i)));
+        assert_eq!((0..15).filter(only_reads).collect::<Vec<_>>(), [10, 11, 12, 13, 14]);
+    }
+
+    #[test]
+    fn parts_that_a_claim_does_not_cover_are_named() {
+        let checked = |claim, recorded| {
+            let history = memory::run(&*find(recorded).unwrap(), Defect::None, &[], 2, 8);
+            let workload = find("mixed").unwrap().for_claim(claim).unwrap();
+            let result = workload.check(&history, &Budget::default()).unwrap().remove(0).result;
+            format!("{:?}: {}", result.outcome, result.note.unwrap_or_default())
+        };
+        let serializable = Claim::Isolation(checker::Isolation::Serializable);
+        expect!["Valid: `serializable` is defined for `list-append`, `exactly-once`; the rest (`register`, `set`) was not checked"].assert_eq(&checked(serializable, "mixed"));
+        expect!["Unknown: it is not defined for the operations of this run; record a run with one of the workloads `list-append`, `rw-register`, `exactly-once`"].assert_eq(&checked(serializable, "set"));
+        expect!["Valid: `register`, `set`, `list-append`, `exactly-once` have an order each; a common one was not checked"].assert_eq(&checked(Claim::Sequential, "mixed"));
+    }
+}

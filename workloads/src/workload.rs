@@ -251,7 +251,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use checker::CheckOutcome;
-    use expect_test::{expect, expect_file};
+    use expect_test::expect_file;
     use serde_json::{Value, json};
 
     use super::*;
@@ -446,19 +446,5 @@ mod tests {
         }
         let own = |function| Request::Own { function, key: None, value: json!(null) };
         assert!(own("read").is_read() && !own("reserve").is_read());
-    }
-
-    #[test]
-    fn parts_that_a_claim_does_not_cover_are_named() {
-        let checked = |claim, recorded| {
-            let history = memory::run(&*find(recorded).unwrap(), Defect::None, &[], 2, 8);
-            let workload = find("mixed").unwrap().for_claim(claim).unwrap();
-            let result = workload.check(&history, &Budget::default()).unwrap().remove(0).result;
-            format!("{:?}: {}", result.outcome, result.note.unwrap_or_default())
-        };
-        let serializable = Claim::Isolation(checker::Isolation::Serializable);
-        expect!["Valid: `serializable` is defined for `list-append`, `exactly-once`; the rest (`register`, `set`) was not checked"].assert_eq(&checked(serializable, "mixed"));
-        expect!["Unknown: it is not defined for the operations of this run; record a run with one of the workloads `list-append`, `rw-register`, `exactly-once`"].assert_eq(&checked(serializable, "set"));
-        expect!["Valid: `register`, `set`, `list-append`, `exactly-once` have an order each; a common one was not checked"].assert_eq(&checked(Claim::Sequential, "mixed"));
     }
 }

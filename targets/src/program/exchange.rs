@@ -20,9 +20,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{sleep_until, timeout};
 
 use super::pool::Problems;
-use super::process::{Program, START_LIMIT, arrived_line, parse, read_line};
 use super::protocol::Answer;
-use super::{ProgramCommand, ProgramError};
+use super::{Program, ProgramCommand, ProgramError, START_LIMIT, arrived_line, parse, read_line};
 
 /// An operation on its way to the program.
 pub(super) struct Operation {

@@ -10,7 +10,6 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use workloads::{Completion, Feature, Request};
 
-use super::process::START_LIMIT;
 use super::*;
 
 /// The number of clients whose answers are shuffled.

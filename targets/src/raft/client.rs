@@ -1,6 +1,11 @@
 //! A client of the Raft server: translates requests to HTTP, and responses to recorded values.
 //!
 //! Keys, values and elements are words and numbers, so nothing is percent-encoded.
+//!
+//! A numbered write has a session and a sequence number, and is sent more than once. The server guarantees that it is executed once,
+//! whichever nodes receive its copies and in whatever order. So the client retries it after an unknown outcome, as it does with no
+//! other write. To test the guarantee, sequence numbers are not in the order of the writes, and some copies are sent after the write
+//! was acknowledged.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -10,10 +15,11 @@ use reqwest::RequestBuilder;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use tokio::task::JoinSet;
 use workloads::outcome::{Exchange, completion};
+use workloads::request::Copies;
 use workloads::{Client, Completion, Guard, Request, Step};
 
-use super::once::Numbers;
 use super::{Members, OWN_KEY, Status};
 use crate::http::{self, Answer, unreadable};
 use crate::watch::{Change, Watches, changes_of_absent_key, changes_until};
@@ -24,15 +30,19 @@ const MAX_REDIRECTS: u32 = 2;
 /// Set elements are keys with this prefix.
 const SET_PREFIX: &str = "set.";
 /// How often the members are requested while the node lags behind its leader or a membership change is in progress.
-const ATTEMPTS: u32 = 20;
+const MEMBERS_ATTEMPTS: u32 = 20;
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(25);
+/// How often a write is sent while its outcome is unknown.
+const WRITE_ATTEMPTS: usize = 3;
+/// The client confirms an answer only this many writes later, because the server rejects copies of confirmed writes.
+const UNCONFIRMED_ANSWERS: u64 = 4;
 
 #[derive(Clone)]
 pub(super) struct RaftClient {
-    pub(super) http: reqwest::Client,
-    pub(super) options: ClientOptions,
-    pub(super) numbers: Numbers,
+    http: reqwest::Client,
+    options: ClientOptions,
+    numbers: Numbers,
 }
 
 impl Client for RaftClient {
@@ -63,7 +73,7 @@ impl RaftClient {
     }
 
     /// Sends a request to a node, and to the leader when that node rejects it as a follower.
-    pub(super) async fn follow(
+    async fn follow(
         &self,
         mut node: NodeId,
         build: &(dyn Fn(SocketAddr) -> RequestBuilder + Sync),
@@ -128,7 +138,7 @@ impl RaftClient {
     async fn members(&self) -> Result<Value, Exchange> {
         let home = &self.options.home;
         let committed = self.committed().await?;
-        for _ in 0..ATTEMPTS {
+        for _ in 0..MEMBERS_ATTEMPTS {
             if self.fetch::<Status>(home, "status").await?.commit >= committed {
                 let members: Members = self.fetch(home, "members").await?;
                 if members.committed {
@@ -156,7 +166,7 @@ impl RaftClient {
         http::exchange(self.get(node, path)?).await?.json()
     }
 
-    fn get(&self, node: &NodeId, path: &str) -> Result<reqwest::RequestBuilder, Exchange> {
+    fn get(&self, node: &NodeId, path: &str) -> Result<RequestBuilder, Exchange> {
         let address = self.options.endpoints.get(node);
         let address = address.ok_or_else(|| Exchange::Unreadable(format!("unknown node {node}")))?;
         Ok(self.http.get(format!("http://{address}/{path}")))
@@ -173,7 +183,7 @@ fn store_revision(answer: &Answer) -> Option<i64> {
 }
 
 /// The body of `POST /txn`.
-pub(super) fn transaction(guards: &[Guard], steps: &[Step]) -> Value {
+fn transaction(guards: &[Guard], steps: &[Step]) -> Value {
     let guard = |Guard { key, expected }: &Guard| match expected {
         Some(value) => json!({ "key": key, "value": sized::text(*value) }),
         None => json!({ "key": key, "absent": true }),
@@ -212,7 +222,7 @@ struct StepResult {
 }
 
 /// The observation in a complete response.
-pub(super) fn read_answer(request: &Request, answer: &Answer) -> Result<Value, Exchange> {
+fn read_answer(request: &Request, answer: &Answer) -> Result<Value, Exchange> {
     let observed = match (request, answer.status) {
         (Request::Read { .. }, 404) => Some(Value::Null),
         (Request::Read { .. }, 200) => std::str::from_utf8(&answer.body).ok().and_then(integer),
@@ -301,6 +311,117 @@ impl Watches for RaftClient {
     }
 }
 
+/// The numbered writes of a process.
+#[derive(Clone, Default)]
+struct Numbers {
+    session: Option<u64>,
+    writes: u64,
+    /// An acknowledged write of which another copy will be sent.
+    late: Option<Numbered>,
+}
+
+/// A write with its session and number.
+#[derive(Clone)]
+struct Numbered {
+    append: Step,
+    query: String,
+}
+
+impl Numbers {
+    /// Numbers the next write. The sequence is 2, 1, 4, 3 and so on.
+    fn number(&mut self, session: u64, append: Step) -> Numbered {
+        let sequence = 1 + (self.writes ^ 1);
+        let answered = (self.writes & !1).saturating_sub(UNCONFIRMED_ANSWERS);
+        self.writes += 1;
+        Numbered { append, query: format!("session={session}&sequence={sequence}&answered={answered}") }
+    }
+}
+
+impl RaftClient {
+    /// Appends to a list in the session of this process.
+    async fn append_once(&mut self, key: &str, element: i64, copies: Copies) -> Completion {
+        let session = match self.session().await {
+            Ok(session) => session,
+            // The write has not been sent.
+            Err(why) => return Completion::Fail(format!("no session: {why:?}")),
+        };
+        let write = self.numbers.number(session, Step::Append { key: key.to_owned(), element });
+        if let Some(late) = self.numbers.late.take() {
+            tokio::spawn(self.clone().deliver(late, self.node(1)));
+        }
+        let completion = self.retry(&write, copies).await;
+        let is_done = completion.is_ok();
+        self.numbers.late = (copies == Copies::Late && is_done).then_some(write);
+        completion
+    }
+
+    /// The session of this process, which is opened before its first write.
+    async fn session(&mut self) -> Result<u64, Exchange> {
+        if let Some(session) = self.numbers.session {
+            return Ok(session);
+        }
+        let register = |address| self.http.post(format!("http://{address}/sessions"));
+        let answer = self.follow(self.node(0), &register).await?;
+        self.numbers.session = answer.value()["session"].as_u64();
+        self.numbers.session.ok_or_else(|| answer.rejected())
+    }
+
+    /// Sends a write, and retries with the next node while the outcome is unknown.
+    async fn retry(&self, write: &Numbered, copies: Copies) -> Completion {
+        let mut completion = self.race(write, 0, copies).await;
+        for attempt in 1..WRITE_ATTEMPTS {
+            if !matches!(completion, Completion::Info(_)) {
+                break;
+            }
+            completion = combined(Some(completion), self.race(write, attempt, copies).await);
+        }
+        completion
+    }
+
+    /// Sends a write to a node, or to two at the same time, and returns with the first success. The other copy is not cancelled.
+    async fn race(&self, write: &Numbered, first: usize, copies: Copies) -> Completion {
+        let mut racing = JoinSet::new();
+        racing.spawn(self.clone().deliver(write.clone(), self.node(first)));
+        if copies == Copies::Hedged {
+            racing.spawn(self.clone().deliver(write.clone(), self.node(first + 1)));
+        }
+        let mut completion = None;
+        while let Some(ended) = racing.join_next().await {
+            let ended = ended.unwrap_or_else(|error| Completion::Info(error.to_string()));
+            if ended.is_ok() {
+                racing.detach_all();
+                return ended;
+            }
+            completion = Some(combined(completion, ended));
+        }
+        completion.expect("invariant: a copy was sent")
+    }
+
+    async fn deliver(self, write: Numbered, node: NodeId) -> Completion {
+        let Numbered { append, query } = write;
+        let body = transaction(&[], std::slice::from_ref(&append));
+        let send = |address| self.http.post(format!("http://{address}/txn?{query}")).json(&body);
+        let answer = self.follow(node, &send).await;
+        let observed = answer.and_then(|answer| read_answer(&Request::transaction(vec![append]), &answer));
+        observed.map_or_else(|exchange| completion(false, exchange), Completion::Ok)
+    }
+
+    /// The node at an offset from the home node.
+    fn node(&self, offset: usize) -> NodeId {
+        let nodes: Vec<&NodeId> = self.options.endpoints.keys().collect();
+        let home = nodes.iter().position(|node| **node == self.options.home).unwrap_or(0);
+        nodes[(home + offset) % nodes.len()].clone()
+    }
+}
+
+/// The outcome of an unacknowledged write that was sent twice: a failure only if both copies failed.
+fn combined(one: Option<Completion>, other: Completion) -> Completion {
+    match (one, other) {
+        (Some(Completion::Info(why)), Completion::Fail(_)) => Completion::Info(why),
+        (_, other) => other,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -373,5 +494,26 @@ mod tests {
         for other in ["{", r#"{"revision":6,"changes":[{"put":"k","value":"x"}]}"#] {
             assert!(matches!(changes(other), Err(Exchange::Unreadable(_))), "{other}");
         }
+    }
+
+    #[test]
+    fn numbers_are_out_of_order_and_answers_are_confirmed_late() {
+        let mut numbers = Numbers::default();
+        let append = || Step::Append { key: "l".into(), element: 1 };
+        let queries: Vec<String> = (0..8).map(|_| numbers.number(7, append()).query).collect();
+        let sequences = |query: &String| query.split(['=', '&']).nth(3).map(str::to_owned);
+        let sequences: Vec<String> = queries.iter().filter_map(sequences).collect();
+        assert_eq!(sequences, ["2", "1", "4", "3", "6", "5", "8", "7"]);
+        assert_eq!(queries[7], "session=7&sequence=7&answered=2");
+    }
+
+    #[test]
+    fn outcome_is_unknown_if_that_of_one_copy_is_unknown() {
+        let [fail, info] = [Completion::Fail("no".into()), Completion::Info("?".into())];
+        assert_eq!(combined(Some(fail.clone()), info.clone()), info);
+        assert_eq!(combined(Some(info.clone()), fail.clone()), info);
+        assert_eq!(combined(Some(fail.clone()), fail.clone()), fail);
+        let done = Completion::Ok(Value::Null);
+        assert_eq!(combined(Some(info), done.clone()), done);
     }
 }
