@@ -59,7 +59,6 @@ const OPERATION_TIMEOUT: Duration = Duration::from_secs(8);
 /// Timeout of a membership change or a linearizable read. A node without a quorum does not answer.
 const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The target `etcd`.
 #[derive(Debug, Clone, Copy)]
 pub struct Etcd;
 

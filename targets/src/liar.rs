@@ -10,7 +10,6 @@ use crate::raft::Raft;
 use crate::target::{Properties, StatusProbe};
 use crate::{ClientOptions, Executable, Launch, NodeCommand, Peering, Target};
 
-/// The target `liar`.
 #[derive(Debug, Clone, Copy)]
 pub struct Liar;
 

@@ -57,7 +57,6 @@ const OPERATIONS: &[&str] = &[STATEMENTS[0].0, STATEMENTS[1].0, STATEMENTS[2].0]
 /// New indexes wait for all transactions that are older.
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// The target `postgres`.
 #[derive(Debug, Clone, Copy)]
 pub struct Postgres;
 

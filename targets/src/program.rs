@@ -125,7 +125,6 @@ pub fn greeting(command: &ProgramCommand, limit: Duration) -> Result<Offer, Stri
 pub struct ProgramCommand {
     /// Its executable: a path, or a name on the search path.
     pub program: PathBuf,
-    /// Its arguments.
     pub args: Vec<String>,
     /// Its working directory.
     pub directory: PathBuf,

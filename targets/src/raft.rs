@@ -39,7 +39,6 @@ const OWN_KEY: &str = "shakedown";
 /// The size of a node's name in a handshake.
 const NODE_NAME_BYTES: usize = 16;
 
-/// The target `raft`.
 #[derive(Debug, Clone, Copy)]
 pub struct Raft;
 

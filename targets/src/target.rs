@@ -61,7 +61,6 @@ pub enum Peering {
 /// The configuration of a node.
 #[derive(Debug, Clone)]
 pub struct Launch {
-    /// The name of the node.
     pub node: NodeId,
     /// Its data directory.
     pub data: PathBuf,
@@ -149,7 +148,6 @@ pub struct ClientOptions {
 pub struct Leadership {
     /// Whether the node is the leader.
     pub leads: bool,
-    /// Its term.
     pub term: u64,
 }
 
@@ -315,7 +313,6 @@ pub trait Target: Send + Sync {
     /// Everything about it that does not depend on a run.
     fn properties(&self) -> Properties<'_>;
 
-    /// See [`Properties::name`].
     fn name(&self) -> &str {
         self.properties().name
     }
@@ -339,17 +336,14 @@ pub trait Target: Send + Sync {
         self.properties().default_nodes > 1
     }
 
-    /// See [`Properties::start_timeout`].
     fn start_timeout(&self) -> Duration {
         self.properties().start_timeout
     }
 
-    /// See [`Properties::election_timeout`].
     fn election_timeout(&self) -> Duration {
         self.properties().election_timeout
     }
 
-    /// See [`Properties::request_timeout`].
     fn request_timeout(&self) -> Duration {
         self.properties().request_timeout
     }
@@ -385,7 +379,6 @@ pub trait Target: Send + Sync {
         None
     }
 
-    /// See [`Properties::offers`].
     fn offers(&self) -> &[Feature] {
         self.properties().offers
     }

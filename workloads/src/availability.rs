@@ -8,7 +8,6 @@ use checker::Spec;
 use crate::register::Register;
 use crate::{Properties, Template, Workload};
 
-/// The workload `availability`.
 #[derive(Debug, Clone, Copy)]
 pub struct Availability;
 

@@ -13,7 +13,6 @@ use crate::{Decision, Properties, Rng, Step, Template, Update, Workload};
 
 /// How many accounts there are.
 const ACCOUNTS: u64 = 8;
-/// The initial balance of each.
 const FIRST_BALANCE: i64 = 10;
 /// The largest transfer. Popular accounts run low, so some transfers are refused.
 const MOST: u64 = 5;

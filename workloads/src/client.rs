@@ -23,7 +23,6 @@ pub enum Completion {
 }
 
 impl Completion {
-    /// Whether it took effect.
     pub fn is_ok(&self) -> bool {
         matches!(self, Self::Ok(_))
     }
@@ -50,7 +49,6 @@ history::named_enum! {
 
 history::parsed_by_name!(Reads);
 
-/// A future completion.
 pub type Pending<'a> = Pin<Box<dyn Future<Output = Completion> + Send + 'a>>;
 
 /// What a client sent for a request and what it received, as text for people.

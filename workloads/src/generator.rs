@@ -39,7 +39,6 @@ impl Rng {
         Self(Pcg64Mcg::seed_from_u64(mixed))
     }
 
-    /// A number below `bound`.
     pub fn below(&mut self, bound: u64) -> u64 {
         self.0.random_range(0..bound)
     }
@@ -95,9 +94,7 @@ pub fn caught_up(next: u64, foremost: u64, sequence: u64) -> u64 {
 /// The intended start times of operations.
 #[derive(Debug, Clone, Copy)]
 pub struct Pace {
-    /// The seed of the run.
     pub seed: u64,
-    /// How many workers there are.
     pub workers: u32,
     /// Operations per second, all workers together; not 0.
     pub rate: f64,

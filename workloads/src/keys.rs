@@ -10,20 +10,17 @@ use crate::Rng;
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Keys {
-    /// The prefix of their names.
     pub(crate) prefix: &'static str,
     /// How many are active at the same time.
     pub(crate) busy: u64,
     /// Templates per worker after which the window moves on by one key.
     pub(crate) templates_each: u64,
-    /// How often each is used.
     pub(crate) distribution: Distribution,
 }
 
 /// The distribution of operations over the active keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Distribution {
-    /// All equally often.
     Uniform,
     /// Each half as often as the one before, like the default of Elle's generator.
     Exponential,

@@ -86,7 +86,6 @@ pub fn all() -> Vec<Box<dyn Workload>> {
     ]
 }
 
-/// The workload of that name.
 pub fn find(name: &str) -> Option<Box<dyn Workload>> {
     all().into_iter().find(|workload| workload.name() == name)
 }

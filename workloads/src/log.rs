@@ -35,14 +35,12 @@ const READ_TOGETHER: usize = 8;
 /// The mix of operations of sending workers in percent.
 const MIX: [(u64, &str); 4] = [(45, "send"), (20, "txn"), (1, "crash"), (34, "poll")];
 
-/// An operation on the log.
 #[derive(Debug, Clone)]
 pub enum Action {
     /// Assigns these partitions to the consumer, from their first message.
     Assign(Vec<String>),
     /// Replaces the client.
     Crash,
-    /// Sends a message.
     Send(Message),
     /// Reads the messages that it has not seen.
     Poll(Positions),
@@ -53,7 +51,6 @@ pub enum Action {
 /// The next offset of every partition that a consumer reads.
 pub type Positions = BTreeMap<String, usize>;
 
-/// A message to a partition.
 #[derive(Debug, Clone)]
 pub struct Message {
     partition: String,

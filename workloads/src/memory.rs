@@ -15,7 +15,6 @@ use crate::message_queue::Delivery;
 use crate::template::Observed;
 use crate::{Call, Client, Completion, Feature, Guard, Invocation, Request, Step, Template, Workload};
 
-/// The defect of a store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Defect {
     #[default]
@@ -35,7 +34,6 @@ const STALE_WRITES: usize = 12;
 /// The requests between two membership changes.
 const REQUESTS_PER_CHANGE: u64 = 20;
 
-/// The store.
 #[derive(Debug, Default)]
 pub(crate) struct Store {
     defect: Defect,
@@ -54,7 +52,6 @@ struct Data {
     set: BTreeSet<i64>,
     /// The sum of a store that is a counter.
     sum: Option<i64>,
-    /// The number of membership changes.
     changes_of_members: u64,
 }
 

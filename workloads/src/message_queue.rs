@@ -68,7 +68,6 @@ fn template(seed: u64, worker: u32, workers: u32, i: u64) -> Template {
 /// Takes the oldest message from a queue, if there is one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Delivery {
-    /// Which queue.
     pub key: String,
     /// Whether the message is acknowledged. Otherwise it returns to the queue.
     pub acknowledges: bool,

@@ -54,7 +54,6 @@ pub fn interned(text: &str) -> &'static str {
     })
 }
 
-/// The name of a function.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 struct FunctionName(&'static str);
 
@@ -73,7 +72,6 @@ impl<'de> Deserialize<'de> for FunctionName {
     }
 }
 
-/// An operation of a workload.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Operation {
@@ -94,12 +92,10 @@ fn one() -> u64 {
 }
 
 impl Operation {
-    /// The name of its function.
     pub fn function(&self) -> &'static str {
         self.function.0
     }
 
-    /// Whether it has an argument.
     pub fn has_argument(&self) -> bool {
         !self.argument.is_absent()
     }
@@ -124,11 +120,9 @@ pub enum JudgedBy {
 /// A workload as a description has it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Definition {
-    /// Its name.
     pub name: String,
     /// One line for `list workloads`.
     pub about: String,
-    /// The program that judges it.
     #[serde(flatten)]
     pub judged_by: JudgedBy,
     /// How many keys are in use at the same time; `None` if all operations concern one object.
@@ -309,7 +303,6 @@ enum Placeholder<'a> {
     Process,
     /// An integer from the first to the second, both included.
     Range(i64, i64),
-    /// One of these.
     Choice(Vec<&'a str>),
     /// Of the client's last operation with this function on the same key.
     Last(&'a str, Part),

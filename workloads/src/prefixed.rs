@@ -7,7 +7,6 @@ use serde_json::Value;
 use crate::client::Pending;
 use crate::{Client, Completion, Request, Transcript};
 
-/// A client and the prefix of its keys.
 pub struct Prefixed {
     client: Box<dyn Client>,
     prefix: String,

@@ -26,7 +26,6 @@ const DELETED_EVERY: u64 = 5;
 /// The mix of operations of writing workers in percent.
 const MIX: [(u64, &str); 3] = [(25, "read"), (45, "write"), (30, "cas")];
 
-/// The workload `register`.
 #[derive(Debug, Clone, Copy)]
 pub struct Register;
 

@@ -12,9 +12,7 @@ use crate::message_queue::Delivery;
 pub enum Feature {
     /// Reads and writes of single keys.
     Registers,
-    /// Compare-and-set of a key.
     CompareAndSet,
-    /// Deleting a key.
     Deletes,
     /// Compare-and-set of an absent key.
     Creates,
@@ -143,18 +141,14 @@ pub struct Call {
     pub argument: Value,
     /// The field of the answer that is recorded as the result. A call without a result changes something.
     pub result: Option<&'static str>,
-    /// What the result must be.
     pub shape: Shape,
 }
 
-/// The shape of a result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Shape {
-    /// Anything.
     Any,
     /// A list, or `null` in its place: some languages write an empty list so.
     List,
-    /// An integer.
     Integer,
 }
 
@@ -173,7 +167,6 @@ impl Call {
 /// How a numbered write is sent. While its outcome is unknown it is resent in any case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Copies {
-    /// Once.
     One,
     /// To two nodes at once.
     Hedged,
@@ -202,7 +195,6 @@ pub enum Step {
 }
 
 impl Step {
-    /// The key.
     pub fn key(&self) -> &str {
         match self {
             Self::Read { key } | Self::Write { key, .. } | Self::Append { key, .. } => key,
@@ -234,7 +226,6 @@ impl Request {
         Self::Transaction { guards: Vec::new(), steps }
     }
 
-    /// A transaction that reads some keys.
     pub(crate) fn read_together(keys: &[String]) -> Self {
         Self::transaction(keys.iter().map(|key| Step::Read { key: key.clone() }).collect())
     }

@@ -101,7 +101,6 @@ impl Invocation {
         }
     }
 
-    /// Whether it is read-only.
     pub fn is_read(&self) -> bool {
         match self {
             Self::Request(request) => request.is_read(),

@@ -28,7 +28,6 @@ pub struct Update {
     pub decide: Decide,
 }
 
-/// See [`Update::decide`].
 pub(crate) type Decide = fn(&Update, &[Option<i64>]) -> Decision;
 
 /// What an update does after its reads.

@@ -9,7 +9,6 @@ use history::{History, RunEvent};
 use crate::generator::reserve;
 use crate::{Feature, Template};
 
-/// A run to be checked.
 #[derive(Debug, Clone, Copy)]
 pub struct Run<'a> {
     /// The operations of the clients.
@@ -44,7 +43,6 @@ impl Run<'_> {
     }
 }
 
-/// A check of a history.
 pub type Check = fn(&History, &Budget) -> Result<Finding, CheckError>;
 
 /// What is known about a workload before a run.
@@ -96,37 +94,30 @@ pub trait Workload: Send + Sync {
     /// Everything about it that does not depend on a run.
     fn properties(&self) -> Properties;
 
-    /// See [`Properties::name`].
     fn name(&self) -> &'static str {
         self.properties().name
     }
 
-    /// See [`Properties::description`].
     fn description(&self) -> &'static str {
         self.properties().description
     }
 
-    /// See [`Properties::needs`].
     fn needs(&self) -> &[Feature] {
         self.properties().needs
     }
 
-    /// See [`Properties::native`].
     fn native(&self) -> Option<Feature> {
         self.properties().native
     }
 
-    /// See [`Properties::default_rate`].
     fn default_rate(&self) -> f64 {
         self.properties().default_rate
     }
 
-    /// See [`Properties::claim`].
     fn claim(&self) -> Option<Claim> {
         self.properties().claim
     }
 
-    /// See [`Properties::spec`].
     fn spec(&self) -> Option<Spec> {
         self.properties().spec
     }

@@ -39,7 +39,6 @@ const LEVELS: [IsolationLevel; Isolation::ALL.len()] = {
     levels
 };
 
-/// The target `maelstrom`.
 #[derive(Debug, Clone, Default)]
 pub struct Maelstrom {
     program: Option<PathBuf>,

@@ -185,12 +185,9 @@ impl TryFrom<String> for Ready {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum StopSignal {
-    /// `SIGTERM`.
     #[default]
     Term,
-    /// `SIGINT`.
     Int,
-    /// `SIGQUIT`.
     Quit,
 }
 

@@ -61,7 +61,6 @@ pub struct System {
     /// The templates of the files of a node.
     files: Vec<(PathBuf, Template)>,
     secrets: Secrets,
-    /// The ports of its nodes.
     pub ports: Ports,
     features: Vec<Feature>,
     /// Whether the client has a set, but that of all runs.
