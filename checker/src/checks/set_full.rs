@@ -108,39 +108,43 @@ struct Element {
     /// The first read, by its end, that returned it although it cannot have been in the set.
     unexpected: Option<(Nanos, Position)>,
     /// The first read that should have returned it.
-    missing: Option<(Nanos, Position)>,
+    missing: Option<Position>,
     /// The first read that should have returned it and was invoked after the end of all reads that did.
-    gone: Option<(Nanos, Position)>,
+    gone: Option<Position>,
     /// The first read that returned it more than once, and how often.
     duplicated: Option<(Position, usize)>,
-    /// The position of the last examined read that returned it, plus one.
-    seen_by: usize,
+    /// The last examined read that returned it.
+    seen_by: Option<Position>,
 }
 
-/// The data of every element, collected in three passes over the operations: adds, elements that reads
-/// returned, and elements that reads should have returned.
+/// The data of every element, collected from the adds and then from the reads.
 ///
 /// Operations and elements are identified by the numbers of the history, without copies.
 struct Ledger<'a> {
     operations: &'a Operations,
-    positions: &'a [u32],
+    /// In the order of their invocations.
+    reads: Vec<Read<'a>>,
     elements: Keyed<ValueId, Element>,
 }
 
 impl<'a> Ledger<'a> {
     fn new(operations: &'a Operations, positions: &'a [u32], meter: &mut Meter) -> Result<Self, Limit> {
-        let mut ledger = Self { operations, positions, elements: Keyed::new() };
-        ledger.take_adds(meter)?;
-        ledger.take_observations(meter)?;
-        ledger.take_absences(meter)?;
+        let mut reads = Vec::from_iter(reads(operations, positions));
+        sort_by_key(&mut reads, |read| read.call);
+        let mut ledger = Self { operations, reads, elements: Keyed::new() };
+        ledger.take_adds(positions, meter)?;
+        for number in 0..ledger.reads.len() {
+            ledger.take_read(ledger.reads[number]);
+            ledger.check(0, meter)?;
+        }
         Ok(ledger)
     }
 
-    /// First pass: the times at which elements were added, and acknowledged.
-    fn take_adds(&mut self, meter: &mut Meter) -> Result<(), Limit> {
+    /// The times at which elements were added, and acknowledged.
+    fn take_adds(&mut self, positions: &[u32], meter: &mut Meter) -> Result<(), Limit> {
         let operations = self.operations;
         let mut next_check = 0;
-        for at in calls_of(operations, self.positions, "add") {
+        for at in calls_of(operations, positions, "add") {
             if self.elements.values.len() >= next_check {
                 self.check(0, meter)?;
                 next_check = self.elements.values.len() + ELEMENTS_PER_CHECK;
@@ -158,59 +162,38 @@ impl<'a> Ledger<'a> {
         self.check(0, meter)
     }
 
-    /// Second pass: the elements that reads returned.
-    fn take_observations(&mut self, meter: &mut Meter) -> Result<(), Limit> {
-        for read in self.reads() {
-            for value in read.values {
-                let element = self.elements.entry(*value);
-                if element.seen_by == read.at + 1 {
-                    let (first, times) = element.duplicated.get_or_insert((read.at, 1));
-                    *times += usize::from(*first == read.at);
-                    continue;
-                }
-                element.seen_by = read.at + 1;
-                if element.added.is_none_or(|(call, _)| read.end < call) {
-                    keep_earliest(&mut element.unexpected, read.end, read.at);
-                }
-                keep_earliest(&mut element.known, read.end, read.at);
-                if element.last_seen.is_none_or(|(end, _)| end < read.end) {
-                    element.last_seen = Some((read.end, read.at));
-                }
+    /// The elements that a read returned, and those that it should have returned. Reads that are invoked later cannot
+    /// make an element known before this one began.
+    fn take_read(&mut self, read: Read<'_>) {
+        for value in read.values {
+            let element = self.elements.entry(*value);
+            if element.seen_by.replace(read.at) == Some(read.at) {
+                let (first, times) = element.duplicated.get_or_insert((read.at, 1));
+                *times += usize::from(*first == read.at);
+                continue;
             }
-            self.check(0, meter)?;
+            if element.added.is_none_or(|(call, _)| read.end < call) {
+                keep_earliest(&mut element.unexpected, read.end, read.at);
+            }
+            keep_earliest(&mut element.known, read.end, read.at);
+            if element.last_seen.is_none_or(|(end, _)| end < read.end) {
+                element.last_seen = Some((read.end, read.at));
+            }
+            // The reads that have lacked it so far were invoked before this one ended.
+            element.gone = None;
         }
-        self.elements.values.iter_mut().for_each(|element| element.seen_by = 0);
-        Ok(())
-    }
-
-    /// Third pass: the elements that reads should have returned.
-    fn take_absences(&mut self, meter: &mut Meter) -> Result<(), Limit> {
-        for read in self.reads() {
-            for value in read.values {
-                let id = self.element_of(*value);
-                self.elements.values[id].seen_by = read.at + 1;
-            }
-            for element in &mut self.elements.values {
-                let is_due =
-                    element.added.is_some() && element.known.is_some_and(|(known, _)| known < read.call);
-                if !is_due || element.seen_by == read.at + 1 {
-                    continue;
-                }
-                keep_earliest(&mut element.missing, read.call, read.at);
+        for element in &mut self.elements.values {
+            let is_due = element.added.is_some() && element.known.is_some_and(|(known, _)| known < read.call);
+            if is_due && element.seen_by != Some(read.at) {
+                element.missing.get_or_insert(read.at);
                 if element.last_seen.is_none_or(|(end, _)| end < read.call) {
-                    keep_earliest(&mut element.gone, read.call, read.at);
+                    element.gone.get_or_insert(read.at);
                 }
             }
-            self.check(0, meter)?;
         }
-        Ok(())
     }
 
-    fn reads(&self) -> impl Iterator<Item = Read<'a>> + use<'a> {
-        reads(self.operations, self.positions)
-    }
-
-    /// The index of an element that occurred in an earlier pass.
+    /// The index of an element that was added or read.
     fn element_of(&self, value: ValueId) -> usize {
         self.elements.numbers[&value] as usize
     }
@@ -219,11 +202,12 @@ impl<'a> Ledger<'a> {
     fn check(&self, more_bytes: usize, meter: &mut Meter) -> Result<(), Limit> {
         let per_element = size_of::<Element>() + 2 * size_of::<(ValueId, usize)>();
         let elements = self.elements.values.capacity().max(self.elements.values.len() + ELEMENTS_PER_CHECK);
-        meter.check((elements * per_element + more_bytes) as u64)
+        meter.check((elements * per_element + size_of_val(&*self.reads) + more_bytes) as u64)
     }
 }
 
 /// A completed read.
+#[derive(Clone, Copy)]
 struct Read<'a> {
     at: Position,
     call: Nanos,
@@ -276,11 +260,9 @@ const NEVER: usize = usize::MAX;
 fn anomaly_of_order(ledger: &Ledger<'_>, meter: &mut Meter) -> Result<Option<Anomaly>, Limit> {
     let elements = ledger.elements.values.len();
     let per_element = size_of::<usize>() + 2 * size_of::<(Nanos, usize)>();
-    let count = ledger.reads().count();
-    ledger.check(count * size_of::<Read<'_>>() + elements * per_element, meter)?;
+    ledger.check(size_of_val(&*ledger.reads) + elements * per_element, meter)?;
 
-    let mut reads = Vec::with_capacity(count);
-    reads.extend(ledger.reads());
+    let mut reads = ledger.reads.clone();
     sort_by_key(&mut reads, |read| (read.values.len(), read.at));
     let mut places = vec![NEVER; elements];
     let mut smaller: &[_] = &[];
@@ -296,20 +278,11 @@ fn anomaly_of_order(ledger: &Ledger<'_>, meter: &mut Meter) -> Result<Option<Ano
             }
         }
         if known < smaller.len() {
-            return Ok(long_fork(ledger, &reads[place - 1], read));
+            return Ok(ledger.explain_long_fork(&reads[place - 1], read));
         }
         smaller = read.values;
     }
     Ok(causal_reverse(ledger, &places, &reads))
-}
-
-fn long_fork(ledger: &Ledger<'_>, one: &Read<'_>, other: &Read<'_>) -> Option<Anomaly> {
-    let only_in = |has: &Read<'_>, lacks: &Read<'_>| {
-        let lacks: FxHashSet<_> = lacks.values.iter().collect();
-        let value = has.values.iter().find(|value| !lacks.contains(value))?;
-        Some((has.at, ledger.element_of(*value)))
-    };
-    ledger.explain_long_fork([only_in(one, other)?, only_in(other, one)?])
 }
 
 /// Processes elements by the invocation of their adds, and keeps the known element that was first read last.
@@ -391,19 +364,23 @@ impl Ledger<'_> {
         }))
     }
 
-    /// Two reads, each with the number of an element that the other lacks.
-    fn explain_long_fork(&self, reads: [(Position, usize); 2]) -> Option<Anomaly> {
-        let [(one, first), (other, second)] = reads;
-        let both @ [(first, _), (second, _)] = [first, second].map(|id| self.element(id));
-        let operations = [both[0].1.added?.1, both[1].1.added?.1, one, other];
+    /// Each of the reads has an element that the other lacks.
+    fn explain_long_fork(&self, one: &Read<'_>, other: &Read<'_>) -> Option<Anomaly> {
+        let only_in = |has: &Read<'_>, lacks: &Read<'_>| {
+            let lacks: FxHashSet<_> = lacks.values.iter().collect();
+            let value = has.values.iter().find(|value| !lacks.contains(value))?;
+            Some(self.element(self.element_of(*value)))
+        };
+        let both @ [(first, _), (second, _)] = [only_in(one, other)?, only_in(other, one)?];
+        let operations = [both[0].1.added?.1, both[1].1.added?.1, one.at, other.at];
         Some(self.anomaly("long-fork", &both, &|text| {
             let saw = |at, has, lacks| {
                 format!("{} saw {} but not {}", text.who(at), text.show(has), text.show(lacks))
             };
-            let reads = format!("{}, and {}", saw(one, first, second), saw(other, second, first));
+            let reads = format!("{}, and {}", saw(one.at, first, second), saw(other.at, second, first));
             Proof::by(&operations, format!("two reads saw two adds in opposite orders: {reads}"))
-                .showing(text, one, &[first], &[second])
-                .showing(text, other, &[second], &[first])
+                .showing(text, one.at, &[first], &[second])
+                .showing(text, other.at, &[second], &[first])
         }))
     }
 
@@ -441,7 +418,7 @@ impl Ledger<'_> {
 }
 
 fn lost(text: Text, name: ValueId, element: &Element) -> Option<Proof> {
-    let ((_, gone), (_, known)) = (element.gone?, element.known?);
+    let (gone, (_, known)) = (element.gone?, element.known?);
     let mut sentence = format!("{}, and so do all later ones", missed(text, name, known, gone));
     let Some((_, seen)) = element.last_seen else {
         let proof = Proof::by(&[known, gone], sentence + ". No read ever returned it");
@@ -456,7 +433,7 @@ fn lost(text: Text, name: ValueId, element: &Element) -> Option<Proof> {
 }
 
 fn stale(text: Text, name: ValueId, element: &Element) -> Option<Proof> {
-    let ((_, missing), (_, seen), (_, known)) = (element.missing?, element.last_seen?, element.known?);
+    let (missing, (_, seen), (_, known)) = (element.missing?, element.last_seen?, element.known?);
     let back = format!("{} read it at {}", capitalized(&text.who(seen)), text.ended(seen));
     let proof = Proof::by(&[known, seen, missing], format!("{}. {back}", missed(text, name, known, missing)));
     Some(proof.showing(text, missing, &[], &[name]).showing(text, seen, &[name], &[]))
