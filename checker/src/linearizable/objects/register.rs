@@ -203,19 +203,10 @@ fn is_mismatch(call: &RegisterCall) -> bool {
 /// operation writes that value. With a compare-and-set, the value could come from elsewhere, so there must be
 /// none.
 fn give_ends(calls: &mut [RegisterCall], start: ValueId) {
-    let mut first_reads: FxHashMap<ValueId, Nanos> = FxHashMap::default();
-    let mut writers: FxHashMap<ValueId, u32> = FxHashMap::from_iter([(start, 1)]);
-    for call in calls.iter() {
-        if let (Some(value), Some(end), true) = (observes(call), call.end(), call.is_certain()) {
-            first_reads.entry(value).and_modify(|at| *at = end.min(*at)).or_insert(end);
-        }
-        if let Some(value) = written(call) {
-            *writers.entry(value).or_insert(0) += 1;
-        }
-    }
+    let sources = sources(calls, start);
     for call in calls.iter_mut().filter(|call| !call.is_certain()) {
-        let value = written(call).filter(|value| writers.get(value) == Some(&1));
-        let read = value.and_then(|value| first_reads.get(&value).copied());
+        let only = written(call).map(|value| &sources[&value]).filter(|source| source.writes == 1);
+        let read = only.and_then(|source| source.over.flatten());
         if let Some(read) = read.filter(|read| *read >= call.start) {
             call.happens_by(read.min(call.end_or_never()));
         }
