@@ -47,14 +47,14 @@ use std::iter;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::vec::IntoIter;
 
-use history::{History, NameId, Operations, ValueId, Values};
+use history::{History, NameId, Operations, ValueId};
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::Value;
 
 use crate::linearizable::calls::call_of;
 use crate::linearizable::check;
 use crate::linearizable::numbers::{Table, as_returned};
-use crate::linearizable::object::{CallOf, Case, Contrast, Object, Removal, Shape};
+use crate::linearizable::object::{CallOf, Case, Contrast, Object, Parsed, Removal, Row};
 use crate::meter::{Limit, Meter};
 use crate::model::Effect;
 use crate::sorting::distinct;
@@ -321,13 +321,10 @@ impl<M: CustomModel> Object for CustomObject<'_, M> {
         Some(likely)
     }
 
-    fn op(&self, operations: &Operations, at: usize) -> Result<Question, CheckError> {
-        let (function, key, argument) = (operations.function(at), operations.key(at), operations.input(at));
-        Ok(Question { function, key, argument })
-    }
-
-    fn ret(&self, _op: &Question, output: ValueId, _values: &Values) -> Result<ValueId, Shape> {
-        Ok(output)
+    fn parse(&self, row: &Row) -> Parsed<Self> {
+        let question =
+            Question { function: row.operations.function(row.at), key: row.key(), argument: row.input };
+        Ok((question, Ok(row.output)))
     }
 
     fn part(&self, operations: &Operations, at: usize) -> (NameId, ValueId) {

@@ -104,7 +104,7 @@ impl Bank {
         let mut bank = Self::default();
         for at in 0..operations.len() {
             let row = Row::read(operations, at)?;
-            match row.function {
+            match row.function() {
                 "open" if row.outcome != Outcome::Fail => bank.open(&row)?,
                 "transfer" => _ = row.takes(row.tuple::<3>(row.input), "[from, to, amount]")?,
                 "insert" => {

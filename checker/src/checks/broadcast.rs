@@ -37,7 +37,7 @@ fn one_set(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
     let mut known: Vec<(ValueId, usize)> = Vec::new();
     for at in 0..history.operations.len() {
         let row = Row::read(&history.operations, at)?;
-        match row.function {
+        match row.function() {
             "broadcast" | "add" => {
                 writers.add(&row, PLACE, row.input);
                 known.extend(row.is_ok.then_some((row.input, at)));

@@ -15,7 +15,7 @@ pub fn echo(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
     let (mut inspection, mut has_answers) = (Inspection::start("echo", history, budget), false);
     for at in 0..history.operations.len() {
         let row = Row::read(&history.operations, at)?;
-        if row.function != "echo" {
+        if row.function() != "echo" {
             return Err(row.unknown("echo", "`echo`"));
         }
         has_answers |= row.is_ok;

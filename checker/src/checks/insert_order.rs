@@ -23,7 +23,7 @@ pub fn insert_order(history: &History, budget: &Budget) -> Result<Finding, Check
     let (mut inspection, mut has_parts) = (Inspection::start("insert-order", history, budget), false);
     for at in 0..history.operations.len() {
         let row = Row::read(&history.operations, at)?;
-        let pair = match row.function {
+        let pair = match row.function() {
             "read-parts" if row.is_ok => row.values.list(row.output),
             "read-parts" | "insert-parts" => continue,
             _ => return Err(row.unknown("insert order", "`insert-parts` and `read-parts`")),

@@ -62,8 +62,8 @@ fn read(operations: &Operations) -> Result<Vec<Lease>, CheckError> {
     let mut leases: Keyed<NameId, Lease> = Keyed::new();
     for at in 0..operations.len() {
         let row = Row::read(operations, at)?;
-        let lease = leases.entry(row.key);
-        match row.function {
+        let lease = leases.entry(row.key());
+        match row.function() {
             "grant-lease" => {
                 let seconds = row.values.integer(row.input).and_then(|seconds| u32::try_from(seconds).ok());
                 let seconds = seconds.filter(|_| lease.time_to_live.is_none());

@@ -35,7 +35,7 @@ pub fn lock(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
     let mut locks: Keyed<NameId, Lock> = Keyed::new();
     for at in 0..history.operations.len() {
         let row = Row::read(&history.operations, at)?;
-        locks.entry(row.key).take(&row)?;
+        locks.entry(row.key()).take(&row)?;
     }
     Ok(inspect("lock", history, budget, |inspection| {
         let is_held = locks.values.iter().any(|lock| !lock.holds.is_empty());
@@ -83,7 +83,7 @@ impl Lock {
         let (operations, process) = (row.operations, row.operations.process(row.at));
         // Refused operations had no effect.
         let is_done = row.is_ok && row.output != ValueId::FALSE;
-        match row.function {
+        match row.function() {
             "acquire" if is_done => {
                 self.holders.insert(process, row.at);
                 self.acquires.extend(token(row, row.output)?);

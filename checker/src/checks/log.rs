@@ -127,7 +127,7 @@ impl Trace {
         let mut trace = Self::default();
         for at in 0..operations.len() {
             let row = Row::read(operations, at)?;
-            match row.function {
+            match row.function() {
                 "send" => trace.send(&row, row.tuple(row.input), row.output)?,
                 "poll" => trace.poll(&row, row.output)?,
                 "txn" => trace.transaction(&row)?,

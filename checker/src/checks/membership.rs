@@ -48,7 +48,7 @@ pub fn membership_under(
     let (mut leaders, mut members) = (Vec::new(), Vec::new());
     for at in 0..history.operations.len() {
         let row = Row::read(&history.operations, at)?;
-        let (reports, expected) = match row.function {
+        let (reports, expected) = match row.function() {
             "leader" => (&mut leaders, "[term, leader]"),
             "members" => (&mut members, "[revision, [member, …]]"),
             _ => return Err(row.unknown("cluster", "`leader` and `members`")),

@@ -21,13 +21,10 @@
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-use history::{History, Operation, Operations, Outcome, Process};
-use serde_json::{Value, json};
+use history::{History, Operation, Operations, Outcome};
 
-use crate::linearizable::object::{malformed_input, malformed_output};
 use crate::linearizable::objects::permits::{Clients, PermitsObject};
 use crate::model::Permits;
-use crate::model::permits::{ANYONE, Client};
 use crate::{Budget, CheckError, CheckOutcome, CheckResult, Finding};
 
 /// A lock or semaphore by name.
@@ -92,44 +89,25 @@ impl OwnedLock {
     /// When an operation is not one of a lock.
     pub fn judge(self, history: &History, budget: &Budget) -> Result<Finding, CheckError> {
         let clients = Clients::of(&history.operations);
+        let is_unnumbered = self == Self::Semaphore(None);
+        // Without the number of permits a refusal proves nothing.
+        let operations = if is_unnumbered { &refusals_as_failures(history) } else { &history.operations };
         let strict = PermitsObject { free: self.free(), clients: &clients, is_lenient: false };
-        let mut finding = strict.check(&self.plain(history, |process| clients.number(process))?, budget)?;
+        let mut finding = strict.check(operations, budget)?;
         let found = finding.result.outcome;
         if found == CheckOutcome::Violation && !clients.are_named() {
             let time = budget.time.saturating_sub(Duration::from_millis(finding.result.duration_ms));
             let lenient = PermitsObject { is_lenient: true, ..strict };
-            let client = |process| if lenient.free.is_shared { ANYONE } else { clients.number(process) };
-            let relaxed = lenient.check(&self.plain(history, client)?, &Budget { time, ..budget.clone() })?;
+            let relaxed = lenient.check(operations, &Budget { time, ..budget.clone() })?;
             finding = match relaxed.result.outcome {
                 CheckOutcome::Violation => relaxed,
                 _ => undecided(&finding, format!("{UNNAMED}: {}", finding.anomalies[0].explanation)),
             };
         }
-        if self == Self::Semaphore(None) && found == CheckOutcome::Valid {
+        if is_unnumbered && found == CheckOutcome::Valid {
             finding = undecided(&finding, UNNUMBERED.to_owned());
         }
         Ok(finding)
-    }
-
-    /// The same history with the client as the argument, and with a token, `null` or `false` as the result.
-    fn plain(self, history: &History, client: impl Fn(Process) -> Client) -> Result<Operations, CheckError> {
-        let operations = &history.operations;
-        let rows = operations.iter().enumerate().map(|(at, row)| {
-            let is_semaphore = matches!(self, Self::Semaphore(_));
-            if is_semaphore && row.input.is_number() && row.input != 1 {
-                return Err(malformed_input(operations, at, "one permit"));
-            }
-            let output = match &row.output {
-                Value::Bool(false) if self == Self::Semaphore(None) => {
-                    return Ok(Operation { outcome: Outcome::Fail, ..row });
-                }
-                Value::Bool(false) => json!(false),
-                _ if is_semaphore || row.f != "acquire" => Value::Null,
-                output => token(output, &row.input).ok_or_else(|| malformed_output(operations, at, TOKEN))?,
-            };
-            Ok(Operation { input: json!(client(row.process)), output, ..row })
-        });
-        rows.collect()
     }
 }
 
@@ -137,23 +115,14 @@ impl OwnedLock {
 const UNNAMED: &str = "it is a violation only if every process is a client of its own, which results can tell with \
                        `{\"client\": \"c1\"}`";
 const UNNUMBERED: &str = "the number of permits is missing; name it, as in `--model semaphore:2`";
-const TOKEN: &str =
-    "a fencing token (a positive integer), null, false (it was refused), or a map with `fence`";
 
 fn undecided(finding: &Finding, note: String) -> Finding {
     let result = CheckResult { outcome: CheckOutcome::Unknown, note: Some(note), ..finding.result.clone() };
     Finding { result, anomalies: Vec::new() }
 }
 
-/// The fencing token of a result, or `null`. Jepsen's clients repeat the argument when there is no result.
-fn token(output: &Value, input: &Value) -> Option<Value> {
-    match output {
-        Value::Object(map) => match map.get("fence") {
-            Some(fence) if *fence != 0 => token(fence, input),
-            _ => Some(Value::Null),
-        },
-        Value::Null | Value::Bool(true) => Some(Value::Null),
-        Value::String(_) if output == input => Some(Value::Null),
-        _ => output.as_u64().filter(|token| *token > 0).map(Value::from),
-    }
+fn refusals_as_failures(history: &History) -> Operations {
+    let failed =
+        |row: Operation| if row.output == false { Operation { outcome: Outcome::Fail, ..row } } else { row };
+    history.operations.iter().map(failed).collect()
 }

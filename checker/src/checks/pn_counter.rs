@@ -32,7 +32,7 @@ fn one_counter(history: &History, budget: &Budget) -> Result<Finding, CheckError
     let (operations, mut additions, mut reads) = (&history.operations, Vec::new(), Vec::new());
     for at in 0..operations.len() {
         let row = Row::read(operations, at)?;
-        match row.function {
+        match row.function() {
             "add" => {
                 let added = row.takes(row.values.integer(row.input), "an integer")?;
                 additions.extend((row.outcome != Outcome::Fail).then_some((added, at)));

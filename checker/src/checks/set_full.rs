@@ -67,12 +67,12 @@ fn split(operations: &Operations) -> Result<Vec<Set>, CheckError> {
     let mut sets: Keyed<NameId, Vec<u32>> = Keyed::new();
     for at in 0..operations.len() {
         let row = Row::read(operations, at)?;
-        match row.function {
+        match row.function() {
             "read" if row.is_ok => _ = row.observes(row.values.list(row.output), "a list of elements")?,
             "read" | "add" => {}
             _ => return Err(row.unknown("set", "`add` and `read`")),
         }
-        sets.entry(row.key).push(u32::try_from(at).expect("invariant: fewer than 2^32 operations"));
+        sets.entry(row.key()).push(u32::try_from(at).expect("invariant: fewer than 2^32 operations"));
     }
     let mut sets = Vec::from_iter(sets.into_entries());
     sort_by_key(&mut sets, |(key, _)| operations.names().get(*key));

@@ -55,13 +55,13 @@ impl Registers {
         let mut registers = Self::default();
         for at in 0..operations.len() {
             let row = Row::read(operations, at)?;
-            match row.function {
+            match row.function() {
                 "write" => {
-                    let is_unique = registers.writers.add(&row, row.key.0, row.input);
+                    let is_unique = registers.writers.add(&row, row.key().0, row.input);
                     row.takes(is_unique, "a value that is unique within the key")?;
                     if let Some(done) = operations.ret(at).filter(|_| row.is_ok) {
                         let write = Write { begin: operations.call(at), done, at, shown_by: at };
-                        registers.writes.insert((row.key, row.input), write);
+                        registers.writes.insert((row.key(), row.input), write);
                     }
                 }
                 "read" => registers.reads.extend(row.is_ok.then_some(at)),

@@ -163,9 +163,9 @@ impl Trace {
         let mut trace = Self { delivery, enqueued, writers, removed, returned, ends };
         for at in 0..operations.len() {
             let row = Row::read(operations, at)?;
-            match row.function {
+            match row.function() {
                 "enqueue" | "publish" => {
-                    let is_unique = trace.writers.add(&row, row.key.0, row.input);
+                    let is_unique = trace.writers.add(&row, row.key().0, row.input);
                     row.takes(is_unique, "a value that is unique within the queue")?;
                     trace.enqueued.extend(row.is_ok.then_some(at));
                 }
@@ -180,12 +180,12 @@ impl Trace {
         let Row { operations, at, output, .. } = *row;
         let (begin, is_final) = (operations.call(at), operations.is_final(at));
         let (now, is_unstated) = (Some((begin, at)), self.delivery == Delivery::Unstated);
-        let end = self.ends.entry(row.key).or_default();
-        if is_final && matches!(row.function, "receive" | "requeue") {
+        let end = self.ends.entry(row.key()).or_default();
+        if is_final && matches!(row.function(), "receive" | "requeue") {
             end.last_consumers.get_or_insert((at, at)).1 = at;
             end.is_answered |= row.is_ok;
         }
-        match (row.outcome, row.function) {
+        match (row.outcome, row.function()) {
             (Outcome::Fail, _) => {}
             (Outcome::Info, "dequeue") => end.maybe_removed = end.maybe_removed.saturating_add(1),
             (Outcome::Info, "drain") => end.maybe_removed = usize::MAX,

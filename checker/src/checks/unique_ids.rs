@@ -51,7 +51,7 @@ fn read(operations: &Operations) -> Result<Vec<(ValueId, usize)>, CheckError> {
     let mut ids = Vec::new();
     for at in 0..operations.len() {
         let row = Row::read(operations, at)?;
-        if row.function != "generate" {
+        if row.function() != "generate" {
             return Err(row.unknown("source of identifiers", "`generate`"));
         }
         if row.is_ok {

@@ -35,8 +35,8 @@ impl<'a> Visibility<'a> {
         let mut visibility = Self::default();
         for at in 0..operations.len() {
             let row = Row::read(operations, at)?;
-            match row.function {
-                "insert" => _ = visibility.inserts.add(&row, row.key.0, row.input),
+            match row.function() {
+                "insert" => _ = visibility.inserts.add(&row, row.key().0, row.input),
                 "read" => visibility.add_read(&row)?,
                 _ => return Err(row.unknown("set of elements", "`insert` and `read`")),
             }
@@ -54,7 +54,7 @@ impl<'a> Visibility<'a> {
         }
         if row.is_ok {
             let seen = row.observes(seen, "a list of elements of the input")?;
-            self.reads.push(Read { at: row.at, place: row.key.0, asked, seen });
+            self.reads.push(Read { at: row.at, place: row.key().0, asked, seen });
         }
         Ok(())
     }

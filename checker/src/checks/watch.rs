@@ -80,10 +80,10 @@ struct Trace {
 
 impl Trace {
     fn take(&mut self, row: &Row) -> Result<(), CheckError> {
-        let Row { at, key, input, output, values, .. } = *row;
+        let (Row { at, input, output, values, .. }, key) = (*row, row.key());
         let entry = |number, value| Entry { sequence: key.0, number, value, at };
         let pair = |pair| row.tuple(pair).and_then(|[of, value]| Some(entry(values.integer(of)?, value)));
-        match row.function {
+        match row.function() {
             "write" => {
                 row.takes(self.writers.add(row, key.0, input), "a value that is unique within the key")?;
                 let number = row.observes(row.integer_or_null(output), "a revision, or null")?;

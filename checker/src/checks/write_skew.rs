@@ -25,7 +25,7 @@ pub fn write_skew(history: &History, budget: &Budget) -> Result<Finding, CheckEr
     let mut inserted = Vec::new();
     for at in 0..history.operations.len() {
         let row = Row::read(&history.operations, at)?;
-        if row.function != "insert" {
+        if row.function() != "insert" {
             return Err(row.unknown("guarded table", "`insert`"));
         }
         inserted.extend((row.is_ok && row.output != ValueId::FALSE).then_some(at));

@@ -7,7 +7,7 @@ use std::hash::Hash;
 
 use history::{NameId, Operations, Outcome, ValueId, Values};
 
-use super::calls::Call;
+use super::calls::{Call, completion};
 use crate::meter::Poller;
 use crate::model::Effect;
 use crate::text::shorten;
@@ -52,16 +52,14 @@ pub(crate) trait Object: Sync {
     /// correct.
     fn effect(&self, op: &Self::Op, ret: Option<&Self::Ret>) -> Effect;
 
-    /// The input of a recorded operation.
-    fn op(&self, operations: &Operations, at: usize) -> Result<Self::Op, CheckError>;
-
-    /// The meaning of a recorded result, or the shape that it should have.
-    fn ret(&self, op: &Self::Op, output: ValueId, values: &Values) -> Result<Self::Ret, Shape>;
+    /// The meaning of a recorded operation.
+    fn parse(&self, row: &Row) -> Parsed<Self>;
 
     /// The input of an operation and, when its outcome is `ok`, its output.
     fn translate(&self, operations: &Operations, at: usize) -> Result<Step<Self>, CheckError> {
-        let (op, is_ok) = (self.op(operations, at)?, operations.outcome(at) == Outcome::Ok);
-        let ret = is_ok.then(|| self.ret(&op, operations.output(at), operations.values())).transpose();
+        let row = Row::new(operations, at);
+        let (op, ret) = self.parse(&row)?;
+        let ret = row.is_ok.then_some(ret).transpose();
         Ok((op, ret.map_err(|expected| malformed_output(operations, at, expected))?))
     }
 
@@ -195,6 +193,9 @@ impl<P: Clone, R: Clone> Shortcut<P, R> {
 /// The input and output of an operation; the output is `None` when it is unknown.
 pub(crate) type Step<O> = (<O as Object>::Op, Option<<O as Object>::Ret>);
 
+/// The input of an operation, and its output or the shape that this should have. Only `ok` operations need an output.
+pub(crate) type Parsed<O> = Result<(<O as Object>::Op, Result<<O as Object>::Ret, Shape>), CheckError>;
+
 /// A violation to be explained.
 pub(crate) struct Case<'a, O: Object + ?Sized> {
     /// Operations that no order explains.
@@ -203,6 +204,67 @@ pub(crate) struct Case<'a, O: Object + ?Sized> {
     pub failing: &'a CallOf<O>,
     /// The states in which it can have taken effect, by the results of the others; empty when they are unknown.
     pub states: &'a [O::State],
+}
+
+/// A recorded operation as objects and checks read it, with errors that name it.
+#[derive(Clone, Copy)]
+pub(crate) struct Row<'a> {
+    pub operations: &'a Operations,
+    pub values: &'a Values,
+    /// Its position.
+    pub at: usize,
+    pub input: ValueId,
+    pub output: ValueId,
+    pub outcome: Outcome,
+    pub is_ok: bool,
+}
+
+impl<'a> Row<'a> {
+    #[inline]
+    fn new(operations: &'a Operations, at: usize) -> Self {
+        let (input, output, outcome) = (operations.input(at), operations.output(at), operations.outcome(at));
+        let is_ok = outcome == Outcome::Ok;
+        Self { operations, values: operations.values(), at, input, output, outcome, is_ok }
+    }
+
+    /// The operation at a position, if its times are valid.
+    #[inline]
+    pub(crate) fn read(operations: &'a Operations, at: usize) -> Result<Self, CheckError> {
+        completion(operations, at).map(|_| Self::new(operations, at))
+    }
+
+    pub(crate) fn function(&self) -> &'a str {
+        function(self.operations, self.at)
+    }
+
+    pub(crate) fn key(&self) -> NameId {
+        self.operations.key(self.at)
+    }
+
+    /// What was parsed of the input, or an error with the expected shape.
+    pub(crate) fn takes<T>(&self, parsed: Option<T>, expected: Shape) -> Result<T, CheckError> {
+        parsed.ok_or_else(|| malformed_input(self.operations, self.at, expected))
+    }
+
+    /// The same for the output.
+    pub(crate) fn observes<T>(&self, parsed: Option<T>, expected: Shape) -> Result<T, CheckError> {
+        parsed.ok_or_else(|| malformed_output(self.operations, self.at, expected))
+    }
+
+    /// The error for a function that an object does not have.
+    pub(crate) fn unknown(&self, object: &'static str, known: &'static str) -> CheckError {
+        unknown_function(self.operations, self.at, object, known)
+    }
+
+    /// The elements of a list, if it has exactly so many.
+    pub(crate) fn tuple<const N: usize>(&self, list: ValueId) -> Option<[ValueId; N]> {
+        self.values.list(list)?.try_into().ok()
+    }
+
+    /// An integer, or `Some(None)` for `null`.
+    pub(crate) fn integer_or_null(&self, value: ValueId) -> Option<Option<i64>> {
+        if value.is_absent() { Some(None) } else { self.values.integer(value).map(Some) }
+    }
 }
 
 pub(crate) fn malformed_input(operations: &Operations, at: usize, expected: Shape) -> CheckError {

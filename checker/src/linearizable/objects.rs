@@ -15,7 +15,7 @@ pub(crate) mod versioned;
 use history::{Operations, ValueId, Values};
 
 use super::numbers::AnyObject;
-use super::object::{function, malformed_input, unknown_function};
+use super::object::{Parsed, Row};
 use crate::Spec;
 use crate::model::collection::Kind;
 use crate::text::joined;

@@ -157,7 +157,7 @@ pub(super) fn read(operations: &Operations) -> Result<(Vec<Request<'_>>, bool), 
     let (mut requests, mut is_compacted) = (Vec::new(), false);
     for at in 0..operations.len() {
         let row = Row::read(operations, at)?;
-        let expected = match row.function {
+        let expected = match row.function() {
             "range" => "[start, end, limit, revision]",
             "txn" => "[[[key, mod revision], …], steps when they match, steps when they do not]",
             "lease-grant" => "a number of seconds",
@@ -168,7 +168,7 @@ pub(super) fn read(operations: &Operations) -> Result<(Vec<Request<'_>>, bool), 
             }
             _ => return Err(row.unknown("etcd", FUNCTIONS)),
         };
-        let mut action = row.takes(action(row.values, row.function, row.input), expected)?;
+        let mut action = row.takes(action(row.values, row.function(), row.input), expected)?;
         let answer = row.is_ok.then(|| row.observes(answer(row.values, &mut action, row.output), ANSWER));
         let is_read = matches!(action, Action::Range(..) | Action::Grant(..));
         if row.is_ok || row.outcome == Outcome::Info && !is_read {

@@ -2,15 +2,14 @@
 //!
 //! Every read shows the order of the elements, so a history with unique elements is decided by their `known_order`.
 
-use history::{Operations, ValueId, Values};
+use history::{Operations, ValueId};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::super::calls::Call;
 use super::super::known_order::{self, LAST_GROUP, Link};
-use super::super::object::{CallOf, Case, Contrast, Object, Shape, Shortcut, ShortcutOf};
+use super::super::object::{CallOf, Case, Contrast, Object, Shortcut, ShortcutOf};
 use super::elements::{Elements, describe, show_list, show_read};
-use super::{any_of, function, specified_by, unknown_function};
-use crate::CheckError;
+use super::{Parsed, Row, any_of, specified_by};
 use crate::meter::Poller;
 use crate::model::{AppendList, AppendListOp, AppendListRet};
 use crate::text::show_value;
@@ -40,21 +39,13 @@ impl Object for AppendListObject<'_> {
         size_of_val(&*state.0)
     }
 
-    fn op(&self, operations: &Operations, at: usize) -> Result<AppendListOp, CheckError> {
-        match function(operations, at) {
-            "append" => Ok(AppendListOp::Append(operations.input(at))),
-            "read" => Ok(AppendListOp::Read),
-            _ => Err(unknown_function(operations, at, "growing list", "`append` and `read`")),
-        }
-    }
-
-    fn ret(&self, op: &AppendListOp, output: ValueId, values: &Values) -> Result<AppendListRet, Shape> {
-        Ok(match op {
-            AppendListOp::Append(_) => AppendListRet::Appended,
-            AppendListOp::Read if output.is_absent() => AppendListRet::Read(Vec::new()),
-            AppendListOp::Read => {
-                AppendListRet::Read(values.list(output).ok_or("a list of elements")?.to_vec())
-            }
+    fn parse(&self, row: &Row) -> Parsed<Self> {
+        let list = if row.output.is_absent() { Some(&[][..]) } else { row.values.list(row.output) };
+        let read = || list.map(|list| AppendListRet::Read(list.to_vec())).ok_or("a list of elements");
+        Ok(match row.function() {
+            "append" => (AppendListOp::Append(row.input), Ok(AppendListRet::Appended)),
+            "read" => (AppendListOp::Read, read()),
+            _ => return Err(row.unknown("growing list", "`append` and `read`")),
         })
     }
 

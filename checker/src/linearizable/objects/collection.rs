@@ -6,9 +6,8 @@ use history::{Operations, ValueId, Values};
 
 use super::super::calls::Call;
 use super::super::collections::{self, Decision};
-use super::super::object::{CallOf, Case, Contrast, Object, Removal, Shape, Shortcut, ShortcutOf};
-use super::{any_of, function, unknown_function};
-use crate::CheckError;
+use super::super::object::{CallOf, Case, Contrast, Object, Removal, Shortcut, ShortcutOf};
+use super::{Parsed, Row, any_of};
 use crate::meter::Poller;
 use crate::model::collection::Kind;
 use crate::model::{Collection, CollectionOp, CollectionRet, Effect, Model};
@@ -72,20 +71,13 @@ impl Object for CollectionObject<'_> {
         Collection::effect(op, ret)
     }
 
-    fn op(&self, operations: &Operations, at: usize) -> Result<CollectionOp, CheckError> {
+    fn parse(&self, row: &Row) -> Parsed<Self> {
         let [insert, remove, known] = self.functions();
-        match function(operations, at) {
-            name if name == insert => Ok(CollectionOp::Insert(operations.input(at))),
-            name if name == remove => Ok(CollectionOp::Remove),
-            _ => Err(unknown_function(operations, at, self.noun(), known)),
-        }
-    }
-
-    fn ret(&self, op: &CollectionOp, output: ValueId, _values: &Values) -> Result<CollectionRet, Shape> {
-        Ok(match op {
-            CollectionOp::Insert(_) => CollectionRet::Inserted,
-            CollectionOp::Remove if output.is_absent() => CollectionRet::Empty,
-            CollectionOp::Remove => CollectionRet::Removed(output),
+        Ok(match row.function() {
+            name if name == insert => (CollectionOp::Insert(row.input), Ok(CollectionRet::Inserted)),
+            name if name != remove => return Err(row.unknown(self.noun(), known)),
+            _ if row.output.is_absent() => (CollectionOp::Remove, Ok(CollectionRet::Empty)),
+            _ => (CollectionOp::Remove, Ok(CollectionRet::Removed(row.output))),
         })
     }
 

@@ -3,15 +3,15 @@
 //! The sum of some additions does not depend on their order, so every read has bounds: additions that had
 //! certainly taken effect, and additions that may have. A read outside its bounds needs no search.
 
-use history::{Nanos, Operations, ValueId, Values};
+use history::Nanos;
 
 use super::super::calls::Call;
-use super::super::object::{CallOf, Case, Contrast, Object, Shape, Shortcut, ShortcutOf};
-use super::{any_of, function, malformed_input, specified_by, unknown_function};
+use super::super::object::{CallOf, Case, Contrast, Object, Shortcut, ShortcutOf};
+use super::{Parsed, Row, any_of, specified_by};
 use crate::meter::Poller;
 use crate::model::{Counter, CounterOp, CounterRet};
 use crate::verdict::MAX_TIMES;
-use crate::{CheckError, CounterRange, RangeStep};
+use crate::{CounterRange, RangeStep};
 
 type CounterCall = Call<CounterOp, CounterRet>;
 
@@ -28,20 +28,13 @@ pub(crate) struct CounterObject;
 impl Object for CounterObject {
     specified_by!(Counter);
 
-    fn op(&self, operations: &Operations, at: usize) -> Result<CounterOp, CheckError> {
-        match (function(operations, at), operations.values().integer(operations.input(at))) {
-            ("add", Some(number)) => Ok(CounterOp::Add(number)),
-            ("add", None) => Err(malformed_input(operations, at, "an integer")),
-            ("read", _) => Ok(CounterOp::Read),
-            _ => Err(unknown_function(operations, at, "counter", "`add` and `read`")),
-        }
-    }
-
-    fn ret(&self, op: &CounterOp, output: ValueId, values: &Values) -> Result<CounterRet, Shape> {
-        match op {
-            CounterOp::Add(_) => Ok(CounterRet::Added),
-            CounterOp::Read => values.integer(output).map(CounterRet::Read).ok_or("an integer"),
-        }
+    fn parse(&self, row: &Row) -> Parsed<Self> {
+        let integer = |id| row.values.integer(id);
+        Ok(match row.function() {
+            "add" => (CounterOp::Add(row.takes(integer(row.input), "an integer")?), Ok(CounterRet::Added)),
+            "read" => (CounterOp::Read, integer(row.output).map(CounterRet::Read).ok_or("an integer")),
+            _ => return Err(row.unknown("counter", "`add` and `read`")),
+        })
     }
 
     fn shortcut(&self, calls: &[CounterCall], _poller: &mut Poller<'_>) -> Option<ShortcutOf<Self>> {

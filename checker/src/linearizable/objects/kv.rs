@@ -8,8 +8,8 @@ use rustc_hash::FxHashSet;
 
 use super::super::calls::Call;
 use super::super::object::{Case, Contrast, Object, Removal, Shape, Shortcut, ShortcutOf};
-use super::register::{RegisterCall, RegisterObject, matched};
-use super::{any_of, malformed_input, unknown_function};
+use super::register::{RegisterCall, RegisterObject, swapped};
+use super::{Parsed, Row, any_of};
 use crate::CheckError;
 use crate::meter::Poller;
 use crate::model::{Effect, Register, RegisterOp, RegisterRet};
@@ -27,34 +27,32 @@ pub(crate) enum Input {
 pub(crate) const FUNCTIONS: [&str; 5] = ["get", "put", "append", "cas", "delete"];
 
 impl Input {
-    /// The input of a recorded operation, given its function and all [`FUNCTIONS`], either as names or as ids.
-    pub(crate) fn of<F: PartialEq>(
-        operations: &Operations,
-        at: usize,
+    /// The meaning of a recorded operation, given its function and all [`FUNCTIONS`], either as names or as ids.
+    pub(crate) fn parse<F: PartialEq>(
+        row: &Row,
         function: F,
         [get, put, append, cas, delete]: [F; 5],
         is_text: impl Fn(ValueId) -> bool,
-    ) -> Result<Self, CheckError> {
-        let (input, malformed) = (operations.input(at), |shape| Err(malformed_input(operations, at, shape)));
-        match function {
-            f if f == get => Ok(Self::Get),
-            f if f == put && is_text(input) => Ok(Self::Put(input)),
-            f if f == append && is_text(input) => Ok(Self::Append(input)),
-            f if f == put || f == append => malformed("a string"),
-            f if f == cas => match operations.values().list(input) {
-                Some(&[expected, new]) if is_text(new) && (expected.is_absent() || is_text(expected)) => {
-                    Ok(Self::Cas { expected, new })
-                }
-                _ => malformed("a pair [expected, new] of strings; null expects nothing"),
-            },
-            f if f == delete => Ok(Self::Delete),
-            _ => Err(unknown_function(operations, at, "key", "`get`, `put`, `append`, `cas` and `delete`")),
-        }
+    ) -> Result<(Self, Result<RegisterRet, Shape>), CheckError> {
+        let is_state = |id: ValueId| id.is_absent() || is_text(id);
+        let text = || row.takes(is_text(row.input).then_some(row.input), "a string");
+        let got = || is_state(row.output).then_some(RegisterRet::Read(row.output)).ok_or("a string or null");
+        Ok(match function {
+            f if f == get => (Self::Get, got()),
+            f if f == put => (Self::Put(text()?), Ok(RegisterRet::Written)),
+            f if f == append => (Self::Append(text()?), Ok(RegisterRet::Written)),
+            f if f == cas => {
+                let pair =
+                    row.tuple(row.input).filter(|[expected, new]| is_state(*expected) && is_text(*new));
+                let [expected, new] =
+                    row.takes(pair, "a pair [expected, new] of strings; null expects nothing")?;
+                (Self::Cas { expected, new }, swapped(row))
+            }
+            f if f == delete => (Self::Delete, Ok(RegisterRet::Written)),
+            _ => return Err(row.unknown("key", "`get`, `put`, `append`, `cas` and `delete`")),
+        })
     }
 }
-
-/// The result of a get.
-pub(crate) const GOT: Shape = "a string or null";
 
 type KvCall = Call<Input, RegisterRet>;
 
@@ -169,17 +167,8 @@ impl Object for KvObject<'_> {
         }
     }
 
-    fn op(&self, operations: &Operations, at: usize) -> Result<Input, CheckError> {
-        Input::of(operations, at, Some(operations.function(at)), self.functions, |id| self.texts.is_text(id))
-    }
-
-    fn ret(&self, op: &Input, output: ValueId, values: &Values) -> Result<RegisterRet, Shape> {
-        match op {
-            Input::Get if output.is_absent() || self.texts.is_text(output) => Ok(RegisterRet::Read(output)),
-            Input::Get => Err(GOT),
-            Input::Cas { .. } => matched(output, values).map(RegisterRet::Swapped),
-            Input::Put(_) | Input::Append(_) | Input::Delete => Ok(RegisterRet::Written),
-        }
+    fn parse(&self, row: &Row) -> Parsed<Self> {
+        Input::parse(row, Some(row.operations.function(row.at)), self.functions, |id| self.texts.is_text(id))
     }
 
     /// Reads and mismatches change nothing. A string that is never observed can be left out as in a register,

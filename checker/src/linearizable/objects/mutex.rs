@@ -1,9 +1,9 @@
 //! The lock as a recorded object: `acquire` and `release`.
 
-use history::{Operations, ValueId, Values};
+use history::ValueId;
 
-use super::super::object::{CallOf, Case, Contrast, Object, Shape};
-use super::{any_of, function, specified_by, unknown_function, unsigned};
+use super::super::object::{CallOf, Case, Contrast, Object};
+use super::{Parsed, Row, any_of, specified_by, unsigned};
 use crate::CheckError;
 use crate::model::{Mutex, MutexOp, MutexRet};
 
@@ -14,17 +14,10 @@ pub(crate) struct MutexObject;
 impl Object for MutexObject {
     specified_by!(Mutex);
 
-    fn op(&self, operations: &Operations, at: usize) -> Result<MutexOp, CheckError> {
-        match function(operations, at) {
-            "acquire" => Ok(MutexOp::Acquire),
-            "release" => Ok(MutexOp::Release),
-            _ => Err(unknown_function(operations, at, "lock", "`acquire` and `release`")),
-        }
-    }
-
-    fn ret(&self, op: &MutexOp, output: ValueId, values: &Values) -> Result<MutexRet, Shape> {
+    fn parse(&self, row: &Row) -> Parsed<Self> {
+        let (op, Row { output, values, .. }) = (op(row)?, *row);
         let is_plain = output.is_absent() || output == ValueId::TRUE;
-        match (op, unsigned(values, output)) {
+        let ret = match (op, unsigned(values, output)) {
             _ if output == ValueId::FALSE => Ok(MutexRet::Refused),
             (MutexOp::Release, _) => Ok(MutexRet::Released),
             (MutexOp::Acquire, token) if is_plain || token.is_some() => Ok(MutexRet::Acquired(token)),
@@ -32,7 +25,8 @@ impl Object for MutexObject {
                 Err("no map as a mutex, but `--model` fenced-mutex, reentrant-mutex and semaphore:N do")
             }
             _ => Err("a fencing token (a positive integer), null, or false (it was refused)"),
-        }
+        };
+        Ok((op, ret))
     }
 
     /// Free and held, without a token: everything that a larger token allows is also allowed by a smaller one.
@@ -76,6 +70,14 @@ impl Object for MutexObject {
         {
             contrast.instead = Some(format!("token {token} had been issued before"));
         }
+    }
+}
+
+pub(super) fn op(row: &Row) -> Result<MutexOp, CheckError> {
+    match row.function() {
+        "acquire" => Ok(MutexOp::Acquire),
+        "release" => Ok(MutexOp::Release),
+        _ => Err(row.unknown("lock", "`acquire` and `release`")),
     }
 }
 

@@ -1,14 +1,13 @@
-//! Locks and semaphores with known holders as recorded objects: `acquire` and `release`, with the number of the client as
-//! argument.
+//! Locks and semaphores with known holders as recorded objects: `acquire` and `release`.
 
-use history::{Nanos, Operation, Operations, Outcome, Process, ValueId, Values};
+use history::{Nanos, Operation, Operations, Outcome, Process};
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 
 use super::super::check;
-use super::super::object::{CallOf, Case, Contrast, Object, Shape, Shortcut, ShortcutOf};
+use super::super::object::{CallOf, Case, Contrast, Object, Shortcut, ShortcutOf};
 use super::mutex::{self, MutexObject};
-use super::unsigned;
+use super::{Parsed, Row};
 use crate::meter::{Meter, Poller};
 use crate::model::permits::{ANYONE, Client};
 use crate::model::{Effect, Model, MutexOp, MutexRet, Permits, PermitsOp};
@@ -63,7 +62,7 @@ impl Clients {
         clients
     }
 
-    pub(crate) fn number(&self, process: Process) -> Client {
+    fn number(&self, process: Process) -> Client {
         self.numbers.get(&process).copied().unwrap_or(ANYONE)
     }
 
@@ -86,12 +85,11 @@ impl Clients {
 pub(crate) struct PermitsObject<'a> {
     pub(crate) free: Permits,
     pub(crate) clients: &'a Clients,
-    /// Whether clients that may be the same count as the same.
+    /// Whether clients that may be the same count as the same, and the permits of a semaphore belong to all clients.
     pub(crate) is_lenient: bool,
 }
 
 impl PermitsObject<'_> {
-    /// Checks operations that have the number of their client as argument.
     pub(crate) fn check(&self, operations: &Operations, budget: &Budget) -> Result<Finding, CheckError> {
         check(self, operations, budget, Meter::start(budget))
     }
@@ -124,14 +122,21 @@ impl Object for PermitsObject<'_> {
         Permits::effect(op, ret)
     }
 
-    fn op(&self, operations: &Operations, at: usize) -> Result<PermitsOp, CheckError> {
-        let client = unsigned(operations.values(), operations.input(at));
-        let client = client.map_or(ANYONE, |client| client as Client);
-        Ok(PermitsOp { client, op: MutexObject.op(operations, at)? })
-    }
-
-    fn ret(&self, op: &PermitsOp, output: ValueId, values: &Values) -> Result<MutexRet, Shape> {
-        Ok(MutexObject.ret(&op.op, output, values).unwrap_or(MutexRet::Acquired(None)))
+    fn parse(&self, row: &Row) -> Parsed<Self> {
+        let (op, is_semaphore) = (mutex::op(row)?, self.free.is_shared);
+        let [input, output] = [row.input, row.output].map(|id| row.values.get(id).unwrap_or_default());
+        if is_semaphore && input.is_number() {
+            row.takes((input == 1).then_some(()), "one permit")?;
+        }
+        let ret = match op {
+            _ if output == false => MutexRet::Refused,
+            MutexOp::Release => MutexRet::Released,
+            MutexOp::Acquire if is_semaphore => MutexRet::Acquired(None),
+            MutexOp::Acquire => MutexRet::Acquired(row.observes(token(&output, &input), TOKEN)?),
+        };
+        let own = self.clients.number(row.operations.process(row.at));
+        let client = if self.is_lenient && is_semaphore { ANYONE } else { own };
+        Ok((PermitsOp { client, op }, Ok(ret)))
     }
 
     /// Tokens that shrink are a violation, whichever client holds the lock.
@@ -196,5 +201,22 @@ impl Object for PermitsObject<'_> {
         let client = &self.clients.all[call.op.client as usize];
         let name = if client.is_named { format!(" ({})", client.name) } else { String::new() };
         format!("{}{name}", MutexObject.show_call(&call.with(call.op.op, call.ret)))
+    }
+}
+
+const TOKEN: &str =
+    "a fencing token (a positive integer), null, false (it was refused), or a map with `fence`";
+
+/// The fencing token of a result, if it has one; `None` if the result is malformed. Jepsen's clients repeat the argument when there is
+/// no result. Tokens that do not fit into an `i64` are not compared.
+fn token(output: &Value, input: &Value) -> Option<Option<u64>> {
+    match output {
+        Value::Object(map) => match map.get("fence") {
+            Some(fence) if *fence != 0 => token(fence, input),
+            _ => Some(None),
+        },
+        Value::Null | Value::Bool(true) => Some(None),
+        Value::String(_) if output == input => Some(None),
+        _ => output.as_u64().filter(|token| *token > 0).map(|token| output.is_i64().then_some(token)),
     }
 }

@@ -1,12 +1,11 @@
 //! The register as a recorded object: `read`, `write`, `cas` and `delete`, which writes the absent value.
 
-use history::{Nanos, Operations, ValueId, Values};
+use history::{Nanos, Operations, ValueId};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::super::calls::Call;
 use super::super::object::{Case, Contrast, Object, Removal, Rename, Shape, Shortcut};
-use super::{any_of, function, malformed_input, specified_by, unknown_function};
-use crate::CheckError;
+use super::{Parsed, Row, any_of, specified_by};
 use crate::meter::Poller;
 use crate::model::{Effect, Model, Register, RegisterOp, RegisterRet};
 use crate::text::show_value;
@@ -31,27 +30,22 @@ impl RegisterObject<'_> {
 impl Object for RegisterObject<'_> {
     specified_by!(Register);
 
-    fn op(&self, operations: &Operations, at: usize) -> Result<RegisterOp, CheckError> {
-        let (input, malformed) = (operations.input(at), |shape| Err(malformed_input(operations, at, shape)));
-        match function(operations, at) {
-            "read" => Ok(RegisterOp::Read),
-            "write" if input.is_absent() => malformed("a value other than null"),
-            "write" => Ok(RegisterOp::Write(input)),
-            "delete" => Ok(RegisterOp::Write(ValueId::ABSENT)),
-            "cas" => match operations.values().list(input) {
-                Some(&[expected, new]) if !new.is_absent() => Ok(RegisterOp::Cas { expected, new }),
-                _ => malformed("a pair [expected, new] whose second value is not null"),
-            },
-            _ => Err(unknown_function(operations, at, "register", "`read`, `write`, `cas` and `delete`")),
-        }
-    }
-
-    fn ret(&self, op: &RegisterOp, output: ValueId, values: &Values) -> Result<RegisterRet, Shape> {
-        match op {
-            RegisterOp::Read => Ok(RegisterRet::Read(output)),
-            RegisterOp::Write(_) => Ok(RegisterRet::Written),
-            RegisterOp::Cas { .. } => matched(output, values).map(RegisterRet::Swapped),
-        }
+    fn parse(&self, row: &Row) -> Parsed<Self> {
+        Ok(match row.function() {
+            "read" => (RegisterOp::Read, Ok(RegisterRet::Read(row.output))),
+            "write" => {
+                let value = Some(row.input).filter(|value| !value.is_absent());
+                (RegisterOp::Write(row.takes(value, "a value other than null")?), Ok(RegisterRet::Written))
+            }
+            "delete" => (RegisterOp::Write(ValueId::ABSENT), Ok(RegisterRet::Written)),
+            "cas" => {
+                let pair = row.tuple(row.input).filter(|[_, new]| !new.is_absent());
+                let [expected, new] =
+                    row.takes(pair, "a pair [expected, new] whose second value is not null")?;
+                (RegisterOp::Cas { expected, new }, swapped(row))
+            }
+            _ => return Err(row.unknown("register", "`read`, `write`, `cas` and `delete`")),
+        })
     }
 
     /// Leaves out operations that cannot matter, and gives writes of unknown outcome that were read an end.
@@ -160,8 +154,8 @@ impl Object for RegisterObject<'_> {
 const OTHER: ValueId = ValueId(u32::MAX >> 1);
 
 /// The result of a compare-and-set.
-pub(crate) fn matched(output: ValueId, values: &Values) -> Result<bool, Shape> {
-    values.bool(output).ok_or("true (it matched) or false")
+pub(super) fn swapped(row: &Row) -> Result<RegisterRet, Shape> {
+    row.values.bool(row.output).map(RegisterRet::Swapped).ok_or("true (it matched) or false")
 }
 
 /// The value that the register holds after the call has changed it.

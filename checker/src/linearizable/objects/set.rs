@@ -4,15 +4,14 @@
 //! partition per element. A set that only grows and is read as a whole is decided by `known_order`: reads are ordered
 //! by inclusion.
 
-use history::{NameId, Operations, Outcome, ValueId, Values};
+use history::{NameId, Operations, Outcome, ValueId};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::super::calls::Call;
 use super::super::known_order::{self, LAST_GROUP, Link};
-use super::super::object::{CallOf, Case, Contrast, Object, Removal, Shape, Shortcut, ShortcutOf};
+use super::super::object::{CallOf, Case, Contrast, Object, Removal, Shortcut, ShortcutOf, function};
 use super::elements::{Elements, describe, show_list, show_read};
-use super::{any_of, function, specified_by, unknown_function};
-use crate::CheckError;
+use super::{Parsed, Row, any_of, specified_by};
 use crate::meter::Poller;
 use crate::model::{Set, SetOp, SetRet};
 use crate::sorting::only_in;
@@ -45,26 +44,21 @@ impl Object for SetObject<'_> {
         size_of_val(&*state.0)
     }
 
-    fn op(&self, operations: &Operations, at: usize) -> Result<SetOp, CheckError> {
-        match function(operations, at) {
-            "add" => Ok(SetOp::Add(operations.input(at))),
-            "remove" => Ok(SetOp::Remove(operations.input(at))),
-            "contains" => Ok(SetOp::Contains(operations.input(at))),
-            "read" => Ok(SetOp::Read),
-            _ => Err(unknown_function(operations, at, "set", "`add`, `remove`, `contains` and `read`")),
-        }
-    }
-
-    fn ret(&self, op: &SetOp, output: ValueId, values: &Values) -> Result<SetRet, Shape> {
-        match op {
-            SetOp::Add(_) | SetOp::Remove(_) => Ok(SetRet::Done),
-            SetOp::Contains(_) => values.bool(output).map(SetRet::Contained).ok_or("true or false"),
-            SetOp::Read => {
-                let mut list = values.list(output).ok_or("a list of elements")?.to_vec();
-                list.sort_unstable();
-                Ok(SetRet::Read(list))
-            }
-        }
+    fn parse(&self, row: &Row) -> Parsed<Self> {
+        let Row { input, output, values, .. } = *row;
+        let contained = || values.bool(output).map(SetRet::Contained).ok_or("true or false");
+        let read = |list: &[ValueId]| {
+            let mut list = list.to_vec();
+            list.sort_unstable();
+            SetRet::Read(list)
+        };
+        Ok(match row.function() {
+            "add" => (SetOp::Add(input), Ok(SetRet::Done)),
+            "remove" => (SetOp::Remove(input), Ok(SetRet::Done)),
+            "contains" => (SetOp::Contains(input), contained()),
+            "read" => (SetOp::Read, values.list(output).map(read).ok_or("a list of elements")),
+            _ => return Err(row.unknown("set", "`add`, `remove`, `contains` and `read`")),
+        })
     }
 
     fn part(&self, operations: &Operations, at: usize) -> (NameId, ValueId) {

@@ -4,14 +4,13 @@
 
 use std::collections::BTreeSet;
 
-use history::{Nanos, Operations, ValueId, Values};
+use history::{Nanos, Operations, ValueId};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::super::calls::Call;
 use super::super::known_order::{self, Link};
-use super::super::object::{CallOf, Case, Contrast, Object, Removal, Rename, Shape, Shortcut, ShortcutOf};
-use super::{any_of, function, malformed_input, specified_by, unknown_function, unsigned};
-use crate::CheckError;
+use super::super::object::{CallOf, Case, Contrast, Object, Removal, Rename, Shortcut, ShortcutOf};
+use super::{Parsed, Row, any_of, specified_by, unsigned};
 use crate::meter::Poller;
 use crate::model::versioned::Version;
 use crate::model::{VersionedOp, VersionedRegister, VersionedRet};
@@ -30,7 +29,7 @@ pub(crate) struct VersionedObject<'a>(pub &'a Operations);
 impl VersionedObject<'_> {
     /// The input of a call in the history: a proof may have relaxed a compare-and-set to a write.
     fn recorded(&self, call: &VersionedCall) -> VersionedOp {
-        self.op(self.0, call.position as usize).unwrap_or(call.op)
+        self.translate(self.0, call.position as usize).map_or(call.op, |(op, _)| op)
     }
 
     fn show(&self, value: ValueId) -> String {
@@ -41,30 +40,24 @@ impl VersionedObject<'_> {
 impl Object for VersionedObject<'_> {
     specified_by!(VersionedRegister);
 
-    fn op(&self, operations: &Operations, at: usize) -> Result<VersionedOp, CheckError> {
-        let (values, input) = (operations.values(), operations.input(at));
-        match function(operations, at) {
-            "read" => Ok(VersionedOp::Read),
-            "write" => Ok(VersionedOp::Write(input)),
-            "cas" => pair(values, input)
-                .and_then(|[expected, new]| {
-                    Some(VersionedOp::Cas { expected: unsigned(values, expected)?, new })
-                })
-                .ok_or_else(|| malformed_input(operations, at, "a pair [expected version, new]")),
-            _ => Err(unknown_function(operations, at, "versioned register", "`read`, `write` and `cas`")),
-        }
-    }
-
-    fn ret(&self, op: &VersionedOp, output: ValueId, values: &Values) -> Result<VersionedRet, Shape> {
-        let read =
-            |[value, version]: [ValueId; 2]| Some(VersionedRet::Read(value, unsigned(values, version)?));
-        let written = || unsigned(values, output).map(VersionedRet::Written);
-        match op {
-            VersionedOp::Read => pair(values, output).and_then(read).ok_or("a pair [value, version]"),
-            VersionedOp::Write(_) => written().ok_or("the version that was written"),
-            VersionedOp::Cas { .. } if output == ValueId::FALSE => Ok(VersionedRet::Mismatched),
-            VersionedOp::Cas { .. } => written().ok_or("the version that was written, or false"),
-        }
+    fn parse(&self, row: &Row) -> Parsed<Self> {
+        let version = |id| unsigned(row.values, id);
+        let written = || version(row.output).map(VersionedRet::Written);
+        Ok(match row.function() {
+            "read" => {
+                let read = |[value, of]: [ValueId; 2]| Some(VersionedRet::Read(value, version(of)?));
+                (VersionedOp::Read, row.tuple(row.output).and_then(read).ok_or("a pair [value, version]"))
+            }
+            "write" => (VersionedOp::Write(row.input), written().ok_or("the version that was written")),
+            "cas" => {
+                let cas = |[of, new]: [ValueId; 2]| Some(VersionedOp::Cas { expected: version(of)?, new });
+                let op = row.takes(row.tuple(row.input).and_then(cas), "a pair [expected version, new]")?;
+                let ret =
+                    if row.output == ValueId::FALSE { Some(VersionedRet::Mismatched) } else { written() };
+                (op, ret.ok_or("the version that was written, or false"))
+            }
+            _ => return Err(row.unknown("versioned register", "`read`, `write` and `cas`")),
+        })
     }
 
     /// A write of unknown outcome has the version that was read with its value, when no other operation can
@@ -197,10 +190,6 @@ fn new_version(call: &VersionedCall) -> Option<u64> {
 fn replaced(call: &VersionedCall) -> Option<u64> {
     let VersionedOp::Cas { expected, .. } = call.op else { return None };
     new_version(call).and(Some(expected))
-}
-
-fn pair(values: &Values, id: ValueId) -> Option<[ValueId; 2]> {
-    values.list(id)?.try_into().ok()
 }
 
 fn written(call: &VersionedCall) -> Option<ValueId> {

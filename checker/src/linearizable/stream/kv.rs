@@ -3,15 +3,12 @@
 
 use std::sync::Arc;
 
-use history::{Operations, ValueId, Values};
 use rustc_hash::FxHashSet;
 
-use super::super::object::{CallOf, Object, Shape, function};
-use super::super::objects::kv::{FUNCTIONS, GOT, Input};
-use super::super::objects::register::matched;
+use super::super::object::{CallOf, Object, Parsed, Row};
+use super::super::objects::kv::{FUNCTIONS, Input};
 use super::super::objects::specified_by;
-use crate::CheckError;
-use crate::model::{Kv, KvOp, KvRet};
+use crate::model::{Kv, KvOp, KvRet, RegisterRet};
 
 /// A string per key.
 #[derive(Debug)]
@@ -20,27 +17,23 @@ pub(in crate::linearizable) struct PlainKv;
 impl Object for PlainKv {
     specified_by!(Kv);
 
-    fn op(&self, operations: &Operations, at: usize) -> Result<KvOp, CheckError> {
-        let values = operations.values();
-        let text = |id| values.str(id).map(Arc::from);
+    fn parse(&self, row: &Row) -> Parsed<Self> {
+        let text = |id| row.values.str(id).map(Arc::from);
         let certain = |id| text(id).unwrap_or_default();
-        let is_text = |id| values.str(id).is_some();
-        Ok(match Input::of(operations, at, function(operations, at), FUNCTIONS, is_text)? {
+        let (input, ret) = Input::parse(row, row.function(), FUNCTIONS, |id| row.values.str(id).is_some())?;
+        let op = match input {
             Input::Get => KvOp::Get,
             Input::Put(id) => KvOp::Put(certain(id)),
             Input::Append(id) => KvOp::Append(certain(id)),
             Input::Cas { expected, new } => KvOp::Cas { expected: text(expected), new: certain(new) },
             Input::Delete => KvOp::Delete,
-        })
-    }
-
-    fn ret(&self, op: &KvOp, output: ValueId, values: &Values) -> Result<KvRet, Shape> {
-        match op {
-            KvOp::Get if output.is_absent() => Ok(KvRet::Got(None)),
-            KvOp::Get => Ok(KvRet::Got(Some(values.str(output).ok_or(GOT)?.into()))),
-            KvOp::Cas { .. } => matched(output, values).map(KvRet::Swapped),
-            KvOp::Put(_) | KvOp::Append(_) | KvOp::Delete => Ok(KvRet::Done),
-        }
+        };
+        let ret = ret.map(|ret| match ret {
+            RegisterRet::Read(id) => KvRet::Got(text(id)),
+            RegisterRet::Swapped(matched) => KvRet::Swapped(matched),
+            RegisterRet::Written => KvRet::Done,
+        });
+        Ok((op, ret))
     }
 
     /// A string that is never observed, unless an append may change it into another or a mismatch requires
