@@ -4,20 +4,14 @@
 use crate::grouping::Groups;
 use crate::meter::{Limit, Poller};
 
-pub(crate) trait Graph {
-    fn nodes(&self) -> usize;
-
-    /// The head of the next edge of a node; `cursor` starts with 0.
-    fn next(&self, node: u32, cursor: &mut u32) -> Option<u32>;
-}
-
 /// Marks nodes of completed components.
 const DONE: u32 = u32::MAX;
 
 /// A node whose edges are being followed.
-struct Frame {
+struct Frame<I> {
     node: u32,
-    cursor: u32,
+    /// The heads of the edges that are left.
+    heads: I,
     /// Whether no earlier node is known to be reachable from it.
     is_root: bool,
 }
@@ -26,28 +20,32 @@ struct Frame {
 pub(super) const BYTES_PER_NODE: usize = size_of::<u32>();
 
 /// Finds the components of at least two nodes, in reverse topological order and in time linear in the number of edges. No
-/// edge may lead from a node to itself.
+/// edge may lead from a node to itself. `heads` returns the heads of the edges of a node.
 ///
 /// It starts with the last node: edges between transactions mostly lead forwards in time, so few nodes are open
 /// at once.
-pub(crate) fn components(graph: &impl Graph, poller: &mut Poller) -> Result<Groups<u32>, Limit> {
+pub(crate) fn components<I: Iterator<Item = u32>>(
+    nodes: usize,
+    heads: impl Fn(u32) -> I,
+    poller: &mut Poller,
+) -> Result<Groups<u32>, Limit> {
     // 0 for unvisited nodes; then the earliest node known to be reachable; finally `DONE`.
-    let mut order = vec![0_u32; graph.nodes()];
+    let mut order = vec![0_u32; nodes];
     let mut visited = 0;
     let mut visit = |node: u32, order: &mut [u32]| {
         visited += 1;
         order[node as usize] = visited;
-        Frame { node, cursor: 0, is_root: true }
+        Frame { node, heads: heads(node), is_root: true }
     };
     // Nodes of incomplete components.
     let mut waiting: Vec<u32> = Vec::new();
     let (mut frames, mut found) = (Vec::new(), Groups::empty());
-    for root in (0..graph.nodes() as u32).rev() {
+    for root in (0..nodes as u32).rev() {
         if order[root as usize] == 0 {
             frames.push(visit(root, &mut order));
         }
         while let Some(frame) = frames.last_mut() {
-            match graph.next(frame.node, &mut frame.cursor) {
+            match frame.heads.next() {
                 Some(head) if order[head as usize] == 0 => frames.push(visit(head, &mut order)),
                 Some(head) => frame.reach(head, &mut order),
                 None => {
@@ -65,7 +63,7 @@ pub(crate) fn components(graph: &impl Graph, poller: &mut Poller) -> Result<Grou
     Ok(found)
 }
 
-impl Frame {
+impl<I> Frame<I> {
     /// Updates the earliest reachable node from the head of an edge.
     fn reach(&mut self, head: u32, order: &mut [u32]) {
         if order[head as usize] < order[self.node as usize] {
@@ -105,23 +103,14 @@ mod tests {
             self.0 & 1 << (from * NODES + to) != 0
         }
 
+        fn heads(&self, from: u32) -> impl Iterator<Item = u32> {
+            (0..NODES).filter(move |to| self.has_edge(from, *to))
+        }
+
         /// Whether a path exists, by trying paths of increasing length.
         fn reaches(&self, from: u32, to: u32, steps: u32) -> bool {
             self.has_edge(from, to)
-                || steps > 0
-                    && (0..NODES).any(|over| self.has_edge(from, over) && self.reaches(over, to, steps - 1))
-        }
-    }
-
-    impl Graph for Small {
-        fn nodes(&self) -> usize {
-            NODES as usize
-        }
-
-        fn next(&self, node: u32, cursor: &mut u32) -> Option<u32> {
-            let head = (*cursor..NODES).find(|head| self.has_edge(node, *head));
-            *cursor = head.map_or(NODES, |head| head + 1);
-            head
+                || steps > 0 && self.heads(from).any(|over| self.reaches(over, to, steps - 1))
         }
     }
 
@@ -131,7 +120,8 @@ mod tests {
         // The bits of the diagonal would be edges from a node to itself.
         for edges in (0..1 << (NODES * NODES)).filter(|edges| edges & 0x8421 == 0) {
             let graph = Small(edges);
-            let found = components(&graph, &mut Poller::new(&meter)).unwrap();
+            let found =
+                components(NODES as usize, |node| graph.heads(node), &mut Poller::new(&meter)).unwrap();
             for (a, b) in (0..NODES).flat_map(|a| (0..a).map(move |b| (a, b))) {
                 let is_expected = graph.reaches(a, b, NODES) && graph.reaches(b, a, NODES);
                 let is_found = found.iter().any(|component| component.contains(&a) && component.contains(&b));

@@ -8,7 +8,7 @@ use std::vec::IntoIter;
 
 use rustc_hash::FxHashMap;
 
-use super::components::{BYTES_PER_NODE, Graph, components};
+use super::components::{BYTES_PER_NODE, components};
 use super::graph::{Arrow, Dependencies, Dependency, bits};
 use crate::grouping::Groups;
 use crate::meter::{Limit, Meter, Poller};
@@ -34,7 +34,8 @@ impl CyclicGraph {
     /// The components with cycles; `None` when there are none.
     pub(crate) fn of(graph: &Dependencies, meter: &Meter) -> Result<Option<Self>, Limit> {
         let searching = meter.holding((graph.nodes() * BYTES_PER_NODE) as u64)?;
-        let found = components(graph, &mut Poller::new(&searching))?;
+        let heads = |node| graph.all_arrows(node).map(Arrow::node);
+        let found = components(graph.nodes(), heads, &mut Poller::new(&searching))?;
         if found.all.is_empty() {
             return Ok(None);
         }
@@ -47,10 +48,7 @@ impl CyclicGraph {
                 let head = places[arrow.node() as usize];
                 found.range(number).contains(&(head as usize)).then(|| Arrow::new(arrow.dependency(), head))
             };
-            for node in component {
-                let mut cursor = 0;
-                arrows.push(std::iter::from_fn(|| graph.next_arrow(*node, &mut cursor)).filter_map(inside));
-            }
+            component.iter().for_each(|node| arrows.push(graph.all_arrows(*node).filter_map(inside)));
         }
         Ok(Some(Self { names: found.all, arrows, transactions: graph.transactions, _meter: meter }))
     }
@@ -75,6 +73,10 @@ pub(crate) struct View<'a> {
 }
 
 impl View<'_> {
+    pub(crate) fn states(&self) -> usize {
+        self.cyclic_graph.names.len() * if self.apart.is_some() { 2 } else { 1 }
+    }
+
     pub(crate) fn is_transaction(&self, state: u32) -> bool {
         self.name(state) < self.cyclic_graph.transactions
     }
@@ -97,36 +99,16 @@ impl View<'_> {
 
     /// The edges of a state.
     pub(crate) fn arrows(&self, state: u32) -> impl Iterator<Item = (Dependency, u32)> {
-        let mut cursor = 0;
-        std::iter::from_fn(move || self.next_arrow(state, &mut cursor))
-    }
-
-    /// The next edge of a state; `cursor` starts with 0.
-    fn next_arrow(&self, state: u32, cursor: &mut u32) -> Option<(Dependency, u32)> {
         let (place, is_bound) = self.place(state);
         let [first, second] = self.apart.unwrap_or_default();
-        for arrow in &self.cyclic_graph.arrows[place as usize][*cursor as usize..] {
-            *cursor += 1;
+        let counted = if is_bound { self.counted & !second } else { self.counted };
+        let all = self.cyclic_graph.arrows[place as usize].iter();
+        all.filter(move |arrow| counted & bits(&[arrow.dependency()]) != 0).map(move |arrow| {
             let dependency = arrow.dependency();
-            let bit = bits(&[dependency]);
-            if self.counted & bit == 0 || is_bound && second & bit != 0 {
-                continue;
-            }
-            let binds = first & bit != 0 || is_bound && dependency == Dependency::Junction;
+            let binds = first & bits(&[dependency]) != 0 || is_bound && dependency == Dependency::Junction;
             let head = if self.apart.is_some() { 2 * arrow.node() + u32::from(binds) } else { arrow.node() };
-            return Some((dependency, head));
-        }
-        None
-    }
-}
-
-impl Graph for View<'_> {
-    fn nodes(&self) -> usize {
-        self.cyclic_graph.names.len() * if self.apart.is_some() { 2 } else { 1 }
-    }
-
-    fn next(&self, state: u32, cursor: &mut u32) -> Option<u32> {
-        self.next_arrow(state, cursor).map(|(_, head)| head)
+            (dependency, head)
+        })
     }
 }
 
@@ -168,7 +150,7 @@ fn path<N: Copy + Eq + Hash, E: Copy>(by: &FxHashMap<N, (N, E)>, from: N, to: N)
 
 /// A short cycle, if there is one: the shortest one through some transactions of the smallest component.
 pub(crate) fn short_cycle(view: &View, poller: &mut Poller) -> Result<Option<Vec<Step>>, Limit> {
-    let components = components(view, poller)?;
+    let components = components(view.states(), |state| view.arrows(state).map(|(_, head)| head), poller)?;
     let Some(smallest) = components.iter().min_by_key(|component| component.len()) else { return Ok(None) };
     let mut members = smallest.to_vec();
     members.sort_unstable();

@@ -14,7 +14,6 @@ use history::{Nanos, Operations, Outcome, Process};
 use rustc_hash::FxHashMap;
 
 use super::Order;
-use super::components::Graph;
 use crate::grouping::Groups;
 use crate::meter::{Limit, Meter};
 use crate::sorting::sort_by_number;
@@ -257,35 +256,27 @@ impl<'a> Dependencies<'a> {
         Some(self.next_of_process[transaction as usize]).filter(|next| *next != NONE)
     }
 
-    /// The next edge of a node; `cursor` starts with 0.
-    #[inline(always)]
-    pub(super) fn next_arrow(&self, node: u32, cursor: &mut u32) -> Option<Arrow> {
-        let at = *cursor as usize;
-        *cursor += 1;
-        if let Some(transaction) = node.checked_sub(self.moments) {
-            let is_last = transaction + 1 == self.transactions;
-            let head = *[node + 1, transaction].get(at + usize::from(is_last))?;
-            return Some(Arrow::new(Dependency::Junction, head));
-        }
-        let arrows = self.arrows(node);
-        if at < arrows.len() || node >= self.transactions {
-            return arrows.get(at).copied();
-        }
-        let of_process = self.next_of_process(node).map(|next| Arrow::new(Dependency::Process, next));
-        let next_in_time = Some(self.next_in_time[node as usize]).filter(|next| *next < self.transactions);
-        let in_time = next_in_time.map(|next| Arrow::new(Dependency::Realtime, self.moments + next));
-        of_process.into_iter().chain(in_time).nth(at - arrows.len())
-    }
-}
-
-impl Graph for Dependencies<'_> {
-    fn nodes(&self) -> usize {
+    pub(super) fn nodes(&self) -> usize {
         (self.moments + self.transactions) as usize
     }
 
+    /// The edges of any node: the stored ones, then those of process and real-time order.
     #[inline(always)]
-    fn next(&self, node: u32, cursor: &mut u32) -> Option<u32> {
-        self.next_arrow(node, cursor).map(Arrow::node)
+    pub(super) fn all_arrows(&self, node: u32) -> impl Iterator<Item = Arrow> {
+        let to_moment = |why, of: u32| (of < self.transactions).then(|| Arrow::new(why, self.moments + of));
+        let (stored, first, second) = match node.checked_sub(self.moments) {
+            Some(transaction) => {
+                let own = Arrow::new(Dependency::Junction, transaction);
+                (&[][..], to_moment(Dependency::Junction, transaction + 1), Some(own))
+            }
+            None if node >= self.transactions => (self.arrows(node), None, None),
+            None => {
+                let of_process = self.next_of_process(node).map(|next| Arrow::new(Dependency::Process, next));
+                let in_time = to_moment(Dependency::Realtime, self.next_in_time[node as usize]);
+                (self.arrows(node), of_process, in_time)
+            }
+        };
+        stored.iter().copied().chain(first).chain(second)
     }
 }
 

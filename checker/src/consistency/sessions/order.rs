@@ -13,7 +13,7 @@ use rustc_hash::FxHashMap;
 
 use super::Guarantee;
 use super::trace::{Access, NONE, Trace, Write, WriteId};
-use crate::cycles::{self, Graph, shortest_path};
+use crate::cycles::{self, shortest_path};
 use crate::grouping::Groups;
 use crate::meter::{Limit, Meter, Poller};
 use crate::sorting::{sort_by_key, sort_by_number};
@@ -60,18 +60,6 @@ pub(super) struct Order {
 /// A node that is in no cycle.
 const ALONE: u32 = u32::MAX;
 
-impl Graph for Order {
-    fn nodes(&self) -> usize {
-        self.starts.len() - 1
-    }
-
-    fn next(&self, node: Node, cursor: &mut u32) -> Option<Node> {
-        let edge = self.edges_of(node).get(*cursor as usize)?;
-        *cursor += 1;
-        Some(edge.to)
-    }
-}
-
 impl Order {
     /// The order of the writes that a guarantee requires.
     pub(super) fn new(trace: &Trace, guarantee: Guarantee, meter: &mut Meter) -> Result<Self, Limit> {
@@ -86,7 +74,8 @@ impl Order {
         graph.check(meter)?;
         graph.index(nodes);
         graph.check(meter)?;
-        graph.cyclic = cycles::components(&graph, &mut Poller::new(meter))?;
+        let heads = |node| graph.edges_of(node).iter().map(|edge| edge.to);
+        graph.cyclic = cycles::components(nodes, heads, &mut Poller::new(meter))?;
         graph.components = vec![ALONE; nodes];
         for (number, component) in (0..).zip(graph.cyclic.iter()) {
             component.iter().for_each(|node| graph.components[*node as usize] = number);

@@ -15,7 +15,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::log::Log;
 use super::phenomenon::{KeyAnomalies, Phenomenon};
-use crate::cycles::{CyclicGraph, Dependency, Graph, MicroOp, View, bits};
+use crate::cycles::{CyclicGraph, Dependency, MicroOp, View, bits};
 use crate::grouping::Keyed;
 use crate::meter::{Limit, Meter, Poller};
 use crate::sorting::sort_by_key;
@@ -58,7 +58,7 @@ impl<'a> Examination<'a, '_> {
     /// The states of transactions, with these transactions.
     fn places(&self) -> impl Iterator<Item = (u32, u32)> + use<'a> {
         let view = self.view;
-        let places = (0..view.nodes() as u32).filter(|place| view.is_transaction(*place));
+        let places = (0..view.states() as u32).filter(|place| view.is_transaction(*place));
         places.map(|place| (place, view.name(place)))
     }
 
@@ -93,7 +93,7 @@ impl<'a> Examination<'a, '_> {
         let (processes, writes) = self.list_writes();
         let width = processes.len();
         // The number of edges that lead to every state.
-        let mut waiting = vec![0_u32; self.view.nodes()];
+        let mut waiting = vec![0_u32; self.view.states()];
         let edges = self.places().flat_map(|(place, _)| self.view.arrows(place));
         edges.for_each(|(_, head)| waiting[head as usize] += 1);
         let _clocks = meter.holding((waiting.len() * width * size_of::<u32>()) as u64)?;
