@@ -108,13 +108,14 @@ fn judge(spec: Spec, problem: &Problem, all: &Budget, meter: &mut Meter) -> Resu
     let accesses = Accesses::read(problem, spec);
     if let Some(relations) = (spec == Spec::Set).then(|| growing::relations(problem)).flatten() {
         // The results require no more than these relations.
-        return Ok(explain::cycle(problem, &Saturation::new(&accesses, &relations, meter)?, meter));
+        let order = Saturation::new(problem, &accesses, &relations, meter)?;
+        return Ok(explain::cycle(problem, &order, meter));
     }
     if let Some(anomaly) = accesses.read_of_unwritten_value(problem.operations) {
         return Ok(Some(anomaly));
     }
     // The search also works without the inferred order.
-    let guide = (!accesses.keys.is_empty()).then(|| Saturation::new(&accesses, &[], meter));
+    let guide = accesses.keys().next().is_some().then(|| Saturation::new(problem, &accesses, &[], meter));
     let guide = guide.and_then(Result::ok).filter(|order| meter.hold(order.bytes()).is_ok());
     if let Some(anomaly) = guide.as_ref().and_then(|order| explain::cycle(problem, order, meter)) {
         return Ok(Some(anomaly));

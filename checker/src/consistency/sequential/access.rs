@@ -7,6 +7,7 @@ use history::{Operations, ValueId};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{Place, Problem};
+use crate::linearizable::object::function;
 use crate::sessions::trace::{AccessNames, access_names};
 use crate::text::{show_value, who};
 use crate::{Anomaly, Spec};
@@ -20,10 +21,8 @@ pub(super) struct Access {
 }
 
 /// The operations on one key that certainly took effect.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct KeyAccesses {
-    /// The index of the key in [`Problem::keys`].
-    pub key: u32,
     pub all: Vec<Access>,
     /// The writes of every process that has some, in its order.
     pub writes: Vec<Vec<Place>>,
@@ -36,115 +35,99 @@ pub(super) struct KeyAccesses {
 pub(super) struct Accesses {
     /// Whether writes are identified by versions, which also show their order.
     pub is_versioned: bool,
-    /// The number of operations of each process.
-    pub lengths: Vec<u32>,
-    /// See [`Problem::assumed`].
-    pub assumed: Option<usize>,
-    /// The keys with unique names.
-    pub keys: Vec<KeyAccesses>,
-    /// Processes whose last operation is an unnecessary write of unknown outcome: its value was not read, and
-    /// its key has no compare-and-set that could depend on it.
-    pub unnecessary: Vec<u32>,
-    /// The positions of reads of values that were never written.
-    never_written: Vec<u32>,
-}
-
-/// An operation before it is known whether it took effect.
-struct Attempt {
-    access: Access,
-    is_certain: bool,
-    position: u32,
-    /// What a compare-and-set of unknown outcome has read if it took effect.
-    expected: Option<u64>,
-}
-
-#[derive(Default)]
-struct Draft {
-    all: Vec<Attempt>,
-    writers: FxHashMap<u64, Place>,
-    is_ambiguous: bool,
-    has_cas: bool,
-    is_unsupported: bool,
+    /// Indexed like [`Problem::keys`]; `None` for a key without unique names.
+    keys: Vec<Option<KeyAccesses>>,
+    /// For every process whether its last operation is an unnecessary write of unknown outcome: its value was not
+    /// read, and its key has no compare-and-set that could depend on it.
+    pub unnecessary: Vec<bool>,
+    /// The positions of reads of values that were never written, and these values.
+    never_written: Vec<(usize, u64)>,
 }
 
 impl Accesses {
     /// Other objects than registers have no keys with unique names.
     pub(super) fn read(problem: &Problem<'_>, spec: Spec) -> Self {
-        let (operations, is_versioned) = (problem.operations, spec == Spec::VersionedRegister);
-        let lengths = problem.sessions.iter().map(|session| session.len() as u32).collect();
-        let mut accesses = Self { is_versioned, lengths, assumed: problem.assumed(), ..Self::default() };
-        if !matches!(spec, Spec::Register | Spec::VersionedRegister | Spec::Kv) {
-            return accesses;
+        let is_versioned = spec == Spec::VersionedRegister;
+        let unnecessary = vec![false; problem.sessions.len()];
+        let mut accesses = Self { is_versioned, unnecessary, ..Self::default() };
+        if matches!(spec, Spec::Register | Spec::VersionedRegister | Spec::Kv) {
+            let read_key = |places: &Vec<Place>| accesses.read_key(problem, places);
+            accesses.keys = problem.places_by_key().iter().map(read_key).collect();
         }
-        let cas = operations.names().find("cas");
-        let mut drafts: Vec<Draft> = problem.keys.iter().map(|_| Draft::default()).collect();
-        for (place, item) in problem.items() {
-            let (draft, at) = (&mut drafts[item.key as usize], item.call.position as usize);
-            let is_cas = Some(operations.function(at)) == cas;
-            draft.has_cas |= is_cas;
-            let Ok(AccessNames { read, write }) = access_names(operations, at, is_versioned) else {
-                draft.is_unsupported = true;
-                continue;
-            };
-            if let Some(name) = write {
-                draft.is_ambiguous |= name == 0 || draft.writers.insert(name, place).is_some();
-            }
-            let is_certain = item.call.is_certain();
-            let input = operations.values().list(operations.input(at));
-            let expected = input.filter(|_| is_cas && !is_certain).map(|pair| u64::from(pair[0].0));
-            let access = Access { place, read, write };
-            draft.all.push(Attempt { access, is_certain, position: item.call.position, expected });
-        }
-        (0..).zip(drafts).for_each(|(key, draft)| accesses.add(key, draft));
         accesses
     }
 
-    fn add(&mut self, key: u32, draft: Draft) {
-        if draft.is_unsupported {
-            return;
-        }
-        let mut read: FxHashSet<u64> = draft.all.iter().filter_map(|attempt| attempt.access.read).collect();
-        if !self.is_versioned {
-            let is_unknown = |name: u64| name != 0 && !draft.writers.contains_key(&name);
-            let unknown = draft.all.iter().filter(|attempt| attempt.access.read.is_some_and(is_unknown));
-            self.never_written.extend(unknown.map(|attempt| attempt.position));
-        }
-        if draft.is_ambiguous {
-            return;
-        }
-        // An operation of unknown outcome took effect when its value was read. A compare-and-set then has read, too.
-        let expected =
-            draft.all.iter().filter_map(|attempt| Some((attempt.access.write?, attempt.expected?)));
-        let expected: FxHashMap<u64, u64> = expected.collect();
-        let mut found: Vec<u64> = read.iter().copied().collect();
-        while let Some(name) = found.pop() {
-            found.extend(expected.get(&name).filter(|expected| read.insert(**expected)));
-        }
-        let happened = |attempt: &&Attempt| {
-            attempt.is_certain || attempt.access.write.is_some_and(|name| read.contains(&name))
+    /// The accesses of a key, by its index, if it has unique names.
+    pub(super) fn key(&self, key: u32) -> Option<&KeyAccesses> {
+        self.keys.get(key as usize)?.as_ref()
+    }
+
+    /// The keys with unique names.
+    pub(super) fn keys(&self) -> impl Iterator<Item = &KeyAccesses> {
+        self.keys.iter().flatten()
+    }
+
+    fn read_key(&mut self, problem: &Problem<'_>, places: &[Place]) -> Option<KeyAccesses> {
+        let (operations, position) = (problem.operations, |place| problem.item(place).call.position as usize);
+        let access = |&place: &Place| {
+            let AccessNames { read, write } =
+                access_names(operations, position(place), self.is_versioned).ok()?;
+            Some(Access { place, read, write })
         };
-        if !self.is_versioned && !draft.has_cas {
-            let unseen = draft.all.iter().filter(|attempt| !happened(attempt));
-            self.unnecessary.extend(unseen.map(|attempt| attempt.access.place.session));
+        let mut all: Vec<Access> = places.iter().map(access).collect::<Option<_>>()?;
+        let written = all.iter().filter_map(|access| Some((access.write?, access.place)));
+        let writers: FxHashMap<u64, Place> = written.clone().collect();
+        if !self.is_versioned {
+            let reads = all.iter().filter_map(|access| Some((position(access.place), access.read?)));
+            self.never_written.extend(reads.filter(|(_, name)| *name != 0 && !writers.contains_key(name)));
         }
-        let access =
-            |attempt: &Attempt| Access { read: attempt.access.read.or(attempt.expected), ..attempt.access };
-        let all: Vec<Access> = draft.all.iter().filter(happened).map(access).collect();
+        if writers.contains_key(&0) || writers.len() < written.count() {
+            return None;
+        }
+        let read = names_read(problem, &mut all);
+        let happened = |access: &Access| {
+            problem.item(access.place).call.is_certain()
+                || access.write.is_some_and(|name| read.contains(&name))
+        };
+        let (all, unseen): (Vec<Access>, Vec<Access>) = all.into_iter().partition(happened);
+        let is_cas = |place: &Place| function(operations, position(*place)) == "cas";
+        if !self.is_versioned && !unseen.is_empty() && !places.iter().any(is_cas) {
+            unseen.iter().for_each(|access| self.unnecessary[access.place.session as usize] = true);
+        }
         let writes: Vec<Place> =
             all.iter().filter(|access| access.write.is_some()).map(|access| access.place).collect();
         let writes =
             writes.chunk_by(|one, other| one.session == other.session).map(<[Place]>::to_vec).collect();
-        self.keys.push(KeyAccesses { key, all, writes, writers: draft.writers });
+        Some(KeyAccesses { all, writes, writers })
     }
 
     /// An anomaly for a read of a value that was never written.
     pub(super) fn read_of_unwritten_value(&self, operations: &Operations) -> Option<Anomaly> {
-        let at = *self.never_written.iter().min()?;
-        let operation = operations.get(at as usize);
-        let name = access_names(operations, at as usize, false).ok()?.read?;
+        let (at, name) = *self.never_written.iter().min()?;
+        let operation = operations.get(at);
         let value = show_value(operations.values(), ValueId(name as u32));
         let sentence = format!("value {value} was read by {}, but never written.", who(&operation));
         let key = operation.key.as_deref();
         Some(Anomaly::new(super::explain::KIND, key, &sentence, vec![operation.index]))
     }
+}
+
+/// The names that were read of a key. An operation of unknown outcome took effect when its value was read. A
+/// compare-and-set then has read, too, so every one of unknown outcome gets its expected value as its read.
+fn names_read(problem: &Problem<'_>, accesses: &mut [Access]) -> FxHashSet<u64> {
+    let mut read: FxHashSet<u64> = accesses.iter().filter_map(|access| access.read).collect();
+    let (operations, mut expected) = (problem.operations, FxHashMap::default());
+    for access in accesses {
+        let call = &problem.item(access.place).call;
+        if !call.is_certain() && function(operations, call.position as usize) == "cas" {
+            let input = operations.values().list(operations.input(call.position as usize));
+            access.read = input.map(|pair| u64::from(pair[0].0));
+            expected.extend(access.write.zip(access.read));
+        }
+    }
+    let mut found: Vec<u64> = read.iter().copied().collect();
+    while let Some(name) = found.pop() {
+        found.extend(expected.get(&name).filter(|expected| read.insert(**expected)));
+    }
+    read
 }

@@ -13,7 +13,7 @@
 use rustc_hash::FxHashMap;
 
 use super::access::{Access, Accesses, KeyAccesses};
-use super::{Place, Prefix};
+use super::{Place, Prefix, Problem};
 use crate::cycles::shortest_path;
 use crate::meter::{Limit, Meter, Poller};
 
@@ -76,12 +76,17 @@ pub(super) struct Saturation {
 
 impl Saturation {
     /// Infers the order from the accesses and from other relations.
-    pub(super) fn new(accesses: &Accesses, relations: &[Known], meter: &mut Meter) -> Result<Self, Limit> {
+    pub(super) fn new(
+        problem: &Problem<'_>,
+        accesses: &Accesses,
+        relations: &[Known],
+        meter: &mut Meter,
+    ) -> Result<Self, Limit> {
         let mut offsets = vec![0];
-        for length in &accesses.lengths {
-            offsets.push(offsets[offsets.len() - 1] + length);
+        for session in &problem.sessions {
+            offsets.push(offsets[offsets.len() - 1] + session.len() as u32);
         }
-        let (nodes, sessions) = (offsets[offsets.len() - 1] as usize, accesses.lengths.len());
+        let (nodes, sessions) = (problem.len(), problem.sessions.len());
         let bytes = base_bytes(nodes, sessions);
         meter.check_memory(bytes)?;
         let mut saturation = Self {
@@ -89,15 +94,14 @@ impl Saturation {
             edges: vec![Vec::new(); nodes],
             before: vec![0; nodes * sessions],
             readers: FxHashMap::default(),
-            unnecessary: vec![false; sessions],
+            unnecessary: accesses.unnecessary.clone(),
             unordered: Vec::new(),
             added: 0,
         };
-        accesses.unnecessary.iter().for_each(|session| saturation.unnecessary[*session as usize] = true);
-        accesses.keys.iter().for_each(|key| saturation.add_known(key, accesses.is_versioned));
+        accesses.keys().for_each(|key| saturation.add_known(key, accesses.is_versioned));
         relations.iter().for_each(|(one, other, reason)| saturation.add(*one, *other, *reason));
-        if let Some(assumed) = accesses.assumed {
-            let last = Place { session: assumed as u32, index: accesses.lengths[assumed] - 1 };
+        if let Some(assumed) = problem.assumed() {
+            let last = Place { session: assumed as u32, index: problem.sessions[assumed].len() as u32 - 1 };
             for session in (0..sessions as u32).filter(|session| *session != last.session) {
                 saturation.add(last, Place { session, index: 0 }, Reason::Beginning);
             }
@@ -108,7 +112,7 @@ impl Saturation {
             if !saturation.propagate(meter)? || accesses.is_versioned {
                 break;
             }
-            for key in &accesses.keys {
+            for key in accesses.keys() {
                 saturation.infer(key, meter)?;
             }
             if saturation.added == before {

@@ -12,7 +12,7 @@ use std::cmp::Reverse;
 
 use history::Nanos;
 
-use super::access::{Accesses, KeyAccesses};
+use super::access::Accesses;
 use super::nodes::Nodes;
 use super::saturation::{Known, Reason, Saturation};
 use super::{Item, Place, Prefix, Problem};
@@ -30,7 +30,7 @@ const INTERVAL: usize = 32;
 
 /// Whether an order of all operations was found.
 pub(super) fn exists(problem: &Problem<'_>, accesses: &Accesses, meter: &mut Meter) -> Result<bool, Limit> {
-    let order = Saturation::new(accesses, &in_real_time(problem), meter)?;
+    let order = Saturation::new(problem, accesses, &in_real_time(problem), meter)?;
     let meter = meter.holding(order.bytes())?;
     Ok(order.unordered.is_empty() && Search::new(problem, accesses, &order).finds_order(&meter)?)
 }
@@ -58,18 +58,15 @@ struct Search<'a> {
     problem: &'a Problem<'a>,
     transitions: Transitions<'a>,
     order: &'a Saturation,
-    /// The accesses of every key with unique values.
-    accesses: Vec<Option<&'a KeyAccesses>>,
+    accesses: &'a Accesses,
     /// The number of operations that certainly took effect.
     certain: usize,
 }
 
 impl<'a> Search<'a> {
     fn new(problem: &'a Problem<'a>, accesses: &'a Accesses, order: &'a Saturation) -> Self {
-        let mut of_keys = vec![None; problem.keys.len()];
-        accesses.keys.iter().for_each(|key| of_keys[key.key as usize] = Some(key));
         let transitions = Transitions::new(problem.object, problem.len(), problem.sessions.len());
-        let mut search = Self { problem, transitions, order, accesses: of_keys, certain: 0 };
+        let mut search = Self { problem, transitions, order, accesses, certain: 0 };
         search.certain = problem.items().filter(|(place, item)| search.is_certain(*place, item)).count();
         search
     }
@@ -157,7 +154,7 @@ impl<'a> Search<'a> {
     /// Whether a change comes before all others of its key that are left and whose values were read.
     fn is_next(&self, prefix: &Prefix, session: usize, key: u32) -> bool {
         let place = prefix.place(session);
-        self.accesses[key as usize].is_some_and(|accesses| {
+        self.accesses.key(key).is_some_and(|accesses| {
             accesses.writes.iter().all(|writes| {
                 let done = prefix.done[writes[0].session as usize];
                 let left = &writes[writes.partition_point(|write| write.index < done)..];
