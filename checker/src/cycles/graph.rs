@@ -20,7 +20,8 @@ use crate::sorting::sort_by_number;
 use crate::text::{Precision, number, who};
 
 /// Why one transaction comes before another.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::TryFrom)]
+#[try_from(repr)]
 #[repr(u8)]
 pub(crate) enum Dependency {
     /// It wrote the version directly before the other's version.
@@ -60,24 +61,6 @@ pub(crate) enum Dependency {
 }
 
 impl Dependency {
-    const ALL: [Self; 15] = [
-        Self::Ww,
-        Self::WwUnknown,
-        Self::WwUnseen,
-        Self::WwAtomic,
-        Self::WwProcess,
-        Self::WwCausal,
-        Self::WwRealtime,
-        Self::Wr,
-        Self::WrLate,
-        Self::Rw,
-        Self::RwProcess,
-        Self::RwRealtime,
-        Self::Process,
-        Self::Realtime,
-        Self::Junction,
-    ];
-
     /// Whether the first transaction did not see a write of the second one.
     pub(crate) fn is_anti(self) -> bool {
         matches!(self, Self::Rw | Self::RwProcess | Self::RwRealtime)
@@ -124,7 +107,7 @@ impl Arrow {
     }
 
     pub(crate) fn dependency(self) -> Dependency {
-        Dependency::ALL[(self.0 >> NODE_BITS) as usize]
+        Dependency::try_from((self.0 >> NODE_BITS) as u8).expect("invariant: made from a dependency")
     }
 }
 
@@ -425,7 +408,7 @@ mod tests {
 
     #[test]
     fn arrow_keeps_head_and_reason() {
-        for dependency in Dependency::ALL {
+        for dependency in (0..=u8::MAX).flat_map(Dependency::try_from) {
             let arrow = Arrow::new(dependency, MAX_NODES as u32 - 1);
             assert_eq!((arrow.dependency(), arrow.node()), (dependency, MAX_NODES as u32 - 1));
         }
