@@ -4,6 +4,7 @@
 //! can be removed or the limit is reached. Faults are removed by delta debugging. Violations may appear by chance, so the
 //! caller decides how many attempts each probe takes.
 
+use std::convert::Infallible;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -34,7 +35,7 @@ pub(crate) enum Probe {
     Violates(Seen),
     /// It did not appear, or not often enough.
     Holds,
-    /// The limit was reached.
+    /// The search cannot go on, for example because the limit was reached.
     Over,
 }
 
@@ -48,20 +49,16 @@ pub(crate) fn size(plan: &Plan) -> String {
 }
 
 /// The smallest plan with the violation, starting from one and what it showed.
-pub(crate) fn shrink(
-    plan: Plan,
-    seen: Seen,
-    probe: impl FnMut(&Plan) -> anyhow::Result<Probe>,
-) -> anyhow::Result<Plan> {
+pub(crate) fn shrink(plan: Plan, seen: Seen, probe: impl FnMut(&Plan) -> Probe) -> Plan {
     let mut search = Search { plan, seen, probe, over: false };
     loop {
         let before = search.plan.clone();
-        search.time()?;
-        search.faults()?;
-        search.keys()?;
-        search.clients()?;
+        search.time();
+        search.faults();
+        search.keys();
+        search.clients();
         if search.over || search.plan == before {
-            return Ok(search.plan);
+            return search.plan;
         }
     }
 }
@@ -73,68 +70,63 @@ struct Search<T> {
     over: bool,
 }
 
-impl<T: FnMut(&Plan) -> anyhow::Result<Probe>> Search<T> {
+impl<T: FnMut(&Plan) -> Probe> Search<T> {
     /// Tries a plan, and continues with it if the violation appears.
-    fn accepts(&mut self, candidate: Plan) -> anyhow::Result<bool> {
+    fn accepts(&mut self, candidate: Plan) -> bool {
         if self.over || candidate == self.plan {
-            return Ok(false);
+            return false;
         }
-        let probe = (self.probe)(&candidate)?;
+        let probe = (self.probe)(&candidate);
         self.over = probe == Probe::Over;
-        let Probe::Violates(seen) = probe else { return Ok(false) };
+        let Probe::Violates(seen) = probe else { return false };
         (self.plan, self.seen) = (candidate, seen);
-        Ok(true)
+        true
     }
 
     /// Ends the load soon after the anomaly, and then tries shorter loads.
-    fn time(&mut self) -> anyhow::Result<()> {
+    fn time(&mut self) {
         if let Some(after) = self.seen.after {
             let needed = u64::try_from(after.as_millis()).unwrap_or(u64::MAX).saturating_add(MARGIN_MS);
             if needed < self.plan.time_limit_ms {
-                self.accepts(ended_at(&self.plan, needed))?;
+                self.accepts(ended_at(&self.plan, needed));
             }
         }
         loop {
             let shorter = self.plan.time_limit_ms * SHORTER.0 / SHORTER.1;
-            if shorter < SHORTEST_MS || !self.accepts(ended_at(&self.plan, shorter))? {
-                return Ok(());
+            if shorter < SHORTEST_MS || !self.accepts(ended_at(&self.plan, shorter)) {
+                return;
             }
         }
     }
 
     /// Many violations need no fault at all, so that is tried first.
-    fn faults(&mut self) -> anyhow::Result<()> {
-        self.accepts(without_faults(&self.plan, 0..self.plan.schedule.len()))?;
-        let mut result = Ok(());
+    fn faults(&mut self) {
+        self.accepts(without_faults(&self.plan, 0..self.plan.schedule.len()));
         let faults = |plan: &Plan| plan.schedule.len();
         reduce(self.plan.clone(), faults, |plan, range| {
-            let is_accepted = self.accepts(without_faults(plan, range)).map_err(|error| result = Err(error));
-            is_accepted.map(|is_accepted| is_accepted.then(|| self.plan.clone()))
+            Ok::<_, Infallible>(self.accepts(without_faults(plan, range)).then(|| self.plan.clone()))
         });
-        result
     }
 
     /// Uses only the key of the anomaly.
-    fn keys(&mut self) -> anyhow::Result<()> {
+    fn keys(&mut self) {
         if let Some(key) = self.seen.key.clone() {
             let mut candidate = self.plan.clone();
             candidate.options.keys = vec![key];
-            self.accepts(candidate)?;
+            self.accepts(candidate);
         }
-        Ok(())
     }
 
     /// Tries half the clients, then three quarters, then one less.
-    fn clients(&mut self) -> anyhow::Result<()> {
+    fn clients(&mut self) {
         for (numerator, denominator) in [(1, 2), (3, 4)] {
-            while self.accepts_clients(self.plan.concurrency * numerator / denominator)? {}
+            while self.accepts_clients(self.plan.concurrency * numerator / denominator) {}
         }
-        while self.accepts_clients(self.plan.concurrency - 1)? {}
-        Ok(())
+        while self.accepts_clients(self.plan.concurrency - 1) {}
     }
 
-    fn accepts_clients(&mut self, concurrency: u32) -> anyhow::Result<bool> {
-        Ok(concurrency > 0 && self.accepts(Plan { concurrency, ..self.plan.clone() })?)
+    fn accepts_clients(&mut self, concurrency: u32) -> bool {
+        concurrency > 0 && self.accepts(Plan { concurrency, ..self.plan.clone() })
     }
 }
 
@@ -193,9 +185,8 @@ pub(crate) mod tests {
         let mut probes = 0;
         let smallest = shrink(plan(), Seen { after: Some(Duration::from_secs(12)), key: None }, |plan| {
             probes += 1;
-            Ok(needs(plan, [4, 9], 10_000, 4))
-        })
-        .unwrap();
+            needs(plan, [4, 9], 10_000, 4)
+        });
         let left: Vec<u64> = smallest.schedule.iter().map(|fault| fault.seed).collect();
         assert_eq!(left, [4, 9]);
         assert_eq!((smallest.concurrency, smallest.options.keys), (4, vec!["k3".to_owned()]));
@@ -210,7 +201,7 @@ pub(crate) mod tests {
         let mut plan = plan();
         plan.nemesis = kinds.map(|kind| kind.parse().unwrap()).into();
         plan.schedule = (1..18).map(|at| fault(at, kinds[at as usize % 3])).collect();
-        let smallest = shrink(plan, Seen::default(), |plan| Ok(needs(plan, [6, 7], 3_000, 2))).unwrap();
+        let smallest = shrink(plan, Seen::default(), |plan| needs(plan, [6, 7], 3_000, 2));
         let left: Vec<&str> = smallest.schedule.iter().map(|fault| fault.kind.as_str()).collect();
         assert_eq!(left, ["power@acked", "kill@acked:2"]);
         assert_eq!(smallest.nemesis, ["power@acked", "kill@acked:2"].map(|kind| kind.parse().unwrap()));
@@ -220,9 +211,9 @@ pub(crate) mod tests {
     fn violation_without_faults_needs_no_faults() {
         let always = |plan: &Plan| {
             let after = Some(Duration::from_millis(plan.time_limit_ms.min(700)));
-            Ok(Probe::Violates(Seen { after, key: Some("k3".into()) }))
+            Probe::Violates(Seen { after, key: Some("k3".into()) })
         };
-        let smallest = shrink(plan(), Seen::default(), always).unwrap();
+        let smallest = shrink(plan(), Seen::default(), always);
         assert_eq!((smallest.schedule.len(), smallest.nemesis.len(), smallest.concurrency), (0, 0, 1));
         assert!((SHORTEST_MS..700).contains(&smallest.time_limit_ms), "{}", smallest.time_limit_ms);
     }
@@ -230,13 +221,13 @@ pub(crate) mod tests {
     #[test]
     fn minimal_plan_is_unchanged() {
         let seen = || Seen { after: Some(Duration::from_secs(1)), key: Some("k3".into()) };
-        assert_eq!(shrink(plan(), seen(), |_| Ok(Probe::Holds)).unwrap(), plan());
+        assert_eq!(shrink(plan(), seen(), |_| Probe::Holds), plan());
         let mut probes = 0;
         let over = shrink(plan(), seen(), |_| {
             probes += 1;
-            Ok(Probe::Over)
+            Probe::Over
         });
-        assert_eq!((over.unwrap(), probes), (plan(), 1));
+        assert_eq!((over, probes), (plan(), 1));
     }
 
     #[test]
@@ -244,9 +235,8 @@ pub(crate) mod tests {
         let mut left = 3;
         let smallest = shrink(plan(), Seen::default(), |plan| {
             left -= 1;
-            Ok(if left == 0 { Probe::Over } else { needs(plan, [1, 2], 3_000, 2) })
-        })
-        .unwrap();
+            if left == 0 { Probe::Over } else { needs(plan, [1, 2], 3_000, 2) }
+        });
         assert!(smallest.time_limit_ms < 20_000 && smallest.concurrency == 15, "{}", size(&smallest));
     }
 }

@@ -122,7 +122,9 @@ fn shrink(args: &Args, plan: Plan, before: &Verdict, out: &Path) -> anyhow::Resu
     let (store, deadline) = (out.join(format!("{}.shrunk", before.run_id)), Instant::now() + args.budget);
     let mut probes = Probes { store, before, times, at_least, deadline, number: 0, smallest: None };
     match probes.perform(&plan)? {
-        Probe::Violates(seen) => _ = shrink::shrink(plan.clone(), seen, |plan| probes.perform(plan))?,
+        Probe::Violates(seen) => {
+            _ = shrink::shrink(plan.clone(), seen, |plan| probes.perform(plan).unwrap_or_else(give_up))
+        }
         Probe::Holds => {
             let what = format!("the violation did not appear again in {at_least} of {times} tries");
             println!("{:>12} {what}; try more --times", "shrink:");
@@ -152,6 +154,12 @@ fn shrink(args: &Args, plan: Plan, before: &Verdict, out: &Path) -> anyhow::Resu
     Ok(outcome.code)
 }
 
+/// Ends the search after an error. The smallest run so far is still reported.
+fn give_up(error: anyhow::Error) -> Probe {
+    println!("{:>12} {}", "shrink:", print::with_causes(&error));
+    Probe::Over
+}
+
 /// Runs plans several times each, and keeps the last one with the violation: each is smaller than the one before.
 struct Probes<'a> {
     store: PathBuf,
@@ -175,13 +183,7 @@ impl Probes<'_> {
                 println!("{:>12} stopped at the time limit; see --budget", "shrink:");
                 return Ok(Probe::Over);
             }
-            let outcome = match run::perform(plan.clone(), &self.store, Progress::silent()) {
-                Err(error) if self.smallest.is_some() => {
-                    println!("{:>12} {}", "shrink:", print::with_causes(&error));
-                    return Ok(Probe::Over);
-                }
-                outcome => outcome?,
-            };
+            let outcome = run::perform(plan.clone(), &self.store, Progress::silent())?;
             tried += 1;
             if outcome.interrupted {
                 println!("{:>12} interrupted", "shrink:");
