@@ -3,57 +3,57 @@
 //! The batches are merged in the order of the file, so the number of threads changes neither the history nor the first error.
 
 use std::collections::VecDeque;
-use std::ops::Range;
 use std::sync::{Mutex, mpsc};
 use std::thread;
 
-use memchr::{memchr, memrchr};
+use memchr::memchr;
 
 use crate::file::{LINE_LIMIT_BYTES, Truncation, is_json, json_reason};
 use crate::interned::{Interned, InternedEvent};
-use crate::lines::{Lines, NOT_UTF8, too_long};
+use crate::lines::{Lines, NOT_UTF8, too_long, whole_bytes};
 use crate::plain::Scanner;
 use crate::stop::{Stop, until_truncation};
 use crate::{Event, canonical, threads};
 
 /// The size of the first batch, of which only a few lines may be needed.
-const FIRST_BYTES: usize = 4 << 10;
-/// The size of batches in long files.
-const MOST_BYTES: usize = 256 << 10;
+const FIRST_BYTES: usize = 5 << 10;
+/// So many batches have twice the size of the one before, up to 320 KiB. Several threads parse a file that has more.
+const DOUBLINGS: usize = 6;
 
 pub(crate) struct Batches {
     pub(crate) lines: Lines,
     pub(crate) truncation: Option<Truncation>,
-    next_bytes: usize,
-    /// Whether a complete line is returned before there are more, because the file is still growing.
-    pub(crate) are_immediate: bool,
+    /// The number of batches so far.
+    count: usize,
     /// Whether a run of this program recorded the history.
     is_run: bool,
 }
 
 impl Batches {
     pub(crate) fn new(lines: Lines, truncation: Option<Truncation>, is_run: bool) -> Self {
-        Self { lines, truncation, next_bytes: FIRST_BYTES, are_immediate: false, is_run }
+        Self { lines, truncation, count: 0, is_run }
     }
 
     /// Reads the lines of the next batch; `false` at the end.
     pub(crate) fn fill(&mut self, batch: &mut Batch) -> Result<bool, Stop> {
-        let least_bytes = if self.are_immediate { 1 } else { self.next_bytes };
+        let least_bytes = FIRST_BYTES << self.count.min(DOUBLINGS);
         let is_filled = until_truncation(self.lines.advance(least_bytes, is_json), &mut self.truncation)?;
-        if is_filled {
-            self.next_bytes = MOST_BYTES.min(2 * self.next_bytes);
-            (batch.first_line, batch.is_run) = (self.lines.line, self.is_run);
-            batch.lines = self.lines.take(&mut batch.buffer);
-        }
+        self.count += 1;
+        self.hand_over(batch);
         Ok(is_filled)
+    }
+
+    /// Moves the current lines to a batch, and continues with the memory of its former ones.
+    pub(crate) fn hand_over(&mut self, batch: &mut Batch) {
+        (batch.first_line, batch.is_run) = (self.lines.line, self.is_run);
+        std::mem::swap(&mut batch.text, &mut self.lines.text);
     }
 }
 
 /// Some lines of a file, and their events.
 #[derive(Default)]
 pub(crate) struct Batch {
-    buffer: Vec<u8>,
-    lines: Range<usize>,
+    text: Vec<u8>,
     first_line: u64,
     is_run: bool,
     /// The strings and values of the events, with ids that have no meaning in other batches. Equal values can have different ids.
@@ -74,7 +74,7 @@ impl Batch {
         self.interned.names.clear();
         self.events.clear();
         self.error = None;
-        let bytes = &self.buffer[self.lines.clone()];
+        let bytes = &self.text[..];
         let mut scanner = Scanner::new(valid_lines(bytes), &mut self.interned);
         let (mut at, mut line) = (0, self.first_line);
         while at < bytes.len() {
@@ -102,7 +102,7 @@ impl Batch {
 /// The text up to the first line that is not UTF-8.
 fn valid_lines(bytes: &[u8]) -> &str {
     str::from_utf8(bytes).unwrap_or_else(|error| {
-        let whole = memrchr(b'\n', &bytes[..error.valid_up_to()]).map_or(0, |at| at + 1);
+        let whole = whole_bytes(&bytes[..error.valid_up_to()]);
         str::from_utf8(&bytes[..whole]).expect("invariant: this part is valid")
     })
 }
@@ -149,7 +149,7 @@ pub(crate) fn in_order(
         let (queue, mut others, mut pending, mut batch) = (queue, 0, VecDeque::new(), Batch::default());
         let mut read = batches.fill(&mut batch);
         while let Ok(true) = read {
-            let useful = if batches.next_bytes == MOST_BYTES / 2 { usize::MAX } else { 1 };
+            let useful = if batches.count == 1 + DOUBLINGS { usize::MAX } else { 1 };
             for _ in others + 1..threads::for_work(useful) {
                 scope.spawn(|| while wait_for_work().and_then(parse).is_some() {});
                 others += 1;

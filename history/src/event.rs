@@ -139,6 +139,12 @@ impl Header {
         self.clock != NO_CLOCK
     }
 
+    /// Whether `shakedown run` recorded the history, so that every event has an exact time.
+    #[doc(hidden)]
+    pub fn is_run(&self) -> bool {
+        !self.run_id.is_empty()
+    }
+
     /// A header for transactions without timestamps, of which only the order within each session is known.
     pub(crate) fn without_times(model: &str) -> Self {
         Self { claim: "serializable".into(), ..Self::linearizable(model, NO_CLOCK) }

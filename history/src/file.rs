@@ -117,7 +117,7 @@ impl HistoryReader {
     /// When the file cannot be read, is compressed (and therefore complete), or has an invalid header.
     pub fn follow(path: &Path, wait: impl FnMut() -> bool + 'static) -> Result<Self, ReadError> {
         let mut reader = Self::new(path, open_growing(path, wait)?)?;
-        reader.batches.are_immediate = true;
+        reader.batches.lines.is_growing = true;
         Ok(reader)
     }
 
@@ -132,12 +132,14 @@ impl HistoryReader {
                 return Err(ReadError::TooNew { path: path.to_owned(), found: found.shakedown_history });
             }
             header = Some(found);
-        } else if first.is_some() {
-            lines.go_back();
         }
-        let is_run = header.as_ref().is_some_and(|header| !header.run_id.is_empty());
-        let (path, batches) = (path.to_owned(), Batches::new(lines, truncation, is_run));
-        Ok(Self { path, header, batches, batch: Batch::default(), returned: 0, line: 1 })
+        let is_run = header.as_ref().is_some_and(Header::is_run);
+        let (mut batches, mut batch) = (Batches::new(lines, truncation, is_run), Batch::default());
+        if header.is_none() {
+            batches.hand_over(&mut batch);
+            batch.parse();
+        }
+        Ok(Self { path: path.to_owned(), header, batches, batch, returned: 0, line: 1 })
     }
 
     /// The header, if the file has one.

@@ -1,54 +1,41 @@
-//! Reads a file line by line, or many lines at a time, into one buffer, and detects a truncation.
+//! Reads a file line by line, or many lines at a time, and detects a truncation.
 
-use std::io::{self, BufRead};
-use std::mem;
-use std::ops::Range;
+use std::io::{self, BufRead, Read};
 
-use memchr::{memchr, memchr_iter, memrchr};
+use memchr::{memchr_iter, memrchr};
 
 use crate::file::LINE_LIMIT_BYTES;
-use crate::input::uninterrupted;
 use crate::stop::{INCOMPLETE_LINE, Next, Stop};
-
-/// How much is read at a time.
-const CHUNK_BYTES: usize = 64 << 10;
 
 pub(crate) const NOT_UTF8: &str = "not UTF-8; save the file as UTF-8";
 
 pub(crate) struct Lines {
     input: Box<dyn BufRead>,
-    /// The current lines, and text that was read ahead up to `end`.
-    buffer: Vec<u8>,
-    end: usize,
-    current: Range<usize>,
-    /// The number of the first current line, from 1, and how many there are.
+    /// The current lines.
+    pub(crate) text: Vec<u8>,
+    /// The number of the first current line, from 1, and that of the line after them.
     pub(crate) line: u64,
-    count: u64,
-    /// How the input ended, if lines before its end are left.
-    input_end: Option<io::Result<()>>,
+    next_line: u64,
+    /// Why no line follows the current ones.
+    stop: Option<Stop>,
+    /// Whether [`Self::advance`] returns the complete lines that have arrived, and does not wait for more.
+    pub(crate) is_growing: bool,
 }
 
 impl Lines {
     pub(crate) fn new(input: Box<dyn BufRead>) -> Self {
-        Self { input, buffer: Vec::new(), end: 0, current: 0..0, line: 0, count: 1, input_end: None }
+        Self { input, text: Vec::new(), line: 1, next_line: 1, stop: None, is_growing: false }
     }
 
     /// Reads the next complete lines, of at least so many bytes unless the file ends before; with 0 it is a single line. Returns
     /// `false` at the end. A last line without a line break is complete if `is_whole` returns `true` for it.
     pub(crate) fn advance(&mut self, least_bytes: usize, is_whole: fn(&str) -> bool) -> Result<bool, Stop> {
-        self.line += mem::replace(&mut self.count, 1);
-        let has_break = self.fill(least_bytes).map_err(|error| Stop::of_read(self.line, error))?;
-        let length = self.current.len() as u64;
-        if has_break && least_bytes > 0 {
-            self.count = memchr_iter(b'\n', self.bytes()).count() as u64;
-        } else if length > LINE_LIMIT_BYTES || length == LINE_LIMIT_BYTES && !has_break {
-            return Err(Stop::Invalid(self.line, too_long()));
+        self.text.clear();
+        self.line = self.next_line;
+        if self.stop.is_none() {
+            self.stop = self.fill(least_bytes, is_whole).err();
         }
-        if has_break || length == 0 {
-            return Ok(has_break);
-        }
-        let is_complete = str::from_utf8(self.bytes()).is_ok_and(is_whole);
-        if is_complete { Ok(true) } else { Err(Stop::Truncated(self.line, INCOMPLETE_LINE)) }
+        if self.text.is_empty() { self.stop.take().map_or(Ok(false), Err) } else { Ok(true) }
     }
 
     /// The next complete line with its line break, as [`Self::advance`] reads it.
@@ -56,68 +43,46 @@ impl Lines {
         if !self.advance(0, is_whole)? {
             return Ok(None);
         }
-        let text = str::from_utf8(self.bytes()).map_err(|_| Stop::Invalid(self.line, NOT_UTF8.into()))?;
+        let text = str::from_utf8(&self.text).map_err(|_| Stop::Invalid(self.line, NOT_UTF8.into()))?;
         Ok(Some((self.line, text)))
     }
 
-    fn bytes(&self) -> &[u8] {
-        &self.buffer[self.current.clone()]
-    }
-
-    /// Makes the current line the next one again.
-    pub(crate) fn go_back(&mut self) {
-        self.current.end = self.current.start;
-        self.line -= 1;
-    }
-
-    /// Moves the current lines to another buffer, and continues with the memory of that one. Returns where they are.
-    pub(crate) fn take(&mut self, buffer: &mut Vec<u8>) -> Range<usize> {
-        let ahead = &self.buffer[self.current.end..self.end];
-        buffer.resize(buffer.len().max(ahead.len()), 0);
-        buffer[..ahead.len()].copy_from_slice(ahead);
-        self.end = ahead.len();
-        mem::swap(&mut self.buffer, buffer);
-        mem::take(&mut self.current)
-    }
-
-    /// Reads up to the next line break after so many bytes, the end of the file or the limit of a line. Returns whether there is a
-    /// line break.
-    fn fill(&mut self, least_bytes: usize) -> io::Result<bool> {
-        self.current.start = self.current.end;
-        let mut searched = 0;
-        loop {
-            let text = &self.buffer[self.current.start..self.end];
-            if self.input_end.is_some() || text.len() >= least_bytes {
-                let find = if least_bytes == 0 { memchr } else { memrchr };
-                let found = find(b'\n', &text[searched..]).map(|at| searched + at + 1);
-                searched = text.len();
-                self.current.end = self.current.start + found.unwrap_or(searched);
-                if found.is_some() || searched as u64 >= LINE_LIMIT_BYTES {
-                    return Ok(found.is_some());
-                }
-                if let Some(end) = self.input_end.take() {
-                    return end.map(|()| false);
-                }
+    /// Reads lines into the text. After an error it has the complete lines before it.
+    fn fill(&mut self, least_bytes: usize, is_whole: fn(&str) -> bool) -> Result<(), Stop> {
+        let read = self.read(least_bytes);
+        self.next_line += memchr_iter(b'\n', &self.text).count() as u64;
+        let last = self.text.split_off(whole_bytes(&self.text));
+        read.map_err(|error| Stop::of_read(self.next_line, error))?;
+        if last.len() as u64 >= LINE_LIMIT_BYTES {
+            return Err(Stop::Invalid(self.next_line, too_long()));
+        }
+        if !last.is_empty() {
+            if !str::from_utf8(&last).is_ok_and(is_whole) {
+                return Err(Stop::Truncated(self.next_line, INCOMPLETE_LINE));
             }
-            self.current.end = self.end;
-            self.input_end = match self.read_chunk() {
-                Ok(0) => Some(Ok(())),
-                Ok(_) => None,
-                Err(error) => Some(Err(error)),
-            };
+            self.text.extend(last);
+            self.next_line += 1;
         }
+        Ok(())
     }
 
-    /// Appends the next part of the file to the current line, which moves to the start of the buffer.
-    fn read_chunk(&mut self) -> io::Result<usize> {
-        self.buffer.copy_within(self.current.clone(), 0);
-        self.current = 0..self.current.len();
-        self.end = self.current.end;
-        if self.buffer.len() - self.end < CHUNK_BYTES {
-            self.buffer.resize((2 * self.end).next_multiple_of(CHUNK_BYTES) + CHUNK_BYTES, 0);
+    /// Reads so many bytes, and on to the next line break, the end of the file or the limit of a line.
+    fn read(&mut self, least_bytes: usize) -> io::Result<()> {
+        let least_bytes = if self.is_growing { whole_bytes(self.input.fill_buf()?) } else { least_bytes };
+        if least_bytes > 0 {
+            self.text.reserve(least_bytes);
+            (&mut self.input).take(least_bytes as u64).read_to_end(&mut self.text)?;
         }
-        uninterrupted(|| self.input.read(&mut self.buffer[self.end..])).inspect(|read| self.end += read)
+        if !self.text.ends_with(b"\n") {
+            (&mut self.input).take(LINE_LIMIT_BYTES).read_until(b'\n', &mut self.text)?;
+        }
+        Ok(())
     }
+}
+
+/// The length of the lines of a text that have a line break.
+pub(crate) fn whole_bytes(text: &[u8]) -> usize {
+    memrchr(b'\n', text).map_or(0, |at| at + 1)
 }
 
 pub(crate) fn too_long() -> String {
@@ -136,21 +101,24 @@ mod tests {
     }
 
     #[test]
-    fn line_that_spans_two_batches_keeps_its_text_and_number() {
-        let (mut lines, mut buffer) = (lines(&[b"a\nb\nc", b"d\ne\n"], None), Vec::new());
-        for expected in [(1, "a\nb\n"), (3, "cd\ne\n")] {
-            assert!(lines.advance(1, |_| false).unwrap());
-            let range = lines.take(&mut buffer);
-            assert_eq!((lines.line, str::from_utf8(&buffer[range]).unwrap()), expected);
+    fn line_that_spans_two_reads_keeps_its_text_and_number() {
+        for (is_growing, batches) in
+            [(false, &[(1, "a\nb\ncd\n"), (4, "e\n")][..]), (true, &[(1, "a\nb\n"), (3, "cd\n"), (4, "e\n")])]
+        {
+            let mut lines = Lines { is_growing, ..lines(&[b"a\nb\nc", b"d\ne\n"], None) };
+            for expected in batches {
+                assert!(lines.advance(5, |_| false).unwrap());
+                assert_eq!((lines.line, str::from_utf8(&lines.text).unwrap()), *expected);
+            }
+            assert!(!lines.advance(5, |_| false).unwrap());
         }
-        assert!(!lines.advance(1, |_| false).unwrap());
     }
 
     #[test]
     fn complete_lines_are_returned_before_the_error_of_the_input() {
         let mut lines = lines(&[b"a\nb\nc"], Some(io::ErrorKind::BrokenPipe));
         assert!(lines.advance(1000, |_| true).unwrap());
-        assert_eq!(lines.bytes(), b"a\nb\n");
+        assert_eq!(lines.text, b"a\nb\n");
         assert!(matches!(lines.advance(1000, |_| true), Err(Stop::Io(_))));
     }
 

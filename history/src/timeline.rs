@@ -118,7 +118,7 @@ impl Timeline {
     /// For a file in shakedown's format. The timestamps of a run remain unchanged; all others are ordered.
     pub fn of_header(header: Option<&Header>, order: Order) -> Self {
         let rule = match order {
-            _ if header.is_some_and(|header| !header.run_id.is_empty()) => Rule::Recorded,
+            _ if header.is_some_and(Header::is_run) => Rule::Recorded,
             Order::Lines => Rule::Lines(None),
             Order::Times => Rule::Times(FxHashMap::default()),
         };

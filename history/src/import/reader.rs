@@ -295,7 +295,7 @@ impl EventReader {
     }
 
     fn pair(&mut self) -> Result<History, ReadError> {
-        let is_run = self.header().is_some_and(|header| !header.run_id.is_empty());
+        let is_run = self.header().is_some_and(Header::is_run);
         // With the newest lines first, every completion stands above its invocation.
         let is_strict = is_run || self.choices.is_newest_first;
         let mut pairing = if is_strict { Pairing::default() } else { Pairing::with_lone_completions() };
