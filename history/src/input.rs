@@ -6,6 +6,7 @@
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
+use std::mem;
 use std::path::Path;
 use std::sync::mpsc::sync_channel;
 use std::thread;
@@ -15,7 +16,7 @@ use flate2::bufread::GzDecoder;
 use crate::file::ReadError;
 use crate::stop::Stop;
 
-/// How much of a compressed file is unpacked at a time, and how many such parts are read ahead.
+/// How much of a compressed or growing file is read at a time, and how many such parts are read ahead.
 const PART_BYTES: usize = 64 << 10;
 const PARTS: usize = 8;
 /// The maximum length of a byte order mark.
@@ -57,7 +58,7 @@ fn open(path: &Path) -> io::Result<Box<dyn BufRead>> {
     let mut file = BufReader::new(File::open(path)?);
     let start = file.fill_buf()?;
     if start.starts_with(&GZIP_MAGIC) || start == &GZIP_MAGIC[..1] {
-        let mut unpacked = read_ahead(GzipMembers::new(file))?;
+        let mut unpacked = unpack_ahead(file)?;
         // A damaged file is reported with its line when it is read.
         refuse_other(unpacked.fill_buf().unwrap_or_default())?;
         return utf8(unpacked);
@@ -75,21 +76,24 @@ fn refuse_other(start: &[u8]) -> io::Result<()> {
     }
 }
 
-/// Reads ahead in a thread, so that a compressed file is unpacked while its text is parsed. The thread ends with the input, or when
-/// its text is no longer read. After an error, every read returns the same error.
-fn read_ahead(mut input: impl Read + Send + 'static) -> io::Result<Box<dyn BufRead>> {
+/// Unpacks a gzip file in a thread, while its text is parsed. The thread ends with the file, or when its text is no longer read.
+/// After an error, every read returns the same error.
+fn unpack_ahead(file: BufReader<File>) -> io::Result<Box<dyn BufRead>> {
     let (sender, parts) = sync_channel(PARTS);
-    let mut read_part = move || {
-        let mut part = Vec::with_capacity(PART_BYTES);
-        let read = (&mut input).take(PART_BYTES as u64).read_to_end(&mut part);
+    let send_parts = move || {
+        let new_part = || Vec::with_capacity(PART_BYTES + GZIP_CHUNK_BYTES);
+        let mut part = new_part();
+        let unpacked = unpack(file, &mut |text| {
+            part.extend_from_slice(text);
+            part.len() < PART_BYTES || sender.send(Ok(mem::replace(&mut part, new_part()))).is_ok()
+        });
         // What was read before an error is still valid.
-        let is_wanted = sender.send(Ok(part)).is_ok();
-        while let Err(error) = &read
+        _ = sender.send(Ok(part));
+        while let Err(error) = &unpacked
             && sender.send(Err(io::Error::new(error.kind(), error.to_string()))).is_ok()
         {}
-        is_wanted && matches!(read, Ok(PART_BYTES))
     };
-    thread::Builder::new().name("unpack".into()).spawn(move || while read_part() {})?;
+    thread::Builder::new().name("unpack".into()).spawn(send_parts)?;
     Ok(from_parts(move || parts.recv().ok().transpose()))
 }
 
@@ -134,7 +138,7 @@ fn from_utf16(mut input: impl Read + 'static, unit: Unit) -> Box<dyn BufRead> {
 
 /// The text whose parts `next` returns, until it returns `None`.
 pub(crate) fn from_parts(next: impl FnMut() -> io::Result<Option<Vec<u8>>> + 'static) -> Box<dyn BufRead> {
-    Box::new(BufReader::new(Parts { next: Box::new(next), current: Cursor::default() }))
+    Box::new(BufReader::with_capacity(PART_BYTES, Parts { next: Box::new(next), current: Cursor::default() }))
 }
 
 struct Parts {
@@ -169,34 +173,27 @@ pub(crate) fn open_growing(
     wait: impl FnMut() -> bool + 'static,
 ) -> Result<Box<dyn BufRead>, ReadError> {
     let open = || {
-        let growing = GrowingFile { file: File::open(path)?, wait: Box::new(wait), is_over: false };
-        let mut input = BufReader::new(growing);
+        let mut input = growing(File::open(path)?, wait);
         if input.fill_buf()?.starts_with(&GZIP_MAGIC) {
             return Err(invalid("the file is compressed and therefore complete; check it without --follow"));
         }
-        utf8(Box::new(input))
+        utf8(input)
     };
     open().map_err(|error| Stop::of_read(1, error).in_file(path))
 }
 
-/// A file to which another process appends.
-struct GrowingFile {
-    file: File,
-    wait: Box<dyn FnMut() -> bool>,
-    is_over: bool,
-}
-
-impl Read for GrowingFile {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        loop {
-            let read = self.file.read(buffer)?;
-            if read > 0 || self.is_over {
-                return Ok(read);
-            }
-            // Data that was appended before `wait` returned is read in the next iteration.
-            self.is_over = !(self.wait)();
+/// The text of a file to which another process appends.
+fn growing(mut file: File, mut wait: impl FnMut() -> bool + 'static) -> Box<dyn BufRead> {
+    let (mut chunk, mut is_over) = (vec![0; PART_BYTES], false);
+    from_parts(move || {
+        let read = uninterrupted(|| file.read(&mut chunk))?;
+        if read == 0 && is_over {
+            return Ok(None);
         }
-    }
+        // Data that was appended before `wait` returned is read in the next call.
+        is_over |= read == 0 && !wait();
+        Ok(Some(chunk[..read].to_vec()))
+    })
 }
 
 /// Replaces the reason of an invalid line if the gzip file is damaged. Its checksum is at the end of the file, so changed lines
@@ -211,7 +208,7 @@ fn damage(path: &Path) -> Option<String> {
     let file = path.is_file().then(|| File::open(path).ok()).flatten()?;
     let mut file = BufReader::new(file);
     let is_gzip = file.fill_buf().is_ok_and(|start| start.starts_with(&GZIP_MAGIC));
-    let checked = is_gzip.then(|| io::copy(&mut GzipMembers::new(file), &mut io::sink()))?;
+    let checked = is_gzip.then(|| unpack(file, &mut |_| true))?;
     checked.err().filter(|error| error.kind() == io::ErrorKind::InvalidData).map(|error| error.to_string())
 }
 
@@ -219,76 +216,44 @@ fn invalid(reason: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason.into())
 }
 
-/// Reads all members of a gzip file as one text, and distinguishes truncated from damaged files. Nothing may be read after an error.
+/// Passes the text of all members of a gzip file to `take`, while it returns `true`. Distinguishes truncated from damaged files.
 ///
 /// `flate2` reports a missing end as `UnexpectedEof` and all other errors as `InvalidInput`. Two cases need additional code: its
 /// `MultiGzDecoder` reports zero bytes after the last member (from tapes and disk images) as an invalid or truncated member, and
 /// damage near the end of the data can look like a missing end.
-struct GzipMembers<R> {
-    /// `None` after the last member.
-    member: Option<GzDecoder<Tail<R>>>,
-    /// The unpacked bytes of the current member.
-    length: u64,
+fn unpack(file: BufReader<File>, take: &mut dyn FnMut(&[u8]) -> bool) -> io::Result<()> {
+    let mut input = BufReader::new(Tail { file, last: [0; 4] });
+    let mut chunk = [0; GZIP_CHUNK_BYTES];
+    while let Some(&byte) = input.fill_buf()?.first() {
+        if byte == 0 {
+            input.consume(1);
+            continue;
+        }
+        if byte != GZIP_MAGIC[0] {
+            return Err(damaged("uncompressed data follows the compressed data"));
+        }
+        let (mut member, mut length) = (GzDecoder::new(&mut input), 0);
+        loop {
+            match member.read(&mut chunk) {
+                Ok(0) => break,
+                Ok(read) if take(&chunk[..read]) => length += read as u64,
+                Ok(_) => return Ok(()),
+                Err(error) => return Err(classified(error, input.get_ref().is_end_of(length))),
+            }
+        }
+    }
+    Ok(())
 }
 
-impl<R: BufRead> GzipMembers<R> {
-    fn new(input: R) -> Self {
-        Self { member: Some(GzDecoder::new(Tail { input, last: [0; 4] })), length: 0 }
-    }
-
-    /// Starts the next member after the end of one.
-    fn next_member(&mut self) -> io::Result<()> {
-        let Some(mut input) = self.member.take().map(|member| member.into_inner().input) else {
-            return Ok(());
-        };
-        while let Some(byte) = uninterrupted(|| Ok(input.fill_buf()?.first().copied()))? {
-            match byte {
-                0 => input.consume(1),
-                _ if byte == GZIP_MAGIC[0] => {
-                    *self = Self::new(input);
-                    break;
-                }
-                _ => return Err(damaged("uncompressed data follows the compressed data")),
-            }
+/// Distinguishes damage from a missing end.
+fn classified(error: io::Error, has_end: bool) -> io::Error {
+    match error.kind() {
+        io::ErrorKind::InvalidInput => damaged(&error.to_string()),
+        // Only errors within the compressed data have a message.
+        io::ErrorKind::UnexpectedEof if error.get_ref().is_some() && has_end => {
+            damaged("the compressed data is invalid")
         }
-        Ok(())
-    }
-
-    /// Distinguishes damage from a missing end.
-    fn classified(&self, error: io::Error) -> io::Error {
-        match error.kind() {
-            io::ErrorKind::InvalidInput => damaged(&error.to_string()),
-            // Only errors within the compressed data have a message.
-            io::ErrorKind::UnexpectedEof if error.get_ref().is_some() && self.has_end() => {
-                damaged("the compressed data is invalid")
-            }
-            _ => error,
-        }
-    }
-
-    /// Whether the last bytes of the file are the length of its content, as in a complete file.
-    fn has_end(&self) -> bool {
-        let last = self.member.as_ref().map_or([0; 4], |member| member.get_ref().last);
-        let recorded = u64::from(u32::from_le_bytes(last));
-        let unpacked = self.length & u64::from(u32::MAX);
-        unpacked > 0 && recorded.abs_diff(unpacked) <= LENGTH_TOLERANCE_BYTES && recorded >= unpacked / 2
-    }
-}
-
-impl<R: BufRead> Read for GzipMembers<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let length = buffer.len().min(GZIP_CHUNK_BYTES);
-        let buffer = &mut buffer[..length];
-        while let Some(member) = &mut self.member {
-            match member.read(buffer).map_err(|error| self.classified(error))? {
-                0 if !buffer.is_empty() => self.next_member()?,
-                read => {
-                    self.length += read as u64;
-                    return Ok(read);
-                }
-            }
-        }
-        Ok(0)
+        _ => error,
     }
 }
 
@@ -297,31 +262,27 @@ fn damaged(reason: &str) -> io::Error {
 }
 
 /// Forwards reads, and stores the last four bytes.
-struct Tail<R> {
-    input: R,
+struct Tail {
+    file: BufReader<File>,
     last: [u8; 4],
 }
 
-impl<R: BufRead> Read for Tail<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let read = self.fill_buf()?.read(buffer)?;
-        self.consume(read);
-        Ok(read)
+impl Tail {
+    /// Whether they are the length of the last member, as in a complete file. So many of its bytes were unpacked.
+    fn is_end_of(&self, length: u64) -> bool {
+        let recorded = u64::from(u32::from_le_bytes(self.last));
+        let unpacked = length & u64::from(u32::MAX);
+        unpacked > 0 && recorded.abs_diff(unpacked) <= LENGTH_TOLERANCE_BYTES && recorded >= unpacked / 2
     }
 }
 
-impl<R: BufRead> BufRead for Tail<R> {
-    fn fill_buf(&mut self) -> io::Result<&[u8]> {
-        self.input.fill_buf()
-    }
-
-    fn consume(&mut self, amount: usize) {
-        // The consumed bytes are in the buffer, so this does not read and cannot fail.
-        let buffered = if amount > 0 { self.input.fill_buf().unwrap_or_default() } else { &[] };
-        for byte in &buffered[amount.saturating_sub(4)..amount] {
+impl Read for Tail {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let read = uninterrupted(|| self.file.read(buffer))?;
+        for byte in &buffer[read.saturating_sub(4)..read] {
             self.last.rotate_left(1);
             self.last[3] = *byte;
         }
-        self.input.consume(amount);
+        Ok(read)
     }
 }
