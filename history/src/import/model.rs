@@ -63,7 +63,11 @@ pub fn guess_model(functions: &[&str]) -> Option<&'static str> {
 pub struct ModelGuess {
     /// In ascending order.
     functions: Vec<String>,
-    reads: Reads,
+    /// A `read` returned `[value, number]`, another list, an integer, and any other value but `null`.
+    has_pair_results: bool,
+    has_list_results: bool,
+    has_integer_results: bool,
+    has_other_results: bool,
     /// A `write` returned a number, which is the version.
     has_write_versions: bool,
     /// A `write` returned nothing.
@@ -80,19 +84,6 @@ pub struct ModelGuess {
     has_guarded_inserts: bool,
 }
 
-/// The results of all reads so far.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-enum Reads {
-    /// No result, or only `null`.
-    #[default]
-    None,
-    /// `[value, number]`, which are also lists.
-    Versioned,
-    Lists,
-    Numbers,
-    Others,
-}
-
 impl ModelGuess {
     /// Adds the next event.
     pub fn observe(&mut self, event: &Event) {
@@ -101,7 +92,13 @@ impl ModelGuess {
         match event.f.as_str() {
             "txn" => self.micro_operations(value),
             _ if event.kind != EventKind::Ok => {}
-            "read" => self.reads = self.reads.and(value),
+            "read" => match value {
+                Value::Null => {}
+                Value::Array(items) if items.len() == 2 && items[1].is_u64() => self.has_pair_results = true,
+                Value::Array(_) => self.has_list_results = true,
+                Value::Number(number) if !number.is_f64() => self.has_integer_results = true,
+                _ => self.has_other_results = true,
+            },
             "write" if value.is_u64() => self.has_write_versions = true,
             "write" => self.has_plain_writes = true,
             "get" => self.has_other_values |= !value.is_null() && !value.is_string(),
@@ -153,7 +150,7 @@ impl ModelGuess {
             _ if self.functions == ["read"] => false,
             "unordered-queue" => fitting.contains(&"queue"),
             "cas-register" => fitting.contains(&"register"),
-            "versioned-register" => fitting.contains(&"cas-register") && self.reads != Reads::Versioned,
+            "versioned-register" => fitting.contains(&"cas-register") && !self.has_pair_results,
             _ => false,
         };
         fitting.iter().copied().filter(|model| !self.functions.is_empty() && !is_unusual(model)).collect()
@@ -171,10 +168,11 @@ impl ModelGuess {
 
     /// Whether the model can have the observed results.
     fn agrees(&self, model: &str) -> bool {
-        let reads_versions = matches!(self.reads, Reads::None | Reads::Versioned);
+        let reads_lists = !self.has_integer_results && !self.has_other_results;
+        let reads_versions = reads_lists && !self.has_list_results;
         match model {
-            "set" | "append-list" => reads_versions || self.reads == Reads::Lists,
-            "counter" => matches!(self.reads, Reads::None | Reads::Numbers),
+            "set" | "append-list" => reads_lists,
+            "counter" => !self.has_pair_results && !self.has_list_results && !self.has_other_results,
             "versioned-register" => reads_versions && !self.has_plain_writes,
             "register" | "cas-register" => !(reads_versions && self.has_write_versions),
             "list-append" => !self.has_writes && !self.has_other_reads,
@@ -188,25 +186,6 @@ impl ModelGuess {
             "etcd" => self.has("range"),
             "causal-reverse" => self.has("insert") && !self.has_guarded_inserts,
             _ => true,
-        }
-    }
-}
-
-impl Reads {
-    fn and(self, value: &Value) -> Self {
-        let is_pair = |items: &[Value]| items.len() == 2 && items[1].is_u64();
-        let seen = match value {
-            Value::Null => return self,
-            Value::Array(items) if is_pair(items) => Self::Versioned,
-            Value::Array(_) => Self::Lists,
-            Value::Number(number) if !number.is_f64() => Self::Numbers,
-            _ => Self::Others,
-        };
-        match (self, seen) {
-            (Self::None, seen) => seen,
-            (known, seen) if known == seen => known,
-            (Self::Lists | Self::Versioned, Self::Lists | Self::Versioned) => Self::Lists,
-            _ => Self::Others,
         }
     }
 }
