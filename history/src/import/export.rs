@@ -86,11 +86,11 @@ impl<W: Write> EdnWriter<W> {
             (event.index, self.last_time) = (self.written, event.time);
             self.written += 1;
             if event.kind == EventKind::Invoke {
-                write_event(&mut self.output, &event, None)?;
+                writeln!(self.output, "{}", event_map(&event, None))?;
                 self.arguments.insert(event.process, event.value);
             } else {
                 let mark = as_jepsen(self.arguments.remove(&event.process), &mut event);
-                write_event(&mut self.output, &event, mark)?;
+                writeln!(self.output, "{}", event_map(&event, mark))?;
             }
         }
         Ok(())
@@ -119,93 +119,73 @@ fn as_jepsen(argument: Option<Value>, event: &mut Event) -> Option<&'static str>
     (imported != own).then_some(if own.is_null() { "repeated" } else { "observed" })
 }
 
-fn write_event(output: &mut impl Write, event: &Event, mark: Option<&str>) -> io::Result<()> {
+fn event_map(event: &Event, mark: Option<&str>) -> String {
     let Event { index, time: Nanos(time), process, kind, f, key, .. } = event;
-    write!(output, "{{:index {index}, :time {time}, :process {process}, :type :{}", kind.name())?;
-    write_name(output, ", :f ", f)?;
-    match key {
+    let value = match &event.value {
+        Value::Array(steps) if f == "txn" => vector(steps.iter().map(micro_operation)),
+        value => edn(value),
+    };
+    let value = match key {
         Some(key) if key.parse().is_ok_and(|number: i64| number.to_string() == *key) => {
-            write!(output, ", :value [{key}")?
+            format!("[{key} {value}]")
         }
-        Some(key) => write_string(output, ", :value [", key)?,
-        None => write!(output, ", :value")?,
-    }
-    write_value(output, " ", &event.value, if f == "txn" { Role::Transaction } else { Role::Other })?;
-    output.write_all(if key.is_some() { b"]" } else { b"" })?;
-    if let Some(error) = &event.error {
-        write_string(output, ", :error ", error)?;
-    }
-    if let Some(node) = &event.node {
-        write_string(output, ", :node ", &node.0)?;
-    }
-    if let Some(intended) = event.intended {
-        write!(output, ", :intended {}", intended.0)?;
-    }
-    for name in event.is_final.then_some("final?").into_iter().chain(mark) {
-        write!(output, ", :{name} true")?;
-    }
-    if *index == 0 {
-        write!(output, ", :independent {}", key.is_some())?;
-    }
-    output.write_all(b"}\n")
+        Some(key) => format!("[{} {value}]", string(key)),
+        None => value,
+    };
+    let (kind, f) = (kind.name(), function(f));
+    let mut map =
+        format!("{{:index {index}, :time {time}, :process {process}, :type :{kind}, :f {f}, :value {value}");
+    map.extend(event.error.as_ref().map(|error| format!(", :error {}", string(error))));
+    map.extend(event.node.as_ref().map(|node| format!(", :node {}", string(&node.0))));
+    map.extend(event.intended.map(|intended| format!(", :intended {}", intended.0)));
+    map.extend(event.is_final.then_some(", :final? true"));
+    map.extend(mark.map(|mark| format!(", :{mark} true")));
+    map.extend((*index == 0).then(|| format!(", :independent {}", key.is_some())));
+    map + "}"
 }
 
-/// Writes a function as a keyword if possible, otherwise as a string.
-fn write_name(output: &mut impl Write, before: &str, name: &str) -> io::Result<()> {
+/// A function as a keyword if possible, otherwise as a string.
+fn function(name: &str) -> String {
     let is_keyword = name.starts_with(|first: char| first.is_ascii_alphabetic())
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"*+!-_?.<>=".contains(&byte));
-    if is_keyword { write!(output, "{before}:{name}") } else { write_string(output, before, name) }
+    if is_keyword { format!(":{name}") } else { string(name) }
 }
 
-/// What a list stands for. A micro-operation `["append", 1, 2]` of a transaction is written as `[:append 1 2]`.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Role {
-    Transaction,
-    Step,
-    Other,
+/// `["append", 1, 2]` becomes `[:append 1 2]`.
+fn micro_operation(step: &Value) -> String {
+    match step.as_array().map(Vec::as_slice) {
+        Some([Value::String(f), rest @ ..]) => vector([function(f)].into_iter().chain(rest.iter().map(edn))),
+        _ => edn(step),
+    }
 }
 
-fn write_value(output: &mut impl Write, before: &str, value: &Value, role: Role) -> io::Result<()> {
-    output.write_all(before.as_bytes())?;
+fn edn(value: &Value) -> String {
     match value {
-        Value::Null => output.write_all(b"nil"),
-        Value::String(text) => write_string(output, "", text),
-        Value::Array(items) => {
-            output.write_all(b"[")?;
-            let inner = if role == Role::Transaction { Role::Step } else { Role::Other };
-            for (at, item) in items.iter().enumerate() {
-                match item {
-                    Value::String(name) if role == Role::Step && at == 0 => write_name(output, "", name)?,
-                    _ => write_value(output, if at > 0 { " " } else { "" }, item, inner)?,
-                }
-            }
-            output.write_all(b"]")
-        }
+        Value::Null => "nil".to_owned(),
+        Value::String(text) => string(text),
+        Value::Array(items) => vector(items.iter().map(edn)),
         Value::Object(entries) => {
-            output.write_all(b"{")?;
-            for (at, (key, value)) in entries.iter().enumerate() {
-                write_string(output, if at > 0 { ", " } else { "" }, key)?;
-                write_value(output, " ", value, Role::Other)?;
-            }
-            output.write_all(b"}")
+            let entries = entries.iter().map(|(key, value)| format!("{} {}", string(key), edn(value)));
+            format!("{{{}}}", Vec::from_iter(entries).join(", "))
         }
-        other => write!(output, "{other}"),
+        other => other.to_string(),
     }
 }
 
-fn write_string(output: &mut impl Write, before: &str, text: &str) -> io::Result<()> {
-    output.write_all(before.as_bytes())?;
-    output.write_all(b"\"")?;
-    let mut start = 0;
-    for (at, special) in text.char_indices().filter(|(_, c)| matches!(c, '"' | '\\') || c.is_control()) {
-        match special {
-            '"' | '\\' => write!(output, "{}\\{special}", &text[start..at])?,
-            control => write!(output, "{}\\u{:04x}", &text[start..at], u32::from(control))?,
+fn vector(items: impl Iterator<Item = String>) -> String {
+    format!("[{}]", Vec::from_iter(items).join(" "))
+}
+
+fn string(text: &str) -> String {
+    let mut quoted = String::from('"');
+    for character in text.chars() {
+        match character {
+            '"' | '\\' => quoted.extend(['\\', character]),
+            control if control.is_control() => quoted += &format!("\\u{:04x}", u32::from(control)),
+            other => quoted.push(other),
         }
-        start = at + special.len_utf8();
     }
-    output.write_all(&text.as_bytes()[start..])?;
-    output.write_all(b"\"")
+    quoted + "\""
 }
 
 #[cfg(test)]
