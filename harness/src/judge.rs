@@ -29,13 +29,14 @@ use workloads::outcome::unreadable_reads;
 use workloads::{Run, Workload};
 
 use self::criterion::{Criterion, workload};
+use self::input::truncation_remark;
 use crate::plan::{Limits, own_workload};
 use crate::run::logs;
 use crate::store::{Record, read_json};
 
 pub(crate) use alternatives::AlternativeVerdict;
 pub(crate) use criterion::{Model, model_to_follow, models_of};
-pub(crate) use input::{skipped_remark, truncation_remark};
+pub(crate) use input::skipped_remark;
 pub(crate) use reading::Reading;
 
 pub(crate) struct CheckReport {

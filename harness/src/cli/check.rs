@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
-use checker::{Budget, Claim, RunOutcome, Standing, Verdict};
+use checker::{Budget, Claim, Standing, Verdict};
 use history::import::Format;
 use history::{Header, RunPaths};
 use serde_json::json;
 use tokio::sync::watch;
 
 use crate::exit::usage;
-use crate::judge::follow::{Follow, Followed};
+use crate::judge::follow::Follow;
 use crate::judge::{CheckReport, Reading, check_progress};
 use crate::plan::arguments::duration;
 use crate::run::progress::Progress;
@@ -215,7 +215,7 @@ fn follow(file: &Path, args: &Args) -> anyhow::Result<u8> {
     let mut update = |operations, standing| display.now("Following", &words(operations, standing));
     let followed = follow.run(is_over(path.clone(), interrupted.clone(), args.until_idle), &mut update);
     display.clear();
-    let checked = followed.and_then(|followed| conclude(followed, &path, &full_check));
+    let checked = followed.and_then(|followed| follow.conclude(followed));
     let checked = checked.map_err(|error| match Format::detect(&path) {
         Ok(format) if format != Format::Jsonl => usage(format!(
             "{error:#}\nthis looks like {format}, and such a history is checked without --follow"
@@ -260,34 +260,6 @@ fn words(operations: u64, standing: Option<Standing>) -> String {
     };
     let lost = lost.map_or_else(String::new, |(keys, _)| format!("  {keys} keys left out"));
     format!("{operations} operations  checked up to {until}  {} KiB held{lost}", held_bytes >> 10)
-}
-
-/// The verdict of the incremental check, or of a final check of the whole file if the former left something out or the latter has
-/// a better explanation.
-fn conclude(
-    mut followed: Followed,
-    path: &Path,
-    full_check: &dyn Fn() -> anyhow::Result<CheckReport>,
-) -> anyhow::Result<CheckReport> {
-    if let Some(checked) = followed.violation.take() {
-        return Ok(checked);
-    }
-    let Some(verdict) = followed.verdict() else {
-        let mut checked = full_check()?;
-        checked.remarks.extend(
-            followed.left_out().map(|why| format!("{why}, so the whole file was checked at the end")),
-        );
-        return Ok(checked);
-    };
-    // The check of the whole file has better explanations, and detects lines that are out of order.
-    let check_again = verdict.outcome == RunOutcome::Violation;
-    if let Some(checked) = check_again.then(full_check).and_then(Result::ok)
-        && (checked.verdict.outcome == RunOutcome::Violation || !followed.is_run())
-    {
-        return Ok(checked);
-    }
-    let remarks = judge::truncation_remark(path, followed.truncation.as_ref());
-    Ok(CheckReport { run: None, verdict, depends: None, remarks, how_checked: None })
 }
 
 /// The number of threads changes nothing but measurements: random histories of every kind, whole and damaged.

@@ -10,11 +10,11 @@ use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use checker::{Budget, Check, CheckResult, RunOutcome, Spec, Standing, Stream, Verdict, decide_counted};
+use checker::{Budget, Check, CheckResult, RunOutcome, Spec, Standing, Stream, decide_counted};
 use history::text::count;
 use history::{Event, Header, HistoryReader, Order, ReadError, Timeline, Truncation};
 
-use super::CheckReport;
+use super::{CheckReport, truncation_remark};
 
 /// The pause at the end of the file before it is read again.
 const POLL: Duration = Duration::from_millis(20);
@@ -43,36 +43,18 @@ pub(crate) struct Followed {
     header: Option<Header>,
     stream: Option<Stream>,
     /// What a check of the whole file has found.
-    pub(crate) violation: Option<CheckReport>,
-    pub(crate) truncation: Option<Truncation>,
+    violation: Option<CheckReport>,
+    truncation: Option<Truncation>,
 }
 
 impl Followed {
-    /// Whether a run recorded the history, so that every event has an exact time.
-    pub(crate) fn is_run(&self) -> bool {
-        self.header.as_ref().is_some_and(|header| !header.run_id.is_empty())
+    fn is_run(&self) -> bool {
+        self.header.as_ref().is_some_and(Header::is_run)
     }
 
     pub(crate) fn is_violation(&self) -> bool {
         self.violation.is_some()
             || self.stream.as_ref().is_some_and(|stream| stream.standing().broken.is_some())
-    }
-
-    /// Why the whole file has to be checked; `None` if the incremental check is complete.
-    pub(crate) fn left_out(&self) -> Option<String> {
-        let Some(stream) = &self.stream else {
-            return Some("this model has no incremental check".to_owned());
-        };
-        let (keys, why) = stream.standing().lost?;
-        Some(format!("{} could not be checked incrementally ({why})", count(keys, "key")))
-    }
-
-    /// The verdict of the incremental check, unless it left something out.
-    pub(crate) fn verdict(&self) -> Option<Verdict> {
-        let stream = self.stream.as_ref()?;
-        let verdict = decide_counted(self.header.as_ref(), stream.counts(), vec![stream.finding()]);
-        let is_whole = stream.standing().lost.is_none() || verdict.outcome == RunOutcome::Violation;
-        is_whole.then_some(verdict)
     }
 }
 
@@ -136,6 +118,37 @@ impl Follow<'_> {
             stream.end().with_context(|| self.path.display().to_string())?;
         }
         Ok(followed)
+    }
+
+    /// The verdict of the incremental check, or of a final check of the whole file if the former left something out or the latter
+    /// has a better explanation.
+    pub(crate) fn conclude(&self, followed: Followed) -> anyhow::Result<CheckReport> {
+        if let Some(checked) = followed.violation {
+            return Ok(checked);
+        }
+        let Some(stream) = &followed.stream else {
+            return self.check_at_the_end("this model has no incremental check");
+        };
+        let verdict = decide_counted(followed.header.as_ref(), stream.counts(), vec![stream.finding()]);
+        if verdict.outcome == RunOutcome::Violation {
+            // The check of the whole file has better explanations, and detects lines that are out of order.
+            if let Ok(checked) = (self.full_check)()
+                && (checked.verdict.outcome == RunOutcome::Violation || !followed.is_run())
+            {
+                return Ok(checked);
+            }
+        } else if let Some((keys, why)) = stream.standing().lost {
+            let keys = count(keys, "key");
+            return self.check_at_the_end(&format!("{keys} could not be checked incrementally ({why})"));
+        }
+        let remarks = truncation_remark(self.path, followed.truncation.as_ref());
+        Ok(CheckReport { run: None, verdict, depends: None, remarks, how_checked: None })
+    }
+
+    fn check_at_the_end(&self, why: &str) -> anyhow::Result<CheckReport> {
+        let mut checked = (self.full_check)()?;
+        checked.remarks.push(format!("{why}, so the whole file was checked at the end"));
+        Ok(checked)
     }
 }
 

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
 use checker::Claim;
-use history::import::{EventReader, Format, ReadOptions, adopt_completions, unify_numbers};
+use history::import::{EventReader, Format, ReadOptions, adopt_completions, locate, unify_numbers};
 use history::text::count;
 use history::timeline::{Found, Unit};
 use history::{Header, History, Merger, Nanos, Order, Truncation};
@@ -54,8 +54,7 @@ impl Input {
 
     /// Whether `shakedown run` recorded one of the histories.
     fn is_of_run(&self) -> bool {
-        let header = |reader: &EventReader| reader.header().is_some_and(|header| !header.run_id.is_empty());
-        self.readers.iter().any(header)
+        self.readers.iter().filter_map(EventReader::header).any(Header::is_run)
     }
 
     fn merge(paths: &[PathBuf], reading: &Reading) -> anyhow::Result<Self> {
@@ -100,13 +99,8 @@ impl Input {
         let (path, _) = reader.place();
         let options = ReadOptions { format: Some(reader.format()), independent: reading.independent };
         let again = EventReader::open_as(path, options, None, reader.choices()).ok();
-        let mut again = again.filter(|_| path.is_file())?;
-        while let Some(event) = again.next_event().ok()? {
-            if event.index == index {
-                return Some(again.place().1);
-            }
-        }
-        None
+        let found = locate(again.filter(|_| path.is_file())?, &[index]).ok()?;
+        Some(found.first()?.invocation)
     }
 
     /// Whether times order the events, and some are equal.
@@ -228,7 +222,7 @@ pub(super) fn header_claim(history: &History, path: &Path) -> anyhow::Result<Opt
     Ok(Some(claim).filter(|claim| *claim != Claim::Linearizable))
 }
 
-pub(crate) fn truncation_remark(path: &Path, truncation: Option<&Truncation>) -> Vec<String> {
+pub(super) fn truncation_remark(path: &Path, truncation: Option<&Truncation>) -> Vec<String> {
     let remark = |Truncation { line, reason }: &Truncation| {
         format!("{}:{line}: {reason}; checked on the whole lines before it", path.display())
     };
