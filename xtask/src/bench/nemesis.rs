@@ -1,6 +1,6 @@
 //! `cargo xtask bench nemesis`: what the nemesis costs the nodes while nothing is wrong, beside the same without it.
 //!
-//! The examples of the crate `nemesis` measure one mechanism each, and print figures. How much later a cluster starts is measured
+//! The example `cost` of the crate `nemesis` measures the mechanisms, and prints figures. How much later a cluster starts is measured
 //! here: the same five nodes of the Raft server, started by hand and by runs, in turns.
 
 use std::path::Path;
@@ -14,13 +14,9 @@ use super::node::{Cluster, Program, SHAKEDOWN, build_generator};
 use super::report::Report;
 use super::{output, work_folder};
 
-/// The examples, and the titles of their tables.
-const EXAMPLES: [(&str, &str); 4] = [
-    ("switch_cost", "Connections"),
-    ("link_cost", "Connections"),
-    ("disk_cost", "Disks"),
-    ("clock_cost", "Reading a clock"),
-];
+/// The mechanisms, and the titles of their tables.
+const MECHANISMS: [(&str, &str); 4] =
+    [("switch", "Connections"), ("link", "Connections"), ("disk", "Disks"), ("clock", "Reading a clock")];
 /// What a run has of the nemesis, as its arguments.
 const STARTS: [(&str, &str); 3] = [
     ("a run with the switch", "--nemesis kill --net switch"),
@@ -41,9 +37,9 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
          takes 150 to 300 ms of it, at random."
     );
     let mut report = Report::new("nemesis", "What the nemesis costs", &method);
-    for (example, table) in EXAMPLES {
-        let programs = crate::programs("nemesis", &format!("build --package nemesis --example {example}"))?;
-        report.add_lines(table, &output(&mut Command::new(&programs[0]), |_| {})?)?;
+    let programs = crate::programs("nemesis", "build --package nemesis --example cost")?;
+    for (mechanism, table) in MECHANISMS {
+        report.add_lines(table, &output(Command::new(&programs[0]).arg(mechanism), |_| {})?)?;
     }
     build_generator()?;
     let program = Program { system: &SHAKEDOWN, path };

@@ -1,10 +1,8 @@
-//! The cost of a simulated disk for a process: `cargo run --release -p nemesis --example disk_cost`.
+//! The cost of a simulated disk for a process.
 //!
 //! The same process appends alternately to a file in memory (tmpfs), in the temporary directory, and on a simulated
 //! disk whose files are in memory. An fsync on a simulated disk has a configured duration (0.5 to 5 ms, 1.95 ms on
-//! average), so its cost is the difference. Prints figures for `cargo xtask bench nemesis`: row, column, value, unit.
-
-mod host;
+//! average), so its cost is the difference.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
@@ -21,13 +19,12 @@ const APPENDS: u32 = 5000;
 const SYNCED_APPENDS: u32 = 200;
 const BYTES: usize = 1024;
 
-#[tokio::main(flavor = "multi_thread", worker_threads = 2)]
-async fn compare() -> host::Result {
+pub(crate) async fn compare() -> crate::Result {
     let (memory, temporary) = (tempfile::tempdir_in("/dev/shm")?, tempfile::tempdir()?);
     let (ours, backing) = (memory.path().join("data"), memory.path().join("disk"));
     [&ours, &backing].into_iter().try_for_each(fs::create_dir)?;
-    let (processes, node) = (host::start()?, NodeId::numbered(1));
-    processes.add(node.clone(), host::command(&processes, "wait", "").await?);
+    let (processes, node) = (crate::start()?, NodeId::numbered(1));
+    processes.add(node.clone(), crate::command(&processes, "wait", "").await?);
     processes.set_disk(&node, Disk::new(ours.clone(), backing, Promises::Ordered));
     let begin = Instant::now();
     processes.launch(&node).await?;
@@ -35,15 +32,15 @@ async fn compare() -> host::Result {
     let places =
         [("in memory", memory.path()), ("temporary folder", temporary.path()), ("a simulated disk", &ours)];
     for (name, place) in places.repeat(ROUNDS) {
-        let command = host::command(&processes, "measure", &place.to_string_lossy()).await?;
-        let printed = host::output(&processes, &NodeId("measure".to_owned()), command).await?;
+        let command = crate::command(&processes, "append", &place.to_string_lossy()).await?;
+        let printed = crate::output(&processes, &NodeId("measure".to_owned()), command).await?;
         printed.lines().for_each(|figure| println!("{name}\t{figure}"));
     }
     Ok(processes.shutdown().await?)
 }
 
 /// Prints the medians of an append, and of an append with an fsync.
-fn measure(place: &Path) -> std::io::Result<()> {
+pub(crate) fn measure(place: &Path) -> std::io::Result<()> {
     let mut file = OpenOptions::new().create(true).append(true).open(place.join("file"))?;
     let bytes = [7; BYTES];
     for (name, count, sync) in [("1 KiB appended", APPENDS, false), ("and synced", SYNCED_APPENDS, true)] {
@@ -60,15 +57,4 @@ fn measure(place: &Path) -> std::io::Result<()> {
         println!("{name}\t{}\ts", took[took.len() / 2].as_secs_f64());
     }
     fs::remove_file(place.join("file"))
-}
-
-fn main() -> host::Result {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        ["guardian"] => nemesis::guardian::serve(),
-        ["wait", _] => std::thread::sleep(host::LIMIT),
-        ["measure", place] => measure(Path::new(place))?,
-        _ => compare()?,
-    }
-    Ok(())
 }

@@ -1,10 +1,7 @@
-//! The cost of reading the time with a substituted vDSO: `cargo run --release -p nemesis --example clock_cost`.
+//! The cost of reading the time with a substituted vDSO.
 //!
 //! The same loop runs alternately in processes with the machine's clocks and with simulated clocks, because the load of
-//! the machine varies. The cost of a call is the best of many batches of calls. Prints figures for `cargo xtask bench nemesis`:
-//! row, column, value, unit.
-
-mod host;
+//! the machine varies. The cost of a call is the best of many batches of calls.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -17,18 +14,8 @@ const ROUNDS: usize = 15;
 const BATCHES: usize = 200;
 const CALLS: u32 = 10_000;
 
-#[tokio::main(flavor = "current_thread")]
-async fn main() -> host::Result {
-    match std::env::args().nth(1).as_deref() {
-        Some("guardian") => nemesis::guardian::serve(),
-        Some("measure") => measure(),
-        _ => compare().await?,
-    }
-    Ok(())
-}
-
 /// Prints the cost of a call in seconds: wall clock, monotonic clock.
-fn measure() {
+pub(crate) fn measure() {
     let wall = best(|| _ = std::hint::black_box(SystemTime::now()));
     let monotonic = best(|| _ = std::hint::black_box(Instant::now()));
     println!("{wall} {monotonic}");
@@ -43,8 +30,8 @@ fn best(call: impl Fn()) -> f64 {
     (0..BATCHES).map(batch).fold(f64::INFINITY, f64::min)
 }
 
-async fn compare() -> host::Result {
-    let (directory, processes) = (tempfile::tempdir()?, host::start()?);
+pub(crate) async fn compare() -> crate::Result {
+    let (directory, processes) = (tempfile::tempdir()?, crate::start()?);
     let strobe = Movement::Strobe(60_000_000_000, Duration::from_millis(300));
     let mut rows = vec![("the machine's clocks", None, [f64::INFINITY; 2])];
     for (name, movement) in [
@@ -60,9 +47,9 @@ async fn compare() -> host::Result {
     }
     for _ in 0..ROUNDS {
         for (_, clock, best) in &mut rows {
-            let mut command = host::command(&processes, "measure", "").await?;
+            let mut command = crate::command(&processes, "read-clocks", "").await?;
             command.clock = clock.as_ref().map(|(file, _)| file.clone());
-            let printed = host::output(&processes, &NodeId("cost".into()), command).await?;
+            let printed = crate::output(&processes, &NodeId("cost".into()), command).await?;
             let (wall, monotonic) = printed.trim().split_once(' ').ok_or("two figures are expected")?;
             *best = [best[0].min(wall.parse()?), best[1].min(monotonic.parse()?)];
         }
