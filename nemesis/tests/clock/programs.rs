@@ -11,8 +11,6 @@ use crate::common::cluster::TestHost;
 use crate::common::{eventually, n};
 use crate::{DAY, SECOND, Watched};
 
-const PROGRAM: &str = "program";
-
 /// Prints its time of day by three functions, also in a child process.
 const C: &str = r#"
 #include <stdio.h>
@@ -94,19 +92,7 @@ pub(crate) fn find(program: &str) -> Option<PathBuf> {
     std::env::split_paths(&path).map(|directory| directory.join(program)).find(|program| program.is_file())
 }
 
-/// Runs a compiler in the directory of a host.
-fn compile(host: &TestHost, command: &mut Command) {
-    let output = command.current_dir(&host.directory).output().unwrap();
-    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
-}
-
 impl Watched {
-    /// Starts the file [`PROGRAM`] in the directory of a host.
-    async fn program(host: TestHost) -> Self {
-        let command = host.command(&n(1), host.path(PROGRAM).to_str().unwrap(), &["clock"]).await;
-        Self::start(command.unwrap(), host).await
-    }
-
     /// Waits until both processes print a time with this offset from the true one, read after this call.
     async fn tells(&self, off: i64) {
         let (begin, skipped) = (now(), self.log().len());
@@ -126,60 +112,58 @@ impl Watched {
             .await;
         }
     }
-
-    /// A day forwards, a week backwards, and correct again.
-    async fn is_moved(&self) {
-        self.tells(0).await;
-        for off in [DAY, -7 * DAY] {
-            self.clock.make_right(Area::Wall);
-            self.clock.change(Area::Wall, Movement::Jump(off));
-            self.tells(off).await;
-        }
-        self.clock.make_right(Area::Wall);
-        self.tells(0).await;
-        assert!(self.clock.is_seen(Area::Wall));
-    }
 }
 
 fn now() -> i64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_nanos() as i64
 }
 
+/// A host with a source file that a line of the shell has compiled.
+fn compiled(file: &str, source: &str, line: &str) -> TestHost {
+    let host = TestHost::new();
+    fs::write(host.path(file), source).unwrap();
+    let output = Command::new("sh").args(["-c", line]).current_dir(&host.directory).output().unwrap();
+    assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+    host
+}
+
+/// Starts the file `program` of a host. Its clock must go a day forwards, a week backwards, and be correct again.
+async fn assert_is_moved(host: TestHost) {
+    let command = host.command(&n(1), host.path("program").to_str().unwrap(), &["clock"]).await;
+    let watched = Watched::start(command.unwrap(), host).await;
+    watched.tells(0).await;
+    for off in [DAY, -7 * DAY] {
+        watched.clock.change(Area::Wall, Movement::Jump(off));
+        watched.tells(off).await;
+        watched.clock.make_right(Area::Wall);
+    }
+    watched.tells(0).await;
+    assert!(watched.clock.is_seen(Area::Wall));
+}
+
 #[tokio::test]
 async fn processes_of_c_have_the_clock_of_their_node() {
-    if !has("gcc", "gcc") {
-        return;
-    }
-    for options in [&["-O1"][..], &["-O1", "-static"]] {
-        let host = TestHost::new();
-        fs::write(host.path("clock.c"), C).unwrap();
-        compile(&host, Command::new("gcc").args(options).args(["-o", PROGRAM, "clock.c"]));
-        Watched::program(host).await.is_moved().await;
+    if has("gcc", "gcc") {
+        assert_is_moved(compiled("clock.c", C, "gcc -O1 -o program clock.c")).await;
+        assert_is_moved(compiled("clock.c", C, "gcc -O1 -static -o program clock.c")).await;
     }
 }
 
 #[tokio::test]
 async fn static_go_program_has_the_clock_of_its_node() {
-    if !has("go", "golang-go") {
-        return;
+    if has("go", "golang-go") {
+        let build = "CGO_ENABLED=0 GO111MODULE=off go build -o program clock.go";
+        assert_is_moved(compiled("clock.go", GO, build)).await;
     }
-    let host = TestHost::new();
-    fs::write(host.path("clock.go"), GO).unwrap();
-    let environment = [("CGO_ENABLED", "0"), ("GO111MODULE", "off")];
-    compile(&host, Command::new("go").args(["build", "-o", PROGRAM, "clock.go"]).envs(environment));
-    Watched::program(host).await.is_moved().await;
 }
 
 #[tokio::test]
 async fn java_behind_a_launch_script_has_the_clock_of_its_node() {
-    if !has("javac", "default-jdk-headless") {
-        return;
+    if has("javac", "default-jdk-headless") {
+        let host = TestHost::new();
+        fs::write(host.path("Clock.java"), JAVA).unwrap();
+        let launch = "cd $(dirname $0)\nOPTIONS=$(echo -Xint | cat)\nexec java $OPTIONS";
+        host.script("program", &format!("{launch} {}", host.path("Clock.java").display()));
+        assert_is_moved(host).await;
     }
-    let host = TestHost::new();
-    let source = host.path("Clock.java");
-    fs::write(&source, JAVA).unwrap();
-    let script =
-        format!("cd $(dirname $0)\nOPTIONS=$(echo -Xint | cat)\nexec java $OPTIONS {}", source.display());
-    host.script(PROGRAM, &script);
-    Watched::program(host).await.is_moved().await;
 }

@@ -5,7 +5,6 @@
 
 #![allow(unsafe_code, reason = "clocks of the C library, and system calls past it")]
 
-use std::fmt::Write;
 use std::time::Duration;
 
 use nemesis::{Area, Skew};
@@ -78,38 +77,25 @@ fn library(way: Way) -> i64 {
 
 /// The process: prints a line for each round of readings.
 pub(crate) fn read_for_ever() {
-    for round in 0.. {
-        let mut line = format!("\nround {round}");
-        for way in WAYS {
-            let (before, shown, after) = (kernel(way.clock), library(way), kernel(way.clock));
-            write!(line, " {before},{shown},{after}").unwrap();
-        }
-        println!("{line} end");
+    for number in 0.. {
+        let readings = WAYS.map(|way| [kernel(way.clock), library(way), kernel(way.clock)]);
+        println!("\n{}", serde_json::json!(Round { number, readings }));
         std::thread::sleep(Duration::from_millis(1));
     }
 }
 
 /// The readings of one round.
+#[derive(serde::Serialize, serde::Deserialize)]
 pub(crate) struct Round {
     pub(crate) number: u64,
-    pub(crate) readings: Vec<[i64; 3]>,
+    /// For each way the true time before it, its result, and the true time after it.
+    pub(crate) readings: [[i64; 3]; WAYS.len()],
 }
 
 impl Round {
     /// The last complete round of a log.
     pub(crate) fn last(log: &str) -> Option<Self> {
-        log.lines().rev().find_map(Self::parse)
-    }
-
-    fn parse(line: &str) -> Option<Self> {
-        let mut words = line.strip_prefix("round ")?.strip_suffix(" end")?.split(' ');
-        let number = words.next()?.parse().ok()?;
-        let reading = |word: &str| {
-            let times: Vec<i64> = word.split(',').filter_map(|time| time.parse().ok()).collect();
-            times.try_into().ok()
-        };
-        let readings: Option<Vec<[i64; 3]>> = words.map(reading).collect();
-        Some(Self { number, readings: readings? })
+        log.lines().rev().find_map(|line| serde_json::from_str(line).ok())
     }
 
     /// The first reading that a process with these clocks cannot have, if there is one.
