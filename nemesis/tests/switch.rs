@@ -41,18 +41,11 @@ fn block(number: u32) -> Vec<u8> {
         .collect()
 }
 
-fn talk(peer: SocketAddr) {
-    loop {
-        if let Ok(mut stream) = TcpStream::connect(peer) {
-            for number in 0.. {
-                if stream.write_all(&block(number)).is_err() {
-                    break;
-                }
-                std::thread::sleep(Duration::from_millis(1));
-            }
-        }
-        std::thread::sleep(Duration::from_millis(5));
-    }
+fn talk(mut stream: TcpStream) -> std::io::Result<()> {
+    (0..).try_for_each(|number| {
+        std::thread::sleep(Duration::from_millis(1));
+        stream.write_all(&block(number))
+    })
 }
 
 fn hear(mut stream: TcpStream) {

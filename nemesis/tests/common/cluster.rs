@@ -2,11 +2,13 @@
 
 #![allow(unsafe_code, reason = "a guardian begins before the test harness starts threads")]
 
+use std::io;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
+use std::time::Duration;
 
 use history::{Clock, NodeId, RunEvent};
 use nemesis::guardian::{GuardianError, SpawnCommand, serve};
@@ -20,6 +22,7 @@ pub(crate) const ROLE: &str = "SHAKEDOWN_TEST_ROLE";
 const GUARDIAN: &str = "guardian";
 /// The variable that identifies the processes of one test.
 pub(crate) const MARK: &str = "SHAKEDOWN_TEST_MARK";
+const RECONNECT_INTERVAL: Duration = Duration::from_millis(5);
 
 pub(crate) fn own_program() -> String {
     std::env::current_exe().unwrap().display().to_string()
@@ -77,11 +80,16 @@ pub(crate) fn has_role(role: &str) -> bool {
     std::env::var(ROLE).is_ok_and(|given| given == role)
 }
 
-/// The process of a node from [`TestHost::add_peer`]: each peer and each accepted connection has a thread.
-pub(crate) fn serve_peers(talk: fn(SocketAddr), hear: fn(TcpStream)) {
+/// The process of a node from [`TestHost::add_peer`]: each peer and each accepted connection has a thread. It connects to a peer
+/// again after an error.
+pub(crate) fn serve_peers(talk: fn(TcpStream) -> io::Result<()>, hear: fn(TcpStream)) {
     for peer in std::env::var("PEERS").unwrap().split_terminator(',') {
-        let peer = peer.parse().unwrap();
-        std::thread::spawn(move || talk(peer));
+        let peer: SocketAddr = peer.parse().unwrap();
+        std::thread::spawn(move || {
+            while TcpStream::connect(peer).and_then(talk).is_err() {
+                std::thread::sleep(RECONNECT_INTERVAL);
+            }
+        });
     }
     for stream in TcpListener::bind(std::env::var("LISTEN").unwrap()).unwrap().incoming().flatten() {
         std::thread::spawn(move || hear(stream));

@@ -29,7 +29,7 @@ async fn clock_is_changed_again_only_after_a_verified_heal() {
     const PERIOD: Duration = Duration::from_millis(25);
     let mut scene = Scene::new().await;
     let faults: Vec<_> = (0..40).map(|i| fault(PERIOD * i, PERIOD, Kind::Clock, "leader")).collect();
-    let (_, events) = scene.run_whole(&faults).await;
+    let events = scene.run_whole(&faults).await;
     assert!(first_failure(&events).is_none() && details(&events, Healed).len() > 2, "{events:#?}");
 }
 
@@ -50,7 +50,7 @@ async fn with_idle_leader() -> Scene {
 #[tokio::test]
 async fn idle_node_gets_reads_until_its_clock_is_right() {
     let mut scene = with_idle_leader().await;
-    let (_, events) = scene.run_whole(&[at_once(Kind::Clock, "leader")]).await;
+    let events = scene.run_whole(&[at_once(Kind::Clock, "leader")]).await;
     assert_eq!(phases(&events, 0), WHOLE_LIFE, "{events:#?}");
 }
 
@@ -58,7 +58,7 @@ async fn idle_node_gets_reads_until_its_clock_is_right() {
 async fn clock_fault_fails_when_the_node_never_reads_the_time() {
     let mut scene = with_idle_leader().await;
     scene.system().loses_reads = true;
-    let (_, events) = scene.run_whole(&[at_once(Kind::Clock, "leader")]).await;
+    let events = scene.run_whole(&[at_once(Kind::Clock, "leader")]).await;
     let failed = &details(&events, Failed)[0];
     assert!(failed.starts_with("n1 has not read the time since its wall clock was changed"), "{failed}");
     assert_eq!(phases(&events, 0).last(), Some(&Healed), "{events:#?}");
@@ -72,7 +72,7 @@ async fn node_without_a_simulated_clock_is_left_alone() {
         scene.host.add_beating(&n(i), scene.upstreams[&n(i)], &[]).await;
     }
     // The old clocks do not affect processes that are started without them.
-    let (_, events) = scene.run_whole(&[at_once(Kind::Clock, "leader")]).await;
+    let events = scene.run_whole(&[at_once(Kind::Clock, "leader")]).await;
     let skipped = &details(&events, Skipped)[0];
     assert!(skipped.ends_with("the nodes have no simulated clocks"), "{skipped}");
 }

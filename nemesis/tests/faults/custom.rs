@@ -18,9 +18,7 @@ async fn run(scene: &mut Scene, steps: [&str; 3], timeout: Duration) -> Vec<RunE
     };
     let ([start, heal, check], directory) = (steps.map(shell), scene.directory.clone());
     scene.system().custom = Some(CustomFault { start, heal, check, directory, timeout });
-    let (summary, events) = scene.run_whole(&[at_once("custom:restart", "leader")]).await;
-    assert_eq!(summary.unhealed, [""; 0]);
-    events
+    scene.run_whole(&[at_once("custom:restart", "leader")]).await
 }
 
 #[tokio::test]

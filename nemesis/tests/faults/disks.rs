@@ -10,7 +10,7 @@ use history::ScheduledFault;
 use nemesis::Kind;
 use nemesis::runner::Rules;
 
-use crate::common::{n, within};
+use crate::common::n;
 use crate::scene::*;
 
 /// The exit code of a server after a disk error.
@@ -100,7 +100,7 @@ async fn page_is_corrupted_only_when_all_nodes_have_caught_up() {
     for (lagging_answers, skipped) in [(1, 0), (usize::MAX, 1)] {
         let Some(mut scene) = Scene::with_disks().await else { return };
         scene.system().lagging_answers = lagging_answers;
-        let (_, events) = scene.run_whole(&[fault(SOME_RECORDS, A_WHILE, Kind::BitFlip, "read one")]).await;
+        let events = scene.run_whole(&[fault(SOME_RECORDS, A_WHILE, Kind::BitFlip, "read one")]).await;
         assert_eq!(details(&events, Skipped).len(), skipped, "{events:#?}");
     }
 }
@@ -207,7 +207,7 @@ async fn slow_disk_heals_while_its_node_is_paused() {
     ]);
     scene.reports(0, Healed, "paused by another fault").await;
     scene.phase(1, Healed).await;
-    assert_eq!(within(handle).await.unwrap().unhealed, [""; 0]);
+    scene.finish(handle).await;
     scene.flows().await;
 }
 

@@ -48,7 +48,7 @@ async fn earlier_lines_and_lines_of_other_nodes_do_not_match() {
     early.abort();
     assert!(early.await.unwrap_err().is_cancelled());
     let other = chatter(&scene, 3, "ready early");
-    let (_, events) = scene.run_whole(&[at_once("kill:^ready", "leader")]).await;
+    let events = scene.run_whole(&[at_once("kill:^ready", "leader")]).await;
     other.abort();
     assert_eq!(phases(&events, 0), [Skipped]);
     assert_eq!(first_failure(&events), None);

@@ -58,7 +58,7 @@ async fn links_open_when_the_last_overlapping_partition_heals() {
     let healed = scene.phase(1, FaultPhase::Healed).await;
     assert_eq!(healed, "0 probes passed; 4 links are still held by other faults");
     assert!(scene.links.rule(&forth()).held);
-    assert!(within(handle).await.unwrap().unhealed.is_empty());
+    scene.finish(handle).await;
     assert_eq!(scene.links.rule(&forth()), Rule::default());
 }
 
@@ -71,7 +71,7 @@ async fn connection_that_avoids_the_links_is_found() {
         scene.processes.launch(&n(i)).await.unwrap();
     }
     eventually("the bypass is found", || !scene.links.audit().unwrap().is_empty()).await;
-    let (_, events) = scene.run_whole(&[]).await;
+    let events = scene.run_whole(&[]).await;
     let found = |event: &RunEvent| matches!(event, RunEvent::Bypass { detail, .. } if detail.contains("n1"));
     assert!(events.iter().any(found), "{events:#?}");
 }
@@ -144,7 +144,7 @@ async fn link_and_process_faults_work_with_a_switch() {
 async fn killed_node_restarts_with_a_switch() {
     let Some(mut scene) = Scene::switched().await else { return };
     let faults = [for_long(Kind::Packet, "loss all"), at_once(Kind::Kill, "leader")];
-    let (_, events) = scene.run_whole(&faults).await;
+    let events = scene.run_whole(&faults).await;
     assert_eq!(first_failure(&events), None, "{events:#?}");
     assert_eq!([Kind::Kill, Kind::Packet].map(|kind| count(&events, kind, FaultPhase::Healed)), [1, 1]);
 }

@@ -17,7 +17,7 @@ mod scene;
 mod triggers;
 
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::TcpStream;
 use std::time::{Duration, Instant, SystemTime};
 
 use common::cluster::{has_role, serve_peers};
@@ -57,16 +57,11 @@ fn node_process() {
     serve_peers(beat, listen);
 }
 
-fn beat(peer: SocketAddr) {
+fn beat(mut stream: TcpStream) -> std::io::Result<()> {
+    stream.write_all(&PREAMBLE)?;
     loop {
-        if let Ok(mut stream) = TcpStream::connect(peer) {
-            let mut said = stream.write_all(&PREAMBLE);
-            while said.and_then(|()| stream.write_all(&MESSAGE)).is_ok() {
-                said = Ok(());
-                std::hint::black_box((SystemTime::now(), Instant::now()));
-                std::thread::sleep(BEAT);
-            }
-        }
+        stream.write_all(&MESSAGE)?;
+        std::hint::black_box((SystemTime::now(), Instant::now()));
         std::thread::sleep(BEAT);
     }
 }
@@ -158,9 +153,9 @@ async fn resolved_schedule_can_be_repeated() {
     for (kind, selector) in [(Kind::Kill, "one"), (Kind::Partition, "random-halves"), (Kind::Latency, "some")]
     {
         let planned = [at_once(kind, selector)];
-        let (_, events) = scene.run_whole(&planned).await;
+        let events = scene.run_whole(&planned).await;
         let again = schedule::resolved(&planned, &events, events[0].time());
-        let (_, events_again) = scene.run_whole(&again).await;
+        let events_again = scene.run_whole(&again).await;
         assert_eq!(injected(&events), format!("{selector}: {}", injected(&events_again)));
     }
 }
@@ -182,7 +177,7 @@ async fn quorum_is_checked_when_a_fault_is_injected() {
         (scenario("wait leader as L; others as R; kill R", A_WHILE), false),
     ] {
         let mut scene = Scene::new().await;
-        let (_, events) = scene.run_whole(std::slice::from_ref(&fault)).await;
+        let events = scene.run_whole(std::slice::from_ref(&fault)).await;
         let judged = events.iter().find_map(|event| match event {
             RunEvent::Fault { leaves_quorum, phase: Injected, .. } => *leaves_quorum,
             _ => None,
@@ -274,7 +269,8 @@ async fn half_open_links_heal_while_the_reverse_direction_is_cut() {
 async fn failed_restart_is_reported() {
     let mut scene = Scene::new().await;
     std::fs::write(scene.directory.join("poison"), "").unwrap();
-    let (summary, events) = scene.run_whole(&[at_once(Kind::Kill, "leader")]).await;
+    let summary = within(scene.run(&[at_once(Kind::Kill, "leader")])).await.unwrap();
+    let events = scene.host.unread();
     let failed = |event: &RunEvent| matches!(event, RunEvent::RestartFailed { detail, .. } if detail.contains("exit status 7"));
     assert!(events.iter().any(failed), "{events:#?}");
     assert_eq!(summary.unhealed.len(), 1);

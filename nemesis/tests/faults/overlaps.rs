@@ -65,7 +65,7 @@ async fn pause_has_an_effect_although_bytes_cross_the_links_of_its_node() {
         fault(Duration::ZERO, 4 * A_WHILE, Kind::Partition, "mute-leader"),
         fault(2 * A_WHILE, A_LONG_WHILE, Kind::Pause, "leader"),
     ];
-    let (_, events) = scene.run_whole(&faults).await;
+    let events = scene.run_whole(&faults).await;
     assert_eq!(phases(&events, 1), WHOLE_LIFE, "{events:#?}");
 }
 

@@ -28,7 +28,7 @@ async fn killed_leader_is_restarted() {
 #[tokio::test]
 async fn terminated_node_exits_without_a_kill() {
     let mut scene = Scene::new().await;
-    let (_, events) = scene.run_whole(&[at_once(Kind::Term, "leader")]).await;
+    let events = scene.run_whole(&[at_once(Kind::Term, "leader")]).await;
     assert_eq!(exits(&events), [("n1", "signal 15", true)]);
 }
 
@@ -112,7 +112,7 @@ async fn node_keeps_the_new_version_when_the_downgrade_is_refused() {
         assert!(scene.processes.tolerated_log_parts(&log).iter().any(|part| part.contains(&at)));
     }
     drop(scene.host.unread());
-    let (_, events) = scene.run_whole(&[at_once(Kind::Upgrade, "all")]).await;
+    let events = scene.run_whole(&[at_once(Kind::Upgrade, "all")]).await;
     assert_eq!(phases(&events, 0), [Skipped], "there is nothing left to upgrade");
     scene.flows().await;
 }
@@ -176,7 +176,7 @@ async fn command_that_is_open_for_writing_is_waited_for() {
 async fn failing_command_is_a_failed_fault() {
     let mut scene = Scene::new().await;
     let kind = script(&scene, "test $1 = end || { echo no disk to fill; exit 3; }");
-    let (_, events) = scene.run_whole(&[at_once(kind, "leader")]).await;
+    let events = scene.run_whole(&[at_once(kind, "leader")]).await;
     let said = "command.sh start: exit status 3; it printed: no disk to fill";
     assert!(details(&events, Failed)[0].ends_with(said), "{events:#?}");
 }

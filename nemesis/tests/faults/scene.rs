@@ -25,7 +25,6 @@ use tokio::sync::watch;
 
 use crate::common::cluster::{TestHost, has_disks, has_switch, role_arguments};
 use crate::common::{LIMIT, holds, n, within};
-use crate::preconditions::Change;
 use crate::{MESSAGE, PREAMBLE, READ};
 
 pub(crate) const NODES: usize = 3;
@@ -86,9 +85,7 @@ pub(crate) struct Behaviour {
     /// Whether the reads that are sent to its nodes are lost.
     pub(crate) loses_reads: bool,
     pub(crate) custom: Option<CustomFault>,
-    /// The effect of the next request for the leader; for a fault that names its nodes it comes after their choice.
-    pub(crate) meanwhile: Option<Change>,
-    /// The number of these requests.
+    /// The number of requests for the leader.
     pub(crate) asked: usize,
     /// Instead of the usual one.
     pub(crate) election_timeout: Option<Duration>,
@@ -237,10 +234,6 @@ impl Cluster for FakeCluster {
     async fn leader(&self) -> Option<NodeId> {
         self.system().asked += 1;
         drop(self.election.lock().await);
-        let change = self.system().meanwhile.take();
-        if let Some(change) = change {
-            self.undergo(change).await;
-        }
         self.system().leader.clone()
     }
 
@@ -405,16 +398,21 @@ impl Scene {
         })
     }
 
-    /// Runs faults to their end; returns the summary and all recorded events.
-    pub(crate) async fn run_whole(&mut self, faults: &[ScheduledFault]) -> (Summary, Vec<RunEvent>) {
-        let summary = within(self.run(faults)).await.unwrap();
-        (summary, self.host.unread())
+    /// Waits for the end of a run, which must heal all its faults; returns the events that the test has not read.
+    pub(crate) async fn finish(&mut self, run: Run) -> Vec<RunEvent> {
+        assert_eq!(within(run).await.unwrap().unhealed, [""; 0]);
+        self.host.unread()
+    }
+
+    /// Runs faults to their end; returns all recorded events.
+    pub(crate) async fn run_whole(&mut self, faults: &[ScheduledFault]) -> Vec<RunEvent> {
+        self.finish(self.run(faults)).await
     }
 
     /// Runs faults of which none may fail, and that must leave a whole cluster; returns all recorded events.
     pub(crate) async fn run_well(&mut self, faults: &[ScheduledFault]) -> Vec<RunEvent> {
-        let (summary, events) = self.run_whole(faults).await;
-        assert_eq!((first_failure(&events), summary.unhealed), (None, Vec::new()), "{faults:?}: {events:#?}");
+        let events = self.run_whole(faults).await;
+        assert_eq!(first_failure(&events), None, "{faults:?}: {events:#?}");
         self.flows().await;
         events
     }

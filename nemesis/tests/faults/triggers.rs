@@ -50,8 +50,7 @@ impl Client {
 
 /// The events of a run whose fault must go through all phases.
 async fn whole_life(scene: &mut Scene, run: Run) -> Vec<RunEvent> {
-    assert_eq!(within(run).await.unwrap().unhealed, [""; 0]);
-    let events = scene.host.unread();
+    let events = scene.finish(run).await;
     assert_eq!(phases(&events, 0), WHOLE_LIFE, "{events:#?}");
     events
 }
