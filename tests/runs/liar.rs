@@ -4,7 +4,6 @@
 //! default rate. The server and all clients are tasks of one thread and run at full speed, so the result does not depend on the
 //! machine. `SHAKEDOWN_LIE_SEEDS=5` tests five seeds.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use checker::{Budget, RunOutcome, Verdict, decide};
@@ -15,7 +14,7 @@ use targets::ClientOptions;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use workloads::template::Observed;
-use workloads::{Client, Completion, Reads, Template, Workload};
+use workloads::{Completion, Reads, Template, Workload};
 
 /// A workload, the anomaly of the server, and the kind of anomaly that the checker reports; `*` where that depends on the
 /// affected operations.
@@ -174,22 +173,22 @@ fn run(workload: &dyn Workload, injection: Injection, load: Vec<Vec<Template>>) 
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let clients = runtime.block_on(async {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let endpoints = BTreeMap::from([(NodeId::numbered(1), listener.local_addr().unwrap())]);
+        let (home, address) = (NodeId::numbered(1), listener.local_addr().unwrap());
         tokio::spawn(liar::serve(vec![listener], injection));
         // As in a run, the load starts only when the node reports that it is ready.
         let status = targets::find("liar").unwrap().status_probe();
-        assert!(status.is_intact(endpoints[&NodeId::numbered(1)]).await);
-        let clients = Clients { endpoints, clock: Clock::start(), events: Arc::default() };
-        clients.one_by_one(workload.opening_templates(), false).await;
+        assert!(status.is_intact(address).await);
+        let (endpoints, reads) = ([(home.clone(), address)].into(), Reads::Linearizable);
+        let options = ClientOptions { home, endpoints, reads, isolation: None, follow_hints: true };
+        let clients = Clients { options, clock: Clock::start(), events: Arc::default() };
+        clients.clone().work(WORKERS, workload.opening_templates(), false).await;
         let mut workers = JoinSet::new();
         let used = load.iter().map(Vec::len).max().unwrap_or_default() as u64;
         for (worker, templates) in (0..).zip(load) {
-            workers.spawn(clients.clone().work(worker, templates));
+            workers.spawn(clients.clone().work(worker, templates, false));
         }
-        while let Some(ended) = workers.join_next().await {
-            ended.unwrap();
-        }
-        clients.one_by_one(workload.final_templates(used), true).await;
+        workers.join_all().await;
+        clients.clone().work(WORKERS, workload.final_templates(used), true).await;
         clients
     });
     let mut pairing = Pairing::default();
@@ -202,78 +201,40 @@ fn run(workload: &dyn Workload, injection: Injection, load: Vec<Vec<Template>>) 
 /// The state that all clients share.
 #[derive(Clone)]
 struct Clients {
-    endpoints: BTreeMap<NodeId, std::net::SocketAddr>,
+    options: ClientOptions,
     clock: Clock,
     events: Arc<Mutex<Vec<Event>>>,
 }
 
 impl Clients {
-    async fn work(self, worker: u32, templates: Vec<Template>) {
-        let mut session = Session::open(self, worker, false);
-        for template in templates {
-            session.perform(&template).await;
-        }
-    }
-
-    async fn one_by_one(&self, templates: Vec<Template>, is_final: bool) {
-        let mut session = Session::open(self.clone(), WORKERS, is_final);
+    /// Performs the operations of a worker. An opening or final one is repeated until it succeeds and has nothing more to return.
+    async fn work(self, worker: u32, templates: Vec<Template>, is_final: bool) {
+        let liar = targets::find("liar").unwrap();
+        let (mut process, mut client) = (worker, liar.client(&self.options));
+        let mut observed = Observed::default();
+        let record = |process, event| {
+            let (time, node) = (self.clock.now(), Some(self.options.home.clone()));
+            let event = Event { time, process: Process(process), node, is_final, ..event };
+            self.events.lock().unwrap().push(event);
+        };
         for template in templates {
             let mut failures = 0;
             while failures < ATTEMPTS {
-                match session.perform(&template).await {
-                    true if !session.observed.may_have_more() => break,
-                    true => {}
-                    false => failures += 1,
+                let invocation = observed.resolve(&template).unwrap().for_target(liar.offers());
+                record(process, invocation.invoked());
+                let completion = invocation.perform(&mut *client).await;
+                record(process, invocation.completed(&completion));
+                observed.learn(&invocation, &completion);
+                if matches!(completion, Completion::Info(_)) {
+                    process += STRIDE;
+                    client = liar.client(&self.options);
                 }
+                let is_load = worker < WORKERS;
+                if is_load || completion.is_ok() && !observed.may_have_more() {
+                    break;
+                }
+                failures += u32::from(!completion.is_ok());
             }
         }
     }
-}
-
-/// A worker's current process and its connection.
-struct Session {
-    clients: Clients,
-    process: u32,
-    client: Box<dyn Client>,
-    observed: Observed,
-    is_final: bool,
-}
-
-impl Session {
-    fn open(clients: Clients, process: u32, is_final: bool) -> Self {
-        let client = connect(&clients);
-        Self { clients, process, client, observed: Observed::default(), is_final }
-    }
-
-    /// Performs one operation, and returns whether it ended `ok`.
-    async fn perform(&mut self, template: &Template) -> bool {
-        let liar = targets::find("liar").unwrap();
-        let invocation = self.observed.resolve(template).unwrap().for_target(liar.offers());
-        let record = |event| {
-            let (time, process) = (self.clients.clock.now(), Process(self.process));
-            let node = Some(NodeId::numbered(1));
-            let event = Event { time, process, node, is_final: self.is_final, ..event };
-            self.clients.events.lock().unwrap().push(event);
-        };
-        record(invocation.invoked());
-        let completion = invocation.perform(&mut *self.client).await;
-        record(invocation.completed(&completion));
-        self.observed.learn(&invocation, &completion);
-        if matches!(completion, Completion::Info(_)) {
-            self.process += STRIDE;
-            self.client = connect(&self.clients);
-        }
-        completion.is_ok()
-    }
-}
-
-fn connect(clients: &Clients) -> Box<dyn Client> {
-    let options = ClientOptions {
-        home: NodeId::numbered(1),
-        endpoints: clients.endpoints.clone(),
-        reads: Reads::Linearizable,
-        isolation: None,
-        follow_hints: true,
-    };
-    targets::find("liar").unwrap().client(&options)
 }
