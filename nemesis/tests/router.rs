@@ -139,6 +139,16 @@ async fn probes_show_the_rules_of_a_link() {
     assert!(scene.links.probe_series(&forth(), 200, WAIT).await.unwrap().unwrap().is_clean());
 }
 
+/// The evidence of a latency must not fail because another fault loses messages.
+#[tokio::test(flavor = "multi_thread")]
+async fn lost_probe_is_sent_again() {
+    let scene = Scene::new().await;
+    scene.links.impose(FAULT, &forth(), Rule { messages: Odds { lost: 3, ..Odds::NONE }, ..Rule::OPEN });
+    for _ in 0..20 {
+        assert!(scene.links.probe(&forth(), WAIT).await.unwrap().is_some());
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_node_refuses_clients_and_is_greeted_again() {
     let scene = Scene::new().await;

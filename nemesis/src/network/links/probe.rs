@@ -7,6 +7,8 @@
 //!
 //! If the framing of the system's own messages is known, a series of messages is sent in a connection of its own, and
 //! those that arrive are compared with them.
+//!
+//! A switch or a router has no connections between nodes: their probes are single packets or messages (`series`).
 
 use std::io;
 use std::sync::Arc;
@@ -21,9 +23,7 @@ use tokio::time::{Instant, timeout};
 
 use super::messages::frame;
 use super::proxy::{Route, Socket};
-use super::router::Network;
 use super::series::{Arrival, LABEL_BYTES, Receiver, Series, SeriesProbe, read_label};
-use super::switch::Switch;
 use super::{ANY_PORT, Links, bind};
 use crate::Link;
 
@@ -65,11 +65,8 @@ impl Links {
         wait: Duration,
     ) -> io::Result<Option<Duration>> {
         let wait = wait + self.rule(link).latest();
-        if let Some(switch) = self.switch_of(link) {
-            return switch.probe(link, wait).await;
-        }
-        if let Some(router) = self.router_of(link) {
-            return Ok(router.probe(link, wait).await);
+        if self.is_connectionless(link) {
+            return self.repeat_single_probe(link, wait).await;
         }
         let mut slot = self.slot(link).await;
         // A half-open connection passes nothing, but a new one does.
@@ -106,7 +103,8 @@ impl Links {
     /// Sends a series of `count` numbered messages over a link, in a connection of their own, and returns what happened to
     /// them. `None` when the connection did not end within `wait`, or the framing is unknown.
     ///
-    /// With a switch these are packets, which are waited for until `wait` plus the delay of the link after the last.
+    /// With a switch or a router they need no connection, and are waited for until `wait` plus the delay of the link
+    /// after the last.
     ///
     /// # Errors
     /// When loopback cannot be used.
@@ -116,13 +114,10 @@ impl Links {
         count: usize,
         wait: Duration,
     ) -> io::Result<Option<SeriesProbe>> {
-        if let Some(switch) = self.switch_of(link) {
-            return switch.probe_series(link, count, wait + self.rule(link).latest()).await.map(Some);
-        }
-        if let Some(router) = self.router_of(link) {
+        if self.is_connectionless(link) {
             let rule = self.rule(link);
             let wait = wait + rule.latest() + rule.messages.late_by;
-            return Ok(Some(router.probe_series(link, count, wait).await));
+            return self.send_single_probes(link, count, wait).await.map(Some);
         }
         let Some(&framing) = self.0.framing.get() else { return Ok(None) };
         let mut connection = ProbeConnection::open(self, link, Some(framing)).await?;
@@ -136,14 +131,9 @@ impl Links {
         Ok(connection.until(END, wait).await.map(|(arrivals, _)| SeriesProbe::of(&sent, &arrivals)))
     }
 
-    /// The switch, if it carries this link.
-    fn switch_of(&self, link: &Link) -> Option<&Switch> {
-        self.0.switch.as_deref().filter(|_| link.is_between_nodes())
-    }
-
-    /// The router, if it carries this link.
-    fn router_of(&self, link: &Link) -> Option<&Network> {
-        self.0.router.as_deref().filter(|_| link.is_between_nodes())
+    /// Whether a switch or a router carries this link.
+    fn is_connectionless(&self, link: &Link) -> bool {
+        self.lose_what_is_held() && link.is_between_nodes()
     }
 
     async fn slot(&self, link: &Link) -> OwnedMutexGuard<Option<ProbeConnection>> {

@@ -1,12 +1,79 @@
 //! Series of numbered messages or packets, which show what a link does to single ones. They are not counted as effects.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::ops::AddAssign;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::mpsc;
-use tokio::time::{Instant, timeout_at};
+use tokio::task::yield_now;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::{Link, Links};
+
+/// The pause between two packets of a series.
+const PACKET_PAUSE: Duration = Duration::from_millis(1);
+/// How long a copy of a probe is waited for when all have arrived.
+const COPY_WAIT: Duration = Duration::from_millis(25);
+/// The pause before a lost probe is sent again.
+const REPEAT_PAUSE: Duration = Duration::from_millis(10);
+
+impl Links {
+    /// Sends probes over a switch or a router until one arrives whole. Returns how long that one took, or `None` when none
+    /// did within `wait`.
+    pub(super) async fn repeat_single_probe(
+        &self,
+        link: &Link,
+        wait: Duration,
+    ) -> io::Result<Option<Duration>> {
+        let (mut series, receiver) = Series::begin();
+        let deadline = Instant::now() + wait;
+        while Instant::now() < deadline {
+            self.send_next(link, &mut series, &receiver).await?;
+            let next = deadline.min(Instant::now() + REPEAT_PAUSE);
+            while let Some(arrival) = series.arrival(next).await {
+                if arrival.is_intact {
+                    return Ok(Some(arrival.took(&series.sent)));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Sends `count` probes over a switch or a router, and waits at most `wait` for those that have not arrived.
+    pub(super) async fn send_single_probes(
+        &self,
+        link: &Link,
+        count: usize,
+        wait: Duration,
+    ) -> io::Result<SeriesProbe> {
+        let ((mut series, receiver), mut arrivals) = (Series::begin(), Vec::new());
+        for _ in 0..count {
+            self.send_next(link, &mut series, &receiver).await?;
+            // Probes at the same time have no order.
+            if self.are_switched() { sleep(PACKET_PAUSE).await } else { yield_now().await }
+        }
+        let mut deadline = Instant::now() + wait;
+        let mut missing: BTreeSet<usize> = (0..count).collect();
+        while let Some(arrival) = series.arrival(deadline).await {
+            arrivals.push(arrival);
+            if missing.remove(&arrival.number) && missing.is_empty() {
+                deadline = deadline.min(Instant::now() + COPY_WAIT);
+            }
+        }
+        Ok(SeriesProbe::of(&series.sent, &arrivals))
+    }
+
+    async fn send_next(&self, link: &Link, series: &mut Series, receiver: &Receiver) -> io::Result<()> {
+        if let Some(switch) = &self.0.switch {
+            switch.send_probe(link, series, receiver).await?;
+        } else if let Some(router) = &self.0.router {
+            router.send_probe(link, receiver, series.next());
+        }
+        Ok(())
+    }
+}
 
 /// What happened to a series of messages or packets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, derive_more::Display)]
@@ -75,7 +142,7 @@ pub(super) struct Arrival {
 }
 
 impl Arrival {
-    pub(super) fn took(&self, sent: &[Instant]) -> Duration {
+    fn took(&self, sent: &[Instant]) -> Duration {
         sent.get(self.number).map_or(Duration::ZERO, |sent| self.at.saturating_duration_since(*sent))
     }
 }
@@ -121,7 +188,7 @@ impl Series {
     }
 
     /// The next arrival, if there is one before the deadline.
-    pub(super) async fn arrival(&mut self, deadline: Instant) -> Option<Arrival> {
+    async fn arrival(&mut self, deadline: Instant) -> Option<Arrival> {
         timeout_at(deadline, self.arrivals.recv()).await.ok()?
     }
 }

@@ -22,7 +22,6 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use history::{Nanos, NodeId};
 use serde::Deserialize;
@@ -30,10 +29,9 @@ use serde_json::{Map, Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
-use tokio::time::Instant;
 
 use super::Links;
-use super::series::{Receiver, Series, SeriesProbe};
+use super::series::Receiver;
 use super::table::Table;
 use crate::{EventSink, Link, Processes};
 
@@ -137,29 +135,7 @@ impl Links {
 }
 
 impl Network {
-    /// Sends a probe over a link between nodes. Returns how long it took, or `None` when it did not arrive within `wait`.
-    pub(super) async fn probe(&self, link: &Link, wait: Duration) -> Option<Duration> {
-        let (mut series, receiver) = Series::begin();
-        self.send_probe(link, &receiver, series.next());
-        Some(series.arrival(Instant::now() + wait).await?.took(&series.sent))
-    }
-
-    /// Sends `count` probes over a link between nodes, and waits for those that have not arrived.
-    pub(super) async fn probe_series(&self, link: &Link, count: usize, wait: Duration) -> SeriesProbe {
-        let (mut series, receiver) = Series::begin();
-        for _ in 0..count {
-            self.send_probe(link, &receiver, series.next());
-            // Messages at the same time have no order.
-            tokio::task::yield_now().await;
-        }
-        let (deadline, mut arrivals) = (Instant::now() + wait, Vec::new());
-        while let Some(arrival) = series.arrival(deadline).await {
-            arrivals.push(arrival);
-        }
-        SeriesProbe::of(&series.sent, &arrivals)
-    }
-
-    fn send_probe(&self, link: &Link, receiver: &Receiver, number: usize) {
+    pub(super) fn send_probe(&self, link: &Link, receiver: &Receiver, number: usize) {
         if let [Some(from), Some(to)] =
             [&link.source, &link.destination].map(|end| self.index(&end.node()?.0))
         {

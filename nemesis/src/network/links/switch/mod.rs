@@ -17,25 +17,23 @@
 mod forward;
 mod frame;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream as StdTcpStream, UdpSocket as StdUdpSocket};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::sync::Arc;
-use std::time::Duration;
 
 use history::NodeId;
 use parking_lot::Mutex;
 use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
 
 use self::frame::PROBE_PORT;
 use super::table::Table;
 use crate::guardian::Transport;
 use crate::links::netlink::SockDiag;
-use crate::links::series::{LABEL_BYTES, Receiver, Series, SeriesProbe, read_label};
+use crate::links::series::{LABEL_BYTES, Receiver, Series, read_label};
 use crate::rng::SeededRng;
 use crate::{Endpoint, Link, Processes};
 use forward::{Forwarding, Path, Port};
@@ -49,12 +47,6 @@ const CLIENTS: u8 = 254;
 /// How often the label is repeated.
 const LABELS: usize = 16;
 const PROBE_BYTES: usize = LABEL_BYTES * LABELS;
-/// The pause between two packets of a series.
-const PACKET_PAUSE: Duration = Duration::from_millis(1);
-/// How long a copy of a packet is waited for when all have arrived.
-const COPY_WAIT: Duration = Duration::from_millis(25);
-/// The pause before a lost packet is sent again.
-const REPEAT_PAUSE: Duration = Duration::from_millis(10);
 
 /// A running switch. It ends when it is dropped; the namespaces end with the guardian.
 #[derive(Debug)]
@@ -137,54 +129,15 @@ impl Switch {
         TcpSocket::from_std_stream(StdTcpStream::from(socket)).connect(address).await
     }
 
-    /// Sends packets over a link between nodes until one arrives whole. Returns how long that one took, or `None` when
-    /// none did within `wait`.
-    pub(super) async fn probe(&self, link: &Link, wait: Duration) -> io::Result<Option<Duration>> {
-        let mut series = self.begin_series();
-        let deadline = Instant::now() + wait;
-        while Instant::now() < deadline {
-            self.send_probe(link, &mut series).await?;
-            let next = deadline.min(Instant::now() + REPEAT_PAUSE);
-            while let Some(arrival) = series.arrival(next).await {
-                if arrival.is_intact {
-                    return Ok(Some(arrival.took(&series.sent)));
-                }
-            }
-        }
-        Ok(None)
-    }
-
-    /// Sends `count` packets over a link between nodes, and waits at most `wait` for those that have not arrived.
-    pub(super) async fn probe_series(
+    /// Sends the next probe of a series over a link between nodes.
+    pub(super) async fn send_probe(
         &self,
         link: &Link,
-        count: usize,
-        wait: Duration,
-    ) -> io::Result<SeriesProbe> {
-        let (mut series, mut arrivals) = (self.begin_series(), Vec::new());
-        for _ in 0..count {
-            self.send_probe(link, &mut series).await?;
-            sleep(PACKET_PAUSE).await;
-        }
-        let mut deadline = Instant::now() + wait;
-        let mut missing: BTreeSet<usize> = (0..count).collect();
-        while let Some(arrival) = series.arrival(deadline).await {
-            arrivals.push(arrival);
-            if missing.remove(&arrival.number) && missing.is_empty() {
-                deadline = deadline.min(Instant::now() + COPY_WAIT);
-            }
-        }
-        Ok(SeriesProbe::of(&series.sent, &arrivals))
-    }
-
-    fn begin_series(&self) -> Series {
-        let ((series, receiver), mut open) = (Series::begin(), self.open_series.lock());
-        open.retain(|(_, receiver)| !receiver.0.is_closed());
-        open.push((series.id, receiver));
-        series
-    }
-
-    async fn send_probe(&self, link: &Link, series: &mut Series) -> io::Result<()> {
+        series: &mut Series,
+        receiver: &Receiver,
+    ) -> io::Result<()> {
+        self.open_series.lock().retain(|_, receiver| !receiver.0.is_closed());
+        self.open_series.lock().insert(series.id, receiver.clone());
         let host = |end: &Endpoint| self.hosts.iter().find(|host| Some(&host.node) == end.node());
         let unknown = || io::Error::other(format!("{link} is not a link of the switch"));
         let (from, to) = host(&link.source).zip(host(&link.destination)).ok_or_else(unknown)?;
@@ -210,7 +163,7 @@ fn prepare(socket: OwnedFd, address: Ipv4Addr) -> io::Result<Arc<UdpSocket>> {
 }
 
 /// The receivers of series, by their ids.
-type OpenSeries = Mutex<Vec<(u64, Receiver)>>;
+type OpenSeries = Mutex<HashMap<u64, Receiver>>;
 
 /// The label, and whether no bit was changed.
 fn read(payload: &[u8]) -> Option<([u8; LABEL_BYTES], bool)> {
@@ -230,7 +183,7 @@ async fn receive(socket: Arc<UdpSocket>, open: Arc<OpenSeries>) {
         let Ok(length) = socket.recv(&mut buffer).await else { continue };
         let Some((label, is_intact)) = read(&buffer[..length]) else { continue };
         let (series, number) = read_label(label);
-        if let Some((_, receiver)) = open.lock().iter().find(|(id, _)| *id == series) {
+        if let Some(receiver) = open.lock().get(&series) {
             receiver.receive(number, is_intact);
         }
     }
