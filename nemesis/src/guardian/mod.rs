@@ -43,7 +43,6 @@ use wire::{Answer, Request};
 
 pub use server::serve;
 pub use supervisor::supervise;
-pub(crate) use wire::Transport;
 pub use wire::{Account, ExitStatus, Mounter, NodeSignal, OpenExecutable, SpawnCommand};
 
 /// The capacity for requests that wait for the control socket.
@@ -169,23 +168,21 @@ impl Guardian {
 
     /// Gives a host a network namespace, in which the node of this name is started. Returns a packet socket at the
     /// other end of its only cable: frames that are sent into it reach the host, and the frames of the host arrive
-    /// there.
-    pub(crate) async fn attach(&self, host: &NodeId, address: Ipv4Addr) -> Result<OwnedFd, GuardianError> {
-        let ((), [cable]) = self.ask(Request::Attach { host: host.clone(), address }).await?;
-        Ok(cable)
+    /// there. A UDP socket and a `NETLINK_SOCK_DIAG` socket in the namespace follow.
+    pub(crate) async fn attach(
+        &self,
+        host: &NodeId,
+        address: Ipv4Addr,
+    ) -> Result<[OwnedFd; 3], GuardianError> {
+        self.ask(Request::Attach { host: host.clone(), address }).await.map(|((), sockets)| sockets)
     }
 
-    /// Opens sockets in the network namespace of a host. Each call costs a process, and each socket little.
+    /// Opens TCP sockets in the network namespace of a host. Each call costs a process, and each socket little.
     ///
     /// # Errors
     /// When the host was never attached.
-    pub(crate) async fn sockets<const N: usize>(
-        &self,
-        host: &NodeId,
-        transport: Transport,
-    ) -> Result<[OwnedFd; N], GuardianError> {
-        let ((), sockets) = self.ask(Request::Sockets { host: host.clone(), transport, count: N }).await?;
-        Ok(sockets)
+    pub(crate) async fn sockets<const N: usize>(&self, host: &NodeId) -> Result<[OwnedFd; N], GuardianError> {
+        self.ask(Request::Sockets { host: host.clone(), count: N }).await.map(|((), sockets)| sockets)
     }
 
     /// Ends the guardian in order: every node is killed, paused or not, and its exit is reported. Idempotent.

@@ -15,10 +15,9 @@ use std::net::Ipv4Addr;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 
 use history::NodeId;
-use rustix::net::{AddressFamily, SocketFlags, SocketType, netlink, socket_with, sockopt};
+use rustix::net::{AddressFamily, Protocol, SocketFlags, SocketType, netlink, socket_with, sockopt};
 use rustix::thread::{LinkNameSpaceType, UnshareFlags, move_into_link_name_space};
 
-use super::wire::Transport;
 use super::{Context, sys};
 use crate::links::netlink::{Interfaces, Mac};
 
@@ -38,8 +37,8 @@ pub(super) struct Networks {
 }
 
 impl Networks {
-    /// Creates the namespace of a host; returns the packet socket at the far end of its cable.
-    pub(super) fn attach(&mut self, host: NodeId, address: Ipv4Addr) -> Result<OwnedFd, String> {
+    /// Creates the namespace of a host; returns the sockets that [`super::Guardian::attach`] describes.
+    pub(super) fn attach(&mut self, host: NodeId, address: Ipv4Addr) -> Result<Vec<OwnedFd>, String> {
         if self.of(&host).is_some() {
             return Err(format!("{host} is attached already"));
         }
@@ -49,53 +48,48 @@ impl Networks {
         };
         let far_name = format!("host{}", self.hosts.len() + 1);
         let namespace = new_namespace()?;
-        let cable = open_in_child(|| {
+        let sockets = sys::open_in_child(3, &|| {
             enter(&namespace)?;
             furnish(address, &far_name, hub)?;
+            let udp = open_socket(AddressFamily::INET, SocketType::DGRAM, None)?;
+            let diag = open_socket(AddressFamily::NETLINK, SocketType::RAW, Some(netlink::SOCK_DIAG))?;
             enter(hub)?;
-            far_end(&far_name).context("cannot open a packet socket")
+            Ok(vec![far_end(&far_name).context("cannot open a packet socket")?, udp, diag])
         })?;
         self.hosts.push((host, namespace));
-        Ok(cable)
+        Ok(sockets)
     }
 
     pub(super) fn of(&self, host: &NodeId) -> Option<&OwnedFd> {
         self.hosts.iter().find(|(name, _)| name == host).map(|(_, namespace)| namespace)
     }
 
-    pub(super) fn sockets(
-        &self,
-        host: &NodeId,
-        transport: Transport,
-        count: usize,
-    ) -> Result<Vec<OwnedFd>, String> {
+    pub(super) fn sockets(&self, host: &NodeId, count: usize) -> Result<Vec<OwnedFd>, String> {
         let namespace = self.of(host).ok_or_else(|| format!("{host} was never attached to a switch"))?;
-        let (family, kind, protocol) = match transport {
-            Transport::Tcp => (AddressFamily::INET, SocketType::STREAM, None),
-            Transport::Udp => (AddressFamily::INET, SocketType::DGRAM, None),
-            Transport::SockDiag => (AddressFamily::NETLINK, SocketType::RAW, Some(netlink::SOCK_DIAG)),
-        };
-        let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
         sys::open_in_child(count, &|| {
             enter(namespace)?;
-            let open = |_| socket_with(family, kind, flags, protocol).context("cannot open a socket");
-            (0..count).map(open).collect()
+            (0..count).map(|_| open_socket(AddressFamily::INET, SocketType::STREAM, None)).collect()
         })
     }
 }
 
-/// [`sys::open_in_child`] for a single descriptor.
-fn open_in_child(open: impl Fn() -> Result<OwnedFd, String>) -> Result<OwnedFd, String> {
-    Ok(sys::open_in_child(1, &|| Ok(vec![open()?]))?.remove(0))
+fn open_socket(
+    family: AddressFamily,
+    kind: SocketType,
+    protocol: Option<Protocol>,
+) -> Result<OwnedFd, String> {
+    socket_with(family, kind, SocketFlags::CLOEXEC | SocketFlags::NONBLOCK, protocol)
+        .context("cannot open a socket")
 }
 
 fn new_namespace() -> Result<OwnedFd, String> {
     const STEP: &str = "cannot create a network namespace";
     sys::gain_privilege().context(STEP)?;
-    open_in_child(|| {
+    let mut opened = sys::open_in_child(1, &|| {
         sys::leave(UnshareFlags::NEWNET).context(STEP)?;
-        File::open("/proc/self/ns/net").map(OwnedFd::from).context(STEP)
-    })
+        Ok(vec![File::open("/proc/self/ns/net").context(STEP)?.into()])
+    })?;
+    Ok(opened.remove(0))
 }
 
 fn enter(namespace: &OwnedFd) -> Result<(), String> {

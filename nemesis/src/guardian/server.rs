@@ -189,10 +189,8 @@ impl Server {
                 (json!(mounter), vec![device])
             }
             Request::Unmount { target } => (self.mounts.unmount(&target)?.into(), Vec::new()),
-            Request::Attach { host, address } => (Value::Null, vec![self.networks.attach(host, address)?]),
-            Request::Sockets { host, transport, count } => {
-                (Value::Null, self.networks.sockets(&host, transport, count)?)
-            }
+            Request::Attach { host, address } => (Value::Null, self.networks.attach(host, address)?),
+            Request::Sockets { host, count } => (Value::Null, self.networks.sockets(&host, count)?),
         })
     }
 

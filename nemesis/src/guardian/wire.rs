@@ -171,31 +171,20 @@ pub(super) enum Request {
     Unmount {
         target: PathBuf,
     },
-    /// Gives a host a network namespace, and sends the other end of its cable.
+    /// Gives a host a network namespace, and sends the other end of its cable and two sockets in it.
     Attach {
         host: NodeId,
         address: Ipv4Addr,
     },
-    /// Opens sockets in the network namespace of a host, and sends them.
+    /// Opens TCP sockets in the network namespace of a host, and sends them.
     Sockets {
         host: NodeId,
-        transport: Transport,
         count: usize,
     },
 }
 
 /// The answer to a request, and the descriptors that come with it.
 pub(super) type Answer = (Value, Vec<OwnedFd>);
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Transport {
-    /// Over IPv4.
-    Tcp,
-    /// Over IPv4.
-    Udp,
-    /// To the kernel, which lists the TCP sockets of the namespace.
-    SockDiag,
-}
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Message {

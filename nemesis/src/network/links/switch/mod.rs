@@ -31,7 +31,6 @@ use tokio::task::JoinSet;
 
 use self::frame::PROBE_PORT;
 use super::table::Table;
-use crate::guardian::Transport;
 use crate::links::netlink::SockDiag;
 use crate::links::series::{LABEL_BYTES, Receiver, Series, read_label};
 use crate::rng::SeededRng;
@@ -89,18 +88,16 @@ impl Switch {
         for node in &sorted {
             let host = (1..CLIENTS).zip(nodes).find(|(_, other)| *other == node);
             let address = address(host.expect("invariant: clusters are small").0);
-            let cable = guardian.attach(node, address).await?;
-            let [socket] = guardian.sockets(node, Transport::Udp).await?;
+            let [cable, socket, diag] = guardian.attach(node, address).await?;
             let socket = prepare(socket, address)?;
             receivers.spawn(receive(Arc::clone(&socket), Arc::clone(&open_series)));
-            let [diag] = guardian.sockets(node, Transport::SockDiag).await?;
             hosts.push(Host { node: node.clone(), address, diag: Arc::new(diag.into()), socket });
             let mut path =
                 |other: &NodeId| Path::new(table.views(&Link::new(node, other), false).0, rng.seed());
             let paths = sorted.iter().map(|other| (other != node).then(|| path(other)));
             ports.push(Port { address, cable, paths: paths.chain([None]).collect() });
         }
-        let cable = guardian.attach(&clients(), address(CLIENTS)).await?;
+        let [cable, ..] = guardian.attach(&clients(), address(CLIENTS)).await?;
         let no_paths = (0..=nodes.len()).map(|_| None).collect();
         ports.push(Port { address: address(CLIENTS), cable, paths: no_paths });
         let forwarding = Forwarding::start(ports)?;
@@ -122,7 +119,7 @@ impl Switch {
         let mut unused = self.unused.lock().await;
         if unused.is_empty() {
             let guardian = self.processes.guardian();
-            unused.extend(guardian.sockets::<CLIENT_SOCKETS>(&clients(), Transport::Tcp).await?);
+            unused.extend(guardian.sockets::<CLIENT_SOCKETS>(&clients()).await?);
         }
         let socket = unused.pop().expect("invariant: some were opened");
         drop(unused);
