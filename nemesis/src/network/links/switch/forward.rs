@@ -4,13 +4,13 @@
 //! is full.
 
 use std::collections::{BTreeMap, HashMap};
-use std::io;
+use std::io::{self, PipeReader, PipeWriter};
 use std::net::Ipv4Addr;
 use std::os::fd::OwnedFd;
-use std::thread::JoinHandle;
+use std::thread;
 use std::time::{Duration, Instant};
 
-use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::{RecvFlags, SendFlags, recv, send};
 
 use super::frame;
@@ -38,33 +38,12 @@ pub(super) struct Port {
     pub(super) paths: Vec<Option<Path>>,
 }
 
-/// A running switch, until it is dropped.
-#[derive(Debug)]
-pub(super) struct Forwarding {
-    end: OwnedFd,
-    thread: Option<JoinHandle<()>>,
-}
-
-impl Forwarding {
-    pub(super) fn start(ports: Vec<Port>) -> io::Result<Self> {
-        let end = eventfd(0, EventfdFlags::CLOEXEC)?;
-        let ended = end.try_clone()?;
-        let worker = Worker { ports, delayed: BTreeMap::new(), next_number: 0 };
-        let thread =
-            std::thread::Builder::new().name("switch".to_owned()).spawn(move || worker.run(&ended))?;
-        Ok(Self { end, thread: Some(thread) })
-    }
-}
-
-impl Drop for Forwarding {
-    fn drop(&mut self) {
-        // This fails only when a counter is about to overflow.
-        let _ = rustix::io::write(&self.end, &1_u64.to_ne_bytes());
-        if let Some(thread) = self.thread.take() {
-            // A panic has already been reported.
-            let _ = thread.join();
-        }
-    }
+/// Starts the thread. It ends when the returned pipe is closed.
+pub(super) fn start(ports: Vec<Port>) -> io::Result<PipeWriter> {
+    let (ended, end) = io::pipe()?;
+    let worker = Worker { ports, delayed: BTreeMap::new(), next_number: 0 };
+    thread::Builder::new().name("switch".to_owned()).spawn(move || worker.run(&ended))?;
+    Ok(end)
 }
 
 struct Worker {
@@ -81,7 +60,7 @@ struct Delayed {
 }
 
 impl Worker {
-    fn run(mut self, end: &OwnedFd) {
+    fn run(mut self, end: &PipeReader) {
         let mut buffer = vec![0; FRAME_BYTES];
         while let Some(readable) = self.wait(end) {
             self.deliver_due();
@@ -92,7 +71,7 @@ impl Worker {
     }
 
     /// Waits for frames or for a delayed packet. Returns the ports with frames, or `None` at the end.
-    fn wait(&self, end: &OwnedFd) -> Option<Vec<usize>> {
+    fn wait(&self, end: &PipeReader) -> Option<Vec<usize>> {
         let mut sources: Vec<PollFd<'_>> =
             self.ports.iter().map(|port| PollFd::new(&port.cable, PollFlags::IN)).collect();
         sources.push(PollFd::new(end, PollFlags::IN));

@@ -35,7 +35,7 @@ use crate::links::netlink::SockDiag;
 use crate::links::series::{LABEL_BYTES, Receiver, Series, read_label};
 use crate::rng::SeededRng;
 use crate::{Endpoint, Link, Processes};
-use forward::{Forwarding, Path, Port};
+use forward::{Path, Port};
 
 /// The network of all hosts; it is invisible outside of their namespaces.
 const NETWORK: [u8; 3] = [10, 99, 0];
@@ -57,7 +57,7 @@ pub(super) struct Switch {
     _receivers: JoinSet<()>,
     /// Open sockets of the clients' host that are not used yet.
     unused: AsyncMutex<Vec<OwnedFd>>,
-    _forwarding: Forwarding,
+    _forwarding: io::PipeWriter,
 }
 
 /// A node at the switch.
@@ -100,7 +100,7 @@ impl Switch {
         let [cable, ..] = guardian.attach(&clients(), address(CLIENTS)).await?;
         let no_paths = (0..=nodes.len()).map(|_| None).collect();
         ports.push(Port { address: address(CLIENTS), cable, paths: no_paths });
-        let forwarding = Forwarding::start(ports)?;
+        let forwarding = forward::start(ports)?;
         let unused = AsyncMutex::default();
         Ok(Self { processes, hosts, open_series, _receivers: receivers, unused, _forwarding: forwarding })
     }
