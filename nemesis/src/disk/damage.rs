@@ -1,5 +1,5 @@
 //! Damages the data of a node while it is down: truncates a file, or replaces all data by an old copy. `wrong_page`
-//! handles the third form, a single stale page.
+//! has the third form, a single stale page, and the flipped bits of `bit-flip`. The life cycle here is that of all forms.
 //!
 //! `truncate` cuts off the end of the file that was written last, which looks like an unfinished write. `old-copy`
 //! restores the data directory from an earlier, orderly exit of the same node, like an operator who restores a backup.
@@ -19,9 +19,8 @@ use std::process::Command;
 use async_trait::async_trait;
 use history::NodeId;
 
-use crate::Cluster;
 use crate::disk::wrong_page::WrongPage;
-use crate::disk::{Form, Inodes, probes};
+use crate::disk::{Inodes, probes};
 use crate::fault::{Fault, FaultError, Request, Resolved, Scope, until};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::members::data_directory;
@@ -32,6 +31,7 @@ use crate::process::restart::{bring_up, bring_up_tolerated};
 use crate::process::state::Place;
 use crate::rng::SeededRng;
 use crate::selection::victims::Victims;
+use crate::{Cluster, Kind};
 
 pub(crate) const DAMAGE: Description = Description {
     needs: &[Need::Disks, Need::PROMISE],
@@ -50,16 +50,9 @@ pub(crate) const DAMAGE: Description = Description {
         "damage",
         "loses a write that was saved, truncates a file, or restores an old copy of all data, while a node is down; \
          most systems do not promise to survive that, so a violation may be caused by the fault alone",
-        |request, cluster| match request.selector.split(' ').next().is_some_and(is_wrong_page) {
-            true => resolve::<WrongPage>(request, cluster),
-            false => resolve::<Damage>(request, cluster),
-        },
+        resolve::<Damage>,
     )
 };
-
-fn is_wrong_page(variant: &str) -> bool {
-    variant.parse::<Form>().is_ok()
-}
 
 /// The maximum length of the truncated part, in bytes.
 const TAIL_BYTES: usize = 16 << 10;
@@ -73,12 +66,14 @@ const FIND_OUT_UNITS: u32 = 3;
 const CHECKSUM: &str = "cd \"$0\" && find . -type f -exec cksum {} + | sort | cksum";
 
 struct Damage {
-    /// Whether an old copy is restored, or else a file truncated.
-    is_old_copy: bool,
     node: NodeId,
     victims: Victims,
+    /// The page to corrupt; `None` if whole files are damaged.
+    page: Option<WrongPage>,
+    /// Whether an old copy of the files is restored, or else one truncated.
+    is_old_copy: bool,
     rng: SeededRng,
-    /// A copy of the data of the node when it was killed.
+    /// A copy of the files of the node when it was killed.
     kept: Option<PathBuf>,
     /// The process that was started with the damage.
     started: Option<Identity>,
@@ -88,53 +83,51 @@ struct Damage {
 impl Fault for Damage {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let chosen = request.split_variant()?;
-        let is_old_copy = chosen.variant == "old-copy";
-        if !is_old_copy && chosen.variant != "truncate" {
-            return Err(request.unknown_selector());
-        }
+        let form = match (request.kind, chosen.variant) {
+            (Kind::Damage, "truncate" | "old-copy") => None,
+            (_, form) => Some(form.parse().map_err(|_| request.unknown_selector())?),
+        };
         all_are_whole(cluster).await?;
         let victims = Victims::active(&chosen, cluster).await?;
-        let scope = Scope::of_nodes(&chosen, cluster, &victims.nodes, &victims.nodes);
         let node = victims.only_one()?;
-        let fault = Self { is_old_copy, node, victims, rng: request.rng(), kept: None, started: None };
-        Ok((scope, Box::new(fault)))
+        let page = match form {
+            Some(form) => Some(WrongPage::choose(request, cluster, &node, form).await?),
+            None => None,
+        };
+        let scope = Scope::of_nodes(&chosen, cluster, &victims.nodes, &victims.nodes);
+        let (is_old_copy, rng) = (chosen.variant == "old-copy", request.rng());
+        Ok((scope, Box::new(Self { node, victims, page, is_old_copy, rng, kept: None, started: None })))
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        cluster.processes().set_place(&self.node, Place::Returning);
+        let processes = cluster.processes();
+        processes.set_place(&self.node, Place::Returning);
         let ended = End::Killed.apply(cluster, &self.node).await?;
-        let old = if self.is_old_copy { Some(self.grow_old(cluster).await?) } else { None };
-        let (processes, node) = (cluster.processes(), &self.node);
-        self.kept = Some(copy(cluster, node, "kept").await?);
-        let before = checksum(cluster, node).await?;
-        let seed = self.rng.seed();
-        let damage = move |disk: &Inodes| {
-            let Some(old) = old else { return cut_tail(&disk.directory, seed) };
-            replace(&disk.directory, &old)?;
-            fs::remove_dir_all(&old).map(|()| "an old copy of its data was restored".to_owned())
+        let damaged = match &mut self.page {
+            Some(page) => page.corrupt(cluster, &self.node).await?,
+            None => self.damage_files(cluster).await?,
         };
-        let done = processes.offline(node, damage).await?;
-        let after = checksum(cluster, node).await?;
-        if after == before {
-            return Err(FaultError::NotVerified(format!("{done}, but a probe on {node} sees no difference")));
+        if self.page.is_none() || !cluster.survives_wrong_bytes() {
+            processes.tolerate_failures(&self.node);
         }
-        processes.tolerate_failures(node);
-        self.started = Some(processes.launch(node).await?);
-        Ok(format!("ended: {ended}; {done}: cksum {after} instead of {before}"))
+        self.started = Some(processes.launch(&self.node).await?);
+        Ok(format!("ended: {ended}; {damaged}"))
     }
 
     fn effect(&self, cluster: &dyn Cluster) -> Option<String> {
-        let (started, node) = (self.started?, &self.node);
-        Some(match cluster.processes().status_of(node, started) {
-            Some(status) => format!("{node} ended with {status}"),
-            None => format!("{node} runs with the remaining data"),
-        })
+        let node = &self.node;
+        match (cluster.processes().status_of(node, self.started?), &self.page) {
+            (Some(status), _) => Some(format!("{node} ended with {status}")),
+            (None, Some(page)) => page.effect(node),
+            (None, None) => Some(format!("{node} runs with the remaining data")),
+        }
     }
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        let restored = match self.kept.take() {
-            Some(kept) => restore(cluster, &self.node, kept).await,
-            None => Ok(""),
+        let restored = match (&mut self.page, self.kept.take()) {
+            (Some(page), _) => page.repair(cluster, &self.node).await,
+            (None, Some(kept)) => restore(cluster, &self.node, kept).await.map(str::to_owned),
+            (None, None) => Ok(String::new()),
         };
         let answering = bring_up_tolerated(cluster, &self.victims.nodes).await;
         cluster.processes().set_place(&self.node, Place::Settled);
@@ -157,6 +150,26 @@ async fn restore(cluster: &dyn Cluster, node: &NodeId, kept: PathBuf) -> Result<
 }
 
 impl Damage {
+    /// Truncates a file of a node that is down, or restores an old copy of all, and verifies that.
+    async fn damage_files(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
+        let old = if self.is_old_copy { Some(self.grow_old(cluster).await?) } else { None };
+        let node = &self.node;
+        self.kept = Some(copy(cluster, node, "kept").await?);
+        let before = checksum(cluster, node).await?;
+        let seed = self.rng.seed();
+        let damage = move |disk: &Inodes| {
+            let Some(old) = old else { return cut_tail(&disk.directory, seed) };
+            replace(&disk.directory, &old)?;
+            fs::remove_dir_all(&old).map(|()| "an old copy of its data was restored".to_owned())
+        };
+        let done = cluster.processes().offline(node, damage).await?;
+        let after = checksum(cluster, node).await?;
+        if after == before {
+            return Err(FaultError::NotVerified(format!("{done}, but a probe on {node} sees no difference")));
+        }
+        Ok(format!("{done}: cksum {after} instead of {before}"))
+    }
+
     /// Copies the data of a stopped node, lets the node write more, and stops it again. Returns the path of the copy.
     /// A node on a busy machine may write nothing for a while, so it gets several times, each twice as long. Without load
     /// it may never write.

@@ -19,34 +19,23 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use history::NodeId;
 use regex_lite::Regex;
 
+use crate::disk::damage::DAMAGE;
 use crate::disk::{Corruption, Disk, Failure, Form, probes};
-use crate::fault::{Deadline, EVIDENCE_LIMIT, Fault, FaultError, Request, Resolved, Scope, Skip};
-use crate::faults::description::{Argument, Description, Need, Removes, resolve};
+use crate::fault::{Deadline, EVIDENCE_LIMIT, FaultError, Request, Skip};
+use crate::faults::description::{Argument, Description, Need};
 use crate::links::FaultId;
-use crate::members::membership::all_are_whole;
-use crate::process::kill::End;
-use crate::process::procfs::Identity;
-use crate::process::restart::bring_up_tolerated;
-use crate::process::state::Place;
-use crate::selection::victims::Victims;
 use crate::{Cluster, ProcessError};
 
 pub(crate) const BIT_FLIP: Description = Description {
+    name: "bit-flip",
+    summary: "flips a bit on the disk of a node, in files whose path matches; a server without checksums fails",
     argument: Argument::Pattern,
     needs: &[Need::Disks],
     selectors: &["stored leader", "stored one", "read leader", "read one"],
-    min_nodes: |_| 3,
-    removes: Removes::One,
-    damages_data: true,
-    ..Description::new(
-        "bit-flip",
-        "flips a bit on the disk of a node, in files whose path matches; a server without checksums fails",
-        resolve::<WrongPage>,
-    )
+    ..DAMAGE
 };
 
 /// The possible rates: one in so many reads is wrong.
@@ -58,43 +47,41 @@ pub(super) struct WrongPage {
     id: FaultId,
     form: Form,
     files: Option<Regex>,
-    node: NodeId,
     disk: Arc<Disk>,
-    victims: Victims,
     seed: u64,
     one_in: usize,
     /// The page, and the checksum that it had before.
     page: Option<(Arc<Corruption>, String)>,
-    /// The process that was started with the corrupt page, and how often the page had been read before.
-    started: Option<(Identity, u64)>,
+    /// How often probes have read the corrupt page.
+    read_by_probes: u64,
 }
 
-#[async_trait]
-impl Fault for WrongPage {
-    async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
-        let chosen = request.split_variant()?;
-        let form = chosen.variant.parse().map_err(|_| request.unknown_selector())?;
+impl WrongPage {
+    /// Skips the fault if the node has no page for it.
+    pub(super) async fn choose(
+        request: &Request<'_>,
+        cluster: &dyn Cluster,
+        node: &NodeId,
+        form: Form,
+    ) -> Result<Self, Skip> {
         let files = request.argument.map(Regex::new).transpose()?;
-        let processes = cluster.processes();
-        all_are_whole(cluster).await?;
-        let victims = Victims::active(&chosen, cluster).await?;
-        let node = victims.only_one()?;
         let mut rng = request.rng();
         let one_in = *rng.pick(&ONE_IN).expect("invariant: there are some");
         let (id, seed) = (request.id, rng.seed());
-        let disk = processes.disk(&node).ok_or_else(|| Skip(format!("{node} has no simulated disk")))?;
+        let disk =
+            cluster.processes().disk(node).ok_or_else(|| Skip(format!("{node} has no simulated disk")))?;
         if disk.choose_corruption(form, files.clone(), seed).await?.is_none() {
             return Err(Skip(format!("{node} has no settled page")));
         }
-        let scope = Scope::of_nodes(&chosen, cluster, &victims.nodes, &victims.nodes);
-        let fault = Self { id, form, files, node, disk, victims, seed, one_in, page: None, started: None };
-        Ok((scope, Box::new(fault)))
+        Ok(Self { id, form, files, disk, seed, one_in, page: None, read_by_probes: 0 })
     }
 
-    async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        cluster.processes().set_place(&self.node, Place::Returning);
-        let (processes, node) = (cluster.processes(), &self.node);
-        let ended = End::Killed.apply(cluster, node).await?;
+    /// Corrupts a page of a node that is down, and verifies that.
+    pub(super) async fn corrupt(
+        &mut self,
+        cluster: &dyn Cluster,
+        node: &NodeId,
+    ) -> Result<String, FaultError> {
         let chosen = self.disk.choose_corruption(self.form, self.files.clone(), self.seed).await;
         let chosen = chosen.map_err(|error| ProcessError::Disk(node.clone(), error))?;
         let no_page = || FaultError::NotApplicable(format!("{node} has no settled page any more"));
@@ -104,7 +91,7 @@ impl Fault for WrongPage {
         self.disk.failures.begin(self.id, failure, self.seed);
         self.page = Some((Arc::clone(&corruption), right.clone()));
         let stored = Arc::clone(&corruption);
-        processes.offline(node, move |disk| stored.store(disk)).await?;
+        cluster.processes().offline(node, move |disk| stored.store(disk)).await?;
 
         let deadline = Deadline::after(EVIDENCE_LIMIT);
         let mut wrong = read(cluster, node, &corruption).await?;
@@ -113,38 +100,23 @@ impl Fault for WrongPage {
             deadline.wait_or(FaultError::NotVerified(reason)).await?;
             wrong = read(cluster, node, &corruption).await?;
         }
-        let read_before = self.disk.failures.hits(self.id);
-        if !cluster.survives_wrong_bytes() {
-            processes.tolerate_failures(node);
-        }
-        self.started = Some((processes.launch(node).await?, read_before));
-        Ok(format!("ended: {ended}; {corruption}: cksum {wrong} instead of {right}"))
+        self.read_by_probes = self.disk.failures.hits(self.id);
+        Ok(format!("{corruption}: cksum {wrong} instead of {right}"))
     }
 
-    fn effect(&self, cluster: &dyn Cluster) -> Option<String> {
-        let (node, (started, read_before)) = (&self.node, self.started?);
-        let ended = cluster.processes().status_of(node, started);
-        let read = self.disk.failures.hits(self.id).saturating_sub(read_before);
-        match (ended, read) {
-            (Some(status), _) => Some(format!("{node} ended with {status}")),
-            (None, 0) => None,
-            (None, read) => Some(format!("{node} read it {read} times")),
-        }
+    pub(super) fn effect(&self, node: &NodeId) -> Option<String> {
+        let read = self.disk.failures.hits(self.id).saturating_sub(self.read_by_probes);
+        (read > 0).then(|| format!("{node} read it {read} times"))
     }
 
-    async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        let repaired = self.repair(cluster).await;
-        let answering = bring_up_tolerated(cluster, &self.victims.nodes).await;
-        cluster.processes().set_place(&self.node, Place::Settled);
-        Ok(format!("{}{}", repaired?, answering?))
-    }
-}
-
-impl WrongPage {
     /// Kills a process that may have read the corrupt page, repairs the page, and verifies that.
-    async fn repair(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
+    pub(super) async fn repair(
+        &mut self,
+        cluster: &dyn Cluster,
+        node: &NodeId,
+    ) -> Result<String, FaultError> {
         let Some((corruption, right)) = &self.page.take() else { return Ok(String::new()) };
-        let (processes, node) = (cluster.processes(), &self.node);
+        let processes = cluster.processes();
         processes.end(node).await?;
         self.disk.failures.end(self.id);
         let stored = Arc::clone(corruption);
