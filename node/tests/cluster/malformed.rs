@@ -90,6 +90,8 @@ async fn malformed_requests_are_rejected_without_harm() {
 
 const MAGIC: u32 = 0x5241_4654;
 const VERSION: u32 = 5;
+/// The codes of message types begin at 1 and end before this one.
+const FIRST_UNKNOWN_CODE: u8 = 17;
 
 fn name(text: &str) -> [u8; 16] {
     let mut bytes = [0; 16];
@@ -144,7 +146,7 @@ async fn malformed_peer_messages_are_rejected_without_harm() {
     let after_handshake = |bytes: Vec<u8>| [&known[..], &bytes[..]].concat();
     send_all(peer, vec(any::<u8>(), 0..256).prop_map(after_handshake)).await;
     // Valid checksums around unknown message types.
-    let unknown = (any::<u64>(), 14..=u8::MAX, vec(any::<u8>(), 0..128));
+    let unknown = (any::<u64>(), FIRST_UNKNOWN_CODE..=u8::MAX, vec(any::<u8>(), 0..128));
     let unknown = unknown.prop_map(|(term, kind, rest)| {
         let body = [&term.to_le_bytes()[..], &[kind], &rest].concat();
         [&known[..], &frame(&body)].concat()
