@@ -6,7 +6,6 @@
 //! so the longest response time is the longest pause. The same is measured while all keys are listed, and on
 //! a second node that joins and receives the state as a snapshot.
 
-use std::collections::BTreeMap;
 use std::error::Error;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -14,6 +13,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use node::Options;
 use node::server::{Listeners, serve};
 
 const KEYS: usize = 1_000_000;
@@ -49,7 +49,9 @@ fn main() -> Fallible<()> {
 
 /// Starts a node, which joins the one at `founder` if given. Returns the addresses for clients and for peers.
 fn start(id: &str, directory: &Path, founder: Option<SocketAddr>) -> Fallible<(SocketAddr, SocketAddr)> {
-    let options = options(id, directory, founder);
+    let defaults = Options::single_node(id, directory.join(id), (Ipv4Addr::LOCALHOST, 0).into());
+    let mut options = Options { join: founder.is_some(), snapshot_entries: SNAPSHOT_ENTRIES, ..defaults };
+    options.cluster.extend(founder.map(|address| ("n1".to_owned(), address)));
     let (started, addresses) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
@@ -60,26 +62,6 @@ fn start(id: &str, directory: &Path, founder: Option<SocketAddr>) -> Fallible<(S
         });
     });
     Ok(addresses.recv()?)
-}
-
-fn options(id: &str, directory: &Path, founder: Option<SocketAddr>) -> node::Options {
-    let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-    let founder = founder.map(|address| ("n1".to_owned(), address));
-    node::Options {
-        id: id.to_owned(),
-        data: directory.join(id),
-        client: any,
-        peer: any,
-        cluster_token: String::new(),
-        join: founder.is_some(),
-        cluster: BTreeMap::from_iter(founder.into_iter().chain([(id.to_owned(), any)])),
-        snapshot_entries: SNAPSHOT_ENTRIES,
-        heartbeat: Duration::from_millis(20),
-        election: Duration::from_millis(150),
-        trace: None,
-        lease_reads: false,
-        mutant: None,
-    }
 }
 
 /// Runs all writers and returns the duration.

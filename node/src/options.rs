@@ -52,6 +52,25 @@ const MIN_HEARTBEATS_PER_ELECTION: u64 = 3;
 const MIN_ELECTION_MS: u64 = 15;
 
 impl Options {
+    /// A cluster of one node, for tests and examples. Both sockets are bound to `any_port`, whose port is 0.
+    pub fn single_node(id: &str, data: PathBuf, any_port: SocketAddr) -> Self {
+        Self {
+            id: id.to_owned(),
+            data,
+            client: any_port,
+            peer: any_port,
+            cluster: [(id.to_owned(), any_port)].into(),
+            cluster_token: String::new(),
+            join: false,
+            snapshot_entries: 10_000,
+            heartbeat: Duration::from_millis(20),
+            election: Duration::from_millis(150),
+            trace: None,
+            lease_reads: false,
+            mutant: None,
+        }
+    }
+
     /// The other nodes and their peer addresses.
     pub(crate) fn peers(&self) -> Result<Vec<(NodeId, SocketAddr)>, NodeError> {
         let others = self.cluster.iter().filter(|(name, _)| **name != self.id);

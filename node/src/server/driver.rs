@@ -377,21 +377,7 @@ mod tests {
     #[tokio::test]
     async fn watcher_gets_a_change_without_waiting_for_a_tick() {
         let (directory, any) = (tempfile::tempdir().expect("a directory"), ([127, 0, 0, 1], 0).into());
-        let options = Options {
-            id: "n1".to_owned(),
-            data: directory.path().to_owned(),
-            client: any,
-            peer: any,
-            cluster: [("n1".to_owned(), any)].into(),
-            cluster_token: String::new(),
-            join: false,
-            snapshot_entries: 1000,
-            heartbeat: TICK_INTERVAL,
-            election: 10 * TICK_INTERVAL,
-            trace: None,
-            lease_reads: false,
-            mutant: None,
-        };
+        let options = Options::single_node("n1", directory.path().to_owned(), any);
         let listeners = Listeners::bind(any, any).await.expect("free ports");
         let mut driver = Driver::open(&options, &listeners).expect("an empty directory");
         while driver.core.status().role != RoleName::Leader {

@@ -1,6 +1,5 @@
 //! A cluster of real servers in one process, and an HTTP client for tests.
 
-use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -61,24 +60,6 @@ pub(crate) fn any_port() -> SocketAddr {
     (Ipv4Addr::new(127, 1 + high, low, 1), 0).into()
 }
 
-pub(crate) fn options(id: &str, data: PathBuf, cluster: BTreeMap<String, SocketAddr>) -> Options {
-    Options {
-        id: id.to_owned(),
-        data,
-        client: any_port(),
-        peer: any_port(),
-        cluster,
-        cluster_token: String::new(),
-        join: false,
-        snapshot_entries: 100,
-        heartbeat: Duration::from_millis(20),
-        election: Duration::from_millis(150),
-        trace: None,
-        lease_reads: false,
-        mutant: None,
-    }
-}
-
 pub(crate) async fn listen() -> Listeners {
     Listeners::bind(any_port(), any_port()).await.expect("free ports")
 }
@@ -102,7 +83,8 @@ impl Cluster {
             sockets.push((format!("n{number}"), listen().await));
         }
         let addresses = sockets.iter().map(|(id, listeners)| (id.clone(), listeners.peer_address)).collect();
-        let mut options = options("", PathBuf::new(), addresses);
+        let defaults = Options::single_node("", PathBuf::new(), any_port());
+        let mut options = Options { cluster: addresses, snapshot_entries: 100, ..defaults };
         adapt(&mut options);
         sockets.into_iter().for_each(|(_, listeners)| cluster.add(options.clone(), listeners));
         cluster

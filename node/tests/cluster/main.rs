@@ -11,7 +11,6 @@ mod sessions;
 mod stop;
 mod watch;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use expect_test::expect;
@@ -19,7 +18,7 @@ use node::Options;
 use node::server::{Listeners, serve};
 use tempfile::TempDir;
 
-use self::harness::{Cluster, any_port, listen, options, start_error};
+use self::harness::{Cluster, any_port, listen, start_error};
 
 #[tokio::test]
 async fn lease_reads_see_all_writes_before_and_after_a_leader_failure() {
@@ -147,8 +146,7 @@ async fn pipelined_requests_are_answered_in_order() {
 #[tokio::test]
 async fn invalid_options_are_rejected_with_the_reason() {
     let data = TempDir::new().expect("a directory");
-    let cluster = |id: &str| BTreeMap::from([(id.to_owned(), any_port())]);
-    let good = options("n1", data.path().join("n1"), cluster("n1"));
+    let good = Options::single_node("n1", data.path().join("n1"), any_port());
     let unknown = Options { id: "n9".to_owned(), ..good.clone() };
     expect!["node n9 is not in the cluster (n1); add it to the list of nodes or correct its id"]
         .assert_eq(&start_error(unknown).await);
@@ -163,6 +161,6 @@ async fn invalid_options_are_rejected_with_the_reason() {
     assert!(error.contains(&taken.to_string()) && error.contains("in use"), "{error}");
 
     serve(good.clone(), listeners, async {}).await.expect("a node that stops at once");
-    let foreign = options("n2", good.data, cluster("n2"));
+    let foreign = Options::single_node("n2", good.data, any_port());
     assert!(start_error(foreign).await.contains("belongs to node n1, not to n2"));
 }
