@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::io::ErrorKind::{ConnectionAborted, ConnectionReset, TimedOut, UnexpectedEof};
 
 use bytes::BytesMut;
 use serde_json::json;
@@ -98,13 +99,17 @@ impl Incoming {
         }
     }
 
-    /// Logs a protocol error on a connection, but not a closed connection.
     fn log_error(&mut self, reason: &WireError) {
-        let gone = matches!(reason, WireError::Io(error) if error.kind() != io::ErrorKind::Other);
-        if !gone && self.log_throttle.allows() {
+        if !is_disconnect(reason) && self.log_throttle.allows() {
             self.identity.log().warn("peer-connection-refused", json!({ "reason": reason.to_string() }));
         }
     }
+}
+
+/// Whether a peer has closed the connection or stopped sending, which is normal under faults.
+fn is_disconnect(reason: &WireError) -> bool {
+    let kinds = [UnexpectedEof, ConnectionReset, ConnectionAborted, TimedOut];
+    matches!(reason, WireError::Io(error) if kinds.contains(&error.kind()))
 }
 
 async fn accept_handshake(
@@ -145,5 +150,18 @@ async fn forward_messages(
         if messages.send(Input::Receive { from, message }).await.is_err() {
             return Ok(());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rustix::io::Errno;
+
+    use super::*;
+
+    #[test]
+    fn lack_of_file_descriptors_is_not_taken_for_a_disconnect() {
+        assert!(!is_disconnect(&WireError::Io(Errno::MFILE.into())));
+        assert!(is_disconnect(&WireError::Io(Errno::CONNRESET.into())));
     }
 }
