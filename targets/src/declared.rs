@@ -298,7 +298,7 @@ impl Function {
             Request::Renew { seconds, .. } => (Self::Renew, vec![("seconds", seconds.to_string())]),
             Request::Own { function, value, .. } => {
                 let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-                let mut arguments = vec![("value", text(value))];
+                let mut arguments = vec![("value", text(value)), ("seconds", text(value))];
                 // A pair is also the argument of a compare-and-set.
                 if let Some([expected, new]) = value.as_array().map(Vec::as_slice) {
                     arguments.extend([("expected", text(expected)), ("new", text(new))]);

@@ -228,4 +228,13 @@ mod tests {
             assert_eq!(observed(function, &reply), expected, "{function:?} {reply}");
         }
     }
+
+    #[test]
+    fn argument_of_a_users_lease_is_its_seconds() {
+        let table = toml::Deserializer::parse("grant-lease = 'SET {key} 1 EX {seconds}'").unwrap();
+        let table = Protocol::Redis.deserialize(table).unwrap();
+        let client = table.client(SocketAddr::from(([127, 0, 0, 1], 0)), Duration::ZERO);
+        let request = Request::Own { function: "grant-lease", key: Some("k".into()), value: 5.into() };
+        assert_eq!(client.transcript(&request).sent, "SET k 1 EX 5");
+    }
 }
