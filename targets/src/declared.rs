@@ -93,7 +93,7 @@ impl Call {
 impl Table {
     /// The features that its functions make up.
     pub fn features(&self) -> Vec<Feature> {
-        let has_all = |needed: &[Function]| needed.iter().all(|needed| self.entry(*needed).is_some());
+        let has_all = |needed: &[&str]| needed.iter().all(|name| self.entry(name).is_some());
         FEATURES.iter().filter(|(_, needed)| has_all(needed)).map(|(feature, _)| *feature).collect()
     }
 
@@ -119,14 +119,28 @@ impl Table {
         }
     }
 
-    pub(crate) fn entry(&self, function: Function) -> Option<&Entry> {
-        self.entries.iter().find(|entry| entry.function == function)
+    pub(crate) fn entry(&self, name: &str) -> Option<&Entry> {
+        self.entries.iter().find(|entry| entry.function.name == name)
     }
 
     /// How a request of a workload is sent; `None` if the table has no function for it.
     fn call(&self, request: &Request) -> Option<(Function, &Call, Values<'_>)> {
-        let (function, arguments) = Function::of(request, self.texts)?;
-        Some((function, &self.entry(function)?.call, Values { constants: &self.constants, arguments }))
+        let mut argument = sized::argument(request, self.texts);
+        // A history records these two as a compare-and-set from `null`, and as a read.
+        let (name, argument) = match request {
+            Request::Create { .. } => ("create", argument[1].take()),
+            Request::ReadAll => ("elements", argument),
+            other => (other.function(), argument),
+        };
+        let Entry { function, call, .. } = self.entry(name)?;
+        let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        let mut arguments = match (name, argument.as_array().map(Vec::as_slice)) {
+            ("cas", Some([expected, new])) => vec![("expected", text(expected)), ("new", text(new))],
+            ("grant-lease" | "renew-lease", _) => vec![("seconds", text(&argument))],
+            _ => vec![("value", text(&argument))],
+        };
+        arguments.extend(request.key().map(|key| ("key", key.to_owned())));
+        Some((*function, call, Values { constants: &self.constants, arguments }))
     }
 }
 
@@ -215,134 +229,73 @@ fn is_constant(name: &str) -> bool {
     name == RUN || variable(name).or(own_value(name)).is_some()
 }
 
-/// A function of a client. [`Function::of`] says which request of a workload calls which one, and what its placeholders stand for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Function {
-    Read,
-    Write,
-    Cas,
-    /// Deletes a key, if it exists.
-    Delete,
-    /// Writes an absent key.
-    Create,
-    Add,
-    /// Reads the whole set.
-    Elements,
-    Enqueue,
-    Dequeue,
-    Grant,
-    Renew,
-    /// One that a user has defined.
-    Own(&'static str),
+/// A function of a client.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Function {
+    /// Its key in the table.
+    pub(crate) name: &'static str,
+    /// The placeholders that its request must have. Without `{key}`, for example, all keys would be one register.
+    placeholders: &'static [&'static str],
+    returns: Returns,
 }
 
-/// The placeholders of functions that users define.
-const OF_OWN: &[&str] = &["key", "value"];
+/// What the answer of a function says.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Returns {
+    Nothing,
+    /// An integer, unless the key is absent or the queue is empty.
+    Integer,
+    /// The whole set.
+    Elements,
+    /// Whether the condition held.
+    Condition,
+    /// Any of these or another result: a user has defined the function.
+    Anything,
+}
 
-/// The functions with their keys in the table, and the placeholders that their requests must have. Without `{key}`, for example, all
-/// keys would be one register.
-const FUNCTIONS: [(Function, &str, &[&str]); 11] = [
-    (Function::Read, "read", &["key"]),
-    (Function::Write, "write", &["key", "value"]),
-    (Function::Cas, "cas", &["key", "expected", "new"]),
-    (Function::Delete, "delete", &["key"]),
-    (Function::Create, "create", &["key", "value"]),
-    (Function::Add, "add", &["value"]),
-    (Function::Elements, "elements", &[]),
-    (Function::Enqueue, "enqueue", &["key", "value"]),
-    (Function::Dequeue, "dequeue", &["key"]),
-    (Function::Grant, "grant-lease", &["key", "seconds"]),
-    (Function::Renew, "renew-lease", &["key", "seconds"]),
+/// The functions that are no user's.
+pub(crate) const FUNCTIONS: [Function; 11] = [
+    Function { name: "read", placeholders: &["key"], returns: Returns::Integer },
+    Function { name: "write", placeholders: &["key", "value"], returns: Returns::Nothing },
+    Function { name: "cas", placeholders: &["key", "expected", "new"], returns: Returns::Condition },
+    Function { name: "delete", placeholders: &["key"], returns: Returns::Nothing },
+    Function { name: "create", placeholders: &["key", "value"], returns: Returns::Condition },
+    Function { name: "add", placeholders: &["value"], returns: Returns::Nothing },
+    Function { name: "elements", placeholders: &[], returns: Returns::Elements },
+    Function { name: "enqueue", placeholders: &["key", "value"], returns: Returns::Nothing },
+    Function { name: "dequeue", placeholders: &["key"], returns: Returns::Integer },
+    Function { name: "grant-lease", placeholders: &["key", "seconds"], returns: Returns::Nothing },
+    Function { name: "renew-lease", placeholders: &["key", "seconds"], returns: Returns::Condition },
 ];
 
 /// The functions that a table needs for a feature.
-const FEATURES: [(Feature, &[Function]); 7] = [
-    (Feature::Registers, &[Function::Read, Function::Write]),
-    (Feature::CompareAndSet, &[Function::Cas]),
-    (Feature::Deletes, &[Function::Delete]),
-    (Feature::Creates, &[Function::Create]),
-    (Feature::Set, &[Function::Add, Function::Elements]),
-    (Feature::Queues, &[Function::Enqueue, Function::Dequeue]),
-    (Feature::Leases, &[Function::Grant, Function::Renew]),
+const FEATURES: [(Feature, &[&str]); 7] = [
+    (Feature::Registers, &["read", "write"]),
+    (Feature::CompareAndSet, &["cas"]),
+    (Feature::Deletes, &["delete"]),
+    (Feature::Creates, &["create"]),
+    (Feature::Set, &["add", "elements"]),
+    (Feature::Queues, &["enqueue", "dequeue"]),
+    (Feature::Leases, &["grant-lease", "renew-lease"]),
 ];
 
 impl Function {
-    /// The names of those that are no user's.
-    pub(crate) fn names() -> impl Iterator<Item = &'static str> {
-        FUNCTIONS.iter().map(|(_, name, _)| *name)
-    }
-
     /// The function with this key in the table.
-    pub(crate) fn named(name: &str) -> Self {
-        let known = FUNCTIONS.iter().find(|(_, known, _)| *known == name);
-        known.map_or_else(|| Self::Own(interned(name)), |(function, ..)| *function)
-    }
-
-    /// The function that answers a request, and the values of its placeholders; `None` for requests that no function answers.
-    /// `texts` makes the values of registers texts of different lengths.
-    fn of(request: &Request, texts: bool) -> Option<(Self, Vec<(&'static str, String)>)> {
-        let register = |value: &i64| if texts { sized::text(*value) } else { value.to_string() };
-        let (function, mut arguments) = match request {
-            Request::Read { .. } => (Self::Read, vec![]),
-            Request::Write { value, .. } => (Self::Write, vec![("value", register(value))]),
-            Request::Cas { expected, new, .. } => {
-                (Self::Cas, vec![("expected", register(expected)), ("new", register(new))])
-            }
-            Request::Delete { .. } => (Self::Delete, vec![]),
-            Request::Create { value, .. } => (Self::Create, vec![("value", register(value))]),
-            Request::Add { element } => (Self::Add, vec![("value", element.to_string())]),
-            Request::ReadAll => (Self::Elements, vec![]),
-            Request::Enqueue { value, .. } => (Self::Enqueue, vec![("value", value.to_string())]),
-            Request::Dequeue { .. } => (Self::Dequeue, vec![]),
-            Request::Grant { seconds, .. } => (Self::Grant, vec![("seconds", seconds.to_string())]),
-            Request::Renew { seconds, .. } => (Self::Renew, vec![("seconds", seconds.to_string())]),
-            Request::Own { function, value, .. } => {
-                let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-                let mut arguments = vec![("value", text(value)), ("seconds", text(value))];
-                // A pair is also the argument of a compare-and-set.
-                if let Some([expected, new]) = value.as_array().map(Vec::as_slice) {
-                    arguments.extend([("expected", text(expected)), ("new", text(new))]);
-                }
-                (Self::named(function), arguments)
-            }
-            _ => return None,
-        };
-        arguments.extend(request.key().map(|key| ("key", key.to_owned())));
-        Some((function, arguments))
-    }
-
-    /// The key in the table.
-    pub(crate) fn name(self) -> &'static str {
-        self.described().0
-    }
-
-    fn described(self) -> (&'static str, &'static [&'static str]) {
-        if let Self::Own(name) = self {
-            return (name, OF_OWN);
-        }
-        let row = FUNCTIONS.iter().find(|(function, ..)| *function == self);
-        row.map(|(_, name, placeholders)| (*name, *placeholders)).expect("invariant: it has all functions")
+    fn named(name: &str) -> Self {
+        let own =
+            || Self { name: interned(name), placeholders: &["key", "value"], returns: Returns::Anything };
+        FUNCTIONS.into_iter().find(|known| known.name == name).unwrap_or_else(own)
     }
 
     /// Whether it has no effect.
     fn is_read(self) -> bool {
-        matches!(self, Self::Read | Self::Elements)
-    }
-
-    /// Whether its answer can have a value, or the elements.
-    fn has_value(self) -> bool {
-        self.is_read() || matches!(self, Self::Dequeue | Self::Own(_))
-    }
-
-    /// Whether its answer says if the condition held.
-    fn is_conditional(self) -> bool {
-        matches!(self, Self::Cas | Self::Create | Self::Renew)
+        matches!(self.name, "read" | "elements")
     }
 
     /// Checks that a request uses all placeholders of the function, and no others. Those of a user's function depend on its
     /// workload.
     fn check(self, used: &[&str]) -> Result<(), String> {
-        let (name, needed) = self.described();
+        let Self { name, placeholders: needed, returns } = self;
         if let Some(unknown) = used.iter().find(|used| !needed.contains(used)) {
             let known: String = needed.iter().map(|name| format!("{{{name}}}, ")).collect();
             return Err(format!(
@@ -350,9 +303,9 @@ impl Function {
             ));
         }
         // Many systems remember the time to live.
-        let is_optional = |placeholder: &str| self == Self::Renew && placeholder == "seconds";
+        let is_optional = |placeholder: &str| name == "renew-lease" && placeholder == "seconds";
         match needed.iter().find(|needed| !used.contains(needed) && !is_optional(needed)) {
-            Some(missing) if !matches!(self, Self::Own(_)) => {
+            Some(missing) if returns != Returns::Anything => {
                 Err(format!("`{name}` must contain the placeholder {{{missing}}}"))
             }
             _ => Ok(()),

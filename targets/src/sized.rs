@@ -1,6 +1,9 @@
 //! Numbers as texts of different lengths. With short values alone, logs and snapshots would stay much smaller than those of real
 //! applications.
 
+use serde_json::{Value, json};
+use workloads::Request;
+
 /// One number in so many gets a long text.
 const LONG_EVERY: i64 = 16;
 const LONG_BYTES: usize = 4 << 10;
@@ -17,6 +20,16 @@ pub(crate) fn text(number: i64) -> String {
 pub(crate) fn number(text: &str) -> Option<i64> {
     let digits = text.trim_end_matches(FILLER);
     digits.parse().ok().filter(|number| [digits.len(), bytes(*number)].contains(&text.len()))
+}
+
+/// The argument of a request as a history records it, or with `texts` as the values of registers.
+pub(crate) fn argument(request: &Request, texts: bool) -> Value {
+    match request {
+        Request::Write { value, .. } if texts => text(*value).into(),
+        Request::Cas { expected, new, .. } if texts => json!([text(*expected), text(*new)]),
+        Request::Create { value, .. } if texts => json!([null, text(*value)]),
+        other => other.argument(),
+    }
 }
 
 fn bytes(number: i64) -> usize {

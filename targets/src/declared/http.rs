@@ -20,7 +20,7 @@ use serde_json::Value;
 use workloads::outcome::{CUT_OFF, Exchange, completion};
 use workloads::{Client, Completion, Request, Transcript};
 
-use super::{Call, Function, Table, Values, is_constant, names};
+use super::{Call, Function, Returns, Table, Values, is_constant, names};
 use crate::http::{self, Answer, RESERVED, unreadable};
 use crate::sized;
 use crate::template::{Secrets, Template};
@@ -169,19 +169,18 @@ enum Meaning {
 impl HttpCall {
     /// Checks the meanings of answers, for a request of this function.
     pub(super) fn check(&self, function: Function) -> Result<(), String> {
-        let is_own = matches!(function, Function::Own(_));
-        let may_be_absent =
-            is_own || matches!(function, Function::Read | Function::Delete | Function::Dequeue);
+        let Function { name, returns, .. } = function;
+        let may_be_absent = matches!(returns, Returns::Integer | Returns::Anything) || name == "delete";
+        let may_mismatch = matches!(returns, Returns::Condition | Returns::Anything);
         let misplaced = [
-            ("value", self.value.is_some() && !function.has_value()),
+            ("value", self.value.is_some() && matches!(returns, Returns::Nothing | Returns::Condition)),
             ("absent", !self.absent.is_empty() && !may_be_absent),
-            ("mismatch", !self.mismatch.is_empty() && !is_own && !function.is_conditional()),
+            ("mismatch", !self.mismatch.is_empty() && !may_mismatch),
         ];
-        let name = function.name();
         if let Some((key, _)) = misplaced.iter().find(|(_, misplaced)| *misplaced) {
             return Err(format!("`{key}` has no meaning in `{name}`"));
         }
-        if function.is_conditional() && self.mismatch.is_empty() {
+        if returns == Returns::Condition && self.mismatch.is_empty() {
             return Err(format!(
                 "`{name}` needs `mismatch`: the answer when the key has another value, such as 409"
             ));
@@ -255,18 +254,18 @@ impl HttpCall {
     /// The result in an answer that means success.
     fn observed(&self, function: Function, answer: &Answer) -> Result<Value, Exchange> {
         let place = || self.value.clone().unwrap_or_default();
-        let has_no_value = matches!(function, Function::Own(_)) && self.value.is_none();
-        let found = match function {
-            _ if function.is_conditional() || has_no_value && !self.mismatch.is_empty() => {
-                return Ok(true.into());
+        let found = match function.returns {
+            Returns::Nothing => return Ok(Value::Null),
+            Returns::Condition => return Ok(true.into()),
+            Returns::Anything if self.value.is_none() => {
+                return Ok(if self.mismatch.is_empty() { Value::Null } else { true.into() });
             }
-            _ if has_no_value || !function.has_value() => return Ok(Value::Null),
             _ if answer.body.is_empty() && !has_known_end(answer) => {
                 return Err(Exchange::Unreadable(CUT_OFF.into()));
             }
-            Function::Elements => place().elements(&answer.body),
-            Function::Own(_) => place().result(&answer.body),
-            _ => place().find(&answer.body).as_ref().and_then(integer),
+            Returns::Elements => place().elements(&answer.body),
+            Returns::Anything => place().result(&answer.body),
+            Returns::Integer => place().find(&answer.body).as_ref().and_then(integer),
         };
         found.ok_or_else(|| unreadable(&answer.body))
     }
@@ -422,9 +421,9 @@ mod tests {
     }
 
     /// What a table makes of an answer: `ok` with the result, `fail` or `info`.
-    fn outcome(table: &str, function: Function, answer: &Answer) -> String {
+    fn outcome(table: &str, function: &str, answer: &Answer) -> String {
         let call: HttpCall = toml::from_str(&format!("send = 'POST /'\n{table}")).expect(table);
-        match call.completion(function, answer) {
+        match call.completion(Function::named(function), answer) {
             Completion::Ok(value) => format!("ok {value}"),
             Completion::Fail(_) => "fail".to_owned(),
             Completion::Info(_) => "info".to_owned(),
@@ -433,42 +432,41 @@ mod tests {
 
     #[test]
     fn statuses_and_texts_decide_the_outcome() {
-        let (reserve, owner) = (Function::Own("reserve"), Function::Own("owner"));
         let cas = "mismatch = [409, '\"swapped\": false']";
         let table = [
             // table, function, status, body, outcome
-            ("", Function::Write, 200, "", "ok null"),
-            ("", Function::Write, 204, "", "ok null"),
-            ("", Function::Write, 202, "", "info"),
-            ("", Function::Write, 307, "", "info"),
-            ("", Function::Write, 400, "", "fail"),
-            ("", Function::Write, 408, "", "info"),
-            ("", Function::Write, 503, "", "info"),
-            ("ok = 202", Function::Write, 202, "", "ok null"),
-            ("ok = 202", Function::Write, 200, "", "info"),
-            ("ok = 'stored'", Function::Write, 200, "failed", "info"),
-            ("fail = [307, 503]", Function::Write, 503, "", "fail"),
-            ("info = 429", Function::Write, 429, "", "info"),
-            ("info = 429", Function::Read, 429, "", "fail"),
-            ("fail = 503\ninfo = 'timeout'", Function::Write, 503, "timeout", "info"),
-            ("info = 'error'", Function::Write, 200, r#"{"error": "timeout"}"#, "info"),
-            ("info = 'error'", Function::Read, 200, r#"{"error": "timeout"}"#, "fail"),
-            (cas, Function::Cas, 200, r#"{"swapped": true}"#, "ok true"),
-            (cas, Function::Cas, 200, r#"{"swapped": false}"#, "ok false"),
-            (cas, Function::Cas, 409, "", "ok false"),
-            (cas, Function::Cas, 412, "", "fail"),
-            ("absent = 404", Function::Read, 404, "no such key", "ok null"),
-            ("absent = 'no such key'", Function::Read, 200, "no such key", "ok null"),
-            ("", Function::Read, 404, "", "fail"),
-            ("", Function::Read, 500, "5", "fail"),
-            ("", reserve, 200, "5", "ok null"),
-            ("mismatch = 409", reserve, 200, "", "ok true"),
-            ("mismatch = 409", reserve, 409, "sold", "ok false"),
-            ("mismatch = 409", reserve, 503, "", "info"),
-            ("value = '/lease'\nmismatch = 409", reserve, 200, r#"{"lease": [7]}"#, "ok [7]"),
-            ("value = 'body'\nabsent = 404", owner, 200, "Ann", r#"ok "Ann""#),
-            ("value = 'body'\nabsent = 404", owner, 404, "", "ok null"),
-            ("value = '/owner'", owner, 200, "{}", "info"),
+            ("", "write", 200, "", "ok null"),
+            ("", "write", 204, "", "ok null"),
+            ("", "write", 202, "", "info"),
+            ("", "write", 307, "", "info"),
+            ("", "write", 400, "", "fail"),
+            ("", "write", 408, "", "info"),
+            ("", "write", 503, "", "info"),
+            ("ok = 202", "write", 202, "", "ok null"),
+            ("ok = 202", "write", 200, "", "info"),
+            ("ok = 'stored'", "write", 200, "failed", "info"),
+            ("fail = [307, 503]", "write", 503, "", "fail"),
+            ("info = 429", "write", 429, "", "info"),
+            ("info = 429", "read", 429, "", "fail"),
+            ("fail = 503\ninfo = 'timeout'", "write", 503, "timeout", "info"),
+            ("info = 'error'", "write", 200, r#"{"error": "timeout"}"#, "info"),
+            ("info = 'error'", "read", 200, r#"{"error": "timeout"}"#, "fail"),
+            (cas, "cas", 200, r#"{"swapped": true}"#, "ok true"),
+            (cas, "cas", 200, r#"{"swapped": false}"#, "ok false"),
+            (cas, "cas", 409, "", "ok false"),
+            (cas, "cas", 412, "", "fail"),
+            ("absent = 404", "read", 404, "no such key", "ok null"),
+            ("absent = 'no such key'", "read", 200, "no such key", "ok null"),
+            ("", "read", 404, "", "fail"),
+            ("", "read", 500, "5", "fail"),
+            ("", "reserve", 200, "5", "ok null"),
+            ("mismatch = 409", "reserve", 200, "", "ok true"),
+            ("mismatch = 409", "reserve", 409, "sold", "ok false"),
+            ("mismatch = 409", "reserve", 503, "", "info"),
+            ("value = '/lease'\nmismatch = 409", "reserve", 200, r#"{"lease": [7]}"#, "ok [7]"),
+            ("value = 'body'\nabsent = 404", "owner", 200, "Ann", r#"ok "Ann""#),
+            ("value = 'body'\nabsent = 404", "owner", 404, "", "ok null"),
+            ("value = '/owner'", "owner", 200, "{}", "info"),
         ];
         for (table, function, status, body, expected) in table {
             assert_eq!(outcome(table, function, &answer(status, body)), expected, "{table} {status} {body}");
@@ -497,7 +495,7 @@ mod tests {
         ];
         for (place, body, expected) in table {
             let value = format!("value = '{place}'");
-            assert_eq!(outcome(&value, Function::Read, &answer(200, body)), expected, "{place} {body}");
+            assert_eq!(outcome(&value, "read", &answer(200, body)), expected, "{place} {body}");
         }
     }
 
@@ -516,19 +514,19 @@ mod tests {
         ];
         for (place, body, expected) in table {
             let value = format!("value = '{place}'");
-            assert_eq!(outcome(&value, Function::Elements, &answer(200, body)), expected, "{place} {body}");
+            assert_eq!(outcome(&value, "elements", &answer(200, body)), expected, "{place} {body}");
         }
     }
 
     #[test]
     fn function_of_a_user_gets_the_named_part_of_each_item() {
         let items = answer(200, r#"{"items": [{"id": "a"}, {"id": 2}]}"#);
-        assert_eq!(outcome("value = '/items/*/id'", Function::Own("list"), &items), r#"ok ["a",2]"#);
+        assert_eq!(outcome("value = '/items/*/id'", "list", &items), r#"ok ["a",2]"#);
     }
 
     #[test]
     fn empty_answer_that_may_have_been_cut_off_is_no_absent_key() {
-        assert_eq!(outcome("", Function::Read, &Answer::new(200, "")), "fail");
-        assert_eq!(outcome("", Function::Read, &Answer::new(204, "")), "ok null");
+        assert_eq!(outcome("", "read", &Answer::new(200, "")), "fail");
+        assert_eq!(outcome("", "read", &Answer::new(204, "")), "ok null");
     }
 }

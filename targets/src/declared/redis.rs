@@ -16,7 +16,7 @@ use workloads::outcome::{Exchange, completion};
 use workloads::{Client, Completion, Request, Transcript};
 
 use super::resp::{self, Reply};
-use super::{Call, Function, Table, Values};
+use super::{Call, Function, Returns, Table, Values};
 use crate::template::Template;
 
 /// Codes of errors that Redis returns before it executes a command, and within scripts only before their first write.
@@ -151,19 +151,16 @@ fn failed(function: Function, why: String, fail: &[String]) -> Completion {
 
 /// The result in a reply; `None` if it cannot be the reply of this function.
 fn observed(function: Function, reply: &Reply) -> Option<Value> {
-    match (function, reply) {
-        (Function::Read | Function::Dequeue, Reply::Nil) => Some(Value::Null),
-        (Function::Read | Function::Dequeue, reply) => reply.integer().map(Value::from),
-        (Function::Elements, Reply::Array(elements)) => {
+    match (function.returns, reply) {
+        (Returns::Integer, Reply::Nil) => Some(Value::Null),
+        (Returns::Integer, reply) => reply.integer().map(Value::from),
+        (Returns::Elements, Reply::Array(elements)) => {
             elements.iter().map(|element| element.integer().map(Value::from)).collect()
         }
-        (_, Reply::Integer(0) | Reply::Nil) if function.is_conditional() => Some(false.into()),
-        (_, Reply::Integer(1) | Reply::Simple(_)) if function.is_conditional() => Some(true.into()),
-        (
-            Function::Write | Function::Delete | Function::Add | Function::Enqueue | Function::Grant,
-            Reply::Simple(_) | Reply::Integer(_) | Reply::Bulk(_),
-        ) => Some(Value::Null),
-        (Function::Own(_), reply) => reply.json(),
+        (Returns::Condition, Reply::Integer(0) | Reply::Nil) => Some(false.into()),
+        (Returns::Condition, Reply::Integer(1) | Reply::Simple(_)) => Some(true.into()),
+        (Returns::Nothing, Reply::Simple(_) | Reply::Integer(_) | Reply::Bulk(_)) => Some(Value::Null),
+        (Returns::Anything, reply) => reply.json(),
         _ => None,
     }
 }
@@ -195,8 +192,8 @@ mod tests {
         ];
         for (why, expected) in table {
             let outcome = if expected == "fail" { Completion::Fail } else { Completion::Info };
-            assert_eq!(failed(Function::Write, why.into(), &fail), outcome(why.into()));
-            assert_eq!(failed(Function::Read, why.into(), &fail), Completion::Fail(why.into()));
+            assert_eq!(failed(Function::named("write"), why.into(), &fail), outcome(why.into()));
+            assert_eq!(failed(Function::named("read"), why.into(), &fail), Completion::Fail(why.into()));
         }
     }
 
@@ -206,26 +203,26 @@ mod tests {
         let numbers = Reply::Array(vec![five.clone(), Reply::Integer(7)]);
         let mixed = Reply::Array(vec![five.clone(), Reply::Nil, Reply::Bulk(b"5 a".to_vec())]);
         let table = [
-            (Function::Read, five.clone(), Some(Value::from(5))),
-            (Function::Read, Reply::Integer(5), Some(Value::from(5))),
-            (Function::Read, Reply::Nil, Some(Value::Null)),
-            (Function::Read, ok.clone(), None),
-            (Function::Write, ok.clone(), Some(Value::Null)),
+            ("read", five.clone(), Some(Value::from(5))),
+            ("read", Reply::Integer(5), Some(Value::from(5))),
+            ("read", Reply::Nil, Some(Value::Null)),
+            ("read", ok.clone(), None),
+            ("write", ok.clone(), Some(Value::Null)),
             // A conditional write, or a script that returns nothing.
-            (Function::Write, Reply::Nil, None),
-            (Function::Cas, ok, Some(true.into())),
-            (Function::Cas, Reply::Integer(1), Some(true.into())),
-            (Function::Cas, Reply::Integer(0), Some(false.into())),
-            (Function::Cas, Reply::Nil, Some(false.into())),
-            (Function::Cas, Reply::Integer(2), None),
-            (Function::Elements, numbers, Some(vec![5, 7].into())),
-            (Function::Elements, Reply::Array(vec![Reply::Nil]), None),
-            (Function::Own("reserve"), Reply::Simple("OK".into()), Some(true.into())),
-            (Function::Own("seats"), mixed, Some(serde_json::json!([5, null, "5 a"]))),
-            (Function::Elements, five, None),
+            ("write", Reply::Nil, None),
+            ("cas", ok, Some(true.into())),
+            ("cas", Reply::Integer(1), Some(true.into())),
+            ("cas", Reply::Integer(0), Some(false.into())),
+            ("cas", Reply::Nil, Some(false.into())),
+            ("cas", Reply::Integer(2), None),
+            ("elements", numbers, Some(vec![5, 7].into())),
+            ("elements", Reply::Array(vec![Reply::Nil]), None),
+            ("reserve", Reply::Simple("OK".into()), Some(true.into())),
+            ("seats", mixed, Some(serde_json::json!([5, null, "5 a"]))),
+            ("elements", five, None),
         ];
         for (function, reply, expected) in table {
-            assert_eq!(observed(function, &reply), expected, "{function:?} {reply}");
+            assert_eq!(observed(Function::named(function), &reply), expected, "{function} {reply}");
         }
     }
 

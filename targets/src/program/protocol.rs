@@ -106,12 +106,9 @@ impl<'a> Call<'a> {
     /// keys, and for registers with `texts` as values.
     pub(super) fn new(request: &'a Request, texts: bool) -> Self {
         let (key, value) = match request {
-            Request::Write { .. } | Request::Cas { .. } | Request::Create { .. } if texts => {
-                (request.key(), in_texts(&request.argument()))
-            }
             Request::Send { partition, value } => (Some(partition.as_str()), json!(value)),
             Request::Poll { positions } => (None, json!(positions)),
-            other => (other.key(), other.argument()),
+            other => (other.key(), sized::argument(other, texts)),
         };
         let guard = |Guard { key, expected }: &'a Guard| (key.as_str(), *expected);
         let guards = match request {
@@ -119,14 +116,6 @@ impl<'a> Call<'a> {
             _ => Vec::new(),
         };
         Self { id: 0, client: None, function: request.function(), key, value, guards }
-    }
-}
-
-/// An argument with texts instead of its numbers.
-fn in_texts(argument: &Value) -> Value {
-    match argument {
-        Value::Array(values) => values.iter().map(in_texts).collect(),
-        other => other.as_i64().map_or(Value::Null, |number| sized::text(number).into()),
     }
 }
 

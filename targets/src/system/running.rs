@@ -198,7 +198,7 @@ impl System {
             Client::Table(table) => {
                 let is_shared = |names: &[&str]| !names.contains(&RUN) && !names.contains(&"key");
                 let shared = table.entries.iter().filter(|entry| is_shared(&entry.call.names()));
-                shared.map(|entry| entry.function.name()).collect()
+                shared.map(|entry| entry.function.name).collect()
             }
             Client::Program(words) if names(words).any(|name| name == RUN) => return Vec::new(),
             Client::Program(_) => {

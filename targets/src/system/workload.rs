@@ -9,7 +9,7 @@ use super::System;
 use super::check::check_characters;
 use super::file::{Client, Description, OwnWorkload, TextError};
 use super::template::Template;
-use crate::declared::{Function, Table};
+use crate::declared::{FUNCTIONS, Table};
 use crate::program::ProgramError;
 use crate::spelling::unknown;
 use crate::template::variable;
@@ -60,7 +60,7 @@ impl System {
             }
             Client::Table(table) => {
                 check_table(table, &workloads, &functions)?;
-                functions.retain(|name| table.entry(Function::named(name)).is_some());
+                functions.retain(|name| table.entry(name).is_some());
             }
         }
         self.features.extend(distinct(functions).into_iter().map(Feature::Function));
@@ -70,13 +70,14 @@ impl System {
 
 /// Checks that a table has only known functions, and that their requests use what the operations of the workloads have.
 fn check_table(table: &Table, workloads: &[Definition], own: &[&'static str]) -> Result<(), TextError> {
-    let known: Vec<&str> = Function::names().chain(own.iter().copied()).collect();
-    if let Some(entry) = table.entries.iter().find(|entry| !known.contains(&entry.function.name())) {
-        return Err(TextError::at(entry.place.clone(), unknown("key", entry.function.name(), &known, None)));
+    let known: Vec<&str> =
+        FUNCTIONS.iter().map(|function| function.name).chain(own.iter().copied()).collect();
+    if let Some(entry) = table.entries.iter().find(|entry| !known.contains(&entry.function.name)) {
+        return Err(TextError::at(entry.place.clone(), unknown("key", entry.function.name, &known, None)));
     }
     for Definition { name, keys, operations, .. } in workloads {
         for operation in operations {
-            let Some(entry) = table.entry(Function::named(operation.function())) else { continue };
+            let Some(entry) = table.entry(operation.function()) else { continue };
             let used = entry.call.arguments();
             for (placeholder, is_used, has) in [
                 ("key", used.contains(&"key"), keys.is_some()),
