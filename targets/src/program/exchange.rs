@@ -18,6 +18,7 @@ use history::text::quoted;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{sleep_until, timeout};
+use workloads::Completion;
 
 use super::pool::Problems;
 use super::protocol::Answer;
@@ -30,17 +31,8 @@ pub(super) struct Operation {
     pub(super) waiting: Waiting,
 }
 
-/// An answer and its line.
-type Answered = Result<(Answer, Vec<u8>), Unanswered>;
-
-/// Why an operation has no answer.
-#[derive(Debug)]
-pub(super) enum Unanswered {
-    /// It was not sent.
-    NotSent(String),
-    /// It may take effect.
-    Unknown(String),
-}
+/// An answer and its line. Without one, an operation fails if it was not sent, and else has an unknown outcome.
+type Answered = Result<(Answer, Vec<u8>), Completion>;
 
 /// The client that waits for an answer.
 pub(super) struct Waiting {
@@ -89,14 +81,14 @@ impl Exchange {
                     drop(program);
                     let reason = self.problems.remember(error);
                     for mut waiting in in_flight.into_waiting() {
-                        waiting.finish(Err(Unanswered::Unknown(reason.clone())));
+                        waiting.finish(Err(Completion::Info(reason.clone())));
                     }
                 }
                 Err(error) => {
                     let reason = self.problems.remember(error);
                     // Another attempt follows when an operation needs it.
                     let Some(mut operation) = self.operations.recv().await else { return };
-                    operation.waiting.finish(Err(Unanswered::NotSent(reason)));
+                    operation.waiting.finish(Err(Completion::Fail(reason)));
                 }
             }
         }
@@ -111,7 +103,7 @@ impl Exchange {
             }
             while let Ok(mut operation) = self.operations.try_recv() {
                 let reason = "the client program is still starting".to_owned();
-                operation.waiting.finish(Err(Unanswered::NotSent(reason)));
+                operation.waiting.finish(Err(Completion::Fail(reason)));
             }
         }
     }
@@ -176,7 +168,7 @@ impl Exchange {
     fn give_up(&self, in_flight: &mut InFlight<Waiting>) -> Result<(), ProgramError> {
         let error = ProgramError::NoAnswer(2 * self.timeout);
         for waiting in in_flight.overdue(Instant::now()).ok_or_else(|| error.clone())? {
-            waiting.finish(Err(Unanswered::Unknown(self.problems.remember(error.clone()))));
+            waiting.finish(Err(Completion::Info(self.problems.remember(error.clone()))));
         }
         Ok(())
     }

@@ -12,7 +12,7 @@ use tokio::sync::{mpsc, watch};
 use workloads::client::Pending;
 use workloads::{Client, Completion, Request, Transcript};
 
-use super::exchange::{Exchange, Operation, Unanswered, Waiting};
+use super::exchange::{Exchange, Operation, Waiting};
 use super::protocol::{Answer, Call, TEXT, line, unknown};
 use super::{Offer, ProgramCommand, ProgramError};
 
@@ -177,7 +177,7 @@ impl ProgramClient {
     }
 
     /// Sends a call and waits for its answer.
-    async fn call(&mut self, call: Call<'_>) -> Result<Answer, Unanswered> {
+    async fn call(&mut self, call: Call<'_>) -> Result<Answer, Completion> {
         let (program, number) = self.program.take().unwrap_or_else(|| {
             let program = self.programs.take(&self.home);
             let number = program.number();
@@ -193,7 +193,7 @@ impl ProgramClient {
         let answered = answer.await;
         self.program = Some((program, number));
         let (answer, line) =
-            answered.map_err(|_| Unanswered::Unknown("the client program has ended".to_owned()))??;
+            answered.map_err(|_| Completion::Info("the client program has ended".to_owned()))??;
         self.received = line;
         Ok(answer)
     }
@@ -207,8 +207,8 @@ impl ProgramClient {
                 let error = ProgramError::Invalid { function, line: quoted(&self.received), reason };
                 unknown(request, self.programs.0.problems.remember(error))
             }),
-            Err(Unanswered::NotSent(reason)) => Completion::Fail(reason),
-            Err(Unanswered::Unknown(reason)) => unknown(request, reason),
+            Err(Completion::Info(reason)) => unknown(request, reason),
+            Err(not_sent) => not_sent,
         }
     }
 }
