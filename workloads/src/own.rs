@@ -295,7 +295,6 @@ enum Part {
     Result,
 }
 
-#[derive(Debug, PartialEq)]
 enum Placeholder<'a> {
     /// A number that no other operation has.
     Unique,
@@ -330,69 +329,55 @@ impl<'a> Placeholder<'a> {
     }
 }
 
-#[derive(Debug, PartialEq)]
-enum Piece<'a> {
-    Text(&'a str),
-    Placeholder(Placeholder<'a>),
+/// The value of a placeholder, or why it has none.
+type Filler<'a> = dyn FnMut(&Placeholder<'_>) -> Result<Value, String> + 'a;
+
+/// Replaces all placeholders by their values.
+fn fill(written: &mut Value, value: &mut Filler<'_>) -> Result<(), String> {
+    match written {
+        Value::String(text) => *written = filled(text, value)?,
+        Value::Array(parts) => parts.iter_mut().try_for_each(|part| fill(part, value))?,
+        Value::Object(parts) => parts.values_mut().try_for_each(|part| fill(part, value))?,
+        _ => {}
+    }
+    Ok(())
 }
 
-/// The pieces of a text. `{{name}}` stands for the text `{name}`.
-fn pieces(text: &str) -> Result<Vec<Piece<'_>>, String> {
-    let (mut pieces, mut rest) = (Vec::new(), text);
+/// A text with the values of its placeholders, or the value of one that is alone. `{{name}}` stands for the text `{name}`.
+fn filled(text: &str, value: &mut Filler<'_>) -> Result<Value, String> {
+    let (mut filled, mut rest) = (String::new(), text);
     while let Some((before, inner)) = rest.split_once('{') {
-        pieces.push(Piece::Text(before));
+        filled += before;
         let end = if inner.starts_with('{') { "}}" } else { "}" };
         let Some((name, after)) = inner.split_once(end) else {
             return Err(format!(
                 "a brace is not closed in `{text}`; write `{{{{` and `}}}}` for braces in a text"
             ));
         };
-        let mut inside = name.split('{').skip(2).filter_map(|part| part.split('}').next());
-        if end == "}}" && inside.any(|name| Placeholder::parse(name).is_some()) {
-            return Err(format!(
-                "placeholders between `{{{{` and `}}}}` are not filled in `{text}`; write a table instead"
-            ));
-        }
-        pieces.push(if end == "}}" {
-            Piece::Text(&rest[before.len() + 1..rest.len() - after.len() - 1])
-        } else {
-            Piece::Placeholder(Placeholder::parse(name).ok_or_else(|| {
-                format!(
-                    "unknown placeholder `{{{name}}}`; there are {{unique}}, {{process}}, ranges such as {{1..9}}, choices \
-                     such as {{red|green}}, {{last.FUNCTION}} and {{last.FUNCTION.result}}"
-                )
-            })?)
-        });
         rest = after;
-    }
-    pieces.push(Piece::Text(rest));
-    pieces.retain(|piece| *piece != Piece::Text(""));
-    Ok(pieces)
-}
-
-/// The value of a placeholder, or why it has none.
-type Filler<'a> = dyn FnMut(&Placeholder<'_>) -> Result<Value, String> + 'a;
-
-/// Replaces all placeholders by their values.
-fn fill(written: &mut Value, value: &mut Filler<'_>) -> Result<(), String> {
-    let text = match written {
-        Value::String(text) => text,
-        Value::Array(parts) => return parts.iter_mut().try_for_each(|part| fill(part, value)),
-        Value::Object(parts) => return parts.values_mut().try_for_each(|part| fill(part, value)),
-        _ => return Ok(()),
-    };
-    let shown = |value: Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    *written = match &pieces(text)?[..] {
-        [Piece::Placeholder(alone)] => value(alone)?,
-        pieces => {
-            let texts = pieces.iter().map(|piece| match piece {
-                Piece::Text(text) => Ok((*text).to_owned()),
-                Piece::Placeholder(placeholder) => value(placeholder).map(shown),
-            });
-            Value::String(texts.collect::<Result<_, _>>()?)
+        if end == "}}" {
+            let mut inside = name.split('{').skip(2).filter_map(|part| part.split('}').next());
+            if inside.any(|name| Placeholder::parse(name).is_some()) {
+                return Err(format!(
+                    "placeholders between `{{{{` and `}}}}` are not filled in `{text}`; write a table instead"
+                ));
+            }
+            filled.extend([name, "}"]);
+            continue;
         }
-    };
-    Ok(())
+        let Some(placeholder) = Placeholder::parse(name) else {
+            return Err(format!(
+                "unknown placeholder `{{{name}}}`; there are {{unique}}, {{process}}, ranges such as {{1..9}}, choices \
+                 such as {{red|green}}, {{last.FUNCTION}} and {{last.FUNCTION.result}}"
+            ));
+        };
+        match value(&placeholder)? {
+            alone if text.len() == name.len() + "{}".len() => return Ok(alone),
+            Value::String(part) => filled += &part,
+            other => filled += &other.to_string(),
+        }
+    }
+    Ok(Value::String(filled + rest))
 }
 
 impl Argument {
