@@ -10,7 +10,7 @@ use history::{Clock, Header, Nanos, NodeId, RunEvent, RunPaths, ScheduledFault};
 use nemesis::{EventSink, runner};
 use targets::system::System;
 use targets::{ClientOptions, Executable, Replica};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use workloads::Feature;
@@ -147,13 +147,14 @@ impl Run<'_> {
         self.recorder.phase("ready").await;
         self.load().open(self.plan.node_ids().swap_remove(0)).await?;
         let dir = self.paths.dir.clone();
+        let (halt, halted) = watch::channel(false);
         let breakage =
-            tokio::spawn(watch_breakage(self.recorder.clone(), cluster.clone(), dir, stop.clone()));
+            tokio::spawn(watch_breakage(self.recorder.clone(), cluster.clone(), dir, stop.clone(), halt));
         let leader = tokio::spawn(cluster.clone().watch_leader(self.sink.clone()));
         let load = self.load();
         let result = match self.load_and_faults(&load).await {
             Ok(used) if *stop.borrow() != Stop::Broken => {
-                let read = self.final_phase(&load, used).await;
+                let read = self.final_phase(&load, used, halted).await;
                 self.compare_replicas(stalls).await;
                 read
             }
@@ -228,18 +229,19 @@ impl Run<'_> {
         let (goes_on, extended) = watch::channel(None);
         let faults = self.start_faults(begin, is_over, extended.clone());
         let end = Extension::new(self.plan, &self.record.info, self.paths, self.progress, goes_on);
-        let (over, load_over) = oneshot::channel();
-        let load_end = async move {
-            end.over().await;
-            // The receiver is gone if all workers have ended.
-            let _ = over.send(());
-        };
-        let mut working = std::pin::pin!(workers(load, stop, load_end));
-        // Faults end with the load. The last requests may wait for that.
+        let (halt, halted) = watch::channel(false);
+        let mut working = std::pin::pin!(workers(load, halted));
+        let mut stopped = stop.subscribe();
         let ended = tokio::select! {
             used = &mut working => Some(used),
-            Ok(()) = load_over => None,
+            () = async { _ = stopped.wait_for(|stop| *stop != Stop::No).await } => {
+                halt.send_replace(true);
+                Some((&mut working).await)
+            }
+            // Faults end with the load. The last requests may wait for that.
+            () = end.over() => None,
         };
+        halt.send_replace(true);
         let lasted = begin.elapsed();
         shown.abort();
         if *stop.borrow() == Stop::Violated {
@@ -320,8 +322,8 @@ impl Run<'_> {
     }
 
     /// Waits for recovery after healing, and reads everything.
-    async fn final_phase(&self, load: &Arc<Load>, used: u64) -> anyhow::Result<()> {
-        let (cluster, stop, clock) = (&self.cluster, &self.stop, self.recorder.clock);
+    async fn final_phase(&self, load: &Arc<Load>, used: u64, halted: Halted) -> anyhow::Result<()> {
+        let (cluster, clock) = (&self.cluster, self.recorder.clock);
         if let Some(functions) = cluster.asked() {
             self.recorder.run_event(RunEvent::Asked { time: clock.now(), functions }).await;
         }
@@ -332,7 +334,6 @@ impl Run<'_> {
             None => RunEvent::NotRecovered { time: clock.now(), limit: limit.into() },
         };
         self.recorder.run_event(event).await;
-        let halted = halt(stop, |stop| stop == Stop::Broken, std::future::pending());
         let (history, properties) = (self.paths.history_plain(), load.workload.properties());
         if properties.is_eventual {
             self.progress.now("Waiting", "until every node has everything");
@@ -395,35 +396,10 @@ impl Run<'_> {
     }
 }
 
-/// Runs all workers until the load is `over`, has reached its maximum time, or is stopped.
-pub(super) async fn workers(
-    load: &Arc<Load>,
-    stop: &watch::Sender<Stop>,
-    over: impl Future<Output = ()> + Send + 'static,
-) -> anyhow::Result<u64> {
-    let halted = halt(stop, |stop| stop != Stop::No, over);
+/// Runs all workers until the load has reached its maximum time, or they are halted.
+pub(super) async fn workers(load: &Arc<Load>, halted: Halted) -> anyhow::Result<u64> {
     let running = (0..load.workers).map(|worker| load.clone().work(worker, halted.clone())).collect();
     Ok(join(running, "a worker panicked").await?.into_iter().max().unwrap_or(0))
-}
-
-/// A flag that becomes true when `over` completes, or when the run is stopped for a reason that `matters`.
-fn halt(
-    stop: &watch::Sender<Stop>,
-    matters: fn(Stop) -> bool,
-    over: impl Future<Output = ()> + Send + 'static,
-) -> Halted {
-    let (halt, halted) = watch::channel(false);
-    let mut stopped = stop.subscribe();
-    tokio::spawn(async move {
-        tokio::select! {
-            _ = stopped.wait_for(|stop| matters(*stop)) => {}
-            () = over => {}
-            () = halt.closed() => return,
-        }
-        halt.send_replace(true);
-        halt.closed().await;
-    });
-    halted
 }
 
 async fn end_when_interrupted(mut interrupted: watch::Receiver<bool>, stop: watch::Sender<Stop>) {
@@ -432,12 +408,13 @@ async fn end_when_interrupted(mut interrupted: watch::Receiver<bool>, stop: watc
     }
 }
 
-/// Ends the load when the harness cannot continue.
+/// Ends the load when the harness cannot continue. Only this also halts the final phase.
 async fn watch_breakage(
     recorder: Recorder,
     cluster: Arc<RunCluster>,
     dir: PathBuf,
     stop: watch::Sender<Stop>,
+    halt: watch::Sender<bool>,
 ) {
     const PERIOD: Duration = Duration::from_millis(50);
     while !cluster.processes.guardian_died() && !recorder.has_failed() {
@@ -452,4 +429,5 @@ async fn watch_breakage(
         tokio::time::sleep(PERIOD).await;
     }
     stop.send_replace(Stop::Broken);
+    halt.send_replace(true);
 }

@@ -25,7 +25,6 @@ use workloads::{Client, Completion, Feature, Request, Workload};
 
 use super::execute::{header, workers};
 use super::load::Load;
-use super::progress::Stop;
 use super::recorder::{Ending, Recorder};
 use crate::exit;
 use crate::store::Record;
@@ -81,7 +80,8 @@ fn recorded(args: &Args, time: Duration, dir: &Path) -> anyhow::Result<(u64, Nan
             load.connect = Box::new(move |home, _| programs.client(home));
         }
         let load = Arc::new(load);
-        workers(&load, &watch::Sender::new(Stop::No), std::future::pending()).await?;
+        let (_never, halted) = watch::channel(false);
+        workers(&load, halted).await?;
         let (counts, clock) = (load.recorder.counts.clone(), load.recorder.clock);
         drop(load);
         ending.wait().await?;
@@ -177,7 +177,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (load, ending) = load(dir.path(), 1, 0.0, Duration::from_millis(100)).unwrap();
         let load = Arc::new(Load { keys: vec!["none".to_owned()], ..load });
-        let used = workers(&load, &watch::Sender::new(Stop::No), std::future::pending()).await.unwrap();
+        let (_never, halted) = watch::channel(false);
+        let used = workers(&load, halted).await.unwrap();
         assert!(used <= 100, "{used} templates in 100 ms");
         drop(load);
         ending.wait().await.unwrap();
