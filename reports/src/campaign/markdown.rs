@@ -23,6 +23,7 @@ pub(super) fn render(summary: &Summary) -> String {
         ("Unknown", Topic::Runs(Status::Unknown)),
         ("Known failures", Topic::Runs(Status::Known)),
         ("Flaky", Topic::Gone(Gone::Flaky)),
+        ("Different results of one run", Topic::Ambiguous),
         ("Not seen this time", Topic::Gone(Gone::NotSeen)),
     ] {
         let entries: Vec<_> = findings.iter().filter(|finding| finding.topic == topic).map(entry).collect();
@@ -61,7 +62,8 @@ fn entry(finding: &Finding<'_>) -> String {
     let Words { kind, title, since, seen, last_pass, sentence, .. } = &finding.words;
     let (cell, title) = (escaped(&finding.cell.title()), escaped(title));
     let Topic::Runs(status) = finding.topic else {
-        return format!("- **{cell}** {title}, {seen} ({})\n", escaped(sentence));
+        let said = format!("({})", escaped(sentence));
+        return format!("- **{cell}** {}\n", joined(&[&joined(&[&title, seen], ", "), &said], " "));
     };
     let title = if *kind == status.name() { "" } else { &title };
     let since = if since.is_empty() { "" } else { &format!("**{since}**") };
