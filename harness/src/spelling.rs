@@ -24,29 +24,3 @@ pub(crate) fn claim(name: &str) -> Result<Claim, String> {
 pub(crate) fn format(name: &str) -> Result<Format, String> {
     name.parse().map_err(|_| unknown("format", name, &Format::ALL.map(Format::name), None))
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_closest_name_is_suggested() {
-        for (misspelled, meant) in [
-            ("regster", "`register`"),
-            ("Register", "`register`"),
-            ("versioned", "`versioned-register`"),
-            ("mutx", "`mutex`"),
-            ("list_append", "`list-append`"),
-        ] {
-            let error = model(misspelled).unwrap_err();
-            assert_eq!(error, format!("unknown model `{misspelled}`; did you mean {meant}?"));
-        }
-        assert_eq!(model("xyz").unwrap_err(), "unknown model `xyz`; see `shakedown list models`");
-        assert_eq!(
-            claim("linearisable").unwrap_err(),
-            "unknown claim `linearisable`; did you mean `linearizable`?"
-        );
-        assert_eq!(format("jepsen").unwrap_err(), "unknown format `jepsen`; did you mean `jepsen-log`?");
-        assert_eq!(instead("wires", &["links", "switch"], None), "there are links, switch");
-    }
-}

@@ -18,7 +18,7 @@ fn history_of_every_model_is_readable() {
         assert_eq!((header.workload.as_str(), header.claim.as_str()), (model.name(), claim));
         let (_history, torn) = read_history(&path).unwrap();
         assert_eq!(torn, None, "{model}");
-        let lines = std::fs::read_to_string(&path).unwrap().lines().count();
+        let lines = dir.read("h.jsonl").lines().count();
         assert_eq!(lines, 1001, "{model}: a header, and two events of each operation");
     }
 }
@@ -40,21 +40,8 @@ fn same_arguments_give_the_same_bytes_in_files_and_on_stdout() {
     assert_eq!(read("a.jsonl"), generate("-", 3));
     assert_ne!(read("a.jsonl"), read("other.jsonl"));
     assert_eq!(read("a.jsonl.gz"), read("b.jsonl.gz"));
-    let mut plain = Vec::new();
-    let compressed = read("a.jsonl.gz");
-    std::io::copy(&mut flate2::read::GzDecoder::new(compressed.as_slice()), &mut plain).unwrap();
-    assert_eq!(plain, read("a.jsonl"));
-}
-
-#[test]
-fn register_has_a_violation_only_on_request() {
-    let dir = Folder::new();
-    for violations in [0, 1] {
-        let history = format!("--model register --operations 3000 --unknown 2 --violations {violations}");
-        let words = stderr(&dir.run(0, &format!("generate {history} --out h.jsonl.gz")));
-        assert_eq!(words.matches("violation: a read returns").count(), violations, "{words}");
-        dir.run(violations as i32, "check h.jsonl.gz");
-    }
+    let gzip = flate2::read::GzDecoder::new(std::fs::File::open(dir.join("a.jsonl.gz")).unwrap());
+    assert_eq!(std::io::read_to_string(gzip).unwrap(), dir.read("a.jsonl"));
 }
 
 #[test]

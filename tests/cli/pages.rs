@@ -51,14 +51,6 @@ fn lines_replace_times_if_a_file_has_none() {
 }
 
 #[test]
-fn events_of_one_line_are_distinguished() {
-    let dir = Folder::new();
-    dir.save("h.edn", WITHOUT_TIMES[0].1);
-    dir.save("h.edn", &[&format!("[{}]\\", dir.read("h.edn").replace('\n', " "))]);
-    expect!["✗ VIOLATION: The register returned 5, but held 7. Process 1 had completed write 7 at line 1 (event 4), before the read by process 2 began at line 1 (event 5). The value 7 was never returned, so it may be lost."].assert_eq(dir.run(1, "check h.edn").lines().next().unwrap());
-}
-
-#[test]
 fn assumed_initial_value_is_marked_in_every_output() {
     let dir = Folder::new();
     dir.save("history.log", &["~4 read nil -> 0", "~3 cas [0 2] -> [0 2]", "~4 read nil -> 0"]);

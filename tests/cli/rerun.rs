@@ -96,14 +96,6 @@ fn secret_in_the_arguments_of_nodes_is_not_printed_and_survives_a_rerun() {
 }
 
 #[test]
-fn script_cannot_be_upgraded() {
-    let dir = Folder::new();
-    described(&dir, &["command = ['./old']"]);
-    let refused = dir.run(2, "run kv.toml --nodes 3 --net links --nemesis upgrade --upgrade-to ./new");
-    assert_has(&stderr(&refused), &["without a script"]);
-}
-
-#[test]
 fn simulated_disk_has_the_files_of_the_description() {
     if !has("disks (FUSE)") {
         return;

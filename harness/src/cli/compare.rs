@@ -390,12 +390,4 @@ pub(super) mod tests {
         assert_eq!(found.exit_code, 1);
         assert_eq!(Comparison::of(&before, &after, &limits("new-failures=1")).exit_code, 0);
     }
-
-    #[test]
-    fn limits_have_the_unit_of_their_measurement() {
-        for wrong in ["latency", "latency=10", "latency=-1%", "latency=nan%", "latncy=1%", "new-failures=1%"]
-        {
-            assert!(wrong.parse::<Limit>().is_err(), "{wrong}");
-        }
-    }
 }

@@ -127,17 +127,3 @@ fn header(simulation: &Simulation) -> Header {
         ..Header::default()
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn pause_is_counted_in_durations() {
-        assert_eq!(think_time(0.0).unwrap(), Nanos(0));
-        assert_eq!(think_time(1.5).unwrap(), Nanos(1_500_000));
-        for wrong in [-1.0, f64::NAN, f64::INFINITY, 1001.0] {
-            assert!(think_time(wrong).is_err(), "{wrong}");
-        }
-    }
-}

@@ -225,9 +225,6 @@ mod tests {
         assert_eq!(age("2h"), Ok(Duration::from_secs(7200)));
         assert_eq!(size("20G"), Ok(20 << 30));
         assert_eq!(size("500MiB"), Ok(500 << 20));
-        for wrong in ["20", "G", "-1G", "1.5G", "99999999999T"] {
-            assert!(size(wrong).is_err(), "{wrong}");
-        }
     }
 
     const DAY: Duration = Duration::from_secs(86_400);

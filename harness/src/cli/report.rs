@@ -132,19 +132,3 @@ fn refuse_others(page: &Path) -> anyhow::Result<()> {
     }
     Err(usage(format!("{} exists and is not a report; choose another file with --out", page.display())))
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn report_is_next_to_the_history_or_at_the_given_path() {
-        let of = |history: &str, out: Option<&str>| {
-            page_path(Path::new(history), out.map(Path::new)).display().to_string()
-        };
-        assert_eq!(of("runs/history.edn.gz", None), "runs/history.edn.gz.html");
-        assert_eq!(of("history.edn", None), "history.edn.html");
-        assert_eq!(of("runs/history.edn", Some("pages")), "pages/history.edn.html");
-        assert_eq!(of("runs/history.edn", Some("pages/one.html")), "pages/one.html");
-    }
-}

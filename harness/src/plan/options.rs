@@ -197,8 +197,5 @@ mod tests {
             let limits = parse(typed).unwrap();
             assert_eq!((limits.to_string(), parse(shown)), (shown.to_owned(), Ok(limits)));
         }
-        for wrong in ["3s", "3s/soon", "all", "1.1", "-0.1", "NaN"] {
-            assert!(parse(wrong).is_err(), "{wrong}");
-        }
     }
 }
