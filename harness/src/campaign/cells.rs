@@ -219,13 +219,8 @@ mod tests {
     fn block_is_the_product_of_its_names() {
         let block = "workload = ['register', 'set']\nnemesis = ['kill+pause', 'none']\nnodes = 3";
         let found = cells(&format!("seeds = 3\n[[cells]]\n{block}")).unwrap();
-        let expected = [
-            "raft/register/kill+pause/3",
-            "raft/register/none/3",
-            "raft/set/kill+pause/3",
-            "raft/set/none/3",
-        ];
-        assert_eq!(names(&found), expected);
+        expect!["raft/register/kill+pause/3 raft/register/none/3 raft/set/kill+pause/3 raft/set/none/3"]
+            .assert_eq(&names(&found).join(" "));
         assert!(found.all.iter().all(|cell| cell.seeds == 3 && cell.time_limit_ms == 30_000));
         assert_eq!(found.builds.len(), 1);
     }

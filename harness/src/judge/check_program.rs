@@ -172,7 +172,7 @@ mod tests {
     use std::time::Duration;
 
     use checker::CheckOutcome;
-    use expect_test::expect;
+    use expect_test::{expect, expect_file};
     use history::NodeId;
 
     use super::*;
@@ -225,10 +225,8 @@ print(json.dumps({"violation": "sold-twice", "why": "Seat k1 was sold twice.", "
 print(json.dumps({"checked": len(lines)}))
 "#;
         let finding = judged(program, LONG).unwrap();
-        assert_eq!(
-            (finding.result.name.as_str(), finding.result.outcome),
-            ("seats", CheckOutcome::Violation)
-        );
+        assert_eq!(finding.result.name, "seats");
+        assert_eq!(finding.result.outcome, CheckOutcome::Violation);
         let anomaly = &finding.anomalies[0];
         assert_eq!((anomaly.kind.as_str(), anomaly.name()), ("sold-twice", "sold twice"));
         assert_eq!((&anomaly.operations[..], anomaly.key.as_deref()), (&[1, 0][..], Some("k1")));
@@ -240,20 +238,19 @@ print(json.dumps({"checked": len(lines)}))
         let read = "import json, sys\nn = len(list(sys.stdin))\n";
         let valid = judged(&format!("{read}print(json.dumps({{'checked': n}}))"), LONG).unwrap();
         assert_eq!((valid.result.outcome, valid.result.examined), (CheckOutcome::Valid, 3));
-        for (rest, expected) in [
-            ("print(json.dumps({'checked': n - 1}))", "the check `python3 check.py` has read 5 of 6 lines"),
-            ("print(json.dumps({'checked': n})); sys.exit(3)", "ended (exit status: 3) without"),
-            ("raise ValueError('no seat')", "ended (exit status: 1): `ValueError: no seat` without"),
-            ("", "ended (exit status: 0) without"),
-            ("print('all good')", "wrote `all good` instead of"),
-            ("print(json.dumps({'checked': n, 'ok': True}))", "instead of"),
-            ("print(json.dumps({'checked': n})); print('{}')", "wrote `{}` after its last line"),
-            ("print(json.dumps({'violation': 'x', 'why': 'y', 'operations': [9]}))", "names the event 9 of"),
-            ("print(json.dumps({'violation': 'x', 'why': 'y'}))", "instead of"),
-        ] {
-            let error = judged(&format!("{read}{rest}"), LONG).unwrap_err().to_string();
-            assert!(error.contains(expected), "{rest}: {error}");
-        }
+        let mistakes = [
+            "print(json.dumps({'checked': n - 1}))",
+            "print(json.dumps({'checked': n})); sys.exit(3)",
+            "raise ValueError('no seat')",
+            "pass",
+            "print('all good')",
+            "print(json.dumps({'checked': n, 'ok': True}))",
+            "print(json.dumps({'checked': n})); print('{}')",
+            "print(json.dumps({'violation': 'x', 'why': 'y', 'operations': [9]}))",
+            "print(json.dumps({'violation': 'x', 'why': 'y'}))",
+        ];
+        let message = |rest| format!("{rest}\n    {}\n", judged(&format!("{read}{rest}"), LONG).unwrap_err());
+        expect_file!["snapshots/mistakes.txt"].assert_eq(&mistakes.map(message).concat());
         let error = judged("import time\ntime.sleep(1000)", Duration::from_secs(1)).unwrap_err().to_string();
         expect!["the check `python3 check.py` took longer than 1 s"].assert_eq(&error);
     }

@@ -93,16 +93,12 @@ mod tests {
             round: 2,
             held_bytes: 120 << 20,
         };
-        let (elapsed, limit) = (Duration::from_millis(12_700), Duration::from_secs(60));
-        assert_eq!(
-            words(&seen, elapsed, limit),
-            "12 s of at most 60  linearizable: 812 of 1000 parts, 49% of 20000 operations, 3 violated  (round 2, 12.3 M steps, 120 MiB)"
-        );
         let alone = Snapshot { partitions: 1, decided: 0, violated: 0, round: 0, steps: 93_000, ..seen };
-        assert_eq!(
-            words(&alone, elapsed, limit),
-            "12 s of at most 60  linearizable: 20000 operations  (93 k steps, 120 MiB)"
-        );
-        assert_eq!(words(&Snapshot::default(), elapsed, limit), "12 s  reading the history");
+        let line = |seen| words(&seen, Duration::from_millis(12_700), Duration::from_secs(60)) + "\n";
+        expect_test::expect![[r#"
+            12 s of at most 60  linearizable: 812 of 1000 parts, 49% of 20000 operations, 3 violated  (round 2, 12.3 M steps, 120 MiB)
+            12 s of at most 60  linearizable: 20000 operations  (93 k steps, 120 MiB)
+            12 s  reading the history
+        "#]].assert_eq(&[seen, alone, Snapshot::default()].map(line).concat());
     }
 }

@@ -104,54 +104,17 @@ fn wrong_option(lines: &[String]) -> Option<(usize, String)> {
 mod tests {
     use super::*;
 
-    fn found(log: &str) -> Option<(usize, String)> {
-        cause(&log.lines().map(str::to_owned).collect::<Vec<_>>())
-    }
-
+    /// A case is a line `## name`, a log, and a line with `=>` and the cause.
     #[test]
     fn cause_is_the_message_of_the_crash_in_every_language() {
-        let table = [
-            (
-                "loading\nTraceback (most recent call last):\n  File \"kv.py\", line 3, in <module>\n    load()\n\
-                 KeyError: 'a'\n\nDuring handling of the above exception, another exception occurred:\n\n\
-                 Traceback (most recent call last):\n  File \"kv.py\", line 5, in <module>\n    raise\n\
-                 RuntimeError: no segment\n",
-                (12, "RuntimeError: no segment"),
-            ),
-            (
-                "panic: index out of range [3]\n\ngoroutine 1 [running]:\nmain.main()\n\t/kv.go:4 +0x1d\nexit status 2",
-                (1, "panic: index out of range [3]"),
-            ),
-            (
-                "INFO start\nException in thread \"main\" java.lang.IllegalStateException: no log\n\tat kv.Main.main(Main.java:3)\n\
-                 Caused by: java.io.IOException: closed\n\tat kv.Log.open(Log.java:9)\n\t... 1 more",
-                (2, "Exception in thread \"main\" java.lang.IllegalStateException: no log"),
-            ),
-            (
-                "/kv.js:2\nthrow new Error('x')\n^\n\nError: x\n    at Object.<anonymous> (/kv.js:2:7)\n\nNode.js v18",
-                (5, "Error: x"),
-            ),
-            (
-                "thread 'main' panicked at src/main.rs:4:5:\nno segment\nnote: run with `RUST_BACKTRACE=1`",
-                (2, "thread 'main' panicked at src/main.rs:4:5: no segment"),
-            ),
-            (
-                "error: unexpected argument '--snapshot-entriess' found\n\n  tip: a similar argument exists\n\n\
-                 Usage: node --id <ID>\n\nFor more information, try '--help'.",
-                (1, "error: unexpected argument '--snapshot-entriess' found"),
-            ),
-            (
-                "usage: kv.py [-h] [--id ID]\nkv.py: error: unrecognized arguments: --idd",
-                (2, "kv.py: error: unrecognized arguments: --idd"),
-            ),
-            (
-                "LOG:  starting\nFATAL:  lock file exists\nLOG:  database system is shut down",
-                (2, "FATAL:  lock file exists"),
-            ),
-        ];
-        for (log, (number, text)) in table {
-            assert_eq!(found(log), Some((number, text.to_owned())), "{log}");
-        }
-        assert_eq!(found("starting\nbye"), None);
+        let repeated = |case: &str| {
+            let (input, _) = case.split_once("\n=>").unwrap();
+            let log: Vec<String> = input.lines().skip(1).map(str::to_owned).collect();
+            let found = cause(&log).map_or("none".to_owned(), |(line, text)| format!("line {line}: {text}"));
+            format!("## {input}\n=> {found}\n")
+        };
+        let cases: Vec<String> =
+            include_str!("snapshots/causes.txt").split("## ").skip(1).map(repeated).collect();
+        expect_test::expect_file!["snapshots/causes.txt"].assert_eq(&cases.join("\n"));
     }
 }
