@@ -106,21 +106,15 @@ mod tests {
     #[test]
     fn exit_code_of_every_expectation_and_outcome() {
         use RunOutcome::{Infrastructure, Unknown, Valid, Violation};
-        let table = [
-            ("valid", Valid, 0),
-            ("valid", Violation, 1),
-            ("valid", Unknown, 3),
-            ("valid", Infrastructure, 5),
-            ("violation", Violation, 0),
-            ("violation", Valid, 1),
-            ("violation", Unknown, 3),
-            ("violation", Infrastructure, 5),
-            ("violation:lost", Violation, 0),
-            ("violation:crash", Violation, 1),
-        ];
-        for (expect, outcome, code) in table {
+        let verdicts = [Valid, Violation, Unknown, Infrastructure].map(|outcome| verdict(outcome, "lost"));
+        for (expect, codes) in [
+            ("valid", [0, 1, 3, 5]),
+            ("violation", [1, 0, 3, 5]),
+            ("violation:lost", [1, 0, 3, 5]),
+            ("violation:crash", [1, 1, 3, 5]),
+        ] {
             let expect: Expect = expect.parse().unwrap();
-            assert_eq!(expected(&expect, &verdict(outcome, "lost")).0, code, "{expect} and {outcome:?}");
+            assert_eq!(verdicts.each_ref().map(|verdict| expected(&expect, verdict).0), codes, "{expect}");
         }
     }
 }

@@ -143,11 +143,10 @@ mod tests {
 
     #[test]
     fn first_line_of_a_script_names_its_interpreter() {
-        let dir = tempfile::tempdir().unwrap();
+        let file = tempfile::NamedTempFile::new().unwrap();
         let read = |text: &[u8]| {
-            let path = dir.path().join("file");
-            std::fs::write(&path, text).unwrap();
-            interpreter(&path)
+            std::fs::write(&file, text).unwrap();
+            interpreter(file.path())
         };
         assert_eq!(read(b"#!/bin/sh\n").unwrap(), ["/bin/sh"]);
         assert_eq!(read(b"#! /usr/bin/env  -S python3 -u\nx").unwrap(), ["/usr/bin/env", "-S python3 -u"]);

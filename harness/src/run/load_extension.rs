@@ -152,7 +152,6 @@ impl CoverageMeter {
 
 #[cfg(test)]
 mod tests {
-    use std::fs::OpenOptions;
     use std::io::Write;
 
     use super::*;
@@ -173,7 +172,7 @@ mod tests {
             let dir = tempfile::tempdir().unwrap();
             let paths = RunPaths::new(dir.path());
             File::create(paths.nemesis()).unwrap();
-            let file = OpenOptions::new().create(true).append(true).open(paths.history_plain()).unwrap();
+            let file = File::create(paths.history_plain()).unwrap();
             let mut recording = Self { dir, file, index: 0 };
             recording.write("{\"shakedown_history\":1}\n");
             recording

@@ -282,17 +282,15 @@ mod tests {
             let modified = std::time::UNIX_EPOCH + std::time::Duration::from_secs(seconds);
             File::options().append(true).open(path).unwrap().set_modified(modified).unwrap();
         };
+        let explained = || end(&paths, &node, None);
         write("stderr.log", "WARNING: an option is deprecated\n", 1);
         write("stdout.log", "started\nERROR no such file\n", 2);
-        assert_eq!(end(&paths, &node, None), "nodes/n2/stdout.log ends with: started\nERROR no such file");
+        assert_eq!(explained(), "nodes/n2/stdout.log ends with: started\nERROR no such file");
         let refusals: String = (8..20).map(|pid| format!("[{pid}] not ready\n")).collect();
         write("stdout.log", &format!("[7] PANIC\n{refusals}"), 2);
-        assert_eq!(end(&paths, &node, None), "nodes/n2/stdout.log ends with: [7] PANIC\n[19] not ready");
+        assert_eq!(explained(), "nodes/n2/stdout.log ends with: [7] PANIC\n[19] not ready");
         write("stdout.log", "", 3);
-        assert_eq!(
-            end(&paths, &node, None),
-            "nodes/n2/stderr.log ends with: WARNING: an option is deprecated"
-        );
+        assert_eq!(explained(), "nodes/n2/stderr.log ends with: WARNING: an option is deprecated");
     }
 
     #[test]
