@@ -269,22 +269,8 @@ fn schedule_of_a_seed_never_changes() {
         let (at, duration) = (fault.at.0 / 1_000_000, fault.duration.0 / 1_000_000);
         writeln!(text, "{at} +{duration} {} {} {:016x}", fault.kind, fault.selector, fault.seed).unwrap();
     }
-    assert_eq!(text, SCHEDULE_OF_SEED_1);
+    expect_test::expect_file!["snapshots/seed_1.txt"].assert_eq(&text);
 }
-
-const SCHEDULE_OF_SEED_1: &str = "\
-1000 +482 pause leader 8d1c0325164845f7
-1706 +627 partition follower-minority dbf0ac0e46b578a4
-2057 +286 kill working-leader 63556bec3ee5f100
-2487 +833 partition bridge 13caf658b1559d99
-3594 +977 pause minority 7be86792950e0b94
-4480 +675 kill working-leader db967f9ec7f7a655
-5446 +1342 partition leader-minority b73f6af3e728d31a
-5582 +1356 kill working-leader b66c320fe84b4141
-7066 +395 kill one 15d0a240c84087ae
-7726 +773 partition strand-leader 11127aa666ff6254
-7884 +343 kill working-leader 812eeb3e05f3c08c
-";
 
 #[test]
 fn faults_of_a_system_without_a_known_leader_choose_nodes_by_number() {

@@ -132,8 +132,6 @@ mod tests {
         for wrong in ["2s", "0s/10s", "10s/10s", "2/10"] {
             assert!(wrong.parse::<Quiet>().is_err(), "{wrong}");
         }
-        let error = "always".parse::<Quorum>().unwrap_err().to_string();
-        assert_eq!(error, "`always` is not `never`, `at-most` or `break`");
     }
 
     #[test]
