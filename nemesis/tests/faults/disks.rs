@@ -220,6 +220,5 @@ async fn two_faults_of_the_same_nodes_heal_at_the_same_time() {
         scene.phase(0, Verified).await;
         scene.phase(1, Verified).await;
         scene.end(handle).await;
-        scene.flows().await;
     }
 }

@@ -1,7 +1,6 @@
 //! Kills at a line of output.
 
 use std::io::Write;
-use std::time::Duration;
 
 use history::FaultPhase::*;
 use nemesis::Kind;
@@ -23,7 +22,7 @@ fn chatter(scene: &Scene, node: usize, line: &'static str) -> tokio::task::JoinH
 }
 
 #[tokio::test]
-async fn node_is_killed_at_the_matching_line_and_restarted() {
+async fn node_is_killed_at_the_matching_line_and_again_by_the_resolved_schedule() {
     let mut scene = Scene::new().await;
     let before = scene.process(2);
     let planned = [for_ever(r"kill:elected in term \d+$", "any")];
@@ -34,10 +33,12 @@ async fn node_is_killed_at_the_matching_line_and_restarted() {
     let ended = format!("ended: n2 (pid {}) by signal 9 at the line \"elected in term 7\"", before.pid);
     assert_eq!(evidence, ended);
     lines.iter().for_each(tokio::task::JoinHandle::abort);
-    assert_eq!(count(&scene.end(handle).await, Kind::Kill, Healed), 1);
-    assert_eq!(first_failure(scene.host.all_events()), None);
+    let events = scene.end(handle).await;
+    assert_eq!((count(&events, Kind::Kill, Healed), first_failure(&events)), (1, None));
     assert!(scene.processes.is_active(&n(2)));
     assert_ne!(scene.processes.identity(&n(2)), Some(before));
+    let again = resolved(&planned, &events, events[0].time());
+    assert_eq!((&again[0].kind, again[0].selector.as_str()), (&planned[0].kind, "nodes n2"));
 }
 
 #[tokio::test]
@@ -80,17 +81,4 @@ async fn kill_at_a_line_is_skipped_when_it_would_break_the_quorum() {
     scene.reports(0, Skipped, "no majority would be left beside any: nodes n2").await;
     line.abort();
     scene.end(handle).await;
-}
-
-#[tokio::test]
-async fn kill_at_a_line_can_be_repeated_on_the_same_node() {
-    let mut scene = Scene::new().await;
-    let planned = [fault(Duration::ZERO, Duration::from_secs(20), "kill:now", "any")];
-    let handle = scene.run(&planned);
-    let line = chatter(&scene, 3, "now");
-    scene.phase(0, Verified).await;
-    line.abort();
-    let events = scene.end(handle).await;
-    let again = resolved(&planned, &events, events[0].time());
-    assert_eq!((again[0].kind.as_str(), again[0].selector.as_str()), ("kill:now", "nodes n3"));
 }

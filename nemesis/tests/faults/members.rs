@@ -42,6 +42,10 @@ async fn removed_node_rejoins_as_a_new_member_with_empty_data() {
     let (handle, evidence) = scene.begin(Kind::Membership, "remove leader").await;
     assert!(evidence.contains("n1 is removed") && evidence.contains(" lists n2, n3"), "{evidence}");
     assert_eq!(members(&scene), [n(2), n(3)]);
+    // Its log is tolerated until it rejoins: a run may end with a member that could not be added again.
+    let [removed, other] = [1, 2].map(|i| scene.processes.tolerated_log_parts(&scene.host.log(&n(i))));
+    assert!(matches!(&removed[..], [part] if part.end == u64::MAX), "{removed:?}");
+    assert_eq!(other, []);
     eventually("it ends by itself", || scene.processes.identity(&n(1)).is_none()).await;
     scene.end(handle).await;
     let healed = scene.phase(0, Healed).await;
@@ -50,7 +54,6 @@ async fn removed_node_rejoins_as_a_new_member_with_empty_data() {
     assert!(!trace.exists());
     assert!(arguments(&scene, 1).contains("joins-n1 joins-n2 joins-n3"));
     assert!(!arguments(&scene, 2).contains("joins"));
-    scene.flows().await;
 }
 
 /// Removes the leader, and ends the run while the system makes no changes of members. Returns the phases of the
@@ -195,17 +198,6 @@ async fn exit_of_a_removed_process_is_no_crash_but_later_ones_are() {
     scene.run_well(&[at_once(Kind::Membership, "remove leader")]).await;
     scene.crash(&n(1)).await;
     assert_eq!(scene.host.exit().await, ("signal 9".to_owned(), false));
-}
-
-/// A run may end with a member that could not be added again.
-#[tokio::test]
-async fn log_of_a_removed_process_is_tolerated_until_it_rejoins() {
-    let mut scene = Scene::new().await;
-    let (handle, _) = scene.begin(Kind::Membership, "remove leader").await;
-    let [removed, other] = [1, 2].map(|i| scene.processes.tolerated_log_parts(&scene.host.log(&n(i))));
-    assert!(matches!(&removed[..], [part] if part.end == u64::MAX), "{removed:?}");
-    assert_eq!(other, []);
-    scene.end(handle).await;
 }
 
 #[tokio::test]

@@ -36,7 +36,6 @@ async fn faults_that_overlap_in_any_order_leave_a_whole_cluster() {
         let handle = scene.run(&faults);
         tokio::time::sleep(faults[FAULTS].at.into()).await;
         assert_eq!(first_failure(&scene.end(handle).await), None, "{seed}: {nemeses:?}");
-        scene.flows().await;
     }
 }
 

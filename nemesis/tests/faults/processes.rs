@@ -97,7 +97,6 @@ async fn upgraded_nodes_run_the_new_executable_until_the_heal() {
     let (mut scene, run, _) = upgraded().await;
     scene.end(run).await;
     assert!(all_execute(&scene, Image::of_file(own_program().as_ref()).unwrap()));
-    scene.flows().await;
 }
 
 #[tokio::test]

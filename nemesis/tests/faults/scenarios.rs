@@ -99,7 +99,6 @@ async fn every_step_has_its_effect() {
     assert!(!links.rule(&Link::new(Endpoint::Clients, n(1))).held);
     scene.end(handle).await;
     assert!((1..=NODES).all(|i| processes.is_active(&n(i)) && scene.tasks(i).none_stopped()));
-    scene.flows().await;
 }
 
 #[tokio::test]

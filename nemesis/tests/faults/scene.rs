@@ -435,6 +435,7 @@ impl Scene {
         self.stop.send_replace(true);
         assert_eq!(within(run).await.unwrap().unhealed, [""; 0]);
         self.stop.send_replace(false);
+        self.flows().await;
         self.host.all_events().to_vec()
     }
 
