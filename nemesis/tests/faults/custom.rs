@@ -7,8 +7,7 @@ use history::RunEvent;
 use nemesis::CustomFault;
 
 use crate::common::{LIMIT, eventually, n};
-use crate::scene::Scene;
-use crate::{at_once, details};
+use crate::scene::{Scene, at_once, details, record};
 
 /// Runs a fault of the leader whose steps `start`, `heal` and `check` are shell scripts.
 async fn run(scene: &mut Scene, steps: [&str; 3], timeout: Duration) -> Vec<RunEvent> {
@@ -22,14 +21,17 @@ async fn run(scene: &mut Scene, steps: [&str; 3], timeout: Duration) -> Vec<RunE
 }
 
 #[tokio::test]
-async fn fault_lasts_until_its_check_succeeds() {
-    let mut scene = Scene::new().await;
+async fn fault_lasts_until_its_check_succeeds_and_is_healed_after_a_failed_start_too() {
+    let (mut scene, mut text) = (Scene::new().await, String::new());
     let check = "test ! -e down && echo checked >> checks && test $(wc -l < checks) -eq 3";
-    let events = run(&mut scene, ["echo down; touch down", "rm down", check], LIMIT).await;
-    assert_eq!(details(&events, Verified), ["exit status 0: sh"]);
-    assert_eq!(details(&events, Effect), ["down"]);
-    assert_eq!(details(&events, Healed), ["serving again: n1"]);
-    assert!(scene.processes.is_active(&n(1)));
+    for steps in
+        [["echo down; touch down", "rm down", check], ["echo no such host; exit 3", "touch healed", "true"]]
+    {
+        text += &format!("\n{steps:?}\n{}", record(&run(&mut scene, steps, LIMIT).await));
+        assert!(scene.processes.is_active(&n(1)));
+    }
+    expect_test::expect_file!["snapshots/custom.txt"].assert_eq(&text);
+    assert!(scene.directory.join("healed").exists());
 }
 
 #[tokio::test]
@@ -39,15 +41,6 @@ async fn broken_connections_are_an_effect() {
     let kill = format!("kill -9 {pid}; while kill -0 {pid} 2>/dev/null; do sleep 0.01; done");
     let events = run(&mut scene, [&kill, "", ""], LIMIT).await;
     assert_eq!(details(&events, Effect), ["connections of n1 broke"]);
-}
-
-#[tokio::test]
-async fn command_that_fails_is_a_failed_fault_and_healed_all_the_same() {
-    let mut scene = Scene::new().await;
-    let events = run(&mut scene, ["echo no such host; exit 3", "touch healed", "true"], LIMIT).await;
-    let failed = ["sh: exit status: 3; it printed: no such host"];
-    assert_eq!(details(&events, Failed), failed, "{events:#?}");
-    assert!(scene.directory.join("healed").exists());
 }
 
 #[tokio::test]

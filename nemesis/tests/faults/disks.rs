@@ -8,7 +8,6 @@ use std::time::Duration;
 use history::FaultPhase::*;
 use history::ScheduledFault;
 use nemesis::Kind;
-use nemesis::runner::Rules;
 
 use crate::common::n;
 use crate::scene::*;
@@ -111,11 +110,12 @@ async fn no_data_is_damaged_while_a_member_is_away_or_damaged() {
     let away = (Kind::Membership, "remove leader");
     for (first, (kind, selector)) in [(away, flip), (away, damage), (damage, (Kind::Wipe, "one"))] {
         let Some(mut scene) = Scene::with_disks().await else { return };
-        let faults = [
+        let handle = scene.run(&[
             fault(SOME_RECORDS, FOR_EVER, first.0, first.1),
             fault(SOME_RECORDS + A_WHILE, A_WHILE, kind, selector),
-        ];
-        scene.skips_last(&faults, Rules::default(), "n1 is not a member").await;
+        ]);
+        scene.reports(1, Skipped, "n1 is not a member").await;
+        scene.end(handle).await;
     }
 }
 

@@ -103,6 +103,11 @@ async fn every_fault_is_applied_verified_and_healed() {
         (Kind::Wipe, "one", A_WHILE),
         (Kind::Clock, "all", A_WHILE),
         (Kind::ClockMonotonic, "all", A_WHILE),
+        (Kind::Kill, "one", A_WHILE),
+        (Kind::Kill, "majority", A_WHILE),
+        (Kind::Pause, "leader", A_WHILE),
+        (Kind::Membership, "remove follower", A_WHILE),
+        (Kind::Wipe, "leader", A_WHILE),
     ] {
         let mut scene = Scene::new().await;
         chosen += &choices(&scene.run_one(fault(Duration::ZERO, duration, kind, selector)).await);
@@ -122,13 +127,14 @@ fn choices(events: &[RunEvent]) -> String {
 }
 
 #[tokio::test]
-async fn seed_decides_which_links_are_affected() {
+async fn seed_decides_which_links_are_affected_and_the_quorum_is_checked() {
     let (mut scene, mut chosen) = (Scene::new().await, String::new());
     for (kind, selectors) in [
         (Kind::Partition, "halves random-halves bridge strand-leader leader-minority follower-minority"),
         (Kind::Partition, "isolate-one deaf-one deaf-leader mute-leader clients-leader"),
         (Kind::Latency, "some one leader"),
         (Kind::HalfOpen, "some"),
+        (Kind::Partition, "majorities-ring clients-one"),
     ] {
         for selector in selectors.split(' ') {
             chosen += &choices(&scene.run_well(&[fault(Duration::ZERO, BEAT, kind, selector)]).await);
@@ -136,14 +142,12 @@ async fn seed_decides_which_links_are_affected() {
     }
     let script = "wait leader as L; others as R; isolate L; cut clients -> R; heal clients -> R; cut R -> R";
     chosen += &choices(&scene.run_well(&[scenario(&script.replace(';', "; sleep 1ms;"), FOR_EVER)]).await);
-    expect_test::expect_file!["snapshots/links.txt"].assert_eq(&chosen);
-}
-
-#[tokio::test]
-async fn operation_runs_on_a_node() {
-    let mut scene = Scene::new().await;
-    let events = scene.run_one(at_once("operation:compact", "leader")).await;
-    assert_eq!(details(&events, Effect), ["n1 did compact"]);
+    for script in
+        ["wait leader as L; others as R; cut R -> L; kill L", "wait leader as L; others as R; kill R"]
+    {
+        chosen += &choices(&scene.run_well(&[scenario(script, FOR_EVER)]).await);
+    }
+    expect_test::expect_file!["snapshots/links.txt"].assert_eq(&masked(&chosen));
 }
 
 #[tokio::test]
@@ -157,32 +161,6 @@ async fn resolved_schedule_can_be_repeated() {
         let again = schedule::resolved(&planned, &events, events[0].time());
         let events_again = scene.run_whole(&again).await;
         assert_eq!(injected(&events), format!("{selector}: {}", injected(&events_again)));
-    }
-}
-
-#[tokio::test]
-async fn quorum_is_checked_when_a_fault_is_injected() {
-    let short = |kind, selector| fault(Duration::ZERO, Duration::ZERO, kind, selector);
-    for (fault, left) in [
-        (short(Kind::Kill, "one"), true),
-        (short(Kind::Kill, "majority"), false),
-        (short(Kind::Pause, "leader"), true),
-        (short(Kind::Partition, "isolate-leader"), true),
-        (short(Kind::Membership, "remove follower"), true),
-        (short(Kind::Wipe, "leader"), true),
-        (short(Kind::Partition, "majorities-ring"), false),
-        (short(Kind::Partition, "clients-one"), true),
-        (short(Kind::Latency, "all"), true),
-        (scenario("wait leader as L; others as R; cut R -> L; kill L", A_WHILE), true),
-        (scenario("wait leader as L; others as R; kill R", A_WHILE), false),
-    ] {
-        let mut scene = Scene::new().await;
-        let events = scene.run_whole(std::slice::from_ref(&fault)).await;
-        let judged = events.iter().find_map(|event| match event {
-            RunEvent::Fault { leaves_quorum, phase: Injected, .. } => *leaves_quorum,
-            _ => None,
-        });
-        assert_eq!(judged, Some(left), "{fault:?}");
     }
 }
 

@@ -2,10 +2,8 @@
 
 use std::time::Instant;
 
-use history::FaultPhase;
 use history::FaultPhase::*;
 use history::{NodeId, RunEvent};
-use nemesis::runner::Rules;
 use nemesis::{Cluster, Kind};
 
 use crate::common::{eventually, n};
@@ -57,8 +55,8 @@ async fn removed_node_rejoins_as_a_new_member_with_empty_data() {
 }
 
 /// Removes the leader, and ends the run while the system makes no changes of members. Returns the phases of the
-/// fault after its first heal was skipped, with the mark of a failure of the system, and the last detail.
-async fn end_without_changes(silent: bool, recovers: bool) -> (Vec<(FaultPhase, Option<bool>)>, String) {
+/// fault after its first heal was skipped, each with the mark of a failure of the system and its detail.
+async fn end_without_changes(silent: bool, recovers: bool) -> Vec<String> {
     let mut scene = Scene::new().await;
     let (handle, _) = scene.begin(Kind::Membership, "remove leader").await;
     scene.system().is_silent = silent;
@@ -71,15 +69,14 @@ async fn end_without_changes(silent: bool, recovers: bool) -> (Vec<(FaultPhase, 
         scene.system().refuses_until = None;
         scene.system().change_limit = None;
     }
-    let (mut phases, mut last) = (Vec::new(), String::new());
-    // The run goes on without the member.
-    for event in scene.finish(handle).await {
-        if let RunEvent::Fault { phase, leaves_quorum, detail, .. } = event {
-            phases.push((phase, leaves_quorum));
-            last = detail;
+    let line = |event| match event {
+        RunEvent::Fault { phase, leaves_quorum, detail, .. } => {
+            Some(format!("{phase:?} {leaves_quorum:?}: {detail}"))
         }
-    }
-    (phases, last)
+        _ => None,
+    };
+    // The run goes on without the member.
+    scene.finish(handle).await.into_iter().filter_map(line).collect()
 }
 
 #[tokio::test]
@@ -89,11 +86,9 @@ async fn member_that_is_not_added_again_is_a_failure_only_without_an_answer() {
         end_without_changes(false, true),
         end_without_changes(true, false),
     );
-    assert_eq!(refused.0, [(Skipped, None)]);
-    assert_eq!(refused.1, "n1 was not added again: add n1: the system is busy");
-    assert_eq!(late.0, [(Healed, None)], "{}", late.1);
-    assert_eq!(silent.0, [(Failed, Some(true))]);
-    assert_eq!(silent.1, "add n1: timeout");
+    assert_eq!(refused, ["Skipped None: n1 was not added again: add n1: the system is busy"]);
+    assert_eq!(late, ["Healed None: n1 is back; n1, n2, n3 list n1, n2, n3"]);
+    assert_eq!(silent, ["Failed Some(true): add n1: timeout"]);
 }
 
 #[tokio::test]
@@ -153,29 +148,6 @@ async fn other_faults_leave_a_removed_node_alone() {
     assert!(scene.processes.is_active(&n(1)));
 }
 
-/// Another removal could break the quorum, and a node that comes back in place needs all others.
-#[tokio::test]
-async fn node_is_wiped_only_when_all_others_are_up() {
-    for (mut scene, active, selector, reason) in [
-        (Scene::new().await, Kind::Membership, "remove leader", "n1 is not a member at this moment"),
-        (Scene::without_membership().await, Kind::Partition, "links n1→n2", "n1→n2 is cut"),
-    ] {
-        let faults = [for_ever(active, selector), fault(A_WHILE, A_WHILE, Kind::Wipe, "nodes n3")];
-        scene.skips_last(&faults, Rules::default(), reason).await;
-    }
-}
-
-/// A node that lacks data does not vote, so the two that are left could never elect a leader again.
-#[tokio::test]
-async fn no_member_leaves_while_a_node_lacks_data() {
-    for (kind, selector) in [(Kind::Membership, "remove one"), (Kind::Wipe, "one")] {
-        let mut scene = Scene::new().await;
-        scene.system().lagging_answers = usize::MAX;
-        let events = scene.run_well(&[at_once(kind, selector)]).await;
-        assert_eq!(phases(&events, 0), [Skipped], "{events:#?}");
-    }
-}
-
 #[tokio::test]
 async fn leader_that_alone_accepts_changes_is_asked_to_remove_itself() {
     let mut scene = Scene::new().await;
@@ -184,12 +156,6 @@ async fn leader_that_alone_accepts_changes_is_asked_to_remove_itself() {
     assert!(evidence.starts_with("n1 was asked"), "{evidence}");
     scene.system().leader = Some(n(2));
     scene.end(handle).await;
-}
-
-#[tokio::test]
-async fn wipe_in_place_takes_the_majority_of_three() {
-    let mut scene = Scene::without_membership().await;
-    scene.skips_last(&[at_once(Kind::Wipe, "one")], KEEP_QUORUM, "no majority would be left").await;
 }
 
 #[tokio::test]

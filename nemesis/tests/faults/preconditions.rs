@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 
 use history::FaultPhase::*;
 use history::RunEvent;
-use nemesis::Kind;
 use nemesis::links::{FaultId, Rule};
+use nemesis::runner::Rules;
+use nemesis::schedule::Quorum::{AtMost, Never};
 
 use crate::common::{eventually, n};
 use crate::scene::*;
@@ -40,61 +41,78 @@ fn failure(events: &[RunEvent]) -> Option<&RunEvent> {
     })
 }
 
-async fn assert_skipped(kind: &str, selector: &str, reason: &str, change: impl AsyncFnOnce(&Scene)) {
-    let events = run_with_change(kind, selector, change).await;
-    assert_eq!(failure(&events), None, "{kind}");
-    assert_eq!(phases(&events, 0), [Injected, Skipped, Healing, Healed], "{kind}: {events:#?}");
-    assert!(details(&events, Skipped)[0].contains(reason), "{kind}: {events:#?}");
+async fn record_with_change(kind: &str, selector: &str, change: impl AsyncFnOnce(&Scene)) -> String {
+    format!("\n{kind} {selector}\n{}", record(&run_with_change(kind, selector, change).await))
 }
 
 #[tokio::test]
 async fn fault_without_its_precondition_is_skipped_with_the_reason() {
+    let mut text = String::new();
     for kind in ["kill", "term", "crash-loop", "pause", "starve", "clock"] {
-        assert_skipped(kind, "nodes n2", "n2 ended by itself", async |scene| end(scene, &[2]).await).await;
+        text += &record_with_change(kind, "nodes n2", async |scene| end(scene, &[2]).await).await;
     }
     let end_all = async |scene: &Scene| end(scene, &[1, 2, 3]).await;
-    assert_skipped("rolling-restart", "all", "have stopped every node", end_all).await;
+    text += &record_with_change("rolling-restart", "all", end_all).await;
     let depose = async |scene: &Scene| scene.system().leader = None;
-    assert_skipped("transfer", "nodes n1", "no leader is known", depose).await;
+    text += &record_with_change("transfer", "nodes n1", depose).await;
     for (kind, selector, time) in [
         ("transfer", "nodes n1", FOR_EVER),
         ("operation:compact", "nodes n1", FOR_EVER),
         ("membership", "remove nodes n2", LONGER_THAN_PATIENCE),
     ] {
         let refuse = async |scene: &Scene| scene.system().refuses_until = Some(Instant::now() + time);
-        assert_skipped(kind, selector, "the system is busy", refuse).await;
+        text += &record_with_change(kind, selector, refuse).await;
     }
     let cut_all = async |scene: &Scene| {
         scene.links.stats().keys().for_each(|link| scene.links.impose(FaultId(99), link, Rule::HOLD));
     };
     for kind in ["latency", "bandwidth", "slow-close", "message"] {
-        assert_skipped(kind, "all", "cut all of its links", cut_all).await;
+        text += &record_with_change(kind, "all", cut_all).await;
     }
-    assert_skipped("half-open", "links n1→n2 n1→n3", "cut all of its links", cut_all).await;
-}
-
-/// These nodes have no simulated disks and no switch. The system names no leader, and cannot change its members.
-#[tokio::test]
-async fn fault_that_the_cluster_does_not_support_is_skipped() {
-    let mut scene = Scene::without_membership().await;
-    scene.system().leader = None;
-    for (kind, selector) in [
-        (Kind::Kill, "leader"),
-        (Kind::Power, "one"),
-        (Kind::Packet, "loss all"),
-        (Kind::Membership, "remove one"),
-    ] {
-        let events = scene.run_whole(&[at_once(kind, selector)]).await;
-        assert_eq!(phases(&events, 0), [Skipped], "{kind}");
-    }
-}
-
-#[tokio::test]
-async fn no_fault_begins_after_the_load() {
+    text += &record_with_change("half-open", "links n1→n2 n1→n3", cut_all).await;
+    // No fault begins after the load.
     for selector in ["leader", "nodes n1"] {
-        let events = run_with_change("kill", selector, async |scene| _ = scene.stop.send_replace(true)).await;
-        assert_eq!(phases(&events, 0), [Skipped], "{selector}: {events:#?}");
+        text += &record_with_change("kill", selector, async |scene| _ = scene.stop.send_replace(true)).await;
     }
+    expect_test::expect_file!["snapshots/lost_preconditions.txt"].assert_eq(&text);
+}
+
+/// These nodes have no simulated disks and no switch.
+#[tokio::test]
+async fn fault_that_is_unsupported_or_unsafe_is_never_injected() {
+    let usual: fn(&mut Behaviour) = |_| {};
+    let fixed_members = |system: &mut Behaviour| system.members = None;
+    let no_leader = |system: &mut Behaviour| system.leader = None;
+    let lagging = |system: &mut Behaviour| system.lagging_answers = usize::MAX;
+    let kill_twice = "wait leader as L; kill L; wait new leader as L; kill L";
+    let mut text = String::new();
+    for (prepare, quorum, active, kind, selector) in [
+        (usual, AtMost, None, "power", "one"),
+        (usual, AtMost, None, "packet", "loss all"),
+        (no_leader, AtMost, None, "kill", "leader"),
+        (fixed_members, AtMost, None, "membership", "remove one"),
+        // A node that lacks data does not vote, so the two that are left could never elect a leader again.
+        (lagging, AtMost, None, "membership", "remove one"),
+        (lagging, AtMost, None, "wipe", "one"),
+        // Another removal could break the quorum, and a node that comes back in place needs all others.
+        (usual, AtMost, Some(for_ever("membership", "remove leader")), "wipe", "nodes n3"),
+        (fixed_members, AtMost, Some(for_ever("partition", "links n1→n2")), "wipe", "nodes n3"),
+        // A wipe in place takes the majority of three.
+        (fixed_members, Never, None, "wipe", "one"),
+        // A scenario counts the nodes of other faults, and those of repeated names.
+        (usual, Never, Some(for_ever("pause", "nodes n2")), "scenario:a", "wait leader as L; kill L"),
+        (usual, Never, Some(for_ever("latency", "one")), "scenario:a", kill_twice),
+    ] {
+        let mut scene = Scene::new().await;
+        prepare(&mut scene.system());
+        let last = u32::from(active.is_some());
+        let faults = Vec::from_iter(active.into_iter().chain([fault(A_WHILE, FOR_EVER, kind, selector)]));
+        let run = scene.run_with(&faults, Rules { quorum, served: None });
+        text += &format!("{}\n", scene.phase(last, Skipped).await);
+        let events = scene.end(run).await;
+        assert_eq!((phases(&events, last), first_failure(&events)), (vec![Skipped], None), "{faults:?}");
+    }
+    expect_test::expect_file!["snapshots/never_injected.txt"].assert_eq(&text);
 }
 
 async fn assert_applied(kind: &str, selector: &str, change: impl AsyncFnOnce(&Scene)) {

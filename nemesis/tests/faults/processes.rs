@@ -26,10 +26,25 @@ async fn killed_leader_is_restarted() {
 }
 
 #[tokio::test]
-async fn terminated_node_exits_without_a_kill() {
-    let mut scene = Scene::new().await;
-    let events = scene.run_whole(&[at_once(Kind::Term, "leader")]).await;
-    assert_eq!(exits(&events), [("n1", "signal 15", true)]);
+async fn phases_and_exits_are_recorded() {
+    let mut text = String::new();
+    let echo = "echo $1 about $SHAKEDOWN_NODES at $SHAKEDOWN_ADDRESS_n1";
+    let fail = "test $1 = end || { echo no disk to fill; exit 3; }";
+    for (name, kind, command) in [
+        ("a terminated node exits without a kill", "term", None),
+        ("an operation runs on a node", "operation:compact", None),
+        ("a command is executed at start and end, and is no node", "command", Some(echo)),
+        ("a failing command is a failed fault", "command", Some(fail)),
+    ] {
+        let mut scene = Scene::new().await;
+        let kind = command.map_or(kind.to_owned(), |command| script(&scene, command));
+        let events = scene.run_whole(&[at_once(kind, "leader")]).await;
+        scene.flows().await;
+        let (directory, address) = (scene.directory.to_str().unwrap(), scene.upstreams[&n(1)].to_string());
+        let record = record(&events).replace(directory, "DIRECTORY").replace(&address, "ADDRESS");
+        text += &format!("\n{name}\n{record}  exits: {:?}\n", exits(&events));
+    }
+    expect_test::expect_file!["snapshots/exits.txt"].assert_eq(&text);
 }
 
 #[tokio::test]
@@ -130,18 +145,6 @@ async fn older_version_that_ends_for_another_reason_is_a_failed_restart() {
     }
 }
 
-#[tokio::test]
-async fn command_of_the_user_is_executed_at_start_and_end() {
-    let mut scene = Scene::new().await;
-    let kind = script(&scene, "echo $1 about $SHAKEDOWN_NODES at $SHAKEDOWN_ADDRESS_n1");
-    let events = scene.run_one(at_once(kind, "leader")).await;
-    let address = scene.upstreams[&n(1)];
-    assert_eq!(details(&events, Effect), [format!("start about n1 at {address}")]);
-    let end = &details(&events, Healed)[0];
-    assert!(end.ends_with(&format!("exit status 0 end about n1 at {address}")), "{end}");
-    assert_eq!(exits(&events), [], "a command is no node");
-}
-
 /// Many faults need a running process, for example one that uses up processors or a disk.
 #[tokio::test]
 async fn background_processes_of_a_command_live_while_the_fault_is_active() {
@@ -169,15 +172,6 @@ async fn command_that_is_open_for_writing_is_waited_for() {
     drop(writer);
     scene.phase(0, Healed).await;
     scene.end(handle).await;
-}
-
-#[tokio::test]
-async fn failing_command_is_a_failed_fault() {
-    let mut scene = Scene::new().await;
-    let kind = script(&scene, "test $1 = end || { echo no disk to fill; exit 3; }");
-    let events = scene.run_whole(&[at_once(kind, "leader")]).await;
-    let said = "command.sh start: exit status 3; it printed: no disk to fill";
-    assert!(details(&events, Failed)[0].ends_with(said), "{events:#?}");
 }
 
 #[tokio::test]

@@ -4,29 +4,21 @@ use std::time::Duration;
 
 use expect_test::expect_file;
 use history::FaultPhase::*;
-use history::RunEvent;
 use nemesis::{Endpoint, Kind, Link, NodeStatus};
-use regex_lite::Regex;
 
 use crate::common::{eventually, n, within};
 use crate::scene::*;
 
-/// Runs each script in a scene of its own, in which nothing may fail. Returns the phases with their details, without pids,
-/// numbers of tasks and measured times.
+/// Runs each script in a scene of its own, in which nothing may fail. Returns their records.
 async fn records(scripts: &[&str], duration: Duration, prepare: fn(&mut Behaviour)) -> String {
     let mut text = String::new();
     for script in scripts {
         let mut scene = Scene::new().await;
         prepare(&mut scene.system());
-        text += &format!("\n{script}\n");
-        for event in scene.run_well(&[scenario(script, duration)]).await {
-            if let RunEvent::Fault { phase, detail, .. } = event {
-                text += &format!("  {phase:?} {detail:?}\n");
-            }
-        }
+        let events = scene.run_well(&[scenario(script, duration)]).await;
+        text += &format!("\n{script}\n{}", record(&events));
     }
-    let varying = Regex::new(r"pid [^)]+|\d+ tasks|took [\d.]+\w+ to [\d.]+\w+").unwrap();
-    varying.replace_all(&text, "…").into_owned()
+    text
 }
 
 #[tokio::test]
@@ -70,18 +62,6 @@ async fn slow_start_does_not_use_up_the_time_of_a_scenario() {
     meeting.wait().await;
     assert_eq!(scene.phase(0, Effect).await, "all 4 steps were done");
     scene.end(handle).await;
-}
-
-#[tokio::test]
-async fn scenario_counts_the_nodes_of_other_faults_and_of_repeated_names() {
-    for (other, selector, script) in [
-        (Kind::Pause, "nodes n2", "wait leader as L; kill L"),
-        (Kind::Latency, "one", "wait leader as L; kill L; wait new leader as L; kill L"),
-    ] {
-        let mut scene = Scene::new().await;
-        let later = history::ScheduledFault { at: A_WHILE.into(), ..scenario(script, FOR_EVER) };
-        scene.skips_last(&[for_ever(other, selector), later], KEEP_QUORUM, "no majority would be left").await;
-    }
 }
 
 #[tokio::test]

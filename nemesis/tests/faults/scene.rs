@@ -20,6 +20,7 @@ use nemesis::{
     Cluster, CustomFault, Endpoint, Kind, Link, Links, Nemesis, NodeStatus, Operation, Processes,
     RequestError, Upgrade,
 };
+use regex_lite::Regex;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::watch;
 
@@ -439,13 +440,6 @@ impl Scene {
         self.host.all_events().to_vec()
     }
 
-    /// Runs faults until the last one is skipped with some words, and stops the run.
-    pub(crate) async fn skips_last(&mut self, faults: &[ScheduledFault], rules: Rules, words: &str) {
-        let run = self.run_with(faults, rules);
-        self.reports(u32::try_from(faults.len() - 1).unwrap(), Skipped, words).await;
-        self.end(run).await;
-    }
-
     /// Waits until a fault reaches a phase; returns its detail.
     pub(crate) async fn phase(&mut self, index: u32, wanted: FaultPhase) -> String {
         let is_it = |event: &RunEvent| matches!(event, RunEvent::Fault { fault, phase, .. } if (*fault, *phase) == (index, wanted));
@@ -512,6 +506,22 @@ pub(crate) fn plan(nemeses: &[Nemesis], seed: u64, seconds: u64, timing: Timing)
 
 pub(crate) fn scenario(script: &str, duration: Duration) -> ScheduledFault {
     fault(Duration::ZERO, duration, "scenario:a", script)
+}
+
+/// The phases of faults with their details, and all other events but starts and exits of processes.
+pub(crate) fn record(events: &[RunEvent]) -> String {
+    let line = |event: &RunEvent| match event {
+        RunEvent::Fault { phase, detail, .. } => Some(format!("  {phase:?} {detail:?}\n")),
+        RunEvent::Started { .. } | RunEvent::Exited { .. } => None,
+        other => Some(format!("  {other:?}\n")),
+    };
+    masked(&events.iter().filter_map(line).collect::<String>())
+}
+
+/// A text without pids, numbers of tasks and connections, and measured times.
+pub(crate) fn masked(text: &str) -> String {
+    let varying = r"pid [^)]+|\d+ (tasks|connections)|off by [^)]+|took [\d.]+\w+ to [\d.]+\w+";
+    Regex::new(varying).unwrap().replace_all(text, "…").into_owned()
 }
 
 /// The recorded details of all faults in a phase.
