@@ -102,7 +102,7 @@ mod tests {
 
     #[test]
     fn each_node_receives_from_those_of_its_shape() {
-        let (three, five, six) = (nodes(3), nodes(5), nodes(6));
+        let [three, four, five, six, seven] = [3, 4, 5, 6, 7].map(nodes);
         for (all, grudges, expected) in [
             (&five, halves(&five), "12 12 345 345 345"),
             (&five, isolate(&five[4], &five), "1234 1234 1234 1234 5"),
@@ -111,6 +111,12 @@ mod tests {
             (&six, bridge(&six), "123456 123 123 1456 1456 1456"),
             (&three, deaf(&three[0], &three), "1 123 123"),
             (&three, mute(&three[0], &three), "123 23 23"),
+            (&four, minority_of(&four[0], &four), "1 234 234 234"),
+            (&five, minority_of(&five[0], &five), "12 12 345 345 345"),
+            (&seven, minority_of(&seven[0], &seven), "123 123 123 4567 4567 4567 4567"),
+            (&four, minority_without(&four[0], &four), "134 2 134 134"),
+            (&five, minority_without(&five[0], &five), "145 23 23 145 145"),
+            (&seven, minority_without(&seven[0], &seven), "1567 234 234 234 1567 1567 1567"),
         ] {
             let digits = |node| senders(node, all, &grudges).iter().map(|sender| &sender.0[1..]).collect();
             assert_eq!(all.iter().map(digits).collect::<Vec<String>>().join(" "), expected);
@@ -126,26 +132,6 @@ mod tests {
             assert_eq!(views.len(), count, "no two majorities are the same");
             assert!(views.iter().all(|view| view.len() == majority(count)));
             assert!(all.iter().all(|node| senders(node, &all, &grudges).contains(node)));
-        }
-    }
-
-    #[test]
-    fn stranded_node_receives_from_clients_but_cannot_answer() {
-        let all = nodes(3);
-        let grudges = strand(&all[0], &all);
-        assert_eq!(senders(&all[0], &all, &grudges).len(), 1);
-        assert!(grudges.contains(&Link::new(&all[0], Endpoint::Clients)));
-        assert!(!grudges.contains(&Link::new(Endpoint::Clients, &all[0])));
-    }
-
-    #[test]
-    fn minority_contains_its_node_and_no_majority() {
-        for count in [3, 4, 5, 7] {
-            let all = nodes(count);
-            let grudges = minority_of(&all[0], &all);
-            assert_eq!(senders(&all[0], &all, &grudges).len(), (count - 1) / 2);
-            let grudges = minority_without(&all[0], &all);
-            assert_eq!(senders(&all[0], &all, &grudges).len(), count - (count - 1) / 2);
         }
     }
 }

@@ -192,12 +192,19 @@ mod tests {
     }
 
     #[test]
-    fn stream_without_faults_is_unchanged_for_any_chunks() {
-        let bytes = stream(50);
-        for read in [1, 2, 7, 1000] {
-            let (mut messages, passed, hit) = pass(&bytes, read, Odds::NONE);
-            assert_eq!((passed, hit), (bytes.clone(), 0));
-            assert_eq!(messages.finish(), []);
+    fn only_whole_messages_are_affected_for_any_chunks() {
+        let all_lost = Odds { lost: 1, ..Odds::NONE };
+        let (http, partial) = (b"abcGET / HTTP/1.1\r\n\r\n".to_vec(), vec![9, 0, 0, 0, 1]);
+        let torn = [stream(1), partial.clone()].concat();
+        for (what, bytes, odds, expected) in [
+            ("no faults", stream(50), Odds::NONE, (stream(50), 0, vec![])),
+            ("unknown framing", http.clone(), all_lost, (http, 0, vec![])),
+            ("a partial message at the end", torn, all_lost, (stream(0), 1, vec![(partial, None)])),
+        ] {
+            for read in [1, 2, 4, 7, 1000] {
+                let (mut messages, passed, hit) = pass(&bytes, read, odds);
+                assert_eq!((passed, hit, messages.finish()), expected, "{what}, in chunks of {read}");
+            }
         }
     }
 
@@ -239,20 +246,5 @@ mod tests {
         let later = messages.next_due().unwrap() + Duration::from_secs(1);
         assert_eq!(messages.due(later), stream(2)[3..].to_vec());
         assert_eq!(messages.aside_bytes(), 0);
-    }
-
-    #[test]
-    fn stream_with_unknown_framing_passes_unchanged() {
-        let bytes = b"abcGET / HTTP/1.1\r\n\r\n";
-        let (_, passed, hit) = pass(bytes, 4, Odds { lost: 1, ..Odds::NONE });
-        assert_eq!((passed, hit), (bytes.to_vec(), 0));
-    }
-
-    #[test]
-    fn partial_message_at_the_end_of_a_stream_passes() {
-        let mut bytes = stream(1);
-        bytes.extend([9, 0, 0, 0, 1]);
-        let (mut messages, _, _) = pass(&bytes, 1000, Odds { lost: 1, ..Odds::NONE });
-        assert_eq!(messages.finish(), [(vec![9, 0, 0, 0, 1], None)]);
     }
 }

@@ -362,14 +362,8 @@ mod tests {
             (left, last) = (left - quantum.bytes, quantum.at);
         }
         assert_eq!(last - begin, Duration::from_millis(500));
-    }
-
-    #[test]
-    fn idle_link_accumulates_no_burst() {
-        let (meter, begin) = (Meter::default(), Instant::now());
-        let rate = NonZeroU32::new(100).unwrap();
-        meter.reserve(rate, 1, begin);
         let later = begin + Duration::from_secs(9);
-        assert_eq!(meter.reserve(rate, 1, later).at - later, Duration::from_millis(10));
+        let wait = meter.reserve(rate, 10, later).at - later;
+        assert_eq!(wait, Duration::from_millis(10), "an idle link accumulates no burst");
     }
 }

@@ -158,20 +158,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn delays_add_up_and_the_smallest_rate_and_highest_odds_count() {
+    fn delays_and_noise_add_up_and_the_smallest_rate_and_highest_odds_count() {
         let late = Rule::late(Duration::from_millis(20), Duration::from_millis(5));
         assert_eq!(late.and(late).latest(), Duration::from_millis(50));
+        let lossy = |loss| Noise { loss, ..Noise::NONE };
+        assert_eq!([0, 30, 60].map(|loss| lossy(60).and(lossy(loss))), [60, 90, 100].map(lossy));
         let narrow = |rate| Rule { rate: NonZeroU32::new(rate), ..Rule::OPEN };
         assert_eq!(narrow(2).and(narrow(1)).and(Rule::OPEN), narrow(1));
         let odds = |lost, repeated| Odds { lost, repeated, ..Odds::NONE };
         assert_eq!(odds(3, 0).and(odds(7, 5)), odds(3, 5));
-    }
-
-    #[test]
-    fn rates_add_up_to_at_most_one() {
-        let half = Noise { loss: 60, ..Noise::NONE };
-        assert_eq!(half.and(half).loss, 100);
-        assert_eq!(half.and(Noise::NONE), half);
     }
 
     #[test]
