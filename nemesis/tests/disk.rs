@@ -11,6 +11,7 @@ use std::process::Command;
 
 use common::cluster::{ROLE, TestHost, guardian_command, has_disks, has_role, own_program, role_command};
 use common::{eventually, n, within};
+use expect_test::expect;
 use nemesis::guardian::ExitStatus;
 use nemesis::{Disk, Promises, doctor};
 
@@ -184,30 +185,22 @@ fn names(scene: &Scene) -> BTreeMap<String, String> {
     entries.map(|entry| (entry.file_name().into_string().unwrap(), read(entry.path()))).collect()
 }
 
-fn seen(names: &[(&str, &str)]) -> BTreeMap<String, String> {
-    names.iter().map(|(name, content)| ((*name).to_owned(), (*content).to_owned())).collect()
-}
-
 /// The number of unsaved changes of names and lengths.
 const CHANGES: u64 = 6;
-const SAVED: [(&str, &str); 2] = [("saved", "new\n"), ("shortened", "lo")];
 
 #[tokio::test]
 async fn unsynced_names_are_lost_in_strict_mode() {
-    let before = [("moved", "old\n"), ("gone", "one\n"), ("cut", "long\n"), ("directory", "a directory")];
     let mut lost = BTreeSet::new();
     for seed in 0..16 {
         let Some(scene) = Scene::with_shell(Promises::Strict, RENAMES).await else { return };
         scene.start_until("changed").await;
         let loss = scene.fail_power(seed).await;
         let names = names(&scene);
-        for (name, content) in SAVED {
-            assert_eq!(names.get(name).map(String::as_str), Some(content), "seed {seed}");
-        }
+        assert_eq!([&names["saved"], &names["shortened"]], ["new\n", "lo"], "seed {seed}");
         if loss.names == CHANGES {
-            // Its name was saved by its own fsync.
-            let next = [("next", "new\n")];
-            assert_eq!(names, seen(&[&before[..], &SAVED, &next].concat()), "seed {seed}, {loss}");
+            // The name `next` was saved by the fsync of its file.
+            expect![[r#"{"cut": "long\n", "directory": "a directory", "gone": "one\n", "moved": "old\n", "next": "new\n", "saved": "new\n", "shortened": "lo"}"#]]
+                .assert_eq(&format!("{names:?}"));
         }
         assert_eq!(loss.names == 0, names.contains_key("made"), "seed {seed}: the last change is lost first");
         lost.insert(loss.names);
@@ -224,9 +217,8 @@ async fn names_are_never_lost_in_ordered_mode() {
         assert_eq!(scene.fail_power(seed).await.names, 0);
         let mut names = names(&scene);
         assert!(names.remove("created").is_some(), "its content was not saved");
-        let after =
-            [("moved", "new\n"), ("cut", "lo"), ("elsewhere", "a directory"), ("made", "a directory")];
-        assert_eq!(names, seen(&[&after[..], &SAVED].concat()), "seed {seed}");
+        expect![[r#"{"cut": "lo", "elsewhere": "a directory", "made": "a directory", "moved": "new\n", "saved": "new\n", "shortened": "lo"}"#]]
+            .assert_eq(&format!("{names:?}"));
     }
 }
 
@@ -235,11 +227,9 @@ async fn disk_is_invisible_to_other_processes() {
     let script = "echo inside > file; echo ready; sleep 3600";
     let Some(scene) = Scene::with_shell(Promises::Ordered, script).await else { return };
     scene.start_until("ready").await;
-    let mounts = |pid: &str| fs::read_to_string(Path::new("/proc").join(pid).join("mountinfo")).unwrap();
-    let name = scene.mount_point.to_str().unwrap();
     let node = scene.host.processes.identity(&n(1)).unwrap().pid.to_string();
-    assert!(mounts(&node).contains(name));
-    assert!(!mounts("self").contains(name));
+    assert!(is_mounted(&node, &scene.mount_point));
+    assert!(!is_mounted("self", &scene.mount_point));
     assert_eq!(fs::read_dir(&scene.mount_point).unwrap().count(), 0);
     assert_eq!(scene.read("file"), "inside\n");
     scene.host.processes.shutdown().await.unwrap();
@@ -248,10 +238,10 @@ async fn disk_is_invisible_to_other_processes() {
     assert!(!scene.backing.exists());
 }
 
-/// Whether a path is a mount point that this process can see.
-fn is_mounted(path: &Path) -> bool {
+/// Whether a path is a mount point that a process can see.
+fn is_mounted(pid: &str, path: &Path) -> bool {
     let name = format!(" {} ", path.display());
-    fs::read_to_string("/proc/self/mountinfo").unwrap().contains(&name)
+    fs::read_to_string(format!("/proc/{pid}/mountinfo")).unwrap().contains(&name)
 }
 
 /// A running node whose disk the helper has mounted; `None`, with a message, unless an ordinary user can do that.
@@ -264,7 +254,7 @@ async fn with_helper() -> Option<Scene> {
     let disk = Disk::new(scene.mount_point.clone(), scene.backing.clone(), Promises::Ordered);
     scene.host.processes.set_disk(&n(1), disk.mounted_by_helper());
     scene.start_until("ready").await;
-    assert!(is_mounted(&scene.mount_point));
+    assert!(is_mounted("self", &scene.mount_point));
     Some(scene)
 }
 
@@ -277,7 +267,7 @@ async fn disk_that_the_helper_mounted_loses_power_and_is_unmounted_at_the_end() 
     assert_eq!(loss.pages + loss.kept, 1, "{loss}");
     scene.start_until("ready").await;
     scene.host.processes.shutdown().await.unwrap();
-    assert!(!is_mounted(&scene.mount_point));
+    assert!(!is_mounted("self", &scene.mount_point));
     assert_eq!(fs::read_to_string(scene.mount_point.join("saved")).unwrap(), "saved\n");
 }
 
@@ -285,7 +275,7 @@ async fn disk_that_the_helper_mounted_loses_power_and_is_unmounted_at_the_end() 
 async fn disk_that_the_helper_mounted_is_unmounted_when_the_guardian_is_killed() {
     let Some(mut scene) = with_helper().await else { return };
     scene.host.kill_guardian().await;
-    eventually("it is not mounted", || !is_mounted(&scene.mount_point)).await;
+    eventually("it is not mounted", || !is_mounted("self", &scene.mount_point)).await;
 }
 
 /// The process of an orchestrator: starts a node on a disk that the helper mounted, reports its path, and waits to be
@@ -318,7 +308,7 @@ async fn heir_process() {
     };
     orchestrator.kill().unwrap();
     orchestrator.wait().unwrap();
-    eventually("it is not mounted", || !is_mounted(&place)).await;
+    eventually("it is not mounted", || !is_mounted("self", &place)).await;
     fs::remove_dir_all(place.parent().unwrap()).unwrap();
 }
 

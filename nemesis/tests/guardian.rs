@@ -71,8 +71,7 @@ async fn exit_of_a_node_ends_its_process_tree() {
     let children = "env -i prlimit --locks=9: sleep 7711 & (env -i setsid sleep 7712 &) ; \
                     (prlimit --locks=9: setsid sleep 7713 &)";
     let fifo = host.path("fifo");
-    assert!(std::process::Command::new("mkfifo").arg(&fifo).status().unwrap().success());
-    host.start_shell(&n(1), &format!("{children} ; read line < fifo; kill -9 $$")).await;
+    host.start_shell(&n(1), &format!("mkfifo fifo; {children} ; read line < fifo; kill -9 $$")).await;
     grown(&host, 4, 3).await;
     let tree = host.processes.tree(&n(1));
     tokio::task::spawn_blocking(|| fs::write(fifo, "go\n")).await.unwrap().unwrap();
@@ -119,19 +118,21 @@ async fn pause_stops_concurrently_forked_children() {
 async fn failed_start_is_an_error_with_the_reason() {
     let host = TestHost::new();
     let missing = host.processes.open("/nonexistent/server".as_ref()).await.unwrap_err();
-    assert!(missing.to_string().contains("/nonexistent/server: No such file"), "{missing}");
     let unspeakable = host.processes.open(OsStr::from_bytes(b"/caf\xe9/server").as_ref()).await.unwrap_err();
-    assert!(unspeakable.to_string().contains("UTF-8"), "{unspeakable}");
 
     let data = host.path("not-a-program");
     fs::write(&data, "data").unwrap();
     host.processes.add(n(1), host.command(&n(1), data.to_str().unwrap(), &["x"]).await.unwrap());
     let refused = host.processes.launch(&n(1)).await.unwrap_err();
-    assert!(refused.to_string().contains("cannot execute the program"), "{refused}");
 
-    host.start_shell(&n(2), "exec sleep 7713").await;
-    let twice = host.processes.launch(&n(2)).await.unwrap_err();
-    assert!(twice.to_string().contains("n2 is running already"), "{twice}");
+    let running = host.start_shell(&n(2), "exec sleep 7713").await.to_string();
+    let twice = host.processes.launch(&n(2)).await.unwrap_err().to_string().replace(&running, "…");
+    expect_test::expect![[r#"
+        cannot open the executable /nonexistent/server: No such file or directory (os error 2)
+        cannot write to the guardian: path contains invalid UTF-8 characters
+        n1: cannot execute the program: Permission denied (os error 13)
+        n2: n2 is running already: …"#]]
+    .assert_eq(&format!("{missing}\n{unspeakable}\n{refused}\n{twice}"));
 }
 
 #[tokio::test]

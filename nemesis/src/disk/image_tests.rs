@@ -1,5 +1,6 @@
 //! Compares power failures with an oracle that keeps every state of a file.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 
@@ -103,12 +104,6 @@ impl Written {
     }
 }
 
-fn sector(bytes: &[u8], number: usize) -> Vec<u8> {
-    let mut sector: Vec<u8> = bytes.iter().skip(number * SECTOR_BYTES).take(SECTOR_BYTES).copied().collect();
-    sector.resize(SECTOR_BYTES, 0);
-    sector
-}
-
 #[test]
 fn every_sector_is_left_in_a_state_that_it_had_since_the_last_fsync() {
     const PAGES: usize = 6;
@@ -131,15 +126,12 @@ fn every_sector_is_left_in_a_state_that_it_had_since_the_last_fsync() {
         let (loss, left) = written.cut(seed);
         assert!(left.len() >= states[0].len(), "seed {seed}: the saved size is kept");
         assert!(left.len() <= states.iter().map(Vec::len).max().unwrap(), "seed {seed}");
-        for number in 0..left.len().div_ceil(SECTOR_BYTES) {
-            // The size may lie within a sector; the rest of the sector does not exist.
-            let end = left.len() - number * SECTOR_BYTES;
-            let of = |state: &[u8]| sector(state, number)[..end.min(SECTOR_BYTES)].to_vec();
-            let found = of(&left);
-            assert!(
-                states.iter().any(|state| of(state) == found),
-                "seed {seed}: sector {number} was never like this"
-            );
+        // A state that is shorter reads as zeroes. The size may lie within a sector, whose rest does not exist.
+        let padded: Vec<Vec<u8>> =
+            states.iter().map(|state| [state, &vec![0; left.len()][..]].concat()).collect();
+        for (number, sector) in left.chunks(SECTOR_BYTES).enumerate() {
+            let has_sector = |state: &Vec<u8>| state[number * SECTOR_BYTES..].starts_with(sector);
+            assert!(padded.iter().any(has_sector), "seed {seed}: sector {number} was never like this");
         }
         let present = states.last().unwrap();
         lost += u32::from(left == states[0] && left != *present);
@@ -152,18 +144,15 @@ fn every_sector_is_left_in_a_state_that_it_had_since_the_last_fsync() {
 
 #[test]
 fn fsync_saves_only_what_preceded_it() {
-    let mut later_is_gone = 0;
-    for seed in 0..100 {
+    let left = (0..100).map(|seed| {
         let mut written = Written::new();
         written.write(0, b"before");
-        let sync = written.image.begin_sync();
+        written.begin_sync();
         written.write(0, b"later!");
-        written.image.end_sync(sync, true, 6);
-        let (_, left) = written.cut(seed);
-        assert!(left == b"before" || left == b"later!", "{left:?}");
-        later_is_gone += u32::from(left == b"before");
-    }
-    assert!(later_is_gone > 0);
+        written.end_sync(0);
+        String::from_utf8(written.cut(seed).1).unwrap()
+    });
+    assert_eq!(Vec::from_iter(BTreeSet::from_iter(left)), ["before", "later!"]);
 }
 
 #[test]
