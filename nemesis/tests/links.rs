@@ -280,10 +280,13 @@ async fn probe_stops_only_in_the_cut_direction_and_is_not_counted() {
 }
 
 #[tokio::test]
-async fn reset_probe_returns_at_once() {
-    let pair = Pair::new().await;
-    let link = forth();
-    assert!(pair.passes(&link).await);
+async fn probe_takes_its_size_divided_by_the_rate_unless_it_is_reset() {
+    let (pair, link) = (Pair::new().await, forth());
+    pair.links.impose(FAULT, &link, narrow(10_000));
+    let took = pair.links.probe_with(&link, 2_000, LIMIT).await.unwrap().unwrap();
+    assert!(took >= Duration::from_millis(200), "{took:?}");
+    assert_eq!(pair.stats(), LinkStats::default());
+
     pair.links.impose(FAULT, &link, narrow(1));
     let probing = async { pair.links.probe_with(&link, 2_000, Duration::MAX).await.unwrap() };
     let resetting = async {
@@ -335,9 +338,8 @@ async fn connection_that_closes_at_once_arrives_unless_a_fault_could_concern_it(
 async fn resets_while_a_probe_connects_are_no_errors() {
     let pair = Pair::new().await;
     let links = pair.links.clone();
-    let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
     let resetting = tokio::spawn(async move {
-        while stopped.is_empty() {
+        loop {
             links.reset(&forth());
             tokio::task::yield_now().await;
         }
@@ -346,14 +348,11 @@ async fn resets_while_a_probe_connects_are_no_errors() {
         let sent = pair.links.probe(&forth(), Duration::from_millis(1)).await;
         assert!(sent.is_ok(), "probe {probe}: {sent:?}");
     }
-    stop.send(()).unwrap();
-    within(resetting).await.unwrap();
+    resetting.abort();
+    assert!(within(resetting).await.unwrap_err().is_cancelled());
     // The first probe may meet the last reset.
-    let mut arrived = None;
-    for _ in 0..2 {
-        arrived = arrived.or(pair.links.probe(&forth(), Duration::from_secs(5)).await.unwrap());
-    }
-    assert!(arrived.is_some(), "no probe passes although no link is reset");
+    let passes = async || pair.passes(&forth()).await;
+    assert!(passes().await || passes().await, "no probe passes although no link is reset");
 }
 
 const FRAMING: Framing = Framing { preamble_bytes: 3, header_bytes: 6 };
@@ -438,16 +437,6 @@ async fn bandwidth_limit_is_shared_by_all_connections() {
     client.write_all(&numbered_bytes(BYTES)).await.unwrap();
     pair.links.lift(FAULT);
     assert!(read(server, BYTES).await == numbered_bytes(BYTES));
-}
-
-#[tokio::test]
-async fn probe_takes_its_size_divided_by_the_rate() {
-    let pair = Pair::new().await;
-    let link = forth();
-    pair.links.impose(FAULT, &link, narrow(10_000));
-    let took = pair.links.probe_with(&link, 2_000, LIMIT).await.unwrap().unwrap();
-    assert!(took >= Duration::from_millis(200), "{took:?}");
-    assert_eq!(pair.stats(), LinkStats::default());
 }
 
 #[tokio::test]

@@ -289,10 +289,9 @@ mod tests {
             versions.push(clock.version(Area::Wall));
             assert!(!clock.is_seen(Area::Wall));
         }
-        let slots: Vec<u64> = versions.iter().map(|version| version & VERSION_STEP).collect();
-        assert_eq!(slots, [2, 0, 2, 0, 2, 0]);
-        let skewed: Vec<u64> = versions.iter().map(|version| version & VERSION_SKEWED).collect();
-        assert_eq!(skewed, [0, 1, 1, 0, 0, 1]);
+        let bits = |mask| Vec::from_iter(versions.iter().map(|version| version & mask));
+        assert_eq!(bits(VERSION_STEP), [2, 0, 2, 0, 2, 0]);
+        assert_eq!(bits(VERSION_SKEWED), [0, 1, 1, 0, 0, 1]);
         assert!(versions.is_sorted());
     }
 

@@ -115,22 +115,17 @@ mod tests {
 
     const AHEAD: Skew = Skew { base_ns: 0, rate: 0, offset_ns: 500, period_ns: 0, delta_ns: 0 };
 
-    fn say(lines: &str) -> Result<String, String> {
-        judge(lines, Some(ExitStatus::Code(0)), Area::Wall, &AHEAD)
-    }
-
     #[test]
-    fn reading_within_the_expected_range_is_accepted() {
-        assert!(say("clock reading: 100 600 101\nnoise\nclock reading: 200 701 201").is_ok());
-    }
-
-    #[test]
-    fn readings_out_of_range_and_failed_probes_are_rejected() {
-        let wrong = say("clock reading: 100 600 101\nclock reading: 200 702 201").unwrap_err();
+    fn only_a_complete_probe_with_readings_in_range_is_accepted() {
+        let say = |rest: &str, status| {
+            let printed = format!("clock reading: 100 600 101\n{rest}");
+            judge(&printed, Some(status), Area::Wall, &AHEAD)
+        };
+        assert!(say("noise\nclock reading: 200 701 201", ExitStatus::Code(0)).is_ok());
+        let wrong = say("clock reading: 200 702 201", ExitStatus::Code(0)).unwrap_err();
         assert!(wrong.starts_with("a probe reads a wall clock"), "{wrong}");
-        assert!(say("clock reading: 100 600 101").is_err());
-        let failed = "clock reading: 100 600 101\nclock reading: 200 701 201";
-        assert!(judge(failed, Some(ExitStatus::KILLED), Area::Wall, &AHEAD).is_err());
+        assert!(say("", ExitStatus::Code(0)).is_err());
+        assert!(say("clock reading: 200 701 201", ExitStatus::KILLED).is_err());
     }
 
     #[test]

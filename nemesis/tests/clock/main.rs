@@ -212,8 +212,9 @@ async fn process_tree_with_a_traced_shell_can_be_paused() {
     }
 }
 
+/// The readings of the previous process do not count for a new one.
 #[tokio::test]
-async fn restarted_node_has_the_same_clock() {
+async fn restarted_node_has_the_same_clock_and_must_read_it_again() {
     let watched = Watched::role("reader").await;
     watched.follows(Movement::Jump(-DAY)).await;
     watched.host.kill(&n(1)).await;
@@ -222,13 +223,7 @@ async fn restarted_node_has_the_same_clock() {
     watched.host.processes.launch(&n(1)).await.unwrap();
     eventually("the new process asks for the time", || watched.rounds().is_some()).await;
     watched.reads(Area::Wall).await;
-}
 
-/// The readings of the previous process do not count for a new one.
-#[tokio::test]
-async fn restarted_node_must_read_its_clock_again() {
-    let watched = Watched::role("reader").await;
-    watched.reads(Area::Wall).await;
     watched.host.kill(&n(1)).await;
     fs::write(watched.host.path(QUIET), "").unwrap();
     watched.host.processes.launch(&n(1)).await.unwrap();
