@@ -248,47 +248,33 @@ mod tests {
 
     #[test]
     fn only_changes_are_handed_to_storage() {
-        let mut log = log(&[1, 1]);
-        assert_eq!(indices(&log.take_unwritten().entries), [1, 2]);
-        assert!(!log.has_unwritten());
-        log.append(Term(2), Payload::Noop);
-        let unwritten = log.take_unwritten();
-        assert_eq!((unwritten.truncate_from, indices(&unwritten.entries)), (None, vec![3]));
-    }
-
-    #[test]
-    fn replaced_entries_are_truncated_in_storage() {
+        let take = |log: &mut Log| {
+            assert!(log.has_unwritten());
+            let unwritten = log.take_unwritten();
+            assert!(!log.has_unwritten());
+            (unwritten.truncate_from, indices(&unwritten.entries))
+        };
         let mut log = log(&[1, 1, 1]);
-        log.take_unwritten();
-        log.truncate_from(Index(2));
+        log.truncate_from(Index(3));
         log.append(Term(2), Payload::Noop);
-        let unwritten = log.take_unwritten();
-        assert_eq!((unwritten.truncate_from, indices(&unwritten.entries)), (Some(Index(2)), vec![2]));
-    }
-
-    #[test]
-    fn truncation_alone_is_written_to_storage() {
-        let mut log = log(&[1, 1]);
-        log.take_unwritten();
-        log.truncate_from(Index(2));
-        assert!(log.has_unwritten());
-        let unwritten = log.take_unwritten();
-        assert_eq!((unwritten.truncate_from, unwritten.entries), (Some(Index(2)), vec![]));
-    }
-
-    #[test]
-    fn unwritten_entries_need_no_truncation_in_storage() {
-        let mut log = log(&[1, 1]);
+        assert_eq!(take(&mut log), (None, vec![1, 2, 3]), "unwritten entries need no truncation");
+        log.append(Term(2), Payload::Noop);
+        assert_eq!(take(&mut log), (None, vec![4]), "written entries are not repeated");
         log.truncate_from(Index(2));
         log.append(Term(3), Payload::Noop);
-        assert_eq!(log.take_unwritten().truncate_from, None);
+        assert_eq!(take(&mut log), (Some(Index(2)), vec![2]), "replaced entries are truncated");
+        log.truncate_from(Index(2));
+        assert_eq!(take(&mut log), (Some(Index(2)), vec![]), "a truncation alone is written");
     }
 
     #[test]
-    fn hint_skips_a_whole_term() {
-        let log = log(&[1, 1, 4, 4, 4, 4]);
-        let hint = log.match_hint(LogPosition { term: Term(2), index: Index(9) });
-        assert_eq!(hint, LogPosition { term: Term(1), index: Index(2) });
+    fn hint_skips_a_whole_term_but_is_not_before_the_base() {
+        let at = |term, index| LogPosition { term: Term(term), index: Index(index) };
+        let mut log = log(&[1, 1, 4, 4, 4, 4]);
+        assert_eq!(log.match_hint(at(2, 9)), at(1, 2));
+        log.take_unwritten();
+        log.compact(at(4, 4));
+        assert_eq!(log.match_hint(at(2, 9)), at(4, 4));
     }
 
     #[test]
@@ -344,15 +330,6 @@ mod tests {
         assert_eq!(describe_members(log.members()), "1");
         assert_eq!(log.append(Term(2), Payload::Noop).index, Index(5));
         assert_eq!(log.take_unwritten().truncate_from, None);
-    }
-
-    #[test]
-    fn hint_is_not_before_the_base() {
-        let mut log = log(&[4, 4, 4]);
-        log.take_unwritten();
-        log.compact(LogPosition { term: Term(4), index: Index(2) });
-        let hint = log.match_hint(LogPosition { term: Term(1), index: Index(9) });
-        assert_eq!(hint, LogPosition { term: Term(4), index: Index(2) });
     }
 
     fn snapshot(last: LogPosition, members_since: Index) -> Snapshot {

@@ -307,14 +307,6 @@ fn old_batches_in_a_recycled_segment_are_ignored() {
 }
 
 #[test]
-fn unfinished_segment_is_deleted() {
-    let (directory, _) = three_batches();
-    directory.write("0000000002.wal.tmp", b"half a segment");
-    assert_eq!(directory.recover().entries.len(), 4);
-    assert!(!directory.path("0000000002.wal.tmp").exists());
-}
-
-#[test]
 fn snapshot_replaces_compacted_segments() {
     let (directory, mut wal) = several_segments(40);
     directory.save(&snapshot(30, 1));
@@ -372,14 +364,17 @@ fn complete_batch_with_impossible_records_is_damage() {
 }
 
 #[test]
-fn older_and_unfinished_snapshots_are_deleted() {
+fn older_snapshots_and_unfinished_files_are_deleted() {
     let (directory, _) = three_batches();
     directory.save(&snapshot(1, 1));
     directory.save(&snapshot(2, 1));
-    directory.write("9.snapshot.tmp", b"half");
-    assert_eq!(directory.recover().snapshot, Some(snapshot(2, 1)));
-    let left = directory.folder().ending_with("").expect("a directory");
-    assert_eq!(left.iter().filter(|path| path.to_string_lossy().contains("snapshot")).count(), 1);
+    directory.write("9.snapshot.tmp", b"half a snapshot");
+    directory.write("0000000002.wal.tmp", b"half a segment");
+    let recovered = directory.recover();
+    assert_eq!(recovered.snapshot, Some(snapshot(2, 1)));
+    assert_eq!(recovered.entries, [entry(3, 2, 20), entry(4, 2, 5)]);
+    let left = ["00000000000000000002.snapshot", FIRST_SEGMENT, "LOCK"].map(|name| directory.path(name));
+    assert_eq!(directory.folder().ending_with("").expect("a directory"), left);
 }
 
 #[test]
