@@ -47,7 +47,7 @@ async fn follower_names_the_leader_and_answers_local_reads() {
         assert_eq!(response.error(), "421 not-leader");
         let name = &cluster.nodes[leader].options.id;
         assert_eq!(response.json()["leader"], name.as_str());
-        assert!(response.head.contains(&format!("x-raft-leader: {name}")), "{}", response.head);
+        assert_eq!(response.header("x-raft-leader"), Some(name.as_str()));
     }
     let status = cluster.status(follower).await;
     assert_eq!((status["role"].as_str(), status["mutant"].as_str()), (Some("follower"), None));
@@ -151,16 +151,20 @@ async fn invalid_options_are_rejected_with_the_reason() {
     expect!["node n9 is not in the cluster (n1); add it to the list of nodes or correct its id"]
         .assert_eq(&start_error(unknown).await);
     let hasty = Options { election: Duration::from_millis(30), ..good.clone() };
-    assert!(start_error(hasty).await.contains("at least three heartbeats"));
+    expect!["heartbeat of 20 ms and election timeout of 30 ms are incompatible; the election timeout must be at least three heartbeats, and 15 ms"]
+        .assert_eq(&start_error(hasty).await);
     let mutant = Options { mutant: Some("Z99".to_owned()), ..good.clone() };
     assert!(start_error(mutant).await.contains("Z99"));
 
     let listeners = listen().await;
     let taken = listeners.client_address;
     let error = Listeners::bind(taken, any_port()).await.expect_err("a port in use").to_string();
-    assert!(error.contains(&taken.to_string()) && error.contains("in use"), "{error}");
+    expect!["cannot listen for clients on ADDRESS: Address already in use (os error 98); is the port in use by another process?"]
+        .assert_eq(&error.replace(&taken.to_string(), "ADDRESS"));
 
     serve(good.clone(), listeners, async {}).await.expect("a node that stops at once");
     let foreign = Options::single_node("n2", good.data, any_port());
-    assert!(start_error(foreign).await.contains("belongs to node n1, not to n2"));
+    let error = start_error(foreign).await;
+    expect!["DATA/n1/0000000001.wal belongs to node n1, not to n2; give each node its own data directory"]
+        .assert_eq(&error.replace(&data.path().display().to_string(), "DATA"));
 }

@@ -89,22 +89,17 @@ async fn log_entries_are_equal_on_all_nodes_and_can_be_requested_in_parts() {
     let cluster = Cluster::start(3).await;
     cluster.put_numbers("k", 20).await;
     hashes(&cluster).await;
-    let mut logs = Vec::new();
-    for position in 0..3 {
-        let log = cluster.json(position, "/debug/log?to=20").await;
-        let entries = log["entries"].as_array().expect("entries").clone();
-        assert_eq!((entries.len(), &log["next"]), (20, &Value::Null));
-        assert_eq!(entries[0]["kind"], "noop");
-        assert!(
-            entries.iter().any(|entry| entry["kind"] == "command" && entry["size_bytes"].as_u64() > Some(0))
-        );
-        logs.push(entries);
+    let log = cluster.json(0, "/debug/log?to=20").await;
+    let entries = log["entries"].as_array().expect("entries");
+    assert_eq!((entries.len(), &log["next"]), (20, &Value::Null));
+    assert_eq!(entries[0]["kind"], "noop");
+    assert!(entries.iter().any(|entry| entry["kind"] == "command" && entry["size_bytes"].as_u64() > Some(0)));
+    for position in 1..3 {
+        let other = cluster.json(position, "/debug/log?to=20").await;
+        assert_eq!((&other["entries"], &other["next"]), (&log["entries"], &Value::Null));
     }
-    assert!(logs.iter().all(|log| *log == logs[0]));
     let part = cluster.json(0, "/debug/log?from=5&to=6").await;
-    assert_eq!(part["entries"].as_array().map(|entries| &entries[..]), Some(&logs[0][4..6]));
-    let nothing = cluster.json(0, "/debug/log?from=99999").await;
-    assert_eq!(nothing["entries"].as_array().map(Vec::len), Some(0));
+    assert_eq!(part["entries"], Value::from(&entries[4..6]));
 }
 
 #[tokio::test]

@@ -15,32 +15,25 @@ async fn stopping_leader_transfers_its_leadership() {
     let old = cluster.leader().await;
     let term = cluster.status(old).await["term"].as_u64();
     cluster.stop(old).await;
-    let mut terms = Vec::new();
+    let mut latest = None;
     for position in (0..3).filter(|position| *position != old) {
-        let status = cluster.status(position).await;
-        terms.push(status["term"].as_u64());
+        latest = latest.max(cluster.status(position).await["term"].as_u64());
     }
-    assert!(
-        terms.iter().max() > Some(&term),
-        "the next election started before the stop: {term:?}, {terms:?}"
-    );
+    assert!(latest > term, "the next election started before the stop: {term:?}, {latest:?}");
     assert_eq!(cluster.get("k").await, b"1");
     cluster.restart(old).await;
     cluster.put("k", "2").await;
     cluster.wait_for_local(old, "k", "2").await;
 }
 
-/// Writes one key after the other until the node stops responding; returns the acknowledged ones.
-async fn write_until_the_end(address: SocketAddr, acknowledged_so_far: watch::Sender<u64>) -> Vec<u64> {
-    let mut acknowledged = Vec::new();
+/// Writes one key after the other until the node stops responding, and reports the acknowledged ones.
+async fn write_until_the_end(address: SocketAddr, acknowledged: watch::Sender<Vec<u64>>) {
     for number in 0.. {
         let Some(response) = request(address, "PUT", &format!("/kv/w{number}"), b"x").await else { break };
         if response.status == 200 {
-            acknowledged.push(number);
-            acknowledged_so_far.send_replace(acknowledged.len() as u64);
+            acknowledged.send_modify(|numbers| numbers.push(number));
         }
     }
-    acknowledged
 }
 
 #[tokio::test]
@@ -48,13 +41,13 @@ async fn writes_acknowledged_by_a_stopping_node_survive() {
     let mut cluster = Cluster::start(3).await;
     cluster.put("k", "1").await;
     let old = cluster.leader().await;
-    let (acknowledged, mut so_far) = watch::channel(0);
-    let writing = tokio::spawn(write_until_the_end(cluster.address(old), acknowledged));
-    so_far.wait_for(|count| *count >= 20).await.expect("a writer");
+    let (sender, mut acknowledged) = watch::channel(Vec::new());
+    let writing = tokio::spawn(write_until_the_end(cluster.address(old), sender));
+    acknowledged.wait_for(|numbers| numbers.len() >= 20).await.expect("a writer");
     cluster.stop(old).await;
-    let acknowledged = writing.await.expect("no panic");
-    assert!(acknowledged.len() >= 20);
-    for number in acknowledged {
+    writing.await.expect("no panic");
+    let numbers = acknowledged.borrow().clone();
+    for number in numbers {
         assert_eq!(cluster.get(&format!("w{number}")).await, b"x");
     }
 }

@@ -135,8 +135,7 @@ async fn watch_from_a_dropped_revision_reports_the_oldest_available_one() {
     let first = cluster.ask("PUT", "/kv/k", "1").await.json()["revision"].as_u64().expect("a revision");
     cluster.put_numbers("k", 150).await;
     Watch::begin(&cluster, 0, &format!("key=k&from={first}")).await;
-    cluster.kill(0).await;
-    cluster.restart(0).await;
+    cluster.restart_all().await;
     cluster.leader().await;
     let refused = cluster.ask("GET", &format!("/watch?key=k&from={first}"), "").await;
     assert_eq!(refused.error(), "410 compacted");
