@@ -269,31 +269,32 @@ mod tests {
         FaultyStore::new(Injection { anomaly: Some(anomaly), one_in: 1, seed: 0 })
     }
 
-    #[test]
-    fn stale_read_returns_an_old_value() {
-        let mut store = always(Anomaly::StaleRead);
+    /// A store in which `k` is 2, after a read that has returned its old value 1.
+    fn after_stale_read(anomaly: Anomaly) -> FaultyStore {
+        let mut store = always(anomaly);
         store.execute(&put("k", "1"));
         age(&mut store);
         assert_eq!(value(store.execute(&read())), text("1"));
         store.execute(&put("k", "2"));
         assert_eq!(value(store.execute(&read())), text("1"));
+        store
     }
 
     #[test]
-    fn stale_read_leaves_writes_alone() {
-        let mut store = always(Anomaly::StaleRead);
-        store.execute(&append("1"));
-        assert_eq!(stored(&mut store), Value::List(vec!["1".into()]));
+    fn stale_read_returns_an_old_value() {
+        assert_eq!(stored(&mut after_stale_read(Anomaly::StaleRead)), text("2"));
     }
 
     #[test]
-    fn effect_of_a_write_contradicts_its_reply() {
+    fn effect_of_a_write_depends_on_the_anomaly() {
         let list = |elements: &[&str]| Value::List(elements.iter().map(|&e| e.to_owned()).collect());
         for (anomaly, at_first, later) in [
             (Anomaly::LostWrite, Value::Absent, Value::Absent),
             (Anomaly::Duplicate, list(&["1"]), list(&["1", "1"])),
             (Anomaly::Reordering, Value::Absent, list(&["1"])),
             (Anomaly::DirtyRead, list(&["1"]), Value::Absent),
+            // This one leaves writes alone.
+            (Anomaly::StaleRead, list(&["1"]), list(&["1"])),
         ] {
             let mut store = always(anomaly);
             let reply = store.execute(&append("1"));
@@ -306,11 +307,7 @@ mod tests {
 
     #[test]
     fn lost_update_overwrites_a_newer_value_once() {
-        let mut store = always(Anomaly::LostUpdate);
-        store.execute(&put("k", "1"));
-        age(&mut store);
-        store.execute(&put("k", "2"));
-        assert_eq!(value(store.execute(&read())), text("1"));
+        let mut store = after_stale_read(Anomaly::LostUpdate);
         assert!(matched(&store.execute(&guarded("1", "k", "3"))));
         assert_eq!(stored(&mut store), text("3"));
         assert!(!matched(&store.execute(&guarded("1", "k", "4"))));
@@ -318,11 +315,7 @@ mod tests {
 
     #[test]
     fn write_skew_does_not_overwrite_newer_values() {
-        let mut store = always(Anomaly::WriteSkew);
-        store.execute(&put("k", "1"));
-        age(&mut store);
-        store.execute(&put("k", "2"));
-        assert_eq!(value(store.execute(&read())), text("1"));
+        let mut store = after_stale_read(Anomaly::WriteSkew);
         assert!(!matched(&store.execute(&guarded("1", "k", "3"))));
         assert!(matched(&store.execute(&guarded("1", "elsewhere", "3"))));
     }
@@ -334,24 +327,5 @@ mod tests {
         store.execute(&put("k", "1"));
         let changes = store.watch("k", Revision(1)).into_iter().map(|change| change.value);
         assert_eq!(changes.collect::<Vec<_>>(), [PHANTOM, "1"]);
-    }
-
-    #[test]
-    fn numbered_write_is_executed_once_in_each_session() {
-        let mut store = FaultyStore::new(Injection { anomaly: None, one_in: 1, seed: 0 });
-        for session in [store.open_session(), store.open_session()] {
-            let first = store.execute_once(Some((session, 1)), &append("1"));
-            assert_eq!(store.execute_once(Some((session, 1)), &append("1")), first);
-        }
-        assert_eq!(stored(&mut store), Value::List(vec!["1".into(), "1".into()]));
-    }
-
-    #[test]
-    fn store_without_an_anomaly_is_correct() {
-        let mut store = FaultyStore::new(Injection { anomaly: None, one_in: 1, seed: 0 });
-        for i in 0..100 {
-            store.execute(&put("k", &i.to_string()));
-            assert_eq!(value(store.execute(&read())), text(&i.to_string()));
-        }
     }
 }

@@ -187,15 +187,23 @@ mod tests {
         let mut store = FaultyStore::new(Injection { anomaly: None, one_in: 1, seed: 0 });
         let append = r#"{"then": [{"append": "l", "value": "7"}, {"read": "l"}]}"#;
         let appended = json!({"matched": true, "revision": 3, "results": [{}, {"list": ["7"]}]});
+        let appended_again = json!({"matched": true, "revision": 4, "results": [{}, {"list": ["7", "7"]}]});
+        let put = r#"{"then": [{"put": "m", "value": "4"}, {"read": "m"}]}"#;
         let guarded = r#"{"guards": [{"key": "k", "value": null}], "then": [{"read": "k"}]}"#;
         for (request, body, expected) in [
             ("PUT /kv/k", "1", json!({"matched": true, "revision": 1})),
             ("PUT /kv/k?expect=2", "3", json!({"matched": false, "revision": 1})),
             ("PUT /kv/k?expect=1", "2", json!({"matched": true, "revision": 2})),
+            // A numbered write is executed once in each session.
+            ("POST /sessions", "", json!({"session": 1})),
+            ("POST /sessions", "", json!({"session": 2})),
             ("POST /txn?session=1&sequence=1", append, appended.clone()),
             ("POST /txn?session=1&sequence=1", append, appended),
-            ("POST /txn", guarded, json!({"matched": false, "revision": 3, "results": []})),
-            ("PUT /kv/m", "4", json!({"matched": true, "revision": 4})),
+            ("POST /txn?session=2&sequence=1", append, appended_again.clone()),
+            ("POST /txn?session=2&sequence=1", append, appended_again),
+            ("POST /txn", guarded, json!({"matched": false, "revision": 4, "results": []})),
+            // A transaction reads its own write.
+            ("POST /txn", put, json!({"matched": true, "revision": 5, "results": [{}, {"value": "4"}]})),
             ("GET /kv/k", "", json!(2)),
             ("GET /kv?prefix=k", "", json!({"entries": [["k", "2"]]})),
             ("GET /watch?key=k&from=2", "", json!({"revision": 2, "changes": [{"value": "2"}]})),

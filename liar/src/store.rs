@@ -211,15 +211,3 @@ impl Store {
         texts.collect()
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn transaction_reads_its_own_write() {
-        let steps = vec![Step::Put { key: "k".into(), value: "1".into() }, Step::Read { key: "k".into() }];
-        let outcome = Store::default().execute(&Transaction { guards: Vec::new(), steps }, Revision(0));
-        assert_eq!(outcome.results.unwrap()[1], Value::Text("1".into()));
-    }
-}
