@@ -474,54 +474,39 @@ mod tests {
     }
 
     #[test]
-    fn integers_are_found_in_texts_and_json() {
+    fn results_are_found_in_texts_and_json() {
         let table = [
-            // value, body, result of `read`
-            ("body", "5\n", "ok 5"),
-            ("body", "\"-5\"", "ok -5"),
-            ("body", "NQ==", "ok 5"),
-            ("body", "null", "ok null"),
-            ("body", "", "ok null"),
-            ("body", "five", "fail"),
-            ("body", r#"{"value": 5}"#, "fail"),
-            ("/data/value", r#"{"data": {"value": "5"}}"#, "ok 5"),
-            ("/0/Value", r#"[{"Value": "LTEyMw=="}]"#, "ok -123"),
-            ("/value", r#"{"value": null}"#, "ok null"),
-            ("/value", r#"{"value": 5.5}"#, "fail"),
-            ("/value", r#"{"error": "timeout"}"#, "fail"),
-            ("/value?", "{}", "ok null"),
-            ("/value", "", "ok null"),
-            ("/value?", "Bad Gateway", "fail"),
+            // function, value, body, outcome
+            ("read", "body", "5\n", "ok 5"),
+            ("read", "body", "\"-5\"", "ok -5"),
+            ("read", "body", "NQ==", "ok 5"),
+            ("read", "body", "null", "ok null"),
+            ("read", "body", "", "ok null"),
+            ("read", "body", "five", "fail"),
+            ("read", "body", r#"{"value": 5}"#, "fail"),
+            ("read", "/data/value", r#"{"data": {"value": "5"}}"#, "ok 5"),
+            ("read", "/0/Value", r#"[{"Value": "LTEyMw=="}]"#, "ok -123"),
+            ("read", "/value", r#"{"value": null}"#, "ok null"),
+            ("read", "/value", r#"{"value": 5.5}"#, "fail"),
+            ("read", "/value", r#"{"error": "timeout"}"#, "fail"),
+            ("read", "/value?", "{}", "ok null"),
+            ("read", "/value", "", "ok null"),
+            ("read", "/value?", "Bad Gateway", "fail"),
+            ("elements", "body", "[3, \"1\"]", "ok [3,1]"),
+            ("elements", "body", "null", "ok []"),
+            ("elements", "body", "", "ok []"),
+            ("elements", "body", "[null]", "fail"),
+            ("elements", "body", "{}", "fail"),
+            ("elements", "/kvs/*/value?", r#"{"kvs": [{"value": "MTI="}, {"value": "Mw=="}]}"#, "ok [12,3]"),
+            ("elements", "/kvs/*/value?", "{}", "ok []"),
+            ("elements", "/*/Value", r#"[{"Key": "k"}]"#, "fail"),
+            // A function of a user gets the named part of each item.
+            ("list", "/items/*/id", r#"{"items": [{"id": "a"}, {"id": 2}]}"#, r#"ok ["a",2]"#),
         ];
-        for (place, body, expected) in table {
+        for (function, place, body, expected) in table {
             let value = format!("value = '{place}'");
-            assert_eq!(outcome(&value, "read", &answer(200, body)), expected, "{place} {body}");
+            assert_eq!(outcome(&value, function, &answer(200, body)), expected, "{function} {place} {body}");
         }
-    }
-
-    #[test]
-    fn elements_are_found_in_lists() {
-        let table = [
-            // value, body, result of `elements`
-            ("body", "[3, \"1\"]", "ok [3,1]"),
-            ("body", "null", "ok []"),
-            ("body", "", "ok []"),
-            ("body", "[null]", "fail"),
-            ("body", "{}", "fail"),
-            ("/kvs/*/value?", r#"{"kvs": [{"value": "MTI="}, {"value": "Mw=="}]}"#, "ok [12,3]"),
-            ("/kvs/*/value?", "{}", "ok []"),
-            ("/*/Value", r#"[{"Key": "k"}]"#, "fail"),
-        ];
-        for (place, body, expected) in table {
-            let value = format!("value = '{place}'");
-            assert_eq!(outcome(&value, "elements", &answer(200, body)), expected, "{place} {body}");
-        }
-    }
-
-    #[test]
-    fn function_of_a_user_gets_the_named_part_of_each_item() {
-        let items = answer(200, r#"{"items": [{"id": "a"}, {"id": 2}]}"#);
-        assert_eq!(outcome("value = '/items/*/id'", "list", &items), r#"ok ["a",2]"#);
     }
 
     #[test]

@@ -351,36 +351,41 @@ impl Watches for EtcdClient {
 mod tests {
     use super::*;
 
-    fn read_success(request: &Request, body: &str) -> Result<Value, Exchange> {
-        read_answer(request, &Answer::new(200, body))
-    }
-
+    /// A request, the body of a success, and the result; `None` if it is unreadable.
     #[test]
     fn responses_are_read_with_defaults_for_omitted_fields() {
         let key = || "k".to_owned();
-        let (scan, put) = (Request::Scan { key: key() }, Request::Put { key: key(), value: 42 });
+        let (read, write) = (Request::Read { key: key() }, Request::Write { key: key(), value: 2 });
+        let (put, remove) = (Request::Put { key: key(), value: 42 }, Request::Remove { key: key() });
+        let step = |key: &str| Step::Read { key: key.into() };
+        let transaction =
+            Request::transaction(vec![step("k"), Step::Write { key: key(), value: 7 }, step("no")]);
         let empty = r#"{"header":{"revision":"8"}}"#;
         let found = r#"{"header":{"revision":"7"},"kvs":[{"key":"aw==","mod_revision":"5","value":"NDI="}]}"#;
+        let executed = r#"{"header":{},"succeeded":true,"responses":[
+            {"response_range":{"header":{},"kvs":[{"key":"aw==","value":"NDI="}],"count":"1"}},
+            {"response_put":{"header":{}}},{"response_range":{"header":{}}}]}"#;
         for (request, body, expected) in [
-            (Request::Cas { key: key(), expected: 1, new: 2 }, empty, json!(false)),
-            (Request::Read { key: key() }, empty, Value::Null),
+            (&Request::Cas { key: key(), expected: 1, new: 2 }, empty, Some(json!(false))),
+            (&read, empty, Some(Value::Null)),
+            (&read, r#"{"header":{},"kvs":[{"key":"aw==","value":"NDI="}]}"#, Some(json!(42))),
+            // The header is required.
+            (&write, "{}", None),
             // These return the revision of the store.
-            (scan, found, json!([7, 42])),
-            (put.clone(), empty, json!(8)),
-            (Request::Remove { key: key() }, r#"{"header":{"revision":"8"},"deleted":"1"}"#, json!(8)),
+            (&Request::Scan { key: key() }, found, Some(json!([7, 42]))),
+            (&put, empty, Some(json!(8))),
+            (&put, r#"{"header":{}}"#, None),
+            (&remove, r#"{"header":{"revision":"8"},"deleted":"1"}"#, Some(json!(8))),
             // The deletion of an absent key has no revision.
-            (Request::Remove { key: key() }, empty, json!(false)),
+            (&remove, empty, Some(json!(false))),
+            (&transaction, executed, Some(json!([["r", "k", 42], ["w", "k", 7], ["r", "no", null]]))),
+            (&transaction, r#"{"header":{}}"#, Some(json!(false))),
+            (&transaction, r#"{"header":{},"succeeded":true}"#, None),
         ] {
-            assert_eq!(read_success(&request, body), Ok(expected), "{request:?}");
+            let expected = expected.ok_or_else(|| unreadable(body.as_bytes()));
+            assert_eq!(read_answer(request, &Answer::new(200, body)), expected, "{request:?} {body}");
         }
-        assert!(matches!(read_success(&put, r#"{"header":{}}"#), Err(Exchange::Unreadable(_))));
-    }
-
-    #[test]
-    fn response_without_header_is_unreadable() {
-        let write = Request::Write { key: "k".into(), value: 2 };
-        assert!(matches!(read_success(&write, "{}"), Err(Exchange::Unreadable(_))));
-        assert!(matches!(read_answer(&write, &Answer::new(503, "{}")), Err(Exchange::Rejected(503, _))));
+        assert_eq!(read_answer(&write, &Answer::new(503, "{}")), Err(Exchange::Rejected(503, "{}".into())));
     }
 
     #[test]
@@ -392,26 +397,9 @@ mod tests {
     }
 
     #[test]
-    fn values_are_sent_and_received_in_base64() {
+    fn values_are_sent_in_base64() {
         let (path, sent) = body(&Request::Write { key: "k".into(), value: 42 }, false);
         assert_eq!((path, sent), ("put", json!({"key": "aw==", "value": encode(sized::text(42))})));
-        let body = r#"{"header":{},"kvs":[{"key":"aw==","value":"NDI="}]}"#;
-        assert_eq!(read_success(&Request::Read { key: "k".into() }, body), Ok(Value::from(42)));
-    }
-
-    #[test]
-    fn transaction_records_the_results_of_its_reads() {
-        let read = |key: &str| Step::Read { key: key.into() };
-        let steps = vec![read("k"), Step::Write { key: "k".into(), value: 7 }, read("absent")];
-        let transaction = Request::transaction(steps);
-        let body = r#"{"header":{},"succeeded":true,"responses":[
-            {"response_range":{"header":{},"kvs":[{"key":"aw==","value":"NDI="}],"count":"1"}},
-            {"response_put":{"header":{}}},{"response_range":{"header":{}}}]}"#;
-        let observed = json!([["r", "k", 42], ["w", "k", 7], ["r", "absent", null]]);
-        assert_eq!(read_success(&transaction, body), Ok(observed));
-        assert_eq!(read_success(&transaction, r#"{"header":{}}"#), Ok(Value::Bool(false)));
-        let short = r#"{"header":{},"succeeded":true}"#;
-        assert!(matches!(read_success(&transaction, short), Err(Exchange::Unreadable(_))));
     }
 
     #[test]

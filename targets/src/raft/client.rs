@@ -426,49 +426,44 @@ fn combined(one: Option<Completion>, other: Completion) -> Completion {
 mod tests {
     use super::*;
 
+    /// A request, the status and body of its answer, and the result; `None` if it is unreadable.
     #[test]
     fn responses_are_recorded_as_results() {
         let key = || "k".to_owned();
         let (read, cas) = (Request::Read { key: key() }, Request::Cas { key: key(), expected: 1, new: 2 });
         let (put, remove) = (Request::Put { key: key(), value: 1 }, Request::Remove { key: key() });
+        let step = |key: &str| Step::Read { key: key.into() };
+        let steps = vec![Step::Append { key: "l".into(), element: 3 }, step("l"), step("r"), step("none")];
+        let transaction = Request::transaction(steps.clone());
+        let guarded = Request::Transaction { guards: vec![Guard { key: key(), expected: None }], steps };
         let deleted = r#"{"matched":true,"revision":4,"results":[{"deleted":true}]}"#;
         let absent = r#"{"matched":true,"revision":4,"results":[{"deleted":false}]}"#;
-        for (request, status, body, expected) in [
-            (&read, 404, "", Value::Null),
-            (&read, 200, "17", json!(17)),
-            (&cas, 200, r#"{"matched":false,"revision":3}"#, json!(false)),
-            (&cas, 200, r#"{"matched":true,"index":4,"revision":4}"#, json!(true)),
-            (&Request::ReadAll, 200, r#"{"entries":[["set.1","1"],["set.20","20"]]}"#, json!([1, 20])),
-            // Changes are recorded with their revision.
-            (&put, 200, absent, json!(4)),
-            (&remove, 200, deleted, json!(4)),
-            (&remove, 200, absent, json!(false)),
-        ] {
-            assert_eq!(read_answer(request, &Answer::new(status, body)), Ok(expected), "{request:?}");
-        }
-        assert!(matches!(read_answer(&read, &Answer::new(421, "")), Err(Exchange::Rejected(421, _))));
-        assert!(matches!(read_answer(&read, &Answer::new(200, "x")), Err(Exchange::Unreadable(_))));
-    }
-
-    #[test]
-    fn transaction_records_the_results_of_its_reads() {
-        let steps = vec![
-            Step::Append { key: "l".into(), element: 3 },
-            Step::Read { key: "l".into() },
-            Step::Read { key: "r".into() },
-            Step::Read { key: "none".into() },
-        ];
-        let request = Request::transaction(steps);
-        let body = r#"{"index":9,"term":1,"revision":9,"matched":true,"results":[{"length":2},
+        let executed = r#"{"index":9,"term":1,"revision":9,"matched":true,"results":[{"length":2},
             {"list":["1","3"],"revision":9,"created":4,"version":2},{"value":"5","revision":3,"created":3,"version":1},{"absent":true}]}"#;
         let observed = json!([["append", "l", 3], ["r", "l", [1, 3]], ["r", "r", 5], ["r", "none", null]]);
-        assert_eq!(read_answer(&request, &Answer::new(200, body)), Ok(observed));
-        let short = r#"{"matched":true,"results":[{"length":2}]}"#;
-        assert!(matches!(read_answer(&request, &Answer::new(200, short)), Err(Exchange::Unreadable(_))));
+        for (request, status, body, expected) in [
+            (&read, 404, "", Some(Value::Null)),
+            (&read, 200, "17", Some(json!(17))),
+            (&read, 200, "x", None),
+            (&cas, 200, r#"{"matched":false,"revision":3}"#, Some(json!(false))),
+            (&cas, 200, r#"{"matched":true,"index":4,"revision":4}"#, Some(json!(true))),
+            (&Request::ReadAll, 200, r#"{"entries":[["set.1","1"],["set.20","20"]]}"#, Some(json!([1, 20]))),
+            // Changes are recorded with their revision.
+            (&put, 200, absent, Some(json!(4))),
+            (&remove, 200, deleted, Some(json!(4))),
+            (&remove, 200, absent, Some(json!(false))),
+            (&transaction, 200, executed, Some(observed)),
+            (&transaction, 200, r#"{"matched":true,"results":[{"length":2}]}"#, None),
+            (&guarded, 200, r#"{"matched":false,"results":[]}"#, Some(json!(false))),
+        ] {
+            let expected = expected.ok_or_else(|| unreadable(body.as_bytes()));
+            assert_eq!(read_answer(request, &Answer::new(status, body)), expected, "{request:?} {body}");
+        }
+        assert_eq!(read_answer(&read, &Answer::new(421, "")), Err(Exchange::Rejected(421, String::new())));
     }
 
     #[test]
-    fn transaction_whose_guards_do_not_hold_is_ok_with_false() {
+    fn guards_name_a_value_or_an_absent_key() {
         let guard = |expected| Guard { key: "k".into(), expected };
         let steps = vec![Step::Write { key: "k".into(), value: 2 }];
         assert_eq!(
@@ -478,9 +473,6 @@ mod tests {
                 "then": [{"put": "k", "value": sized::text(2)}],
             })
         );
-        let guarded = Request::Transaction { guards: vec![guard(None)], steps };
-        let missed = Answer::new(200, r#"{"matched":false,"results":[]}"#);
-        assert_eq!(read_answer(&guarded, &missed), Ok(Value::Bool(false)));
     }
 
     #[test]
