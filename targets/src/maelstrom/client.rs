@@ -222,7 +222,7 @@ fn done(steps: &[Step], mut answered: Value) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
+    use expect_test::expect_file;
 
     use super::*;
 
@@ -234,13 +234,11 @@ mod tests {
         Request::Call(Call::reading("read", field, shape))
     }
 
-    fn transaction() -> Request {
-        Request::transaction(vec![Step::Read { key: key() }, Step::Append { key: "l3".into(), element: 6 }])
-    }
-
     #[test]
     fn requests_are_translated_to_messages_and_back() {
-        let positions = [("p1".into(), 2), ("p2".into(), 0)].into();
+        let poll = || Request::Poll { positions: [("p1".into(), 2), ("p2".into(), 0)].into() };
+        let steps = [Step::Read { key: key() }, Step::Append { key: "l3".into(), element: 6 }];
+        let transaction = || Request::transaction(steps.to_vec());
         let answers = [
             (Request::Call(Call::writing("broadcast", "message", json!(7))), json!({"type": "broadcast_ok"})),
             (read("messages", Shape::List), json!({"type": "read_ok", "messages": [7]})),
@@ -249,44 +247,31 @@ mod tests {
             (Request::Write { key: key(), value: 5 }, json!({"type": "write_ok"})),
             (Request::Cas { key: key(), expected: 5, new: 6 }, json!({"type": "cas_ok"})),
             (Request::Send { partition: "p1".into(), value: 7 }, json!({"type": "send_ok", "offset": 1000})),
-            (
-                Request::Poll { positions },
-                json!({"type": "poll_ok", "msgs": {"p1": [[2, 9], [4, 5]], "p2": null}}),
-            ),
+            (poll(), json!({"type": "poll_ok", "msgs": {"p1": [[2, 9], [4, 5]], "p2": null}})),
             (transaction(), json!({"type": "txn_ok", "txn": [["r", 12, [1]], ["append", 3, 6]]})),
+            // A wrong answer is an error that says what is missing.
+            (Request::Read { key: key() }, json!({"type": "read_ok", "val": 5})),
+            (read("messages", Shape::List), json!({"type": "read_ok", "value": [1]})),
+            (read("value", Shape::List), json!({"type": "read_ok", "value": 5})),
+            (read("value", Shape::Integer), json!({"type": "read_ok", "value": null})),
+            (poll(), json!({"type": "poll_ok", "msgs": {"p1": [2, 9]}})),
+            // A program that executes other steps than it was asked for.
+            (transaction(), json!({"type": "txn_ok", "txn": [["r", 12, [1]]]})),
+            (transaction(), json!({"type": "txn_ok", "txn": [["r", 11, [1]], ["append", 3, 6]]})),
+            (transaction(), json!({"type": "txn_ok", "txn": 5})),
+            // Answers without a meaning.
+            (read("messages", Shape::List), json!({"type": "read"})),
+            (read("messages", Shape::List), json!({})),
+            (read("messages", Shape::List), json!({"type": "error"})),
         ];
-        let line = |(request, answer)| match outcome(&request, &answer) {
-            Ok(Completion::Ok(result)) => format!("{} -> {result}\n", message(&request).unwrap()),
-            other => panic!("{request:?}: {other:?}"),
+        let exchange = |(request, answer)| {
+            let outcome = match outcome(&request, &answer) {
+                Ok(Completion::Ok(result)) => format!("ok {result}"),
+                other => format!("error: {}", other.unwrap_err()),
+            };
+            format!("{} -> {answer}\n    {outcome}\n", message(&request).unwrap())
         };
-        expect![[r#"
-            {"message":7,"type":"broadcast"} -> null
-            {"type":"read"} -> [7]
-            {"type":"read"} -> []
-            {"key":12,"type":"read"} -> 5
-            {"key":12,"type":"write","value":5} -> null
-            {"from":5,"key":12,"to":6,"type":"cas"} -> true
-            {"key":"p1","msg":7,"type":"send"} -> 1000
-            {"offsets":{"p1":2,"p2":0},"type":"poll"} -> [["p1",2,9],["p1",4,5]]
-            {"txn":[["r",12,null],["append",3,6]],"type":"txn"} -> [["r","k12",[1]],["append","l3",6]]
-        "#]]
-        .assert_eq(&answers.map(line).concat());
-    }
-
-    #[test]
-    fn wrong_answer_is_an_error_that_says_what_is_missing() {
-        let wrong = |request: Request, answer: Value| result(&request, &answer).unwrap_err();
-        assert_eq!(wrong(Request::Read { key: key() }, json!({"val": 5})), "it has no field `value`");
-        let (list, integer) = (read("value", Shape::List), read("value", Shape::Integer));
-        assert_eq!(wrong(list, json!({"value": 5})), "`value` must be a list, not 5");
-        assert_eq!(wrong(integer, json!({"value": null})), "`value` must be an integer, not null");
-        let positions = [("p1".to_owned(), 2)].into();
-        expect!["`msgs` must be {key: [[offset, msg], …]}"]
-            .assert_eq(&wrong(Request::Poll { positions }, json!({"msgs": {"p1": [2, 9]}})));
-        // A program that executes other steps than it was asked for.
-        for other in [json!([["r", 12, [1]]]), json!([["r", 11, [1]], ["append", 3, 6]]), json!(5)] {
-            wrong(transaction(), json!({"txn": other}));
-        }
+        expect_file!["snapshots/client.txt"].assert_eq(&answers.map(exchange).concat());
     }
 
     #[test]
@@ -304,18 +289,6 @@ mod tests {
             (&write, 13, Completion::Info("error 13: no".into())),
         ] {
             assert_eq!(outcome(request, &json!({"type": "error", "code": code, "text": "no"})), Ok(expected));
-        }
-    }
-
-    #[test]
-    fn answer_without_a_meaning_is_an_error() {
-        for (wrong, expected) in [
-            (json!({"type": "read_ok", "value": [1]}), "`read_ok`: it has no field `messages`"),
-            (json!({"type": "read"}), "the answer has the type `read`, not `read_ok`"),
-            (json!({}), "the answer has the type `null`, not `read_ok`"),
-            (json!({"type": "error"}), "the error has no `code`, which must be a number"),
-        ] {
-            assert_eq!(outcome(&read("messages", Shape::List), &wrong).unwrap_err(), expected);
         }
     }
 }

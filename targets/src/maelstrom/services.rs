@@ -244,38 +244,34 @@ mod tests {
     }
 
     #[test]
-    fn store_answers_as_the_protocol_says() {
-        let mut store = service("lin-kv", 1);
+    fn store_and_timestamps_answer_as_the_protocol_says() {
+        let mut services = services(1);
         let cas = |from, to| json!({"type": "cas", "key": 1, "from": from, "to": to});
         let created =
             json!({"type": "cas", "key": [2], "from": 0, "to": {"a": 1}, "create_if_not_exists": true});
-        let dialogue = [
-            (read(json!(1)), json!(20)),
-            (cas(5, 6), json!(20)),
-            (write(1, 5), json!("write_ok")),
-            (read(json!("1")), json!(20)),
-            (cas(4, 6), json!(22)),
-            (cas(5, 6), json!("cas_ok")),
-            (created, json!("cas_ok")),
-            (json!({"type": "write", "key": 1}), json!(12)),
-            (json!({"type": "delete", "key": 1}), Value::Null),
-            (json!({"key": 1}), Value::Null),
+        let requests = [
+            (1, "lin-kv", read(json!(1))),
+            (1, "lin-kv", cas(5, 6)),
+            (1, "lin-kv", write(1, 5)),
+            (1, "lin-kv", read(json!("1"))),
+            (1, "lin-kv", cas(4, 6)),
+            (1, "lin-kv", cas(5, 6)),
+            (1, "lin-kv", created),
+            (1, "lin-kv", json!({"type": "write", "key": 1})),
+            (1, "lin-kv", json!({"type": "delete", "key": 1})),
+            (1, "lin-kv", json!({"key": 1})),
+            (1, "lin-kv", read(json!(1))),
+            (1, "lin-kv", read(json!([2]))),
+            (1, "lin-tso", read(json!(1))),
+            (1, "lin-tso", json!({"type": "ts"})),
+            (2, "lin-tso", json!({"type": "ts"})),
+            (1, "lin-tso", json!({"type": "ts"})),
         ];
-        for (request, expected) in dialogue {
-            let answer = ask(&mut store, 1, request.clone());
-            let code = answer.get("code").or(answer.get("type")).cloned().unwrap_or_default();
-            assert_eq!(code, expected, "{request}: {answer}");
-        }
-        assert_eq!(ask(&mut store, 1, read(json!(1)))["value"], 6);
-        assert_eq!(ask(&mut store, 1, read(json!([2])))["value"], json!({"a": 1}));
-    }
-
-    #[test]
-    fn timestamps_are_counted_from_zero() {
-        let mut oracle = service("lin-tso", 1);
-        assert_eq!(ask(&mut oracle, 1, read(json!(1))), Value::Null);
-        let next = [1, 2, 1].map(|node| ask(&mut oracle, node, json!({"type": "ts"}))["ts"].clone());
-        assert_eq!(next, [0, 1, 2]);
+        let exchange = |(node, name, request): (usize, &str, Value)| {
+            let answer = ask(services.get_mut(name).unwrap(), node, request.clone());
+            format!("n{node} to {name}: {request}\n    {answer}\n")
+        };
+        expect_test::expect_file!["snapshots/services.txt"].assert_eq(&requests.map(exchange).concat());
     }
 
     /// A node that only reads may stay behind, and a write of a new value brings it up to date.
@@ -315,7 +311,7 @@ mod tests {
                 "cas" => json!(answer["type"] == "cas_ok"),
                 _ => Value::Null,
             };
-            let (call, ret) = (Nanos(10 * at as u64), Some(Nanos(10 * at as u64 + 5)));
+
             Operation {
                 index: 2 * at as u64,
                 process: Process(node as u32),
@@ -323,8 +319,8 @@ mod tests {
                 key: Some(format!("k{key}")),
                 input,
                 output,
-                call,
-                ret,
+                call: Nanos(10 * at as u64),
+                ret: Some(Nanos(10 * at as u64 + 5)),
                 outcome: Outcome::Ok,
                 ..Operation::default()
             }
