@@ -273,26 +273,27 @@ fn are_done(steps: &[Step], done: &Value) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect_file;
     use proptest::prelude::*;
     use workloads::Invocation;
     use workloads::template::Observed;
 
     use super::*;
 
-    fn features(names: &[&str]) -> Vec<Feature> {
-        Functions(names.iter().map(|name| (*name).to_owned()).collect()).features()
+    fn functions(names: &[&str]) -> Functions {
+        Functions(names.iter().map(|name| (*name).to_owned()).collect())
     }
 
     #[test]
     fn feature_needs_all_its_functions() {
-        assert_eq!(features(&["read", "write"]), [Feature::Registers]);
-        assert_eq!(features(&["read", "append", "guards", "enqueue", "poll", "leader"]), []);
-        assert_eq!(features(&["txn", "append"]), [Feature::Transactions, Feature::Lists]);
+        assert_eq!(functions(&["read", "write"]).features(), [Feature::Registers]);
+        assert_eq!(functions(&["read", "append", "guards", "enqueue", "poll", "leader"]).features(), []);
+        assert_eq!(functions(&["txn", "append"]).features(), [Feature::Transactions, Feature::Lists]);
     }
 
     #[test]
     fn unknown_function_is_neither_of_the_protocol_nor_of_the_user() {
-        let offered = Functions(["read", "reserve", "wirte"].map(str::to_owned).into());
+        let offered = functions(&["read", "reserve", "wirte"]);
         assert_eq!(offered.unknown(&["reserve"]), Some("wirte"));
         assert_eq!(offered.unknown(&["reserve", "wirte"]), None);
     }
@@ -301,35 +302,25 @@ mod tests {
         "k".to_owned()
     }
 
-    fn written(request: &Request) -> Value {
-        let mut written = serde_json::to_value(Call::new(request, false)).unwrap();
-        written.as_object_mut().unwrap().remove("id");
-        written
-    }
-
     #[test]
     fn requests_are_written_as_the_protocol_says() {
-        let table = [
-            (Request::Read { key: key() }, json!({"f": "read", "key": "k"})),
-            (Request::Write { key: key(), value: 5 }, json!({"f": "write", "key": "k", "value": 5})),
-            (
-                Request::Cas { key: key(), expected: 4, new: 6 },
-                json!({"f": "cas", "key": "k", "value": [4, 6]}),
-            ),
-            (Request::Add { element: 7 }, json!({"f": "add", "value": 7})),
-            (Request::ReadAll, json!({"f": "read"})),
-            (Request::Enqueue { key: key(), value: 5 }, json!({"f": "enqueue", "key": "k", "value": 5})),
-            (Request::Dequeue { key: key() }, json!({"f": "dequeue", "key": "k"})),
-            (Request::Send { partition: key(), value: 5 }, json!({"f": "send", "key": "k", "value": 5})),
-            (Request::Poll { positions: [(key(), 2)].into() }, json!({"f": "poll", "value": {"k": 2}})),
-            (
-                Request::Own { function: "reserve", key: Some(key()), value: json!({"seats": [7]}) },
-                json!({"f": "reserve", "key": "k", "value": {"seats": [7]}}),
-            ),
+        let steps = vec![Step::Read { key: "a".into() }, Step::Append { key: "b".into(), element: 1 }];
+        let requests = [
+            Request::Read { key: key() },
+            Request::Write { key: key(), value: 5 },
+            Request::Cas { key: key(), expected: 4, new: 6 },
+            Request::Add { element: 7 },
+            Request::ReadAll,
+            Request::Enqueue { key: key(), value: 5 },
+            Request::Dequeue { key: key() },
+            Request::Send { partition: key(), value: 5 },
+            Request::Poll { positions: [(key(), 2)].into() },
+            Request::Own { function: "reserve", key: Some(key()), value: json!({"seats": [7]}) },
+            Request::transaction(steps.clone()),
+            Request::Transaction { guards: vec![Guard { key: "a".into(), expected: None }], steps },
         ];
-        for (request, line) in table {
-            assert_eq!(written(&request), line);
-        }
+        let written = |request| String::from_utf8(line(&Call::new(&request, false))).unwrap();
+        expect_file!["snapshots/requests.txt"].assert_eq(&requests.map(written).concat());
     }
 
     #[test]
@@ -340,68 +331,68 @@ mod tests {
         assert_eq!(Call::new(&Request::Enqueue { key: "k3".into(), value: 5 }, true).value, 5);
     }
 
-    #[test]
-    fn transaction_has_guards_only_if_it_is_guarded() {
-        let steps = vec![Step::Read { key: "a".into() }, Step::Append { key: "b".into(), element: 1 }];
-        let value = json!([["r", "a", null], ["append", "b", 1]]);
-        let unguarded = Request::transaction(steps.clone());
-        assert_eq!(written(&unguarded), json!({"f": "txn", "value": value}));
-        let guards = vec![Guard { key: "a".into(), expected: None }];
-        let guarded = Request::Transaction { guards, steps };
-        assert_eq!(written(&guarded), json!({"f": "txn", "value": value, "guards": [["a", null]]}));
+    fn completion(request: &Request, answer: Value, texts: bool) -> Result<Completion, String> {
+        serde_json::from_value::<Answer>(answer).unwrap().completion(request, texts)
     }
 
-    fn completion(request: &Request, answer: &str) -> Result<Completion, String> {
-        serde_json::from_str::<Answer>(answer).unwrap().completion(request, false)
+    fn ok(value: &Value) -> Value {
+        json!({"id": 1, "type": "ok", "value": value})
     }
 
-    /// A request, valid values, and invalid ones.
+    /// A request, a list of valid values, and one of invalid ones.
     #[test]
     fn value_of_the_wrong_shape_is_an_error() {
         let steps = vec![Step::Read { key: key() }, Step::Write { key: "b".into(), value: 2 }];
         let guards = vec![Guard { key: key(), expected: Some(1) }];
-        let done = r#"[["r","k",1],["w","b",2]]"#;
-        let table: [(Request, &[&str], &[&str]); 10] = [
-            (Request::Read { key: key() }, &["5", "null"], &[r#""5""#, "5.5", "[5]", "true"]),
-            (Request::Cas { key: key(), expected: 1, new: 2 }, &["true", "false"], &["null", "1"]),
-            (Request::ReadAll, &["[]", "[1,2]"], &["null", r#"["1"]"#]),
-            (Request::Dequeue { key: key() }, &["5", "null"], &["false"]),
-            (Request::Send { partition: key(), value: 5 }, &["0", "null"], &["-1"]),
-            (
-                Request::Poll { positions: [(key(), 3)].into() },
-                &["[]", r#"[["k",3,5]]"#],
-                &["null", r#"[["k",3]]"#, r#"[["other",3,5]]"#],
-            ),
+        let done = |read: Value, written: i64| json!([["r", "k", read], ["w", "b", written]]);
+        let poll = Request::Poll { positions: [(key(), 3)].into() };
+        let own = Request::Own { function: "owner", key: None, value: Value::Null };
+        let table = [
+            (Request::Read { key: key() }, json!([5, null]), json!(["5", 5.5, [5], true])),
+            (Request::Cas { key: key(), expected: 1, new: 2 }, json!([true, false]), json!([null, 1])),
+            (Request::ReadAll, json!([[], [1, 2]]), json!([null, ["1"]])),
+            (Request::Dequeue { key: key() }, json!([5, null]), json!([false])),
+            (Request::Send { partition: key(), value: 5 }, json!([0, null]), json!([-1])),
+            (poll, json!([[], [["k", 3, 5]]]), json!([null, [["k", 3]], [["other", 3, 5]]])),
             (
                 Request::transaction(steps.clone()),
-                &[done, r#"[["r","k",null],["w","b",2]]"#, r#"[["r","k",[1]],["w","b",2]]"#],
-                &[
-                    "false",
-                    "null",
-                    "[]",
-                    r#"[["r","k",1]]"#,
-                    r#"[["r","k",1],["w","b",3]]"#,
-                    r#"[["r","k","1"],["w","b",2]]"#,
-                ],
+                json!([done(json!(1), 2), done(Value::Null, 2), done(json!([1]), 2)]),
+                json!([false, null, [], [["r", "k", 1]], done(json!(1), 3), done(json!("1"), 2)]),
             ),
-            (Request::Transaction { guards, steps }, &[done, "false"], &["true"]),
-            (Request::Write { key: key(), value: 1 }, &["null"], &[]),
-            (
-                Request::Own { function: "owner", key: None, value: Value::Null },
-                &["null", r#"{"a":["b"]}"#],
-                &[],
-            ),
+            (Request::Transaction { guards, steps }, json!([done(json!(1), 2), false]), json!([true])),
+            (Request::Write { key: key(), value: 1 }, json!([null]), json!([])),
+            (own, json!([null, {"a": ["b"]}]), json!([])),
         ];
         for (request, valid, invalid) in table {
-            let answered =
-                |value: &&str| completion(&request, &format!(r#"{{"id":1,"type":"ok","value":{value}}}"#));
-            for value in valid {
-                let expected = serde_json::from_str(value).unwrap();
-                assert_eq!(answered(value), Ok(Completion::Ok(expected)), "{request:?}");
+            let answered = |value| completion(&request, ok(value), false);
+            for value in valid.as_array().unwrap() {
+                assert_eq!(answered(value), Ok(Completion::Ok(value.clone())), "{request:?}");
             }
-            for value in invalid {
+            for value in invalid.as_array().unwrap() {
                 assert!(answered(value).is_err(), "{request:?} with {value}");
             }
+        }
+    }
+
+    /// A request, its answer, whether registers have texts, and the outcome; `None` for an error.
+    #[test]
+    fn outcome_depends_on_the_request_and_on_texts() {
+        let (read, write) = (Request::Read { key: key() }, Request::Write { key: key(), value: 1 });
+        let info = json!({"id": 1, "type": "info", "error": "reset"});
+        for (request, answer, texts, expected) in [
+            // A result without a value is no absent key.
+            (&read, json!({"id": 1, "type": "ok"}), false, None),
+            (&write, json!({"id": 1, "type": "ok"}), false, Some(Completion::Ok(Value::Null))),
+            // A text is read as its number.
+            (&read, ok(&sized::text(16).into()), true, Some(Completion::Ok(16.into()))),
+            (&read, ok(&Value::Null), true, Some(Completion::Ok(Value::Null))),
+            (&read, ok(&16.into()), true, None),
+            (&read, ok(&"sixteen".into()), true, None),
+            // An unknown outcome of a read is a failure.
+            (&read, info.clone(), false, Some(Completion::Fail("reset".into()))),
+            (&write, info.clone(), false, Some(Completion::Info("reset".into()))),
+        ] {
+            assert_eq!(completion(request, answer.clone(), texts).ok(), expected, "{request:?} {answer}");
         }
     }
 
@@ -429,40 +420,12 @@ mod tests {
                 Request::transaction(steps),
             ];
             for request in requests {
-                let answer = serde_json::json!({"id": 1, "type": "ok", "value": value}).to_string();
-                if let Ok(completion) = completion(&request, &answer) {
+                if let Ok(completion) = completion(&request, ok(&value), false) {
                     let invocation = Invocation::Request(request);
                     Observed::default().learn(&invocation, &completion);
                     prop_assert_eq!(invocation.completed(&completion).value, value.clone());
                 }
             }
         }
-    }
-
-    #[test]
-    fn result_without_value_is_an_error_and_not_an_absent_key() {
-        let ok = r#"{"id":1,"type":"ok"}"#;
-        assert!(completion(&Request::Read { key: key() }, ok).is_err());
-        assert_eq!(completion(&Request::Write { key: key(), value: 1 }, ok), Ok(Completion::Ok(Value::Null)));
-    }
-
-    #[test]
-    fn text_is_read_as_its_number() {
-        let read = |value: &Value| {
-            let answer = serde_json::json!({"id": 1, "type": "ok", "value": value}).to_string();
-            let answer: Answer = serde_json::from_str(&answer).unwrap();
-            answer.completion(&Request::Read { key: key() }, true)
-        };
-        assert_eq!(read(&sized::text(16).into()), Ok(Completion::Ok(16.into())));
-        assert_eq!(read(&Value::Null), Ok(Completion::Ok(Value::Null)));
-        assert!(read(&16.into()).is_err() && read(&"sixteen".into()).is_err());
-    }
-
-    #[test]
-    fn unknown_outcome_of_a_read_is_a_failure() {
-        let info = r#"{"id":1,"type":"info","error":"connection reset"}"#;
-        let reason = "connection reset".to_owned();
-        assert_eq!(completion(&Request::Read { key: key() }, info), Ok(Completion::Fail(reason.clone())));
-        assert_eq!(completion(&Request::Write { key: key(), value: 1 }, info), Ok(Completion::Info(reason)));
     }
 }

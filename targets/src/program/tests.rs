@@ -3,8 +3,9 @@
 use std::fs;
 use std::time::Duration;
 
+use expect_test::expect_file;
 use history::NodeId;
-use serde_json::{Value, json};
+use serde_json::Value;
 use tempfile::TempDir;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -130,52 +131,36 @@ async fn breaks(programs: &ClientPrograms, key: &str, expected: &str) {
 }
 
 #[tokio::test]
-async fn program_that_breaks_the_protocol_is_replaced() {
+async fn program_that_breaks_the_protocol_is_replaced_and_each_problem_is_reported_once() {
     let (_dir, programs, _) = started(false).await;
     breaks(&programs, "exits", "its last message is `no route to the node`").await;
     breaks(&programs, "other-type", "unknown variant `okay`").await;
     breaks(&programs, "chatty", "`connected`, which is no JSON").await;
     breaks(&programs, "endless", "more than 1 MiB").await;
-}
-
-#[tokio::test]
-async fn problem_is_reported_once() {
-    let (_dir, programs, _) = started(false).await;
     for _ in 0..2 {
         breaks(&programs, "other-id", "its `id` is not that of an operation without an answer").await;
     }
     let problems = programs.problems();
-    assert!(matches!(&problems[..], [only] if only.ends_with("(2 times)")), "{problems:?}");
+    assert!(matches!(&problems[..], [_, _, _, _, last] if last.ends_with("(2 times)")), "{problems:?}");
 }
 
 #[test]
-fn greeting_names_the_features() {
+fn greeting_names_the_features_or_is_an_error() {
     let dir = tempfile::tempdir().unwrap();
     let offer = greeting(&python(&dir, CLIENT), START_LIMIT).unwrap();
     assert_eq!((offer.functions.features(), offer.is_concurrent), (vec![Feature::Registers], true));
-}
-
-#[test]
-fn program_without_a_valid_greeting_is_an_error() {
-    let dir = tempfile::tempdir().unwrap();
-    let answer = |answer: Value| format!("print({:?}, flush=True)\ninput()", answer.to_string());
-    let table = [
-        ("import no_such_driver".to_owned(), "exit status: 1); its last message is `ModuleNotFoundError"),
-        ("print('Hello', flush=True)\ninput()".to_owned(), "`Hello`, which is no JSON"),
-        (answer(json!({"shakedown": 2, "functions": []})), "version 2"),
-        (answer(json!({"shakedown": 1})), "missing field `functions`"),
+    let answer = |line: &str| python(&dir, &format!("print({line:?}, flush=True)\ninput()"));
+    assert_eq!(greeting(&answer(r#"{"shakedown": 1, "functions": []}"#), START_LIMIT), Ok(Offer::default()));
+    let error = |command| greeting(&command, START_LIMIT).unwrap_err();
+    let errors = [
+        error(python(&dir, "import no_such_driver")),
+        error(answer("Hello")),
+        error(answer(r#"{"shakedown": 2, "functions": []}"#)),
+        error(answer(r#"{"shakedown": 1}"#)),
+        error(ProgramCommand { program: "no-such-program".into(), ..python(&dir, "") }),
+        greeting(&python(&dir, "input()\ninput()"), Duration::from_millis(200)).unwrap_err(),
     ];
-    for (text, expected) in table {
-        let error = greeting(&python(&dir, &text), START_LIMIT).unwrap_err();
-        assert!(error.contains(expected), "{text}: {error}");
-    }
-    let shortest = answer(json!({"shakedown": 1, "functions": []}));
-    assert_eq!(greeting(&python(&dir, &shortest), START_LIMIT), Ok(Offer::default()));
-    let silent = greeting(&python(&dir, "input()\ninput()"), Duration::from_millis(200)).unwrap_err();
-    assert_eq!(silent, ProgramError::NoGreeting(Duration::from_millis(200)).to_string());
-    let missing = ProgramCommand { program: "no-such-program".into(), ..python(&dir, "") };
-    let error = greeting(&missing, START_LIMIT).unwrap_err();
-    assert!(error.contains("cannot be started: `no-such-program`: No such file"), "{error}");
+    expect_file!["snapshots/greetings.txt"].assert_eq(&(errors.join("\n") + "\n"));
 }
 
 /// Writes of `held` by several clients at a time.
