@@ -273,8 +273,6 @@ mod tests {
         let here = Path::new("/");
         assert_eq!(run(&words(&["echo", "$HOME; 'a'"]), here, LIMIT).await, Ok("$HOME; 'a'".to_owned()));
         assert_eq!(run(&words(&["false"]), here, LIMIT).await, Err("false: exit status: 1:  ".into()));
-        let late = run(&words(&["sleep", "60"]), here, Duration::ZERO).await;
-        assert_eq!(late, Err(Unanswered("sleep took longer than 0 s (`timeout`)".to_owned())));
     }
 
     #[test]

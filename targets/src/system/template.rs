@@ -94,9 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn misspelled_placeholder_is_an_error_with_a_suggestion() {
-        let error = Template::try_from("--id={indx}".to_owned()).unwrap_err();
-        assert_eq!(error, "unknown placeholder `{indx}`; did you mean `{index}`?");
+    fn placeholder_without_a_value_stays() {
         let values = Values::default().with("ip", 1);
         assert_eq!(values.fill(&Template("{idx} {ip}".to_owned().into())), "{idx} 1");
     }

@@ -1,6 +1,5 @@
 //! What a file means, and what is said about mistakes in it.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::net::SocketAddr;
 
@@ -27,7 +26,7 @@ write = { send = "PUT /{key}", body = "{value}" }
 "#;
 
 /// Reads a text as the file of a system, with a server and a template beside it.
-fn read(text: &str) -> (TempDir, Result<System, String>) {
+fn try_read(text: &str) -> (TempDir, Result<System, String>) {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("mykv.py"), "").unwrap();
     fs::write(dir.path().join("node.template"), "id: {index}\nunknown: {thing}\n").unwrap();
@@ -38,11 +37,16 @@ fn read(text: &str) -> (TempDir, Result<System, String>) {
     (dir, system.map_err(|error| error.replace(&folder, "")))
 }
 
+fn read(text: &str) -> (TempDir, System) {
+    let (dir, system) = try_read(text);
+    (dir, system.unwrap())
+}
+
 #[test]
 fn system_with_queues_needs_nothing_to_emulate_them() {
     let queues = "enqueue = { send = 'POST /{key}', body = '{value}' }\n\
                   dequeue = { send = 'DELETE /{key}', value = 'body' }";
-    let lacks = |text: &str| read(text).1.unwrap().lacks(&*workloads::find("queue").unwrap());
+    let lacks = |text: &str| read(text).1.lacks(&*workloads::find("queue").unwrap());
     assert_ne!(lacks(FILE), []);
     assert_eq!(lacks(&format!("{FILE}{queues}")), []);
 }
@@ -50,33 +54,22 @@ fn system_with_queues_needs_nothing_to_emulate_them() {
 #[test]
 fn node_gets_its_own_values() {
     let (dir, system) = read(FILE);
-    let command = system.unwrap().command(&launch());
+    let command = system.command(&launch());
     let script = dir.path().canonicalize().unwrap().join("mykv.py").display().to_string();
     assert_eq!(command.args, [&*script, "--id=2", "127.0.0.2:8001", "n1@127.0.0.51", "n3@127.0.0.53"]);
     assert_eq!(command.env["PEERS"], "n1@127.0.0.51,n2@127.0.0.52,n3@127.0.0.53");
     assert_eq!(command.files[Path::new("conf/node.yaml")], "id: 2\nunknown: {thing}\n");
-}
-
-#[test]
-fn joining_node_knows_the_members_only() {
-    let (_dir, system) = read(FILE);
-    let members: BTreeSet<NodeId> = [2, 3].map(NodeId::numbered).into();
-    let command = system.unwrap().command(&Launch { joins: Some(members), ..launch() });
-    assert_eq!(command.env["PEERS"], "n2@127.0.0.52,n3@127.0.0.53");
+    let joining = system.command(&Launch { joins: Some([2, 3].map(NodeId::numbered).into()), ..launch() });
+    assert_eq!(joining.env["PEERS"], "n2@127.0.0.52,n3@127.0.0.53", "it knows the members only");
 }
 
 #[test]
 fn run_keeps_description_scripts_and_templates() {
-    let (_dir, system) = read(FILE);
-    let kept = system.unwrap().kept_files();
-    assert_eq!(kept, ["mykv.toml", "mykv.py", "node.template"].map(PathBuf::from));
-}
-
-#[test]
-fn run_keeps_a_file_that_only_joining_nodes_get() {
+    let kept = |text: &str| read(text).1.kept_files();
+    assert_eq!(kept(FILE), ["mykv.toml", "mykv.py", "node.template"].map(PathBuf::from));
     let members = "[members]\nlist = ['true']\nadd = ['true']\nremove = ['true']\njoin = ['mykv.py']";
-    let (_dir, system) = read(&(FILE.replace("mykv.py", "-V") + members));
-    assert!(system.unwrap().kept_files().contains(&"mykv.py".into()));
+    let only_for_joining = FILE.replace("mykv.py", "-V") + members;
+    assert!(kept(&only_for_joining).contains(&"mykv.py".into()));
 }
 
 /// The same system with a server apart from its command, and with settings.
@@ -101,7 +94,6 @@ expect  = "violation"
 #[test]
 fn setting_changes_values_and_options() {
     let (dir, system) = read(&with_settings());
-    let system = system.unwrap();
     let choice = Choice { setting: Some("async".to_owned()), server: Some("/other/build".into()) };
     let chosen = system.with_choice(choice).unwrap();
     assert!(system.command(&launch()).args[1].ends_with("/shakedown/mykv/release"));
@@ -117,19 +109,12 @@ fn setting_changes_values_and_options() {
 }
 
 #[test]
-fn missing_server_is_named_with_the_line_that_installs_it() {
-    let (dir, system) = read(&with_settings());
-    let missing = system.unwrap().missing().unwrap().to_string();
+fn missing_server_is_named_with_the_line_that_installs_it_but_without_secrets() {
+    let (dir, system) = read(&with_settings().replace("make -C", "make CODE={env.PATH} -C"));
     let here = dir.path().canonicalize().unwrap();
+    let missing = system.missing().unwrap().to_string();
     assert!(missing.contains("/shakedown/mykv/release\n"), "{missing}");
-    assert!(missing.ends_with(&format!("make -C {}", here.display())), "{missing}");
-}
-
-#[test]
-fn secret_is_no_part_of_the_line_that_installs_a_server() {
-    let install = r#"install = "make -C {here}"#;
-    let (_dir, system) = read(&with_settings().replace(install, r#"install = "make CODE={env.PATH}"#));
-    assert!(system.unwrap().missing().unwrap().lines.ends_with("make CODE=$PATH"));
+    assert!(missing.ends_with(&format!("make CODE=$PATH -C {}", here.display())), "{missing}");
 }
 
 #[test]
@@ -137,7 +122,7 @@ fn variables_in_urls_are_read_and_placeholders_without_a_value_are_accepted() {
     let url = "http://{ip}:8001/?token={env.PATH}&ignored={name}{env.NOT_SET}{value.none}";
     for key in ["ready = 'URL'", "status = { ask = 'URL', leader = 'yes' }"] {
         let (_dir, system) = read(&(key.replace("URL", url) + FILE));
-        assert_eq!(system.unwrap().secrets(), [std::env::var("PATH").unwrap()], "{key}");
+        assert_eq!(system.secrets(), [std::env::var("PATH").unwrap()], "{key}");
     }
 }
 
@@ -155,7 +140,7 @@ fn variable_that_only_a_template_names_is_filled_in_and_secret() {
 fn mistakes(text: &str, replacements: &[(&str, &str)]) -> String {
     let message = |(right, wrong): &(&str, &str)| {
         assert!(text.contains(right), "{right}");
-        let error = read(&text.replacen(right, wrong, 1)).1.map(drop).unwrap_err();
+        let error = try_read(&text.replacen(right, wrong, 1)).1.map(drop).unwrap_err();
         format!("{right:?} -> {wrong:?}\n    {error}\n")
     };
     replacements.iter().map(message).collect()
@@ -202,7 +187,6 @@ fn setting_changes_requests_of_clients_and_the_promise() {
     let keys = "values = { level = \"all\" }\npromise = \"Reads are current.\"\npromise_source = \"https://kv.test\"\n";
     let setting = "[settings.fast]\nabout = \"one replica\"\nvalues = { level = \"one & only\" }\npromise = \"Reads may be stale.\"";
     let (_dir, system) = read(&format!("{keys}{client}{setting}"));
-    let system = system.unwrap();
     let fast = system.with_choice(Choice { setting: Some("fast".to_owned()), server: None }).unwrap();
     for (system, sent, promise) in [
         (&system, "GET /k1?level=all", "Reads are current."),
@@ -234,7 +218,7 @@ fn own_logs_are_found_in_directories_with_any_name() {
         fs::create_dir_all(file.parent().unwrap()).unwrap();
         fs::write(file, "").unwrap();
     }
-    let mut found = system.unwrap().own_logs(&NodeId::numbered(2), &node, &data);
+    let mut found = system.own_logs(&NodeId::numbered(2), &node, &data);
     found.sort();
     assert_eq!(found, ["data/n2-1.txt", "log/old/server.log", "out.log"].map(|file| node.join(file)));
 }
@@ -244,7 +228,7 @@ fn probe(ask: &str, more: &str) -> (TempDir, Box<dyn StatusProbe>, SocketAddr) {
     let status = format!("[status]\nask = {ask}\nleader = \"leader 10.0.0.9\"\n{more}");
     let (dir, system) = read(&(FILE.to_owned() + &status));
     let node = SocketAddr::from(([127, 0, 0, 9], 8001));
-    let probe = system.unwrap().probe([(node, [10, 0, 0, 9].into())].into());
+    let probe = system.probe([(node, [10, 0, 0, 9].into())].into());
     (dir, probe, node)
 }
 
@@ -305,7 +289,6 @@ operations = [{ f = "read" }]
 #[test]
 fn workloads_of_the_user_are_read_with_their_programs() {
     let (_dir, system) = read(&with_workload());
-    let system = system.unwrap();
     let workloads = system.own_workloads();
     let names: Vec<&str> = workloads.iter().map(|workload| workload.name.as_str()).collect();
     assert_eq!(names, ["seats", "all"]);
@@ -349,7 +332,6 @@ timeout = "5s"
 #[test]
 fn nodes_that_run_already_have_addresses_and_faults_of_the_user() {
     let (dir, system) = read(RUNNING);
-    let system = system.unwrap();
     assert_eq!((system.properties().default_nodes, system.executable()), (2, Executable::Running));
     assert_eq!(system.default_faults(), Some(vec!["custom:restart".to_owned()]));
     let address = "127.0.0.1:8001".parse().unwrap();
@@ -360,32 +342,22 @@ fn nodes_that_run_already_have_addresses_and_faults_of_the_user() {
 }
 
 #[test]
-fn set_of_a_running_cluster_is_offered_only_if_its_name_has_the_run() {
-    let offers_set = |text: &str| read(text).1.unwrap().offers().contains(&Feature::Set);
-    assert!(offers_set(RUNNING));
-    assert!(!offers_set(&RUNNING.replace("SMEMBERS {run}-set", "SMEMBERS set")));
-    let program = |arguments: &str| {
-        let client = format!(
-            r#"client = ["sh", "-c", 'echo "{{\"shakedown\":1,\"functions\":[\"add\",\"read\"]}}"; read x', "{arguments}"]"#
-        );
-        format!("name = 'staging'\nnodes = ['127.0.0.1:8001']\n{client}")
+fn function_without_a_key_is_offered_by_a_running_cluster_only_if_its_request_has_the_run() {
+    let cluster = "name = 'staging'\nnodes = ['127.0.0.1:8001']\n";
+    let program = r#"client = ["sh", "-c", 'echo "{\"shakedown\":1,\"functions\":[\"add\",\"read\"]}"; read x', "{run}"]"#;
+    let own = |function: &str| {
+        let client = format!("[client.redis]\n{function} = 'RPUSH {{run}}-log {{value}}'");
+        let workload = "[workload.log]\nabout = 'nothing is lost'\ncheck = ['true']";
+        format!("{cluster}{client}\n{workload}\noperations = [{{ f = '{function}', value = '{{unique}}' }}]")
     };
-    assert!(offers_set(&program("{run}")) && !offers_set(&program("{ip}")));
-}
-
-#[test]
-fn own_function_without_a_key_is_offered_only_if_its_request_has_the_run() {
-    for function in ["push", "add"] {
-        let workload = format!(
-            "[workload.log]\nabout = 'nothing is lost'\ncheck = ['true']\noperations = [{{ f = '{function}', value = '{{unique}}' }}]"
-        );
-        let offers = |request: &str| {
-            let text = format!(
-                "name = 'x'\nnodes = ['127.0.0.1:1']\n[client.redis]\n{function} = '{request}'\n{workload}"
-            );
-            read(&text).1.unwrap().offers().contains(&Feature::Function(function))
-        };
-        assert!(offers("RPUSH {run}-log {value}") && !offers("RPUSH log {value}"), "{function}");
+    for (text, with_run, without_run, feature) in [
+        (RUNNING.to_owned(), "SMEMBERS {run}-set", "SMEMBERS set", Feature::Set),
+        (format!("{cluster}{program}"), "{run}", "{ip}", Feature::Set),
+        (own("push"), "{run}-log", "log", Feature::Function("push")),
+        (own("add"), "{run}-log", "log", Feature::Function("add")),
+    ] {
+        let offers = |text: &str| read(text).1.offers().contains(&feature);
+        assert!(offers(&text) && !offers(&text.replace(with_run, without_run)), "{text}");
     }
 }
 
