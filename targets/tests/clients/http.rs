@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Mutex;
 
+use history::EventKind::{Fail, Info};
 use serde_json::Value;
 use targets::declared::Protocol;
 use workloads::{Client, Completion};
@@ -73,30 +74,20 @@ async fn documented_functions_work_with_etcd() {
 #[tokio::test]
 async fn request_is_sent_as_the_table_describes_it() {
     let (address, requests) = serve(|_| answer(200, ""));
-    let mut calls = table(
-        Protocol::Http,
-        r#"
+    let text = r#"
         headers = { Authorization = "Bearer {env.TOKEN}", X-Consistency = "{value.level}" }
         write = { send = "PUT /kv/{key}?value={value}&token={env.TOKEN}&level={value.level}", body = '{"set": {"{key}": {value}}, "safe": {value.safe}}' }
-        "#,
-    )
-    .expect("a table");
+    "#;
+    let mut calls = table(Protocol::Http, text).expect("a table");
     let constants = [("env.TOKEN", "a/b &c"), ("value.level", "strong & safe"), ("value.safe", "true")];
-    let environment =
-        |name: &str| constants.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned());
-    calls.set_variables(&environment).expect("it is set");
+    let constants = BTreeMap::from(constants);
+    calls.set_variables(&|name| constants.get(name).map(ToString::to_string)).expect("it is set");
     assert!(!format!("{calls:?}").contains("a/b"));
     let mut client = calls.client(address, LONG);
     assert_eq!(client.invoke(&write("k 1", -5)).await, Completion::Ok(Value::Null));
     let request = requests.recv_timeout(LONG).expect("a request");
-    let line = "PUT /kv/k%201?value=-5&token=a%2Fb%20%26c&level=strong%20%26%20safe HTTP/1.1\r\n";
-    assert!(request.starts_with(line), "{request}");
-    let headers =
-        ["authorization: Bearer a/b &c", "x-consistency: strong & safe", "content-type: application/json"];
-    for header in headers {
-        assert!(request.contains(&format!("{header}\r\n")), "{header} in {request}");
-    }
-    assert!(request.ends_with("\r\n\r\n{\"set\": {\"k 1\": -5}, \"safe\": true}"), "{request}");
+    let request = request.replace(&address.to_string(), "ADDRESS").replace("\r\n", "\n");
+    expect_test::expect_file!["snapshots/request.txt"].assert_eq(&request);
 }
 
 #[test]
@@ -107,14 +98,19 @@ fn variable_that_a_header_cannot_have_is_an_error() {
 }
 
 #[tokio::test]
-async fn unanswered_write_has_an_unknown_outcome_and_is_sent_once() {
-    let head = "HTTP/1.1 200 OK\r\n";
-    let broken = ["", "HTTP/1.1 200 OK\r\ncontent-le", &format!("{head}content-length: 9\r\n\r\n5")];
-    for bytes in broken.map(str::to_owned) {
-        let (address, requests) = serve(move |_| bytes.clone());
-        assert!(matches!(client(WRITE, address).invoke(&write("k", 1)).await, Completion::Info(_)));
-        assert!(matches!(client(READ, address).invoke(&read("k")).await, Completion::Fail(_)));
-        assert_eq!(requests.try_iter().count(), 2);
+async fn request_is_sent_once_despite_a_broken_answer_or_a_redirect() {
+    let redirect = "HTTP/1.1 307 Moved\r\nlocation: /elsewhere\r\ncontent-length: 0\r\n\r\n";
+    for (bytes, writes, expected) in [
+        ("", WRITE, Info),
+        ("HTTP/1.1 200 OK\r\ncontent-le", WRITE, Info),
+        ("HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\n5", WRITE, Info),
+        (redirect, WRITE, Info),
+        (redirect, &WRITE.replace(" }", ", fail = 307 }"), Fail),
+    ] {
+        let (address, requests) = serve(|_| bytes.to_owned());
+        assert_eq!(client(writes, address).invoke(&write("k", 1)).await.kind(), expected, "{bytes}");
+        assert_eq!(client(READ, address).invoke(&read("k")).await.kind(), Fail, "{bytes}");
+        assert_eq!(requests.try_iter().count(), 2, "{bytes}");
     }
 }
 
@@ -122,16 +118,6 @@ async fn unanswered_write_has_an_unknown_outcome_and_is_sent_once() {
 async fn refused_connection_means_no_effect() {
     let refused = client(WRITE, servers::free()).invoke(&write("k", 1)).await;
     assert!(matches!(&refused, Completion::Fail(why) if why.starts_with("not-connected")), "{refused:?}");
-}
-
-#[tokio::test]
-async fn redirect_is_not_followed() {
-    let redirect = "HTTP/1.1 307 Moved\r\nlocation: /elsewhere\r\ncontent-length: 0\r\n\r\n";
-    let (address, requests) = serve(|_| redirect.to_owned());
-    assert!(matches!(client(WRITE, address).invoke(&write("k", 1)).await, Completion::Info(_)));
-    let listed = WRITE.replace(" }", ", fail = 307 }");
-    assert!(matches!(client(&listed, address).invoke(&write("k", 1)).await, Completion::Fail(_)));
-    assert_eq!(requests.try_iter().count(), 2);
 }
 
 #[tokio::test]

@@ -90,10 +90,8 @@ async fn late_reply_is_not_taken_for_the_next_one() {
     std::thread::spawn(move || {
         let mut connections = Vec::new();
         for mut stream in listener.incoming().flatten() {
-            let mut command = [0; 64];
             // The first connection gets its reply with the second command.
-            let received = stream.read(&mut command).expect("a command");
-            assert!(received > 0);
+            assert!(stream.read(&mut [0; 64]).expect("a command") > 0);
             connections.push(stream);
             if let [first, second] = &mut connections[..] {
                 // Its client may have closed it already.
