@@ -36,30 +36,20 @@ impl Process {
     pub const ASSUMED: Self = Self(u32::MAX);
 }
 
-/// The type of an event.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum EventKind {
-    /// The client is about to send the operation.
-    #[default]
-    Invoke,
-    /// The operation took effect.
-    Ok,
-    /// The operation definitely had no effect.
-    Fail,
-    /// The outcome is unknown. The operation may take effect at any later time.
-    Info,
-}
-
-impl EventKind {
-    /// Its name in files.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Invoke => "invoke",
-            Self::Ok => "ok",
-            Self::Fail => "fail",
-            Self::Info => "info",
-        }
+crate::named_enum! {
+    /// The type of an event.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+    #[serde(rename_all = "lowercase")]
+    pub enum EventKind {
+        /// The client is about to send the operation.
+        #[default]
+        Invoke = "invoke",
+        /// The operation took effect.
+        Ok = "ok",
+        /// The operation definitely had no effect.
+        Fail = "fail",
+        /// The outcome is unknown. The operation may take effect at any later time.
+        Info = "info",
     }
 }
 

@@ -6,17 +6,19 @@ use serde_json::Value;
 pub use crate::pairing::{PairError, Pairing};
 use crate::{Header, Nanos, NodeId, Operations, Process};
 
-/// The outcome of an operation.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Outcome {
-    /// It took effect.
-    Ok,
-    /// It definitely had no effect.
-    Fail,
-    /// Unknown. It may take effect at any later time.
-    #[default]
-    Info,
+crate::named_enum! {
+    /// The outcome of an operation.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+    #[serde(rename_all = "lowercase")]
+    pub enum Outcome {
+        /// It took effect.
+        Ok = "ok",
+        /// It definitely had no effect.
+        Fail = "fail",
+        /// Unknown. It may take effect at any later time.
+        #[default]
+        Info = "info",
+    }
 }
 
 /// An operation of a client. The fields are public so that tests can build histories; the default is an operation without a completion.

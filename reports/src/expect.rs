@@ -2,7 +2,6 @@
 
 use checker::{Expect, Verdict};
 
-use crate::summary::outcome_words;
 use crate::text::clip;
 
 pub(crate) struct Expectation {
@@ -24,7 +23,7 @@ pub(crate) fn compare(expected: &str, verdict: &Verdict) -> Option<Expectation> 
         Some((outcome, kind)) => format!("{} ({})", clip(outcome, 100), clip(kind, 100)),
         None => clip(expected, 100),
     };
-    let found = outcome_words(verdict.outcome).1;
+    let found = verdict.outcome;
     let message =
         if is_met { format!("As expected: {words}") } else { format!("{found}, but expected: {words}") };
     Some(Expectation { is_met, message })

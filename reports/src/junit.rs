@@ -16,7 +16,6 @@ use crate::errors::{self, Errors};
 use crate::expect::{self, Expectation};
 use crate::load::Run;
 use crate::op::OpRow;
-use crate::summary::outcome_words;
 use crate::text::{clip, more, prefixed, printable};
 
 /// The maximum size of the included standard error, for all nodes together.
@@ -75,7 +74,7 @@ fn properties(run: &Run) -> Vec<(&'static str, String)> {
     let mut all = vec![
         ("run_id", info.run_id.clone()),
         ("plan_id", info.plan_id.clone()),
-        ("outcome", outcome_words(run.verdict.outcome).1.to_owned()),
+        ("outcome", run.verdict.outcome.name().to_owned()),
         ("seed", info.seed.to_string()),
         ("target_version", info.target_version.clone()),
         ("target_digest", info.target_digest.clone()),
@@ -98,7 +97,7 @@ fn status(run: &Run) -> TestCaseStatus {
         }
         _ => {}
     }
-    let outcome = outcome_words(verdict.outcome).1;
+    let outcome = verdict.outcome.name();
     let (kind, type_) = match (verdict.outcome, verdict.anomalies.first()) {
         (RunOutcome::Valid, _) => return TestCaseStatus::success(),
         (RunOutcome::Violation, first) => {

@@ -12,8 +12,8 @@ use checker::{Anomaly, Verdict};
 use history::Operations;
 use history::sorting::distinct;
 use history::{
-    History, Message, Nanos, Operation, Outcome, ReadError, RunEvent, RunInfo, RunPaths, Truncation,
-    read_history, read_run_events,
+    History, Message, Nanos, Operation, ReadError, RunEvent, RunInfo, RunPaths, Truncation, read_history,
+    read_run_events,
 };
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -24,9 +24,6 @@ use crate::faults::{self, Fault};
 use crate::logs::{self, Log};
 use crate::text::grouped;
 use crate::{ReportError, spread};
-
-/// The names of outcomes, by [`rank`].
-pub(crate) const OUTCOMES: [&str; 3] = ["ok", "fail", "info"];
 
 /// The keys of `run.json` that only reports read: which build a run tested, and what it belongs to. Older runs lack them.
 #[derive(Default, Deserialize)]
@@ -152,19 +149,6 @@ pub(crate) fn final_readers(operations: &Operations) -> Vec<String> {
 /// The latency since the intended start; `None` for operations without a completion.
 pub(crate) fn latency(operation: &Operation) -> Option<Nanos> {
     operation.ret.map(|ret| ret.saturating_sub(operation.intended.min(operation.call)))
-}
-
-/// The column of an outcome in tables: ok, fail, info.
-pub(crate) fn rank(outcome: Outcome) -> usize {
-    match outcome {
-        Outcome::Ok => 0,
-        Outcome::Fail => 1,
-        Outcome::Info => 2,
-    }
-}
-
-pub(crate) fn outcome_word(outcome: Outcome) -> &'static str {
-    OUTCOMES[rank(outcome)]
 }
 
 fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, ReportError> {

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::events::leaders;
 use crate::faults::Fault;
-use crate::load::{OUTCOMES, Run, final_readers, is_read, latency, meets, rank};
+use crate::load::{Run, final_readers, is_read, latency, meets};
 use crate::load_rate::LoadRate;
 use crate::traffic::Traffic;
 
@@ -65,7 +65,7 @@ impl Stored {
 #[derive(Serialize)]
 pub(crate) struct LatencyRow {
     pub(crate) function: String,
-    pub(crate) outcome: &'static str,
+    pub(crate) outcome: Outcome,
     pub(crate) count: u64,
     /// Without operations that have no completion.
     #[serde(flatten)]
@@ -120,8 +120,8 @@ pub(crate) struct FaultRow {
 struct Samples {
     /// The operations before the final phase.
     load: Counts,
-    /// Their number and their latencies, by function and [`rank`] of the outcome.
-    by_function: BTreeMap<(String, usize), (u64, Vec<u64>)>,
+    /// Their number and their latencies, by function and outcome.
+    by_function: BTreeMap<(String, Outcome), (u64, Vec<u64>)>,
     /// The intended start and the latency of those that were acknowledged, in ascending order.
     latencies: Vec<(Nanos, u64)>,
     /// The times at which writes were acknowledged, in ascending order; `None` when no client tried to write.
@@ -142,7 +142,7 @@ impl Samples {
                 samples
                     .latencies
                     .extend(is_ok.then_some(operation.intended.min(operation.call)).zip(latency));
-                let group = samples.by_function.entry((operation.f, rank(operation.outcome))).or_default();
+                let group = samples.by_function.entry((operation.f, operation.outcome)).or_default();
                 group.0 += 1;
                 group.1.extend(latency);
             }
@@ -157,8 +157,8 @@ impl Metrics {
     pub(crate) fn of(run: &Run) -> Self {
         let (counts, mut samples) = (Counts::of(&run.history), Samples::of(run));
         let latency =
-            mem::take(&mut samples.by_function).into_iter().map(|((function, rank), (count, all))| {
-                LatencyRow { function, outcome: OUTCOMES[rank], count, quantiles: Quantiles::of(all) }
+            mem::take(&mut samples.by_function).into_iter().map(|((function, outcome), (count, all))| {
+                LatencyRow { function, outcome, count, quantiles: Quantiles::of(all) }
             });
         let latency = latency.collect();
         let intervals = samples.writes.as_ref().map(|times| intervals(times, tried(run))).unwrap_or_default();

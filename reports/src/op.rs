@@ -5,7 +5,6 @@ use history::{Operation, Outcome};
 use serde_json::Value;
 
 use crate::evidence;
-use crate::load::outcome_word;
 use crate::text::{abridged, clip, or_dash, plural, shortened, span, stamp, unquoted};
 
 /// The maximum length of a value in a table, in characters.
@@ -82,7 +81,7 @@ impl OpRow {
             start: recorded(Some(stamp(operation.call))),
             end: recorded(Some(operation.ret.map_or_else(|| "unknown".to_owned(), stamp))),
             duration: recorded(operation.ret.map(|ret| span(ret - operation.call))),
-            outcome: outcome_word(operation.outcome),
+            outcome: operation.outcome.name(),
             error: operation.error.as_deref().map_or_else(String::new, |error| clip(error, VALUE_CHARACTERS)),
             is_final: operation.is_final,
             is_assumed,

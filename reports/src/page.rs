@@ -25,7 +25,6 @@ use crate::logs::Log;
 use crate::metrics::Metrics;
 use crate::plots::Drawing;
 use crate::proof::Proof;
-use crate::summary::outcome_words;
 use crate::text::{self, by_outcome, clip, printable};
 
 pub(crate) use self::campaign::render as campaign;
@@ -127,7 +126,7 @@ impl<'a> Page<'a> {
     fn new(verdict: &'a Verdict, anomalies: Vec<AnomalyView<'a>>, why: Option<NoResult>) -> Self {
         let mut sections = Vec::from_iter(why.is_some().then_some(("why", "Why")));
         sections.extend((!anomalies.is_empty()).then_some(("anomalies", "Anomalies")));
-        let outcome = outcome_words(verdict.outcome).1;
+        let outcome = verdict.outcome.name();
         let reason = clip(&verdict.reason, SENTENCE_CHARACTERS);
         let more_anomalies = &verdict.anomalies[anomalies.len()..];
         Self { outcome, reason, sections, why, anomalies, more_anomalies, ..Self::default() }

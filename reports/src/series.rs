@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use history::sorting::sort_by_key;
 use history::{Nanos, Outcome};
 
-use crate::load::{Run, latency, rank};
+use crate::load::{Run, latency};
 use crate::metrics::nearest_rank;
 
 /// The maximum number of points of a scatter plot.
@@ -42,7 +42,7 @@ pub(crate) fn scatter(run: &Run) -> (Vec<Point>, usize) {
         points = sample(&all, run.end, columns);
         columns = columns * 4 / 5;
     }
-    sort_by_key(&mut points, |p| (p.time, p.latency, rank(p.outcome)));
+    sort_by_key(&mut points, |p| (p.time, p.latency, p.outcome));
     points.truncate(MAX_POINTS);
     (points, all.len())
 }
@@ -53,7 +53,7 @@ fn sample(points: &[Point], end: Nanos, columns: u64) -> Vec<Point> {
     let width = (end.0 / columns).max(1);
     let rows_per_decade = columns as f64 / 32.0;
     let row = |point: &Point| ((point.latency.0.max(1) as f64).log10() * rows_per_decade) as u64;
-    let cell = |point: &Point, row: u64| (point.time.0 / width, row, rank(point.outcome));
+    let cell = |point: &Point, row: u64| (point.time.0 / width, row, point.outcome);
     let (mut cells, mut slowest) = (BTreeMap::new(), BTreeMap::new());
     for point in points {
         let kept = cells.entry(cell(point, row(point))).or_insert(*point);
@@ -121,7 +121,7 @@ pub(crate) fn quantiles(run: &Run, buckets: Buckets) -> Vec<Option<(f64, [f64; 4
 pub(crate) fn rates(run: &Run, buckets: Buckets) -> Vec<[f64; 3]> {
     let mut counts = vec![[0u64; 3]; buckets.count];
     for operation in run.history.operations.iter() {
-        counts[buckets.index(operation.ret.unwrap_or(operation.call))][rank(operation.outcome)] += 1;
+        counts[buckets.index(operation.ret.unwrap_or(operation.call))][operation.outcome as usize] += 1;
     }
     counts.into_iter().map(|bucket| bucket.map(|n| n as f64 / buckets.width.as_secs_f64())).collect()
 }

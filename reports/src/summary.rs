@@ -3,7 +3,7 @@
 use std::iter::once;
 use std::ops::Range;
 
-use checker::{Anomaly, CheckOutcome, FaultTally, RunOutcome, Verdict};
+use checker::{Anomaly, FaultTally, RunOutcome, Verdict};
 use history::RunPaths;
 
 use crate::errors::{self, Errors};
@@ -72,26 +72,14 @@ pub fn headline(verdict: &Verdict) -> String {
 }
 
 fn reason(verdict: &Verdict, width: Option<usize>) -> String {
-    let (mark, word) = outcome_words(verdict.outcome);
-    wrapped(&format!("{mark} {}: ", word.to_uppercase()), "  ", &verdict.reason, width)
-}
-
-/// A symbol for an outcome, and its name. The symbols can be distinguished without colours.
-pub(crate) fn outcome_words(outcome: RunOutcome) -> (&'static str, &'static str) {
-    match outcome {
-        RunOutcome::Valid => ("✓", "valid"),
-        RunOutcome::Violation => ("✗", "violation"),
-        RunOutcome::Unknown => ("?", "unknown"),
-        RunOutcome::Infrastructure => ("!", "infrastructure"),
-    }
-}
-
-pub(crate) fn check_word(outcome: CheckOutcome) -> &'static str {
-    match outcome {
-        CheckOutcome::Valid => "valid",
-        CheckOutcome::Violation => "violation",
-        CheckOutcome::Unknown => "unknown",
-    }
+    // The symbols can be distinguished without colours.
+    let mark = match verdict.outcome {
+        RunOutcome::Valid => '✓',
+        RunOutcome::Violation => '✗',
+        RunOutcome::Unknown => '?',
+        RunOutcome::Infrastructure => '!',
+    };
+    wrapped(&format!("{mark} {}: ", verdict.outcome.name().to_uppercase()), "  ", &verdict.reason, width)
 }
 
 /// How many faults were planned, skipped, injected, verified and effective.
@@ -129,7 +117,7 @@ fn checks_and_faults(verdict: &Verdict, width: Option<usize>) -> String {
     let checks = verdict.checks.iter().map(|check| {
         vec![
             check.name.clone(),
-            check_word(check.outcome).to_owned(),
+            check.outcome.to_string(),
             grouped(check.examined),
             format!("{} ms", grouped(check.duration_ms)),
             bytes(check.peak_memory_bytes),

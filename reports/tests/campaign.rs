@@ -59,7 +59,8 @@ fn worst_of_different_results_counts_and_is_flaky() {
     assert_eq!(Summary::of(&header, &planned, results), summary);
     expect![[r#"
         - **etcd: register, kill, 3 nodes** (Several results of this run differ; the worst one counts)
-        <p>Several results of this run differ; the worst one counts.</p>"#]].assert_eq(&lines_with(&texts(&summary), &["Several results"]));
+        <p>Several results of this run differ; the worst one counts.</p>"#]]
+    .assert_eq(&lines_with(&texts(&summary), &["Several results"]));
 }
 
 #[test]

@@ -38,16 +38,18 @@ impl Default for Budget {
     }
 }
 
-/// The outcome of one check.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum CheckOutcome {
-    /// The history satisfies the claim.
-    Valid,
-    /// An anomaly is proven.
-    Violation,
-    /// The budget was exhausted, or there was nothing to check.
-    Unknown,
+history::named_enum! {
+    /// The outcome of one check.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+    #[serde(rename_all = "lowercase")]
+    pub enum CheckOutcome {
+        /// The history satisfies the claim.
+        Valid = "valid",
+        /// An anomaly is proven.
+        Violation = "violation",
+        /// The budget was exhausted, or there was nothing to check.
+        Unknown = "unknown",
+    }
 }
 
 /// One row of `checks` in `verdict.json`.
@@ -309,18 +311,20 @@ impl Finding {
     }
 }
 
-/// The outcome of a run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum RunOutcome {
-    /// The history satisfies the claim, and the coverage is sufficient.
-    Valid,
-    /// A check exhausted its budget, or the coverage is too low.
-    Unknown,
-    /// The harness failed.
-    Infrastructure,
-    /// An anomaly is proven.
-    Violation,
+history::named_enum! {
+    /// The outcome of a run.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+    #[serde(rename_all = "lowercase")]
+    pub enum RunOutcome {
+        /// The history satisfies the claim, and the coverage is sufficient.
+        Valid = "valid",
+        /// A check exhausted its budget, or the coverage is too low.
+        Unknown = "unknown",
+        /// The harness failed.
+        Infrastructure = "infrastructure",
+        /// An anomaly is proven.
+        Violation = "violation",
+    }
 }
 
 /// The number of operations by outcome.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
-use checker::{Budget, Claim, Standing, Verdict};
+use checker::{Budget, Claim, RunOutcome, Standing, Verdict};
 use history::import::Format;
 use history::{Header, RunPaths};
 use serde_json::json;
@@ -182,15 +182,14 @@ fn line(file: &Path, checked: &CheckReport, claim: Option<Claim>, took: Duration
         }
         return object.to_string();
     }
-    let outcome = serde_json::to_value(verdict.outcome).unwrap_or_default();
     let claim = claim.map_or_else(String::new, |claim| format!("{claim:<20}  "));
     let mut line = format!(
         "{:<14}  {:<18}  {claim}{operations:>9} operations  {milliseconds:>10.1} ms  {}",
-        outcome.as_str().unwrap_or_default(),
+        verdict.outcome,
         verdict.workload,
         file.display()
     );
-    if outcome != "valid" || checked.depends.is_some() {
+    if verdict.outcome != RunOutcome::Valid || checked.depends.is_some() {
         line.push_str(&format!("\n{:16}{}", "", reports::printable(&verdict.reason)));
     }
     line

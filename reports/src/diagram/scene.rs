@@ -7,7 +7,6 @@ use super::Background;
 use super::axis::Axis;
 use crate::evidence;
 use crate::faults::{self, Fault};
-use crate::load::outcome_word;
 use crate::svg::{Anchor, Svg, bold_width, text_width};
 use crate::text::{clip, decimals, moment, prefixed, shortened, stamp};
 
@@ -154,7 +153,7 @@ impl<'a> Scene<'a> {
     fn draw_bar(&self, svg: &mut Svg, bar: &Bar<'_>, level: usize, y: f64, background: Background<'_>) {
         let (operation, (from, to)) = (bar.operation, self.extent(bar.operation));
         let until = operation.effective_end().map_or_else(|| "unknown".to_owned(), stamp);
-        let outcome = if operation.is_assumed() { "assumed" } else { outcome_word(operation.outcome) };
+        let outcome = if operation.is_assumed() { "assumed" } else { operation.outcome.name() };
         let time = if operation.is_assumed() {
             "the initial value, not recorded".to_owned()
         } else {

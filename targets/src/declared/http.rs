@@ -425,8 +425,7 @@ mod tests {
         let call: HttpCall = toml::from_str(&format!("send = 'POST /'\n{table}")).expect(table);
         match call.completion(Function::named(function), answer) {
             Completion::Ok(value) => format!("ok {value}"),
-            Completion::Fail(_) => "fail".to_owned(),
-            Completion::Info(_) => "info".to_owned(),
+            other => other.kind().to_string(),
         }
     }
 

@@ -271,7 +271,7 @@ fn show(workload: &dyn Workload, exchanges: &BTreeMap<&'static str, Exchange>, o
         }
         output.exchange(function, exchange);
         if !exchange.is_ok() {
-            let outcome = exchange.outcome();
+            let outcome = exchange.completion.kind();
             let warning = format!(
                 "`{function}` never ended `ok`, but `{outcome}`. `fail` means that nothing happened and nothing was learned; \
                  a refusal by the rules of the system, such as \"sold out\", is `ok` with a result, so that it is judged"

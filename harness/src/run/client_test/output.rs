@@ -84,7 +84,7 @@ impl Output<'_> {
             Completion::Fail(why) => format!(", and the write had no effect ({})", clipped(why)),
             Completion::Info(why) => format!(" ({})", clipped(why)),
         };
-        self.line(fault, &format!("`{}` after {}{text}", exchange.outcome(), seconds(exchange)));
+        self.line(fault, &format!("`{}` after {}{text}", exchange.completion.kind(), seconds(exchange)));
     }
 
     /// A bug with the exchange that shows it, and what else was seen.

@@ -30,15 +30,6 @@ pub(crate) struct Exchange {
 }
 
 impl Exchange {
-    /// The outcome, as a history records it.
-    pub(crate) fn outcome(&self) -> &'static str {
-        match self.completion {
-            Completion::Ok(_) => "ok",
-            Completion::Fail(_) => "fail",
-            Completion::Info(_) => "info",
-        }
-    }
-
     pub(crate) fn is_ok(&self) -> bool {
         self.completion.is_ok()
     }
