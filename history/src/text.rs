@@ -1,7 +1,7 @@
 //! Numbers and texts of other programs, as messages show them. For the crates of shakedown; not part of the public API.
 
 use std::fs::File;
-use std::io::{Read, Seek, SeekFrom};
+use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 
 /// How the error of an operation begins that the workload gave up, although the system answered every request.
@@ -54,15 +54,19 @@ pub fn quoted(line: &[u8]) -> String {
     format!("`{}`", shortened(&start, QUOTED_CHARS).replace(char::is_control, "\u{fffd}"))
 }
 
-/// The last lines of a log that are not blank. Only whole lines, because the last part of a secret is not recognized.
-fn tail(mut log: &File) -> Option<Vec<String>> {
-    let length = log.metadata().ok()?.len();
-    let start = length.saturating_sub(TAIL_BYTES);
-    let mut bytes = vec![0; (length - start) as usize];
-    log.seek(SeekFrom::Start(start)).and_then(|_| log.read_exact(&mut bytes)).ok()?;
+/// The lines within the last bytes of a file. Only whole lines, because the last part of a secret is not recognized.
+pub fn end_of(mut file: &File, limit_bytes: u64) -> io::Result<String> {
+    let skipped = file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(limit_bytes)))?;
+    let mut bytes = Vec::new();
+    file.take(limit_bytes).read_to_end(&mut bytes)?;
     let text = String::from_utf8_lossy(&bytes);
-    let lines: Vec<&str> =
-        text.lines().skip(usize::from(start > 0)).filter(|line| !line.trim().is_empty()).collect();
+    Ok(if skipped > 0 { text.split_once('\n').unwrap_or_default().1 } else { &text }.to_owned())
+}
+
+/// The last lines of a log that are not blank.
+fn tail(log: &File) -> Option<Vec<String>> {
+    let text = end_of(log, TAIL_BYTES).ok()?;
+    let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
     let last = &lines[lines.len().saturating_sub(TAIL_LINES)..];
     Some(last.iter().map(|line| shortened(line, QUOTED_CHARS)).collect())
 }

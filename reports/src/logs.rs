@@ -5,10 +5,10 @@
 //! preceding line, like the message of a panic.
 
 use std::fs::{self, File};
-use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
 
 use history::sorting::{distinct, sort_by_key};
+use history::text::end_of;
 use history::{Nanos, RunPaths};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
@@ -60,7 +60,7 @@ pub(crate) fn read_all(dir: &RunPaths, wall_origin_ms: u64, problems: &mut Vec<S
     for node in names(&dir.nodes()).into_iter().take(MAX_NODES) {
         for file in ["stdout.log", "stderr.log"] {
             let path = dir.nodes().join(&node).join(file);
-            match read_end(&path) {
+            match File::open(&path).and_then(|file| end_of(&file, SCAN_BYTES)) {
                 Ok(text) => logs.push(parse(&node, file, &text, wall_origin_ms)),
                 Err(_) if !path.exists() => {}
                 Err(error) => problems.push(format!("nodes/{node}/{file} cannot be read: {error}")),
@@ -74,16 +74,6 @@ pub(crate) fn read_all(dir: &RunPaths, wall_origin_ms: u64, problems: &mut Vec<S
 pub(crate) fn names(dir: &Path) -> Vec<String> {
     let Ok(entries) = fs::read_dir(dir) else { return Vec::new() };
     distinct(entries.flatten().filter_map(|entry| entry.file_name().into_string().ok()))
-}
-
-/// The end of a file as text.
-fn read_end(path: &Path) -> std::io::Result<String> {
-    let (mut file, mut bytes) = (File::open(path)?, Vec::new());
-    let skipped = file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(SCAN_BYTES)))?;
-    file.take(SCAN_BYTES).read_to_end(&mut bytes)?;
-    let text = String::from_utf8_lossy(&bytes);
-    // If the beginning was skipped the first line is incomplete.
-    Ok(if skipped > 0 { text.split_once('\n').unwrap_or_default().1.to_owned() } else { text.into_owned() })
 }
 
 fn parse(node: &str, file: &'static str, text: &str, wall_origin_ms: u64) -> Log {
