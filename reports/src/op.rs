@@ -1,10 +1,11 @@
 //! Operations as text: short labels for diagrams, and rows for tables.
+//!
+//! An anomaly says which of its operations contradicts the others, and which value matters in a long result.
 
 use checker::Anomaly;
 use history::{Operation, Outcome};
 use serde_json::Value;
 
-use crate::evidence;
 use crate::text::{abridged, clip, or_dash, plural, shortened, span, stamp, unquoted};
 
 /// The maximum length of a value in a table, in characters.
@@ -14,6 +15,11 @@ const TRANSACTION_CHARACTERS: usize = 32;
 
 /// Longer lists are shortened in labels.
 const BRIEF_ITEMS: usize = 3;
+/// How many values of an observation are named.
+const MAX_VALUES: usize = 3;
+/// The maximum length of such a value, and of a label, in characters.
+const ELEMENT_CHARACTERS: usize = 24;
+const LABEL_CHARACTERS: usize = 32;
 
 /// One row of a table of operations.
 pub(crate) struct OpRow {
@@ -47,8 +53,8 @@ pub(crate) struct OpRow {
 impl OpRow {
     /// The row of an operation of an anomaly, which may say what matters in a long result.
     pub(crate) fn with(anomaly: &Anomaly, operation: &Operation) -> Self {
-        let mut row = Self { is_wrong: evidence::is_wrong(anomaly, operation), ..Self::of(operation) };
-        if let Some(observed) = evidence::observed(anomaly, operation) {
+        let mut row = Self { is_wrong: is_wrong(anomaly, operation), ..Self::of(operation) };
+        if let Some(observed) = observed(anomaly, operation) {
             let values =
                 operation.output.as_array().map(|list| format!(" ({})", plural(list.len(), "value")));
             (row.output, row.observed) = (observed + &values.unwrap_or_default(), false);
@@ -124,7 +130,7 @@ pub(crate) fn describe(operation: &Operation) -> String {
 }
 
 /// A label such as `w 15`, `r → 12` or `cas 1→2 ✗`, after the key if `with_key`.
-pub(crate) fn label(operation: &Operation, with_key: bool) -> String {
+fn label(operation: &Operation, with_key: bool) -> String {
     let key = operation.key.as_deref().filter(|_| with_key);
     let key = key.map_or_else(String::new, |key| format!("{}: ", shortened(key, 10)));
     let outcome = match operation.outcome {
@@ -187,6 +193,61 @@ fn transaction(operation: &Operation, shown: fn(&Value) -> String) -> String {
     steps.join(", ")
 }
 
+/// Whether the result of an operation contradicts the others. Verdicts of earlier versions do not say it.
+pub(crate) fn is_wrong(anomaly: &Anomaly, operation: &Operation) -> bool {
+    anomaly.contradiction == Some(operation.index)
+}
+
+/// What the result of an operation of the proof shows: `has 246`, `lacks 246`.
+fn observed(anomaly: &Anomaly, operation: &Operation) -> Option<String> {
+    let observation = anomaly.observations.iter().find(|seen| seen.operation == operation.index)?;
+    let parts = [("lacks", &observation.lacks), ("has", &observation.has)];
+    let part = |(verb, values): (&str, &Vec<String>)| {
+        let named = values.iter().take(MAX_VALUES).map(|value| abridged(value, ELEMENT_CHARACTERS));
+        let more = if values.len() > MAX_VALUES { ", …" } else { "" };
+        (!values.is_empty()).then(|| format!("{verb} {}{more}", named.collect::<Vec<_>>().join(", ")))
+    };
+    let parts: Vec<String> = parts.into_iter().filter_map(part).collect();
+    (!parts.is_empty()).then(|| parts.join(", "))
+}
+
+/// The value that an anomaly is about.
+pub(crate) fn subject(anomaly: &Anomaly) -> Option<&str> {
+    let seen = || anomaly.observations.iter();
+    seen().flat_map(|seen| &seen.lacks).chain(seen().flat_map(|seen| &seen.has)).next().map(String::as_str)
+}
+
+/// Whether an operation that is not part of the proof has that value, if its result is a list of values.
+fn has_subject(anomaly: &Anomaly, operation: &Operation) -> Option<String> {
+    // A verdict has only the beginning of a long value, which does not identify it.
+    let element = subject(anomaly).filter(|element| !element.ends_with('…'))?;
+    let Value::Array(list) = &operation.output else { return None };
+    let is_plain = list.iter().all(|item| !item.is_array() && !item.is_object());
+    let is_element = |item: &Value| item.as_str() == Some(element) || item.to_string().as_str() == element;
+    let verb = if list.iter().any(is_element) { "has" } else { "lacks" };
+    (is_plain && operation.outcome == Outcome::Ok)
+        .then(|| format!("{verb} {}", abridged(element, ELEMENT_CHARACTERS)))
+}
+
+/// The label of an operation in a drawing. The one that contradicts the others has a cross.
+pub(crate) fn label_in(anomaly: &Anomaly, operation: &Operation, with_key: bool) -> String {
+    let observed = observed(anomaly, operation).or_else(|| has_subject(anomaly, operation));
+    let text = observed.unwrap_or_else(|| match anomaly.cycle.is_some() {
+        // A cycle shows the operations by their numbers.
+        true => format!("#{} {}", operation.index, label(operation, with_key)),
+        false => label(operation, with_key),
+    });
+    let cross = if is_wrong(anomaly, operation) { "✕ " } else { "" };
+    shortened(&format!("{cross}{text}"), LABEL_CHARACTERS)
+}
+
+/// The operation whose result contradicts the others. If the verdict does not name it, it is the one that was invoked last.
+pub(crate) fn decisive<'a>(anomaly: &Anomaly, operations: &'a [Operation]) -> Option<&'a Operation> {
+    let named = operations.iter().find(|operation| is_wrong(anomaly, operation));
+    let recorded = operations.iter().filter(|operation| !operation.is_assumed());
+    named.or_else(|| recorded.max_by_key(|operation| (operation.call, operation.index)))
+}
+
 /// An acknowledged read of nothing. Tests change what matters to them.
 #[cfg(test)]
 pub(crate) fn example() -> Operation {
@@ -196,9 +257,10 @@ pub(crate) fn example() -> Operation {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use history::Process;
     use serde_json::json;
+
+    use super::*;
 
     fn operation(f: &str, input: Value, output: Value, outcome: Outcome) -> Operation {
         Operation { f: f.into(), key: Some("x".into()), input, output, outcome, ..example() }

@@ -11,9 +11,9 @@ use history::{Message, NodeId, RunPaths};
 use serde_json::{Number, Value};
 
 use crate::diagram::Diagram;
-use crate::evidence::subject;
 use crate::faults::{self, Fault};
 use crate::load::Run;
+use crate::op::subject;
 use crate::svg::{Anchor, Svg, through};
 use crate::text::shortened;
 

@@ -5,8 +5,8 @@ use history::{Operation, Outcome, Process};
 
 use super::Background;
 use super::axis::Axis;
-use crate::evidence;
 use crate::faults::{self, Fault};
+use crate::op;
 use crate::svg::{Anchor, Svg, bold_width, text_width};
 use crate::text::{clip, decimals, moment, prefixed, shortened, stamp};
 
@@ -46,8 +46,8 @@ impl<'a> Bar<'a> {
         let with_key = operations.iter().any(|operation| operation.key != operations[0].key);
         let bar = |&operation: &&'a Operation| Self {
             operation,
-            label: evidence::label(anomaly, operation, with_key),
-            is_wrong: evidence::is_wrong(anomaly, operation),
+            label: op::label_in(anomaly, operation, with_key),
+            is_wrong: op::is_wrong(anomaly, operation),
         };
         operations.iter().map(bar).collect()
     }

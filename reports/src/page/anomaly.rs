@@ -6,11 +6,11 @@ use history::{Nanos, Operation, RunEvent};
 use super::near::{self, Focus, RADIUS};
 use crate::diagram::lanes::{self, Lanes};
 use crate::diagram::{self, Background, Diagram, range};
-use crate::evidence::decisive;
+
 use crate::faults::active;
 use crate::load::Run;
 use crate::logs::{self, NearLine};
-use crate::op::OpRow;
+use crate::op::{OpRow, decisive};
 use crate::proof::{MAX_ANOMALIES, Proof};
 use crate::surroundings::{self, Surroundings};
 use crate::text::clip;

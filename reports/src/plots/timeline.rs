@@ -8,10 +8,10 @@ use history::sorting::sort_by_key;
 use history::{Nanos, NodeId, RunEvent};
 
 use crate::events::{incident, leaders};
-use crate::evidence::decisive;
 use crate::faults::{self, fault_name};
 use crate::load::Run;
 use crate::metrics::Metrics;
+use crate::op::decisive;
 use crate::plots::{Bars, Drawing, Frame, LEFT, MIN_BAR, RIGHT, WIDTH, guarded, seconds_label};
 use crate::proof::MAX_ANOMALIES;
 use crate::svg::{Anchor, Svg, text_width, through};
