@@ -7,7 +7,7 @@ mod bad_input;
 mod check_files;
 mod completions;
 mod ctl;
-mod doctor;
+
 mod follow;
 mod generate;
 mod interrupt;

@@ -1,8 +1,11 @@
 //! A machine that has neither a server nor its driver: commands say what is missing, and `shakedown reproduce` installs it.
+//! The exit code of `shakedown doctor` with names says whether such a run is possible.
 
+use std::os::unix::fs::symlink;
+use std::path::Path;
 use std::process::Output;
 
-use crate::common::{Folder, ended, said};
+use crate::common::{Folder, assert_has, ended, said, stdout};
 
 /// Runs a command that finds only the programs of a folder.
 fn without_programs(dir: &Folder, line: &str) -> Output {
@@ -17,7 +20,7 @@ fn reproduce(code: i32, arguments: &str) -> String {
         let text = format!("#!/bin/sh\n[ $1 = -c ] && exit\necho called {installer} $1\nexit 1\n");
         dir.write(installer, &text);
     }
-    std::os::unix::fs::symlink("/bin/sh", dir.join("sh")).unwrap();
+    symlink("/bin/sh", dir.join("sh")).unwrap();
     ended(code, &without_programs(&dir, &format!("reproduce {arguments}")))
 }
 
@@ -46,4 +49,31 @@ fn every_shipped_system_says_what_a_new_machine_lacks() {
             assert!(said.contains("not found: "), "{arguments:?} {}: {said}", shipped.name);
         }
     }
+}
+
+/// Runs the doctor with a search path that contains its own tools, and no server.
+fn ask(code: i32, names: &str) -> String {
+    let dir = Folder::new();
+    for program in ["sh", "sleep"] {
+        symlink(Path::new("/bin").join(program), dir.join(program)).unwrap();
+    }
+    println!("$ doctor {names}");
+    ended(code, &without_programs(&dir, &format!("doctor {names}")))
+}
+
+#[test]
+fn exit_code_is_0_only_if_everything_that_was_named_works() {
+    for names in ["", "raft", "raft kill pause", "kill:became-leader"] {
+        ask(0, names);
+    }
+    ask(5, "etcd");
+    ask(5, "raft etcd");
+    ask(2, "etdc");
+}
+
+#[test]
+fn only_named_targets_and_faults_are_shown() {
+    let shown = stdout(&ask(5, "etcd clock"));
+    assert_has(&shown, &["no   etcd", "install etcd-server", "  clock  "]);
+    assert!(!shown.contains("disks (FUSE)") && !shown.contains("  raft  "), "{shown}");
 }

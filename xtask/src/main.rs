@@ -1,4 +1,4 @@
-//! `cargo xtask`: what continuous integration runs, for developers too. [`command_line`] lists the tasks.
+//! `cargo xtask`: what continuous integration runs, for developers too.  [`Task`] lists the tasks.
 
 mod acceptance;
 mod bench;
@@ -6,7 +6,6 @@ mod bounded;
 mod bugs;
 mod campaigns;
 mod ci;
-mod command_line;
 mod detection;
 mod examples;
 mod nightly;
@@ -20,15 +19,99 @@ use std::io::{stdin, stdout};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, Stdio};
 use std::sync::Mutex;
-use std::time::{Instant, UNIX_EPOCH};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 use std::{fs, thread};
 
 use anyhow::{Context, ensure};
-use clap::Parser;
+use clap::{Args, Parser, Subcommand};
 use serde::de::DeserializeOwned;
 
 use bench::{checker, node, recorder, transactions};
-use command_line::{Task, Words};
+
+/// House rules, continuous integration and benchmarks of shakedown.
+#[derive(Debug, Parser)]
+#[command(name = "cargo xtask", bin_name = "cargo xtask")]
+enum Task {
+    /// What continuous integration runs beside the tests: format, lints, house rules, documentation, benchmark programs, and a
+    /// sample of the acceptance runs
+    Ci {
+        /// Only this part
+        #[arg(long)]
+        only: Option<ci::Part>,
+    },
+    /// What takes too long for `ci`: the tests of the faults without privileges, all acceptance runs, a campaign on Slurm, every
+    /// scenario, and pairs of a workload and a fault that the seed draws
+    Nightly(nightly::Options),
+    /// The house rules alone
+    Tidy,
+    /// Format, lints and types of the programs in Python and Go
+    Examples,
+    /// The tests of the faults as an account without privileges
+    Unprivileged,
+    /// All acceptance runs
+    Acceptance,
+    /// The systems that come with shakedown, with their known-bad settings; writes docs/systems.md
+    Systems(systems::Options),
+    /// The known bugs of released servers: each must be seen in its release, and not in the one with the fix
+    Bugs(bugs::Options),
+    /// A campaign on Slurm with killed and requeued tasks. The packages of Slurm are unpacked, not installed
+    Slurm(slurm::Options),
+    /// An archive with the program for machines without Rust, in `target/package`
+    Package,
+    /// Measures and writes the tables in `bench/`, see `bench/README.md`
+    #[command(subcommand)]
+    Bench(Benchmark),
+    /// A client program that answers at once
+    #[command(name = recorder::READY, hide = true)]
+    ReadyClient {
+        /// One program serves all clients
+        #[arg(long)]
+        concurrent: bool,
+    },
+    /// The benchmark `node`, in a session of its own
+    #[command(name = node::SESSION, hide = true)]
+    NodeSession(node::Arguments),
+    /// A server that ends with the benchmark
+    #[command(name = node::SERVER, hide = true)]
+    NodeServer(Words),
+    /// Checks one history
+    #[command(name = checker::CHILD, hide = true)]
+    CheckerChild(Words),
+    /// Checks one history of transactions
+    #[command(name = transactions::CHILD, hide = true)]
+    TransactionsChild(Words),
+}
+
+#[derive(Debug, Subcommand)]
+enum Benchmark {
+    /// The checker and Porcupine
+    Checker(checker::Arguments),
+    /// The Raft server and etcd
+    Node(node::Arguments),
+    /// The cost of links, disks and clocks, and how much later a cluster starts
+    Nemesis,
+    /// How fast transactions are checked, and with how much memory
+    Transactions(transactions::Arguments),
+    /// How many operations a run can send through client programs
+    Clients,
+    /// How many operations a run can record, and what that adds to their latency
+    Recorder(recorder::Arguments),
+}
+
+/// Arguments that a process of a benchmark passes to another.
+#[derive(Debug, Args)]
+struct Words {
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+    words: Vec<String>,
+}
+
+/// Parses `10` or `10m`.
+fn minutes(text: &str) -> Result<Duration, String> {
+    let number = text.strip_suffix('m').unwrap_or(text).parse().ok().filter(|minutes| *minutes > 0);
+    number
+        .map(|minutes: u32| Duration::from_secs(60) * minutes)
+        .ok_or_else(|| "minutes, such as 10m".to_owned())
+}
 
 fn main() -> ExitCode {
     let result = match Task::parse() {
@@ -210,6 +293,39 @@ mod tests {
                 Ok(())
             };
             assert_eq!(in_parallel(0..2, work).unwrap_err().to_string(), "the job failed");
+        }
+    }
+
+    fn memory(line: &str) -> Option<u64> {
+        let words = ["cargo xtask", "bench", "node"].into_iter().chain(line.split_whitespace());
+        let Task::Bench(Benchmark::Node(arguments)) = Task::try_parse_from(words).unwrap() else {
+            panic!("another task");
+        };
+        arguments.memory.map(|duration| duration.as_secs() / 60)
+    }
+
+    #[test]
+    fn memory_is_watched_for_ten_minutes_by_default() {
+        assert_eq!(memory("--memory"), Some(10));
+        assert_eq!(memory("--memory 2"), Some(2));
+        assert_eq!(memory("--memory --quick"), Some(10));
+        assert_eq!(memory("--quick"), None);
+    }
+
+    #[test]
+    fn processes_of_benchmarks_get_their_arguments_unchanged() {
+        let line = ["cargo xtask", node::SERVER, "/bin/node", "--id", "n1"];
+        let Ok(Task::NodeServer(Words { words })) = Task::try_parse_from(line) else {
+            panic!("another task")
+        };
+        assert_eq!(words, ["/bin/node", "--id", "n1"]);
+    }
+
+    #[test]
+    fn wrong_usage_is_rejected() {
+        for line in ["", "bench", "bench network", "bench checker --fast", "bench node --rounds 0"] {
+            let words = ["cargo xtask"].into_iter().chain(line.split_whitespace());
+            assert!(Task::try_parse_from(words).is_err(), "{line}");
         }
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 
-use crate::command_line::minutes;
+use crate::minutes;
 use crate::{acceptance, bench, bugs, campaigns, cargo, slurm, step, systems, unprivileged};
 
 /// How many random histories each comparison has.

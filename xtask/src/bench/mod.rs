@@ -18,8 +18,8 @@ use std::{env, fs};
 
 use anyhow::{Context, ensure};
 
+use crate::Benchmark;
 use crate::bounded::watched;
-use crate::command_line::Benchmark;
 
 const OBSERVATION_PAUSE: Duration = Duration::from_millis(100);
 

@@ -24,7 +24,7 @@ use super::report::Report;
 use super::work_folder;
 use crate::bench::report::Bound::{AtLeast, AtMost};
 use crate::bench::system::{growth, memory};
-use crate::command_line::minutes;
+use crate::minutes;
 use cluster::{ETCD, KEYS, VALUE_BYTES};
 
 pub(super) use cluster::{Cluster, Program, SHAKEDOWN, build_generator};
