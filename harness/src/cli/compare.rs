@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use jiff::civil::Date;
-use reports::campaign::{Failure, Figures, Gone, Past, Row, Status, Summary};
+use reports::campaign::{Failure, Figures, Gone, Past, Row, Status, Summary, UNEXPECTED_PASS};
 use serde::Serialize;
 
 use crate::campaign::{collect, merge};
@@ -240,12 +240,13 @@ fn gone(before: &Side, after: &Side) -> Vec<GoneFailure> {
     past.gone(&after.commit, &after.runs).into_iter().map(entry).collect()
 }
 
-/// Cells with the kinds of their anomalies.
+/// Cells with the kinds of their anomalies, and those whose expected violation did not appear.
 fn failures(runs: &[Row]) -> BTreeSet<(&str, &str)> {
     let mut failures = BTreeSet::new();
     for row in runs.iter().filter(|row| matches!(row.status, Status::Failed | Status::Known)) {
-        let kinds = row.result.iter().flat_map(|result| &result.kinds);
-        failures.extend(kinds.map(|kind| (row.planned.cell.name.as_str(), kind.as_str())));
+        let kinds = row.result.iter().flat_map(|result| &result.kinds).map(String::as_str);
+        let missed = kinds.clone().next().is_none().then_some(UNEXPECTED_PASS);
+        failures.extend(kinds.chain(missed).map(|kind| (row.planned.cell.name.as_str(), kind)));
     }
     failures
 }
@@ -389,5 +390,7 @@ pub(super) mod tests {
         .assert_eq(&found.gone[0].reason);
         assert_eq!(found.exit_code, 1);
         assert_eq!(Comparison::of(&before, &after, &limits("new-failures=1")).exit_code, 0);
+        let missed = side(vec![Row { status: Status::Failed, ..row("set", 1.0, None) }]);
+        assert_eq!(Comparison::of(&after, &missed, &[]).new_failures, ["etcd/set/none/3: unexpected pass"]);
     }
 }

@@ -16,7 +16,7 @@ pub(crate) mod summary;
 
 pub use annotations::annotations;
 pub use build::{Build, Change};
-pub use past::{CampaignLink, Failure, Gone, Past, REMEMBERED_DAYS, Started};
+pub use past::{CampaignLink, Failure, Gone, Past, REMEMBERED_DAYS, Started, UNEXPECTED_PASS};
 pub use plan::{Cell, Earlier, Figures, Known, Night, PlanHeader, PlannedRun, RunResult, SCHEMA};
 pub use summary::{Row, Status, Summary};
 

@@ -27,7 +27,7 @@ const RARE: f64 = 0.05;
 /// The most runs that a failure is said to need before it counts as fixed.
 const MOST_RUNS: u32 = 1000;
 /// The kind of failure of a run whose expected violation did not appear.
-pub(crate) const UNEXPECTED_PASS: &str = "unexpected pass";
+pub const UNEXPECTED_PASS: &str = "unexpected pass";
 
 /// What earlier campaigns found. In a summary this includes the campaign itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
