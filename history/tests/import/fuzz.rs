@@ -198,11 +198,14 @@ fn sizes_are_limited() {
     is_rejected("{:a [", "1 ", values, Format::Edn, "values");
     is_rejected("{:a \"", "x", bytes, Format::Edn, "longer than");
     is_rejected("{:a ", "x", bytes, Format::Edn, "longer than");
+    is_rejected("{:a [", &format!("{:100}", 1), bytes / 100, Format::Edn, "a form is longer than");
     is_rejected("{:a ", "[", 1024, Format::Edn, "nested deeper");
     is_rejected("{\"a\":[", "1,", values, Format::ElleJson, "values");
     is_rejected("{\"a\":\"", "x", bytes, Format::ElleJson, "longer than");
     is_rejected("{\"a\":", "[", 1024, Format::ElleJson, "nested deeper");
     is_rejected("INFO  jepsen.util - 0\t:invoke\t:write\t", "x", bytes, Format::JepsenLog, "longer than");
+    is_rejected("process,type,f,value\n0,invoke,write,\"", "x", bytes, Format::Csv, "a row is longer than");
+    is_rejected("process,type,f,value\n0,invoke,write,1", ",", values, Format::Csv, "cells");
 }
 
 const FUNCTIONS: [&str; 10] =

@@ -8,7 +8,7 @@ use std::io::{BufRead, Cursor};
 use csv_core::ReadRecordResult;
 
 use super::columns::{is_heading, separator, unit};
-use crate::import::{FORM_LIMIT_BYTES, line_breaks};
+use crate::import::{FORM_LIMIT_BYTES, FORM_LIMIT_VALUES, line_breaks};
 use crate::stop::{INCOMPLETE_LINE, Next, Stop, until_truncation};
 
 /// The column names are in one of the first lines.
@@ -114,12 +114,16 @@ impl CsvRows {
             (length, cells) = (length + wrote, cells + ended);
             match result {
                 ReadRecordResult::InputEmpty => {}
-                ReadRecordResult::OutputFull if text.len() as u64 > FORM_LIMIT_BYTES => {
+                ReadRecordResult::OutputFull if text.len() as u64 >= FORM_LIMIT_BYTES => {
                     let reason =
                         format!("a row is longer than {FORM_LIMIT_BYTES} bytes; is a quote not closed?");
                     return Err(Stop::Invalid(self.core.line(), reason));
                 }
                 ReadRecordResult::OutputFull => text.resize(2 * text.len(), 0),
+                ReadRecordResult::OutputEndsFull if cells as u64 >= FORM_LIMIT_VALUES => {
+                    let reason = format!("a row has more than {FORM_LIMIT_VALUES} cells");
+                    return Err(Stop::Invalid(self.core.line(), reason));
+                }
                 ReadRecordResult::OutputEndsFull => ends.resize(2 * ends.len(), 0),
                 ReadRecordResult::Record if !is_decoration(&text[..length], cells) => break is_end,
                 ReadRecordResult::Record if !is_end => (length, cells) = (0, 0),
