@@ -123,6 +123,18 @@ mod tests {
     }
 
     #[test]
+    fn line_may_be_as_long_as_the_limit_with_its_line_break() {
+        let second_line = |length: u64| {
+            let text = io::Cursor::new("a\n").chain(io::repeat(b'x').take(length)).chain(&b"\n"[..]);
+            let mut lines = Lines::new(Box::new(io::BufReader::new(text)));
+            lines.next(|_| true).unwrap();
+            lines.next(|_| true).map(|line| line.map(|(number, text)| (number, text.len() as u64)))
+        };
+        assert_eq!(second_line(LINE_LIMIT_BYTES - 1).unwrap(), Some((2, LINE_LIMIT_BYTES)));
+        assert!(matches!(second_line(LINE_LIMIT_BYTES), Err(Stop::Invalid(2, _))));
+    }
+
+    #[test]
     fn incomplete_character_is_a_truncation_only_without_a_line_break() {
         assert!(matches!(lines(&[b"\xc3"], None).next(|_| true), Err(Stop::Truncated(1, _))));
         assert!(matches!(lines(&[b"\xc3\n"], None).next(|_| true), Err(Stop::Invalid(1, _))));

@@ -139,6 +139,7 @@ fn operations_on_the_same_key_are_around_an_anomaly() {
         <text x="604.0" y="41.0" text-anchor="start" class="inside">n3 leads</text>"#]]
     .assert_eq(&lines_with(around, &["<title id=\"t-around-1\"", " leads<", "no leader<"]));
     assert!(around.matches("class=\"op ").count() >= 60);
+    assert!(html.contains("href=\"#around-3-target\"") && html.contains("<g id=\"around-3-target\">"));
     assert!(!around.split("</details>").next().unwrap().contains("k6: "));
 }
 

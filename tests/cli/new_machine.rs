@@ -47,6 +47,7 @@ fn every_shipped_system_says_what_a_new_machine_lacks() {
             let dir = Folder::new();
             let said = said(&without_programs(&dir, &format!("{arguments} {}", shipped.name)));
             assert!(said.contains("not found: "), "{arguments:?} {}: {said}", shipped.name);
+            assert_eq!(said.contains("python3 -m venv"), said.contains("install -y python3-venv"), "{said}");
         }
     }
 }

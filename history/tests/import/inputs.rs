@@ -145,6 +145,14 @@ fn text_with_the_word_of_a_tar_header_is_not_an_archive() {
 }
 
 #[test]
+fn first_event_of_a_growing_file_without_a_header_needs_no_second_one() {
+    let first = EVENTS.split_inclusive('\n').next().unwrap();
+    let path = temporary(first);
+    let mut reader = HistoryReader::follow(&path, || panic!("it waits for more")).unwrap();
+    assert_eq!(reader.next_event().unwrap().as_ref(), whole().first());
+}
+
+#[test]
 fn growing_file_may_have_a_byte_order_mark() {
     let bytes = utf16(EVENTS, u16::to_le_bytes);
     let path = temporary(&bytes[..1]);

@@ -248,6 +248,22 @@ fn last_value_is_in_doubt_unless_it_is_closed_or_repeats_the_argument() {
     }
 }
 
+/// A write of 12 that is taken for one of 1 could explain a read of 1.
+#[test]
+fn invocation_whose_argument_may_be_cut_is_left_out() {
+    for text in
+        ["process,type,f,value\n0,invoke,read,\n1,invoke,write,1", "0 :invoke :read nil\n1 :invoke :write 1"]
+    {
+        let read = |end: &str| {
+            let (history, truncation) =
+                history::read_history_as(&temporary(format!("{text}{end}")), None).unwrap();
+            (history.operations.len(), truncation.map(|truncation| truncation.line as usize))
+        };
+        assert_eq!(read("\n"), (2, None), "{text}");
+        assert_eq!(read(""), (1, Some(text.lines().count())), "{text}");
+    }
+}
+
 #[test]
 fn results_are_interpreted_in_a_table_with_the_newest_lines_first() {
     let text =

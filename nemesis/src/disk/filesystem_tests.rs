@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::*;
-use crate::disk::{Corruption, Failure, Form, Pace, cut_files};
+use crate::disk::{Corruption, Failure, Files, Form, Pace, cut_files};
 use crate::links::FaultId;
 use crate::rng::SeededRng;
 
@@ -85,6 +85,18 @@ fn fsync_fails_and_saves_nothing_if_the_power_fails_before_its_end() {
         cut_files(&disk.inodes, None).unwrap();
         assert_eq!(disk.text("a/old"), left, "{at_begin:?}, {at_end:?}");
     }
+}
+
+#[test]
+fn write_that_fails_changes_nothing() {
+    let (_directory, disk) = disk();
+    disk.failures.begin(
+        FaultId(0),
+        Failure::Errors { of: Operation::Write, one_in: 1, files: Files::All },
+        0,
+    );
+    let error = disk.write_file(disk.number("a/old"), 0, b"xy", true).unwrap_err();
+    assert_eq!((error.raw_os_error(), &*disk.text("a/old")), (Some(libc::EIO), "a/old"));
 }
 
 #[test]

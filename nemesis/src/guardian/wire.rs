@@ -238,3 +238,9 @@ pub(super) fn receive_descriptor(socket: &UnixStream) -> io::Result<OwnedFd> {
         }
     }
 }
+
+#[test]
+fn descriptor_of_a_guardian_that_has_ended_is_not_waited_for() {
+    let (socket, _) = UnixStream::pair().unwrap();
+    assert_eq!(receive_descriptor(&socket).unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
+}

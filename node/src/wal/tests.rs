@@ -380,9 +380,15 @@ fn older_snapshots_and_unfinished_files_are_deleted() {
 #[test]
 fn damaged_snapshot_is_set_aside_and_a_complete_log_is_kept() {
     let (directory, _) = three_batches();
+    let name = format!("{:020}.snapshot", 2);
+    directory.save(&snapshot(2, 1));
+    directory.flip_bit(&name, 0);
+    let content = directory.read(&name).split_last_chunk::<4>().expect("a checksum").0.to_vec();
+    directory.write(&name, &[&content[..], &crc32fast::hash(&content).to_le_bytes()].concat());
+    assert!(directory.recover().damage.is_some_and(|reason| reason.contains("is not a snapshot")));
     for byte in (0..80).step_by(3) {
         directory.save(&snapshot(2, 1));
-        directory.flip_bit(&format!("{:020}.snapshot", 2), byte);
+        directory.flip_bit(&name, byte);
         let recovered = directory.recover();
         assert!(recovered.damage.is_some(), "byte {byte}");
         assert_eq!((recovered.snapshot, recovered.entries.len()), (None, 4));
