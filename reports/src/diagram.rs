@@ -6,7 +6,6 @@
 //! is distributed by the square root of the intervals' lengths. The order of timestamps is always exact, and the caption mentions
 //! the distortion.
 
-mod axis;
 pub(crate) mod lanes;
 pub(crate) mod range;
 mod scene;
@@ -15,8 +14,7 @@ use checker::Anomaly;
 use history::sorting::sort_by_key;
 use history::{Nanos, Operation, Outcome, RunEvent};
 
-use self::axis::Axis;
-use self::scene::{Bar, Names, Scene, process_name};
+use self::scene::{Axis, Bar, Names, Scene, process_name};
 use crate::faults::Fault;
 
 /// The widths of drawings for screens and paper, and for phones, in CSS pixels.

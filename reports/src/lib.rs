@@ -28,7 +28,7 @@ mod page;
 
 mod plots;
 mod proof;
-mod series;
+
 mod spread;
 mod summary;
 mod surroundings;

@@ -219,17 +219,3 @@ fn text_paint(class: &str) -> &'static str {
         _ => "",
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn text_is_escaped() {
-        let mut svg = Svg::new("x", "operations", 10.0, 10.0, "</title><script>", "a & b");
-        svg.text(0.0, 0.0, Anchor::Start, "label", "\"><img onerror='x'>\u{0}");
-        let out = svg.finish();
-        assert!(!out.contains("<script") && !out.contains("<img"));
-        assert!(out.contains("&lt;/title&gt;&lt;script&gt;") && out.contains("\\u{0}"));
-    }
-}

@@ -6,8 +6,8 @@ use checker::Anomaly;
 use history::{Nanos, Operation, RunEvent};
 
 use super::Background;
-use super::axis::Axis;
-use super::scene::{BESIDE, Bar, Names, Scene};
+
+use super::scene::{Axis, BESIDE, Bar, Names, Scene};
 use crate::events;
 use crate::surroundings::Surroundings;
 use crate::svg::{Anchor, Svg, bold_width, text_width};
