@@ -14,7 +14,7 @@ use crate::links::FaultId;
 use crate::network::affected_links::nodes_of;
 use crate::rng::SeededRng;
 use crate::schedule::Quorum;
-use crate::selection::quorum;
+use crate::selection;
 use crate::{Cluster, Kind, Link, ProcessError, RequestError};
 
 /// The time limit for evidence that a fault is active.
@@ -114,7 +114,7 @@ impl Request<'_> {
     pub(crate) fn leaves_quorum(&self, cluster: &dyn Cluster, gone: &[NodeId], cut: &[Link]) -> bool {
         let starting =
             if self.quorum == Quorum::Never { cluster.processes().restarting() } else { Vec::new() };
-        quorum::is_left_after(cluster, &[gone, &starting].concat(), cut)
+        selection::quorum_is_left_after(cluster, &[gone, &starting].concat(), cut)
     }
 
     /// The generator for the strength of the fault, which is independent of the choice of nodes or links.

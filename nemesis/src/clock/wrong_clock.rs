@@ -28,7 +28,7 @@ use crate::fault::{
 };
 use crate::faults::description::{Description, Need, resolve};
 use crate::rng::SeededRng;
-use crate::selection::victims::Victims;
+use crate::selection::Victims;
 
 pub(crate) const CLOCK: Description = Description {
     needs: &[Need::Clock(Area::Wall)],

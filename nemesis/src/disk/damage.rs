@@ -30,7 +30,7 @@ use crate::process::procfs::Identity;
 use crate::process::restart::{bring_up, bring_up_tolerated};
 use crate::process::state::Place;
 use crate::rng::SeededRng;
-use crate::selection::victims::Victims;
+use crate::selection::Victims;
 use crate::{Cluster, Kind};
 
 pub(crate) const DAMAGE: Description = Description {

@@ -24,7 +24,7 @@ use crate::links::FaultId;
 use crate::process::Running;
 use crate::process::restart::{bring_up_all, bring_up_tolerated};
 use crate::rng::SeededRng;
-use crate::selection::victims::Victims;
+use crate::selection::Victims;
 use crate::{Cluster, Kind};
 
 pub(crate) const DISK_ERROR: Description = Description {

@@ -26,7 +26,7 @@ use crate::Cluster;
 use crate::fault::{Fault, FaultError, Request, Resolved, Scope, Skip, words};
 use crate::faults::description::{Argument, Description, Need, resolve};
 use crate::guardian::{ExitStatus, SpawnCommand};
-use crate::selection::victims::Victims;
+use crate::selection::Victims;
 
 pub(crate) const COMMAND: Description = Description {
     argument: Argument::Required("FILE"),

@@ -27,7 +27,7 @@ use crate::fault::{Fault, FaultError, Request, Resolved, Scope, Skip, list};
 use crate::faults::description::{Argument, Description, Need, resolve};
 use crate::process::kill::KILL;
 use crate::recovery::external_answers;
-use crate::selection::victims::Victims;
+use crate::selection::Victims;
 
 pub(crate) const CUSTOM: Description = Description {
     name: "custom",

@@ -19,8 +19,7 @@ use crate::Cluster;
 use crate::fault::{Activity, Fault, FaultError, Request, Resolved, Scope, Skip, list, retry};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::members::{Change, Member};
-use crate::selection::quorum::minority;
-use crate::selection::victims::Victims;
+use crate::selection::{Victims, minority};
 
 pub(crate) const MEMBERSHIP: Description = Description {
     needs: &[Need::OFFERED],

@@ -14,7 +14,7 @@ use crate::cluster::operate;
 use crate::fault::{Deadline, Fault, FaultError, Request, Resolved, Scope, Skip, retry};
 use crate::faults::description::{Argument, Description, Need, resolve};
 use crate::rng::SeededRng;
-use crate::selection::victims::chosen;
+use crate::selection::chosen;
 use crate::{Cluster, Kind, Operation};
 
 pub(crate) const TRANSFER: Description = Description {

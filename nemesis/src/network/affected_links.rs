@@ -9,7 +9,7 @@ use crate::fault::{FaultError, LINKS_PREFIX, Request, Skip};
 use crate::links::{FaultId, LinkStats, Rule};
 use crate::network::link_probes;
 use crate::rng::SeededRng;
-use crate::selection::victims::leader;
+use crate::selection::leader;
 use crate::{Cluster, Link, Links};
 
 #[derive(Debug)]

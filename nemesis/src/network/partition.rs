@@ -21,8 +21,7 @@ use crate::network::affected_links::{AffectedLinks, by_name};
 use crate::network::grudges::{self, Grudges};
 use crate::network::link_probes;
 use crate::rng::SeededRng;
-use crate::selection::quorum::minority;
-use crate::selection::victims::leader;
+use crate::selection::{leader, minority};
 use crate::{Cluster, Kind, Link};
 
 pub(crate) const PARTITION: Description = Description {

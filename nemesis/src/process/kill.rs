@@ -25,8 +25,7 @@ use crate::process::Running;
 use crate::process::procfs::Identity;
 use crate::process::restart::{bring_up_all, start};
 use crate::rng::SeededRng;
-use crate::selection::quorum::majority;
-use crate::selection::victims::Victims;
+use crate::selection::{Victims, majority};
 use crate::{Cluster, Kind, Link, ProcessError};
 
 pub(crate) const KILL: Description = Description {

@@ -31,7 +31,7 @@ use crate::links::netlink::SockDiag;
 use crate::process::Running;
 use crate::process::procfs::{self, Identity};
 use crate::process::restart::bring_up_tolerated;
-use crate::selection::victims::Victims;
+use crate::selection::Victims;
 use crate::{Cluster, Kind};
 
 pub(crate) const MEMORY_LIMIT: Description = Description {

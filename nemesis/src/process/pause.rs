@@ -13,7 +13,7 @@ use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::process::Running;
 use crate::process::procfs::TaskCount;
 use crate::process::restart::{all_stopped, resume};
-use crate::selection::victims::Victims;
+use crate::selection::Victims;
 
 pub(crate) const PAUSE: Description = Description {
     needs: &[Need::Pausing],

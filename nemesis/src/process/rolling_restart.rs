@@ -17,7 +17,7 @@ use crate::process::kill::End;
 use crate::process::procfs::Image;
 use crate::process::restart::bring_up;
 use crate::rng::SeededRng;
-use crate::selection::victims::Victims;
+use crate::selection::Victims;
 use crate::{Cluster, Kind};
 
 pub(crate) const ROLLING_RESTART: Description = Description {

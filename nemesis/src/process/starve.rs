@@ -15,7 +15,7 @@ use crate::fault::{Activity, Fault, FaultError, Request, Resolved, Scope, any_le
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::process::pause::{pause_all, traffic};
 use crate::process::restart::{all_stopped, resume};
-use crate::selection::victims::Victims;
+use crate::selection::Victims;
 
 pub(crate) const STARVE: Description = Description {
     needs: &[Need::Pausing],

@@ -28,7 +28,7 @@ use crate::links::audit::audit_until;
 use crate::process::state::Removal;
 use crate::recovery::heal_everything;
 use crate::schedule::Quorum;
-use crate::selection::quorum::{is_idle, is_left_after, is_undisturbed};
+use crate::selection::{is_idle, is_undisturbed, quorum_is_left_after};
 use crate::trigger::Trap;
 use crate::{Answer, Cluster, Event, EventSink, Kind, Nemesis};
 
@@ -154,7 +154,7 @@ impl Runner {
         let limit = Nanos::from(SILENCE_TIMEOUTS * cluster.election_timeout());
         let is_silent = |served: &Served| Nanos(served.0.load(Ordering::Relaxed)) + limit <= self.sink.now();
         let is_silent = self.rules.served.as_ref().is_some_and(is_silent);
-        if is_silent && !is_idle(cluster) && !is_left_after(cluster, &[], &[]) {
+        if is_silent && !is_idle(cluster) && !quorum_is_left_after(cluster, &[], &[]) {
             self.early_heal.send_replace(());
             self.early_heal.closed().await;
         }

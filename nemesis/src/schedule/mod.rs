@@ -35,7 +35,7 @@ use crate::faults::description::Removes;
 use crate::faults::scenario::Scripts;
 use crate::network::partition::ALL_CLIENTS;
 use crate::rng::SeededRng;
-use crate::selection::quorum::{majority, minority};
+use crate::selection::{majority, minority};
 use crate::{Event, Kind, Nemesis};
 
 pub(crate) use resolved::chosen;

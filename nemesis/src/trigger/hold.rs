@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use crate::Cluster;
 use crate::fault::{Fault, FaultError, Request, Resolved, Scope};
 use crate::faults::description::{Description, Need, resolve};
-use crate::selection::quorum;
+use crate::selection;
 
 pub(crate) const HOLD: Description = Description {
     needs: &[Need::EVENT],
@@ -28,7 +28,7 @@ struct Hold;
 #[async_trait]
 impl Fault for Hold {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
-        let leaves_quorum = quorum::is_left_after(cluster, &[], &[]);
+        let leaves_quorum = selection::quorum_is_left_after(cluster, &[], &[]);
         Ok((Scope { nodes: Vec::new(), detail: request.selector.to_owned(), leaves_quorum }, Box::new(Self)))
     }
 
