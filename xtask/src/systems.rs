@@ -89,14 +89,14 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
         record(root, &cells, &rows)?;
     }
     fs::write(root.join(PAGE), page(root)?)?;
-    passed(&rows)
+    campaigns::require(&rows, Row::has_passed)
 }
 
 /// The part for continuous integration, with a binary that is built already.
 pub(crate) fn sample(root: &Path, shakedown: &Path, work: &Path) -> anyhow::Result<()> {
     let all = systems(root)?;
     let cells = installed(shakedown, &all, &SAMPLE.map(str::to_owned))?;
-    passed(&carry_out(shakedown, &cells, 1, &["--seed=1", "--jobs=1"], work)?)
+    campaigns::require(&carry_out(shakedown, &cells, 1, &["--seed=1", "--jobs=1"], work)?, Row::has_passed)
 }
 
 /// Checks that the page is that of the results and descriptions.
@@ -193,10 +193,6 @@ fn carry_out(
         }
     }
     campaigns::rows_of_text(shakedown, &plan, more, work)
-}
-
-fn passed(rows: &[Row]) -> anyhow::Result<()> {
-    campaigns::require(rows, Row::has_passed)
 }
 
 /// Adds runs to the results. Those of another version are replaced.
@@ -323,12 +319,5 @@ mod tests {
         assert_eq!(after(1, "error", "infrastructure", "2.0"), r#"1.0 {1: "valid"}"#);
         assert_eq!(after(2, "failed", "violation", "unknown"), r#"1.0 {1: "valid", 2: "other violation"}"#);
         assert_eq!(after(3, "passed", "violation", "2.0"), r#"2.0 {3: "violation"}"#);
-    }
-
-    #[test]
-    fn every_run_of_a_system_must_pass() {
-        assert!(passed(&[row("a", "passed")]).is_ok());
-        let error = passed(&[row("a", "passed"), row("b", "unknown"), row("c", "not-run")]).unwrap_err();
-        assert_eq!(error.to_string(), "otherwise than expected: b, c");
     }
 }

@@ -13,7 +13,6 @@ mod job;
 
 mod load;
 mod probe;
-mod processor;
 
 use anyhow::{Context, ensure};
 
