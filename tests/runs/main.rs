@@ -8,7 +8,6 @@ mod client_test;
 mod clock;
 mod events;
 mod examples;
-mod extend;
 mod liar;
 mod maelstrom;
 mod main_job;

@@ -1,9 +1,9 @@
-//! What happens after the load: servers are idle, faults end, and nodes catch up or do not.
+//! What happens at the end of the load: it is extended, servers are idle, faults end, and nodes catch up or do not.
 
 use checker::RunOutcome;
 use history::{FaultPhase, Nanos, RunEvent, ScheduledFault};
 
-use crate::common::Folder;
+use crate::common::{Folder, assert_has};
 
 const RUN: &str = "run store.toml --workload register --nemesis none";
 
@@ -118,4 +118,29 @@ fn stale_read_that_the_claim_allows_does_not_end_the_load() {
     let dir = store(&[("*self.node.read(self.path)", "404, b\"\"")], &[("nodes   = 3", claim)]);
     let text = dir.run(0, &format!("{RUN} --time-limit 5s --fail-fast"));
     assert!(!has_failed_fast(&dir), "{text}");
+}
+
+/// Three operations per second are never enough.
+const SLOW_RUN: &str = "run --workload register --nodes 1 --nemesis none --rate 3 --time-limit 1s --seed 1";
+
+#[test]
+fn load_is_extended_until_the_coverage_is_sufficient_and_a_rerun_repeats_that() {
+    let dir = Folder::in_memory();
+    assert_has(&dir.run(0, &format!("{SLOW_RUN} --extend 20s")), &["extending the load by at most 20 s"]);
+    let first = dir.info();
+    let load_ms = first.load_ms.unwrap();
+    assert!((1001..21_000).contains(&load_ms), "{load_ms}");
+    assert_eq!((first.time_limit_ms, first.extend_ms), (1000, Some(20_000)));
+
+    dir.run(0, "rerun store/latest");
+    assert!(dir.info().load_ms.unwrap() >= load_ms);
+}
+
+#[test]
+fn load_without_extension_ends_in_time_with_advice() {
+    let dir = Folder::in_memory();
+    dir.run(3, &format!("{SLOW_RUN} --extend 0"));
+    assert!(dir.info().load_ms.unwrap() <= 1000);
+    let reason = dir.verdict().reason;
+    assert!(reason.ends_with("Use a longer --time-limit or a higher --rate."), "{reason}");
 }

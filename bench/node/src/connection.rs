@@ -7,7 +7,7 @@ use bytes::Bytes;
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 
-use crate::job::{Job, Protocol};
+use crate::{Job, Protocol};
 use crate::{grpc, http};
 
 /// What clients that speak gRPC share at most; as many clients of one process would.

@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::connection::Connection;
-use crate::job::{Job, Load, Operation, Space};
+use crate::{Job, Load, Operation, Space};
 
 /// How long the last answers may take after the window.
 const LAST_ANSWERS: Duration = Duration::from_secs(10);

@@ -4,24 +4,23 @@
 //! validated, and one that is not what was asked for ends the job with an error: a refusal must never count as a fast
 //! success. Both protocols use the same HTTP library on the same single-threaded runtime.
 //!
-//! Start reading at [`job`], then [`load`] and [`probe`].
+//! Start reading at [`Job`], then [`load`] and [`probe`].
 
 mod connection;
 mod grpc;
 mod http;
-mod job;
-
 mod load;
 mod probe;
 
-use anyhow::{Context, ensure};
+use std::net::SocketAddr;
 
-use job::{Job, Task};
+use anyhow::{Context, ensure};
+use serde::Deserialize;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
     let mut arguments = std::env::args().skip(1);
-    let job = arguments.next().context("usage: load-generator JOB, see job.rs")?;
+    let job = arguments.next().context("usage: load-generator JOB, see main.rs")?;
     ensure!(arguments.next().is_none(), "one job at a time");
     let job: Job = serde_json::from_str(&job).context("the job is not understood")?;
     let answer = match &job.task {
@@ -32,4 +31,65 @@ async fn main() -> anyhow::Result<()> {
     };
     println!("{answer}");
     Ok(())
+}
+
+/// A task, and the cluster that it is done on.
+#[derive(Debug, Deserialize)]
+struct Job {
+    task: Task,
+    protocol: Protocol,
+    /// Where the servers serve clients.
+    addresses: Vec<SocketAddr>,
+    /// The processes of the servers, if they are started.
+    processes: Vec<u32>,
+    /// The position of the leader in both lists.
+    leader: usize,
+    space: Space,
+}
+
+/// The answer to each task is a list with name, value and unit of what it measured.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Task {
+    /// Write every key once.
+    Fill,
+    /// Operate for a while, and measure.
+    Load(Load),
+    /// Write until a write is acknowledged. Prints `ready` when it begins, and its answer at the first acknowledgement.
+    FirstWrite,
+    /// Kill the leader, and measure for how long nothing is acknowledged.
+    Outage,
+}
+
+/// How to talk to the servers.
+#[derive(Debug, Clone, Copy, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Protocol {
+    /// shakedown's own API over HTTP/1.1, a connection per client.
+    Http,
+    /// etcd's `KV` service, clients share up to [`crate::connection::MAX_GRPC_CONNECTIONS`] connections.
+    Grpc,
+}
+
+#[derive(Debug, Clone, Copy, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Operation {
+    /// A durable write of one key.
+    Put,
+    /// A linearizable read of one key.
+    Get,
+}
+
+#[derive(Debug, Clone, Copy, Deserialize)]
+struct Space {
+    keys: u64,
+    value_bytes: usize,
+}
+
+#[derive(Debug, Deserialize)]
+struct Load {
+    operation: Operation,
+    clients: usize,
+    warm_up_ms: u64,
+    measure_ms: u64,
 }

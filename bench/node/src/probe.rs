@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::connection::Connection;
-use crate::job::{Job, Protocol};
+use crate::{Job, Protocol};
 
 const ATTEMPT_LIMIT: Duration = Duration::from_millis(30);
 /// Between two attempts at one address.

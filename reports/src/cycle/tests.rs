@@ -1,4 +1,4 @@
-//! Compares drawings of cycles with the files in `tests/cycles`.
+//! Checks the layout of cycles, and compares their drawings with the files in `tests/cycles`.
 //!
 //! `UPDATE_EXPECT=1 cargo test -p reports cycle` rewrites the files. Examine them in a browser before you commit them.
 
@@ -142,4 +142,55 @@ fn long_and_malicious_values_are_escaped_and_clipped() {
 fn cycle_of_fewer_than_two_transactions_is_not_drawn() {
     assert!(draw("x", &TransactionCycle { steps: Vec::new(), omitted: 0 }).is_none());
     assert!(draw("x", &long(1, 0)).is_none());
+}
+
+fn rings() -> impl Iterator<Item = Ring> {
+    (2..30).flat_map(|nodes| {
+        [40.0, 90.0, 182.0].into_iter().flat_map(move |most| {
+            let heights: Vec<f64> = (0..nodes).map(|at| most - (at * 37 % 100) as f64 / 3.0).collect();
+            [Ring::new(&heights), Ring::column(&heights)]
+        })
+    })
+}
+
+#[test]
+fn boxes_have_room_for_a_label_between_them() {
+    for ring in rings() {
+        for (at, place) in ring.places.iter().enumerate() {
+            assert!(place.y >= MARGIN && place.bottom() <= ring.height - MARGIN + 0.1, "{ring:?}");
+            let below = ring.places[at + 1..].iter().filter(|other| other.x == place.x);
+            for other in below {
+                let is_apart = other.y >= place.bottom() + GAP - 0.1 || place.y >= other.bottom() + GAP - 0.1;
+                assert!(is_apart, "{ring:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn labels_do_not_overlap() {
+    const LABEL_HEIGHT: f64 = 34.0;
+    for ring in rings() {
+        let labels: Vec<Point> = (0..ring.places.len()).map(|at| ring.arrow(at).label).collect();
+        for (at, (x, y)) in labels.iter().enumerate() {
+            assert!(*y > 12.0 && *y + LABEL_HEIGHT - 12.0 < ring.height, "{ring:?}");
+            let is_near = |other: &&Point| other.0 == *x && (other.1 - y).abs() < LABEL_HEIGHT;
+            assert_eq!(labels[at + 1..].iter().find(is_near), None, "{ring:?}");
+        }
+    }
+}
+
+#[test]
+fn arrows_end_at_the_next_box() {
+    for ring in rings() {
+        for at in 0..ring.places.len() {
+            let arrow = ring.arrow(at);
+            let (x, y) = arrow.points[arrow.points.len() - 1];
+            let to = ring.places[(at + 1) % ring.places.len()];
+            let near = |start: f64, length: f64, point: f64| {
+                point >= start - CLEAR - 0.1 && point <= start + length + CLEAR + 0.1
+            };
+            assert!(near(to.x, ring.box_width, x) && near(to.y, to.height, y), "{at} of {ring:?}");
+        }
+    }
 }

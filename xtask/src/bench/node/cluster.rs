@@ -129,7 +129,7 @@ impl Cluster {
         Ok(serde_json::from_str(&output(&mut self.generator(leader, task), observe)?)?)
     }
 
-    /// The command of the load generator. `bench/node/src/job.rs` describes its argument.
+    /// The command of the load generator. `bench/node/src/main.rs` describes its argument.
     fn generator(&self, leader: usize, task: &Value) -> Command {
         let job = json!({
             "task": task,
