@@ -12,7 +12,6 @@ mod follow;
 mod generate;
 mod interrupt;
 mod new_machine;
-mod new_system;
 mod pages;
 mod rerun;
 mod secrets;

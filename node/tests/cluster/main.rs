@@ -7,7 +7,6 @@ mod http;
 mod malformed;
 mod members;
 mod operators;
-mod sessions;
 mod stop;
 mod watch;
 
@@ -18,7 +17,7 @@ use node::Options;
 use node::server::{Listeners, serve};
 use tempfile::TempDir;
 
-use self::harness::{Cluster, any_port, listen, start_error};
+use self::harness::{Cluster, MANY, any_port, listen, start_error};
 
 #[tokio::test]
 async fn lease_reads_see_all_writes_before_and_after_a_leader_failure() {
@@ -167,4 +166,32 @@ async fn invalid_options_are_rejected_with_the_reason() {
     let error = start_error(foreign).await;
     expect!["DATA/n1/0000000001.wal belongs to node n1, not to n2; give each node its own data directory"]
         .assert_eq(&error.replace(&data.path().display().to_string(), "DATA"));
+}
+
+#[tokio::test]
+async fn writes_repeated_at_the_next_leader_return_their_first_results() {
+    let mut cluster = Cluster::start(3).await;
+    let session = cluster.ask("POST", "/sessions", "").await.json()["session"].as_u64().expect("a session");
+    let put = format!("/kv/k?session={session}&sequence=1&expect_absent=true");
+    let transaction = format!("/txn?session={session}&sequence=2");
+    let steps = r#"{"then":[{"append":"l","value":"1"},{"read":"l"},{"read":"k"}]}"#;
+    let write = async |cluster: &Cluster| {
+        [cluster.ask("PUT", &put, "mine").await.json(), cluster.ask("POST", &transaction, steps).await.json()]
+    };
+    let first = write(&cluster).await;
+    assert!(first[0]["matched"] == true && first[1]["results"][1]["list"][0] == "1", "{first:?}");
+    cluster.put("k", "another value").await;
+    cluster.put_numbers("other", MANY).await;
+
+    let leader = cluster.leader().await;
+    cluster.kill(leader).await;
+    assert_eq!(write(&cluster).await, first);
+    assert_eq!(cluster.get("k").await, b"another value");
+
+    // Every node recovers from a snapshot, which contains the sessions.
+    cluster.restart(leader).await;
+    cluster.restart_all().await;
+    assert_eq!(write(&cluster).await, first);
+    assert_eq!(cluster.get("k").await, b"another value");
+    assert_eq!(cluster.get("l").await, br#"["1"]"#);
 }
