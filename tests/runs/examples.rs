@@ -5,7 +5,7 @@ use std::process::Command;
 
 use checker::RunOutcome::{Valid, Violation};
 use checker::{Budget, CheckOutcome, RunOutcome, Verdict, linearizable_register};
-use history::NodeId;
+use history::{FaultPhase, NodeId, RunEvent};
 
 use crate::common::{Folder, ROOT, has_server};
 
@@ -94,11 +94,16 @@ fn redis_loses_acknowledged_writes_in_a_kill_only_without_its_log() {
 }
 
 #[test]
-fn shop_sells_a_seat_twice_only_if_it_confirms_a_sale_before_it_is_in_the_journal() {
+fn shop_loses_a_change_in_a_kill_only_if_it_confirms_it_before_it_is_in_the_journal() {
     let dir = Folder::in_memory();
     let shop = "$ROOT/examples/shop/shop.toml";
     run(&dir, Valid, shop, "kill");
-    let reason = run(&dir, Violation, &format!("{shop} --setting late-journal --fail-fast"), "kill").reason;
-    // The seat was sold again, or its sale was lost.
-    assert!(reason.starts_with("Seat k") && reason.contains("but was sold to "), "{reason}");
+    let verdict = run(&dir, Violation, &format!("{shop} --setting late-journal --fail-fast"), "kill");
+    // Whether a sale or a release is lost depends on the moment of the kill.
+    let (anomaly, mut proof) = (&verdict.anomalies[0], dir.history().operations);
+    assert_eq!(anomaly.kind, "nonlinearizable");
+    proof.retain(|operation| anomaly.operations.contains(&operation.index));
+    let spans = |time| proof.iter().any(|op| op.call < time) && proof.iter().any(|op| op.ret > Some(time));
+    let is_kill = |event: &RunEvent| matches!(event, RunEvent::Fault { phase: FaultPhase::Verified, .. });
+    assert!(dir.events().iter().any(|event| is_kill(event) && spans(event.time())), "{anomaly:?}");
 }
