@@ -76,8 +76,11 @@ impl Cells {
         let (seeds, weight) = (block.seeds.or(campaign.seeds).unwrap_or(1), block.weight.unwrap_or(1));
         ensure!(seeds > 0 && weight > 0, usage("`seeds` and `weight` must be at least 1"));
         let mut tried: Vec<(Names, Option<String>)> = Vec::new();
+        let mut added = BTreeSet::new();
         for (names, arguments) in combinations(campaign, block)? {
             let reason = match PlannedCell::of(block.label.as_deref(), arguments) {
+                // `all` includes faults that are also named.
+                Ok((cell, _)) if !added.insert(cell.arguments.clone()) => None,
                 Ok((cell, plan)) => {
                     self.find_build(block, &plan)?;
                     self.all.push(PlannedCell { seeds, weight, ..cell });
@@ -230,6 +233,8 @@ mod tests {
         let found = cells("[[cells]]\nnemesis = 'all'\nnodes = 3").unwrap();
         assert!(found.all.len() > 5, "{:?}", names(&found));
         assert!(found.all.iter().all(|cell| cell.cell.nemesis.len() == 1));
+        let overlapping = cells("[[cells]]\nnemesis = ['all', 'kill']\nnodes = 3").unwrap();
+        assert_eq!(names(&overlapping), names(&found));
         let of_disks = cells("[[cells]]\nnemesis = 'all'\noptions.disk = 'strict'").unwrap();
         assert!(of_disks.all.len() > 1 && of_disks.left_out.is_empty(), "{:?}", of_disks.left_out);
     }
