@@ -100,6 +100,12 @@ impl Operation {
         !self.argument.is_absent()
     }
 
+    /// Whether its argument can be a list of two values. What `{last.F}` is, only a run shows.
+    pub fn may_have_pair(&self) -> bool {
+        let example = self.argument.value(OUTSIDE, |_, _| Some([0, 1].into()));
+        matches!(example, Some(Value::Array(parts)) if parts.len() == 2)
+    }
+
     /// The request; `None` if its argument depends on an operation that the worker has not performed.
     fn request(&self, key: Option<&str>, draw: Draw, last: &LastResults) -> Option<Request> {
         let value = self.argument.value(draw, |name, part| last.get(name, key, part))?;

@@ -313,6 +313,21 @@ fn mistakes_in_workloads_are_reported_with_their_place() {
     expect_file!["snapshots/workloads.txt"].assert_eq(&mistakes(&with_workload(), &replaced));
 }
 
+#[test]
+fn own_compare_and_set_needs_a_pair() {
+    let text = with_workload().replace("reserve", "cas").replace("/{value}", "/{expected}/{new}");
+    let error = |value| try_read(&text.replace("\"{unique}\"", value)).1.err();
+    assert_eq!(
+        ["[1, '{unique}']", "'{[1,2]|[2,1]}'", "'{last.owner.result}'"].map(error),
+        [None, None, None]
+    );
+    let expected =
+        "mykv.toml:13: cas: the value of the operation in the workload `seats` must be `[expected, new]`";
+    for value in ["'{unique}'", "[1, 2, 3]", "{ expected = 1, new = 2 }"] {
+        assert_eq!(error(value).as_deref(), Some(expected), "{value}");
+    }
+}
+
 /// A cluster that runs already, with a set.
 const RUNNING: &str = r#"
 name  = "staging"

@@ -93,6 +93,11 @@ fn check_table(table: &Table, workloads: &[Definition], own: &[&'static str]) ->
                 );
                 return Err(TextError::at(entry.place.clone(), reason));
             }
+            if operation.function() == "cas" && !operation.may_have_pair() {
+                let reason =
+                    format!("the value of the operation in the workload `{name}` must be `[expected, new]`");
+                return Err(TextError::at(entry.place.clone(), reason));
+            }
         }
     }
     Ok(())
