@@ -110,6 +110,19 @@ fn file_that_keeps_its_secrets_is_deleted_after_the_verdict() {
     assert!(!paths.dir.join("nodes/n1/own.log").exists());
 }
 
+/// Like the password `postgres` in `postgres.toml`.
+#[test]
+fn run_can_be_repeated_if_a_variable_is_part_of_its_names() {
+    let dir = Folder::in_memory();
+    dir.write("staging.toml", &DESCRIPTION.replace("\"kv\"", "'mykv'"));
+    dir.write("server.py", &SERVER.replace("PREPARATION", ""));
+    for word in ["staging", "server", "mykv"] {
+        let run = "$0 run staging.toml --nemesis none --net links --time-limit 1s --extend 60s";
+        dir.bash(0, &format!("export KV_TOKEN={word}; {run} && $0 rerun store/latest"));
+        assert!(dir.latest().dir.ends_with(dir.verdict().run_id), "{word}");
+    }
+}
+
 #[test]
 fn client_that_fails_to_start_prints_no_secret() {
     let dir = Folder::new();

@@ -217,9 +217,12 @@ impl System {
         }
     }
 
-    /// The secrets that must not appear in files of a run.
+    /// The secrets that must not appear in files of a run. A part of the name of the system or of one of its files is none: the
+    /// run directory shows these names in any case, and `rerun` needs them.
     pub fn secrets(&self) -> Vec<&str> {
-        self.secrets.0.values().map(String::as_str).collect()
+        let names = [self.kept_files(), vec![self.description.name.get_ref().into()]].concat();
+        let is_public = |value: &str| names.iter().any(|name| name.to_string_lossy().contains(value));
+        self.secrets.0.values().map(String::as_str).filter(|value| !is_public(value)).collect()
     }
 
     /// The files that a run needs beside its programs, relative to [`Self::here`]: the description first, then templates, scripts,
