@@ -187,6 +187,7 @@ impl Damage {
             }
             age *= 2;
         }
+        let _ = fs::remove_dir_all(copy);
         Err(FaultError::NotApplicable(format!("{node} writes nothing, so an old copy is no damage")))
     }
 }
