@@ -9,6 +9,9 @@ use std::fs;
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
+use procfs::net::TcpState;
+use procfs::process::{FDTarget, Process};
+
 use crate::common::{Folder, SHAKEDOWN, has, wait_for, within};
 
 /// Longer than the cleanup takes on an overloaded machine.
@@ -57,23 +60,14 @@ fn survivors(dir: &Folder) -> Vec<(i32, String)> {
 
 /// The inodes of the open sockets of a run and its descendants.
 fn sockets(dir: &Folder) -> BTreeSet<u64> {
-    let descriptors = survivors(dir)
-        .into_iter()
-        .filter_map(|(pid, _)| fs::read_dir(format!("/proc/{pid}/fd")).ok())
-        .flat_map(|entries| entries.flatten().filter_map(|entry| fs::read_link(entry.path()).ok()));
-    let inode = |target: std::path::PathBuf| {
-        target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
-    };
-    descriptors.filter_map(inode).collect()
+    let open = survivors(dir).into_iter().flat_map(|(pid, _)| Process::new(pid)?.fd()).flatten().flatten();
+    open.filter_map(|fd| if let FDTarget::Socket(inode) = fd.target { Some(inode) } else { None }).collect()
 }
 
 /// The inodes of all listening TCP sockets of the machine.
 fn listening() -> BTreeSet<u64> {
-    const STATE: usize = 3;
-    const INODE: usize = 9;
-    let table = fs::read_to_string("/proc/net/tcp").unwrap();
-    let rows = table.lines().skip(1).map(|line| line.split_whitespace().collect::<Vec<_>>());
-    rows.filter(|fields| fields[STATE] == "0A").filter_map(|fields| fields[INODE].parse().ok()).collect()
+    let sockets = procfs::net::tcp().unwrap().into_iter();
+    sockets.filter(|socket| socket.state == TcpState::Listen).map(|socket| socket.inode).collect()
 }
 
 fn mounts() -> String {
@@ -81,12 +75,10 @@ fn mounts() -> String {
 }
 
 fn guardian_of(orchestrator: i32) -> Option<i32> {
-    let tasks = fs::read_dir(format!("/proc/{orchestrator}/task")).ok()?;
-    let children = tasks.flatten().filter_map(|task| fs::read_to_string(task.path().join("children")).ok());
-    children.flat_map(|text| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>()).find_map(|pid| {
-        let arguments = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
-        arguments.split(|b| *b == 0).any(|argument| argument == b"guardian").then(|| pid.parse().ok())?
-    })
+    let tasks = Process::new(orchestrator).ok()?.tasks().ok()?;
+    let mut children = tasks.flat_map(|task| task?.children()).flatten().map(u32::cast_signed);
+    let arguments = |pid| Process::new(pid)?.cmdline();
+    children.find(|pid| arguments(*pid).is_ok_and(|arguments| arguments.contains(&"guardian".to_owned())))
 }
 
 fn wait_until_gone(dir: &Folder, what: &str) {

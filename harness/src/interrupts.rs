@@ -3,6 +3,7 @@
 //! orderly way, because only that heals the faults of a cluster that runs already.
 
 use anyhow::Context;
+use nemesis::procfs;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
@@ -44,8 +45,5 @@ pub(crate) fn listen(notify: impl Fn() + Send + 'static) -> anyhow::Result<watch
 
 /// Whether the program was started by `nohup`. `SIGHUP` is the lowest bit of the mask (proc(5)).
 fn ignores_hangups() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask =
-        status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
-    mask.is_some_and(|mask| mask & 1 == 1)
+    procfs::status(procfs::own_pid()).is_some_and(|status| status.sigign & 1 == 1)
 }

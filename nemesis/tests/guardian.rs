@@ -209,14 +209,10 @@ async fn start_and_stop_for_ever(host: &TestHost) -> Result<(), Box<dyn Error + 
 
 /// Living processes with the mark of one test.
 fn marked(mark: &str) -> Vec<Identity> {
-    let entry = format!("{MARK}={mark}");
-    let pids =
-        fs::read_dir("/proc").unwrap().flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    let carries = |pid: &i32| {
-        let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
-        environment.split(|&byte| byte == 0).any(|found| found == entry.as_bytes())
-    };
-    pids.filter(carries).filter_map(procfs::identity).collect()
+    let variable = (MARK.into(), mark.into());
+    let all = ::procfs::process::all_processes().unwrap().flatten();
+    let marked = all.filter(|process| process.environ().into_iter().flatten().any(|entry| entry == variable));
+    marked.filter_map(|process| procfs::identity(process.pid)).collect()
 }
 
 /// The times after the start at which a process is killed: from the first steps, through the start of nodes, to full

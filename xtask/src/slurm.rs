@@ -191,14 +191,11 @@ impl Slurm {
 
     /// The processes that were started for this cluster and have not ended.
     fn processes(&self) -> Vec<Pid> {
-        let variable = format!("SLURM_CONF={}", self.configuration_path().display());
-        let is_own = |process: &i32| {
-            let environment = fs::read(format!("/proc/{process}/environ")).unwrap_or_default();
-            environment.split(|byte| *byte == 0).any(|entry| entry == variable.as_bytes())
-        };
-        let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-        let numbers = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-        numbers.filter(is_own).filter_map(Pid::from_raw).collect()
+        let variable = ("SLURM_CONF".into(), self.configuration_path().into());
+        let all = procfs::process::all_processes().into_iter().flatten().flatten();
+        let own =
+            all.filter(|process| process.environ().into_iter().flatten().any(|entry| entry == variable));
+        own.filter_map(|process| Pid::from_raw(process.pid)).collect()
     }
 
     /// Kills all of them.

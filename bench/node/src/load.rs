@@ -5,7 +5,6 @@
 //! A value says of which key it is, so that a wrong answer to a read is noticed.
 
 use std::fmt::Write;
-use std::fs;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, Instant};
@@ -13,6 +12,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use hdrhistogram::Histogram;
+use procfs::process::Process;
+use procfs::{CurrentSI, KernelStats};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -186,33 +187,17 @@ struct Spent {
 
 impl Spent {
     fn now(servers: &[u32]) -> anyhow::Result<Self> {
-        let of = |process: &str| {
-            let path = format!("/proc/{process}/stat");
-            let stat = fs::read_to_string(&path).with_context(|| format!("{path}: has the server ended?"))?;
-            process_ticks(&stat).with_context(|| path)
+        let seconds = |ticks: u64| ticks as f64 / procfs::ticks_per_second() as f64;
+        let of = |process: &u32| {
+            let stat = Process::new(process.cast_signed()).and_then(|process| process.stat());
+            stat.map(|stat| seconds(stat.utime + stat.stime)).context("has a server ended?")
         };
-        let mut ticks = 0;
-        for server in servers {
-            ticks += of(&server.to_string())?;
-        }
-        let machine = machine_ticks(&fs::read_to_string("/proc/stat")?).context("/proc/stat")?;
-        let seconds = |ticks: u64| ticks as f64 / rustix::param::clock_ticks_per_second() as f64;
-        Ok(Self { servers: seconds(ticks), generator: seconds(of("self")?), machine: seconds(machine) })
+        let servers = servers.iter().map(of).sum::<anyhow::Result<f64>>()?;
+        // Neither idleness counts, nor time that other virtual machines took.
+        let all = KernelStats::current()?.total;
+        let busy = all.user + all.nice + all.system + all.irq.unwrap_or(0) + all.softirq.unwrap_or(0);
+        Ok(Self { servers, generator: of(&std::process::id())?, machine: seconds(busy) })
     }
-}
-
-/// User and system time of a process with all its threads.
-fn process_ticks(stat: &str) -> Option<u64> {
-    // The name of the program may contain anything, parentheses too.
-    let fields: Vec<&str> = stat[stat.rfind(')')? + 1..].split_whitespace().collect();
-    Some(fields.get(11)?.parse::<u64>().ok()? + fields.get(12)?.parse::<u64>().ok()?)
-}
-
-/// Everything but idleness: user, nice, system, interrupts. Time that other virtual machines took does not count.
-fn machine_ticks(stat: &str) -> Option<u64> {
-    let fields: Vec<u64> =
-        stat.lines().next()?.split_whitespace().skip(1).map_while(|field| field.parse().ok()).collect();
-    Some([0, 1, 2, 5, 6].iter().filter_map(|at| fields.get(*at)).sum())
 }
 
 #[cfg(test)]
@@ -239,17 +224,5 @@ mod tests {
             [numbers.next(), numbers.next(), numbers.next()]
         };
         assert_ne!(drawn(0), drawn(1));
-    }
-
-    #[test]
-    fn times_are_found_whatever_the_program_is_called() {
-        let stat = "17 (a) b) S 1 17 17 0 -1 4194560 100 0 0 0 7 5 0 0 20 0 1 0 100 0 0";
-        assert_eq!(process_ticks(stat), Some(12));
-        assert_eq!(process_ticks("17 (cut) S 1"), None);
-    }
-
-    #[test]
-    fn idle_time_is_no_work() {
-        assert_eq!(machine_ticks("cpu  1 2 4 1000 1000 8 16 1000 0 0\ncpu0 1 1 1"), Some(31));
     }
 }

@@ -10,9 +10,8 @@
 
 #![allow(unsafe_code, reason = "registers of another process have no safe wrapper")]
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{File, OpenOptions};
 use std::io;
-use std::ops::Range;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::FileExt;
 
@@ -23,6 +22,7 @@ use super::ClockFile;
 use super::page::PAGE_BYTES;
 use super::stub::Stub;
 use super::trace::{Stop, detach, next_stop, request, resume};
+use crate::process::procfs;
 
 /// Auxiliary vectors have a few dozen entries.
 const ENTRIES_LIMIT: usize = 1024;
@@ -46,11 +46,9 @@ pub(crate) fn substitute(pid: Pid, clock: &ClockFile) -> Result<(), String> {
 
 fn substitute_stopped(pid: Pid, process: &mut Stopped, clock: &ClockFile) -> Result<(), String> {
     let step = |what: &'static str| move |error: io::Error| format!("{what}: {error}");
-    let proc = |file: &str| format!("/proc/{}/{file}", pid.as_raw_pid());
-    let memory = OpenOptions::new().read(true).write(true).open(proc("mem"));
+    let memory = OpenOptions::new().read(true).write(true).open(format!("/proc/{pid}/mem"));
     let memory = memory.map_err(step("cannot open its memory"))?;
-    let maps = fs::read_to_string(proc("maps")).map_err(step("cannot read its mappings"))?;
-    let range = vdso_range(&maps).ok_or("it has no vDSO; is the kernel started with vdso=0?")?;
+    let range = procfs::vdso(pid.as_raw_pid()).ok_or("it has no vDSO; is the kernel started with vdso=0?")?;
     let mut image = vec![0; (range.end - range.start) as usize];
     memory.read_exact_at(&mut image, range.start).map_err(step("cannot read its vDSO"))?;
     let vdso =
@@ -89,13 +87,6 @@ fn map(process: &mut Stopped, memory: &File, copy: u64, clock: &ClockFile) -> io
     process.call(libc::SYS_mmap, &[control + PAGE, PAGE, READ_WRITE, shared, file, seen])?;
     process.call(libc::SYS_close, &[file])?;
     Ok(base)
-}
-
-/// The address of the vDSO in the list of mappings.
-fn vdso_range(maps: &str) -> Option<Range<u64>> {
-    let line = maps.lines().find(|line| line.ends_with("[vdso]"))?;
-    let (start, end) = line.split(' ').next()?.split_once('-')?;
-    Some(u64::from_str_radix(start, 16).ok()?..u64::from_str_radix(end, 16).ok()?)
 }
 
 /// The position of the vDSO's address on the stack of a process that has just executed a program. The stack has the
@@ -315,7 +306,7 @@ mod tests {
     use super::*;
 
     fn own() -> Vdso {
-        let range = vdso_range(&fs::read_to_string("/proc/self/maps").unwrap()).unwrap();
+        let range = procfs::vdso(procfs::own_pid()).unwrap();
         let mut bytes = vec![0; (range.end - range.start) as usize];
         File::open("/proc/self/mem").unwrap().read_exact_at(&mut bytes, range.start).unwrap();
         Vdso::parse(range.start, bytes).unwrap()

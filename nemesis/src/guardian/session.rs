@@ -171,7 +171,7 @@ fn orphans() -> BTreeSet<Identity> {
         if alive.contains(&pid) || Some(stat.session) == own_session {
             continue;
         }
-        found.insert(Identity { pid, start_time: stat.start_time });
+        found.insert(Identity { pid, start_time: stat.starttime });
         found.extend(procfs::descendants(pid));
         if let Some(pid) = Pid::from_raw(pid) {
             // Only known orphans are waited for, never other children.

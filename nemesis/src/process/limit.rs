@@ -64,8 +64,7 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(1);
 
 struct Limited {
     resource: Resource,
-    /// The name of the limit in `/proc/PID/limits`.
-    title: &'static str,
+    limit: procfs::WhichLimit,
     /// An amount of the resource.
     amount: fn(u64) -> String,
     /// The limit at which a process has some room left.
@@ -74,14 +73,15 @@ struct Limited {
 
 const MEMORY: Limited = Limited {
     resource: Resource::Data,
-    title: "Max data size",
+    limit: |limits| limits.max_data_size,
     amount: |bytes| format!("{} KiB of memory", bytes >> 10),
-    leaving: |pid, room| Some(data_bytes(pid)? + room),
+    // `RLIMIT_DATA` limits `VmData`, which is in KiB.
+    leaving: |pid, room| Some((procfs::status(pid)?.vmdata? << 10) + room),
 };
 
 const DESCRIPTORS: Limited = Limited {
     resource: Resource::Nofile,
-    title: "Max open files",
+    limit: |limits| limits.max_open_files,
     amount: |count| format!("{count} descriptors"),
     leaving: |pid, room| limit_above(&descriptors(pid).ok()?, room),
 };
@@ -127,7 +127,7 @@ impl Fault for Limit {
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
         let mut evidence = Vec::new();
         for &(process @ Identity { pid, .. }, _, limit) in &self.limits {
-            evidence.push(match procfs::limit(pid, self.means.title).map(|limit| limit.current) {
+            evidence.push(match procfs::limit(pid, self.means.limit).map(|limit| limit.current) {
                 Some(Some(seen)) if seen == limit => {
                     format!("pid {pid} may have {}", (self.means.amount)(limit))
                 }
@@ -176,7 +176,7 @@ impl Limit {
             let Err(at) = self.limits.binary_search_by_key(&process, |limited| limited.0) else { continue };
             let used = (self.means.leaving)(process.pid, self.room);
             // The process has exited meanwhile.
-            let Some((before, used)) = procfs::limit(process.pid, self.means.title).zip(used) else {
+            let Some((before, used)) = procfs::limit(process.pid, self.means.limit).zip(used) else {
                 continue;
             };
             // A process that was forked meanwhile has inherited a lowered limit.
@@ -198,7 +198,7 @@ impl Limit {
         for process in tree {
             let Some(before) = original(process).or(inherited) else { continue };
             set(*process, self.means.resource, before)?;
-            let now = procfs::limit(process.pid, self.means.title);
+            let now = procfs::limit(process.pid, self.means.limit);
             if now != Some(before) && process.exists() {
                 return Err(differs(*process, &now, &before));
             }
@@ -260,13 +260,6 @@ fn limit_above(open: &BTreeSet<u64>, room: u64) -> Option<u64> {
     (0..).filter(|number| !open.contains(number)).nth(room as usize)
 }
 
-/// `VmData`, which `RLIMIT_DATA` limits.
-fn data_bytes(pid: i32) -> Option<u64> {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmData:"))?;
-    Some(line.trim().strip_suffix(" kB")?.parse::<u64>().ok()? << 10)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -284,7 +277,7 @@ mod tests {
         let own = procfs::own_pid();
         for means in [MEMORY, DESCRIPTORS] {
             let limit = rustix::process::getrlimit(means.resource);
-            assert_eq!(procfs::limit(own, means.title), Some(limit));
+            assert_eq!(procfs::limit(own, means.limit), Some(limit));
         }
         assert!((MEMORY.leaving)(own, 0).unwrap() > 100_000);
         assert!((DESCRIPTORS.leaving)(own, 0).unwrap() > 2);

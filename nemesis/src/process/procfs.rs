@@ -3,17 +3,19 @@
 //! Everything is read from `/proc` and serves as evidence from outside the mechanism of a fault. A process is
 //! identified by pid *and* start time, because pids are reused. Trees are read without pausing them, so the tree of a
 //! forking process is complete only when two readings agree; callers that need completeness repeat. Nothing here sends
-//! a signal or waits for a child, except [`Identity::signal`]. The crate `procfs` would replace some forty lines by
-//! thousands.
+//! a signal or waits for a child, except [`Identity::signal`].
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use history::NodeId;
+use procfs::FromRead;
+use procfs::process::{Limit, LimitValue, Limits, MMapPath, MemoryMaps, Stat, Status};
 use rustix::process::{Pid, PidfdFlags, Rlimit, Signal, pidfd_open, pidfd_send_signal};
 use serde::{Deserialize, Serialize};
 
@@ -76,47 +78,43 @@ impl Image {
     }
 }
 
-/// The used fields of `/proc/PID/stat`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Stat {
-    /// The state letter: `R`, `S`, `D`, `T`, `Z`, …
-    pub(crate) state: char,
-    pub(crate) session: i32,
-    /// Clock ticks since the machine booted.
-    pub(crate) start_time: u64,
+/// A file of a process. It need not be UTF-8: the kernel cuts the name of a task after 15 bytes, also within a character.
+fn text(pid: i32, file: &str) -> Option<String> {
+    Some(String::from_utf8_lossy(&fs::read(format!("/proc/{pid}/{file}")).ok()?).into_owned())
 }
 
-impl Stat {
-    /// Parses the line of a process or task. The name in parentheses may itself contain parentheses and blanks, so
-    /// fields are counted from the last `)`.
-    fn parse(text: &str) -> Option<Self> {
-        let fields: Vec<&str> = text.get(text.rfind(')')? + 1..)?.split_ascii_whitespace().collect();
-        Some(Self {
-            state: fields.first()?.chars().next()?,
-            session: fields.get(3)?.parse().ok()?,
-            start_time: fields.get(19)?.parse().ok()?,
-        })
-    }
+fn parsed<T: FromRead>(pid: i32, file: &str) -> Option<T> {
+    T::from_read(text(pid, file)?.as_bytes()).ok()
 }
 
-pub(crate) fn own_pid() -> i32 {
+pub fn own_pid() -> i32 {
     std::process::id().cast_signed()
 }
 
 /// The state of a process; `None` when there is none.
 pub(crate) fn stat(pid: i32) -> Option<Stat> {
-    Stat::parse(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
+    parsed(pid, "stat")
+}
+
+pub fn status(pid: i32) -> Option<Status> {
+    parsed(pid, "status")
+}
+
+/// The addresses of the vDSO of a process.
+pub(crate) fn vdso(pid: i32) -> Option<Range<u64>> {
+    let map = parsed::<MemoryMaps>(pid, "maps")?.into_iter().find(|map| map.pathname == MMapPath::Vdso)?;
+    Some(map.address.0..map.address.1)
 }
 
 /// The process that has this pid at this moment.
 pub fn identity(pid: i32) -> Option<Identity> {
-    stat(pid).map(|stat| Identity { pid, start_time: stat.start_time })
+    stat(pid).map(|stat| Identity { pid, start_time: stat.starttime })
 }
 
 /// The children of all threads of a process, zombies included.
 pub fn children(pid: i32) -> Vec<i32> {
     // Each pid is followed by a blank.
-    of_tasks(pid, "children").concat().split_ascii_whitespace().filter_map(|pid| pid.parse().ok()).collect()
+    of_tasks(pid, "children", text).concat().split_whitespace().filter_map(|pid| pid.parse().ok()).collect()
 }
 
 /// All descendants of a process, without itself, zombies included.
@@ -154,44 +152,42 @@ pub(crate) fn strays(node: &NodeId, main: i32, guardian: i32) -> BTreeSet<Identi
 /// session still has the node's [`mark`]. Where a hard limit forbids that, the node's name in the environment remains.
 pub(crate) fn belongs(pid: i32, node: &NodeId, main: i32) -> bool {
     stat(pid).is_some_and(|stat| stat.session == main)
-        || limit(pid, "Max file locks").is_some_and(|limit| limit.current == Some(mark(node)))
+        || limit(pid, |limits| limits.max_file_locks).is_some_and(|limit| limit.current == Some(mark(node)))
         || texts(pid, "environ").contains(&format!("{NODE_VARIABLE}={node}"))
 }
 
-/// A limit of a process, from a line such as `Max open files   1024   unlimited   files`.
-pub(crate) fn limit(pid: i32, title: &str) -> Option<Rlimit> {
-    let limits = fs::read_to_string(format!("/proc/{pid}/limits")).ok()?;
-    let mut numbers = limits.split_once(title)?.1.split_ascii_whitespace().map(|number| number.parse().ok());
-    Some(Rlimit { current: numbers.next()?, maximum: numbers.next()? })
+/// Selects one of the limits of a process.
+pub(crate) type WhichLimit = fn(Limits) -> Limit;
+
+pub(crate) fn limit(pid: i32, which: WhichLimit) -> Option<Rlimit> {
+    let limit = which(parsed(pid, "limits")?);
+    let number = |value| if let LimitValue::Value(number) = value { Some(number) } else { None };
+    Some(Rlimit { current: number(limit.soft_limit), maximum: number(limit.hard_limit) })
 }
 
 /// A file of each task (thread) of a process.
-fn of_tasks(pid: i32, file: &str) -> Vec<String> {
+fn of_tasks<T>(pid: i32, file: &str, read: fn(i32, &str) -> Option<T>) -> Vec<T> {
     let tasks = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
-    tasks.filter_map(|task| fs::read_to_string(task.path().join(file)).ok()).collect()
+    tasks.filter_map(|task| read(pid, &format!("task/{}/{file}", task.file_name().display()))).collect()
 }
 
 /// The arguments (`cmdline`) or the environment (`environ`) of a process; empty when they cannot be read.
 pub(crate) fn texts(pid: i32, file: &str) -> Vec<String> {
-    let bytes = fs::read(format!("/proc/{pid}/{file}")).unwrap_or_default();
-    String::from_utf8_lossy(&bytes).split_terminator('\0').map(str::to_owned).collect()
+    text(pid, file).unwrap_or_default().split_terminator('\0').map(str::to_owned).collect()
 }
 
 /// The state letters of all tasks (threads) of a process.
 pub(crate) fn task_states(pid: i32) -> Vec<char> {
-    of_tasks(pid, "stat").iter().filter_map(|text| Some(Stat::parse(text)?.state)).collect()
+    of_tasks(pid, "stat", parsed::<Stat>).iter().map(|stat| stat.state).collect()
 }
 
-/// The inodes of all sockets that a process has open; empty when its descriptors cannot be read.
+/// The inodes of all sockets that a process has open; empty when its descriptors cannot be read. Proxies ask
+/// for each connection, and `Process::fd` of the crate makes four system calls for a descriptor instead of one.
 pub(crate) fn sockets(pid: i32) -> BTreeSet<u64> {
     let Ok(descriptors) = fs::read_dir(format!("/proc/{pid}/fd")) else { return BTreeSet::new() };
     let targets = descriptors.flatten().filter_map(|descriptor| fs::read_link(descriptor.path()).ok());
-    targets.filter_map(|target| socket_inode(target.to_str()?)).collect()
-}
-
-/// The inode in `socket:[4711]`, which is what a descriptor of a socket links to.
-pub(crate) fn socket_inode(target: &str) -> Option<u64> {
-    target.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
+    let inode = |target: &str| target.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok();
+    targets.filter_map(|target| inode(target.to_str()?)).collect()
 }
 
 /// The number of stopped and of running tasks of a tree.
@@ -232,9 +228,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_are_counted_after_the_last_parenthesis() {
-        let text = "17 (a) R (b) S 1 17 16 0 -1 0 0 0 0 0 0 0 0 0 20 0 1 0 4711 0 0";
-        assert_eq!(Stat::parse(text), Some(Stat { state: 'S', session: 16, start_time: 4711 }));
+    fn task_is_found_whatever_its_name_is() {
+        let task = rustix::thread::gettid().as_raw_pid();
+        let found = identity(task).unwrap();
+        for name in [c"a) Z (b", c"хранилище"] {
+            rustix::thread::set_name(name).unwrap();
+            assert!(found.exists() && status(task).is_some(), "{name:?}");
+        }
     }
 
     #[test]

@@ -63,10 +63,8 @@ mod tests {
 
     #[test]
     fn socket_of_a_registered_process_has_an_owner() {
-        use std::os::fd::AsRawFd;
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let target = std::fs::read_link(format!("/proc/self/fd/{}", listener.as_raw_fd())).unwrap();
-        let inode = procfs::socket_inode(target.to_str().unwrap()).unwrap();
+        let inode = rustix::fs::fstat(&listener).unwrap().st_ino;
         let registry = Registry::default();
         assert_eq!(registry.owner(inode), None);
         let node = NodeId::numbered(1);

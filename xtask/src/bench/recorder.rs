@@ -82,7 +82,8 @@ fn measure(
     let mut command = Command::new(shakedown);
     command.arg("overhead").args(options.split(' ')).arg("--out").arg(out.path());
     // A process that has just ended has no memory.
-    let observe = |process| samples.extend(memory(process, "RssAnon").map(|bytes| bytes as f64));
+    let observe =
+        |process| samples.extend(memory(process, |status| status.rssanon).map(|bytes| bytes as f64));
     let (operations, seconds) = overhead(&mut command, observe)?;
     let processor_time = processor_time_of_children()? - before;
     let path = history::RunPaths::new(out.path()).history_plain();

@@ -104,9 +104,10 @@ fn figures(spec: Spec, transactions: u64, rounds: usize) -> anyhow::Result<Strin
     // 5 resets the peak, see proc_pid_clear_refs(5).
     fs::write("/proc/self/clear_refs", "5").context("cannot forget the peak of memory")?;
     let process = std::process::id();
-    let (history_bytes, before) = (memory(process, "RssAnon")?, memory(process, "VmRSS")?);
+    let (history_bytes, before) =
+        (memory(process, |status| status.rssanon)?, memory(process, |status| status.vmrss)?);
     judge(spec, &history)?;
-    let check_bytes = memory(process, "VmHWM")?.saturating_sub(before);
+    let check_bytes = memory(process, |status| status.vmhwm)?.saturating_sub(before);
     let each = |bytes: u64| bytes as f64 / transactions as f64;
     let mut figures = vec![("check", each(check_bytes), "B"), ("history", each(history_bytes), "B")];
     for _ in 0..rounds {

@@ -260,7 +260,7 @@ fn ask(program: &mut Command, file: &Path, model: &str, limits: &Budget) -> anyh
     let mut peak_bytes = 0;
     let output = watched(program, WATCH_INTERVAL, &mut |process| {
         // A process that has just ended has no memory; its answer contains the peak.
-        peak_bytes = memory(process, "VmHWM").unwrap_or(peak_bytes);
+        peak_bytes = memory(process, |status| status.vmhwm).unwrap_or(peak_bytes);
         peak_bytes > bytes || Instant::now() > deadline
     })?;
     if output.is_stopped {
@@ -289,7 +289,7 @@ fn check(path: &Path, model: &str, budget: &Budget) -> anyhow::Result<Answer> {
         (checker::linearizable(spec, &history, budget), start.elapsed())
     };
     let (finding, mut least) = judge();
-    let peak_bytes = memory(std::process::id(), "VmHWM")?;
+    let peak_bytes = memory(std::process::id(), |status| status.vmhwm)?;
     let mut spent = least;
     while spent < REPEAT_UNTIL {
         let (_, took) = judge();

@@ -186,7 +186,8 @@ impl Bench {
                 if begin.elapsed() >= next {
                     next += pause;
                     for (node, process) in (1..).zip(&processes) {
-                        let bytes = memory(*process, "RssAnon").map_or(f64::NAN, |bytes| bytes as f64);
+                        let bytes =
+                            memory(*process, |status| status.rssanon).map_or(f64::NAN, |bytes| bytes as f64);
                         self.report.add(MEMORY, &format!("n{node}"), &[("median", bytes, "B")]);
                     }
                 }
