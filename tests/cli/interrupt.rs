@@ -5,6 +5,7 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
 use history::{RunEvent, RunPaths};
+use reports::campaign::{Status, Summary};
 use rustix::fs::{Mode, OFlags};
 use rustix::process::Signal;
 
@@ -60,6 +61,18 @@ fn interrupt_ends_the_wait_for_a_cluster_that_does_not_answer() {
     let run = start(&dir, "--binary ./server");
     wait_for("the node", || partial(dir.path())?.join("nodes/n1/started").exists().then_some(()));
     assert_eq!(interrupted(run), Some(3));
+}
+
+#[test]
+fn undecided_run_of_an_interrupted_campaign_has_no_result() {
+    let dir = Folder::new();
+    dir.save("server", &["#!/bin/sh", &format!("touch {:?}", dir.join("started")), "exec sleep 3600"]);
+    dir.save("campaign.toml", &["[[cells]]", "nemesis = 'none'", "options.binary = './server'"]);
+    let campaign = Running(dir.command("campaign --config campaign.toml --out night").spawn().unwrap());
+    wait_for("the node", || dir.join("started").exists().then_some(()));
+    interrupted(campaign);
+    let summary: Summary = serde_json::from_str(&dir.read("night/summary.json")).unwrap();
+    assert_eq!(summary.count(Status::NotRun), 1, "{summary:?}");
 }
 
 #[test]

@@ -344,6 +344,19 @@ mod tests {
     }
 
     #[test]
+    fn later_write_wins_and_of_simultaneous_ones_the_larger() {
+        let copy = |(clock, value): (u64, i32)| Replica {
+            clock,
+            values: [("k".into(), (clock, json!(value)))].into(),
+        };
+        for (own, other) in [((2, 1), (1, 9)), ((1, 9), (2, 1)), ((1, 1), (1, 9)), ((1, 9), (1, 1))] {
+            let mut merged = copy(own);
+            merged.merge(&copy(other));
+            assert_eq!(merged.values, copy(own.max(other)).values);
+        }
+    }
+
+    #[test]
     fn copies_agree_in_the_end() {
         let mut store = service("lww-kv", 3);
         (0..20).for_each(|value| _ = ask(&mut store, 1, write(1, value)));

@@ -385,6 +385,7 @@ fn keys_about_processes_are_mistakes_for_nodes_that_run_already() {
         ("localhost:8001", "localhost"),
         ("localhost:8001", "127.0.0.1:8002"),
         ("fault.restart", "fault.all"),
+        ("fault.restart", "fault.'stop,start'"),
         (r#"["./mykv.py", "{node}", "{ip}:{port}", "{name}"]"#, "[]"),
     ];
     let started = mistakes(FILE, &[("[client.http]", "[fault.restart]\nstart = ['true']\n[client.http]")]);

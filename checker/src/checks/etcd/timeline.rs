@@ -334,3 +334,16 @@ impl Facts {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn put_that_explains_a_later_version_is_tried_first_unless_the_key_was_absent_between() {
+        let seen = Seen { value: ValueId::default(), version: 3, last: 9, at: 0 };
+        let facts = |absent| Facts { seen: [(9, seen)].into(), absent: [absent].into(), known: Vec::new() };
+        assert_eq!(facts(11).outlook(5, 1, Some(2)), (NEEDED, 9));
+        assert_eq!(facts(7).outlook(5, 1, Some(2)), (NEEDS_ANOTHER, 7));
+    }
+}
