@@ -3,7 +3,7 @@
 use checker::verdict::anchor;
 
 /// The page that explains every name: a row has the name behind an anchor, and the meaning behind it or in the last column.
-const MANUAL: &str = include_str!("../../docs/verdicts.md");
+const MANUAL: &str = include_str!("verdicts.md");
 
 pub(crate) fn meaning(name: &str) -> Option<String> {
     let mark = format!("<a id=\"{}\"></a>", anchor(name));

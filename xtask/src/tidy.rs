@@ -103,6 +103,10 @@ fn source(shown: &Path, text: &str) -> Vec<String> {
             complain(format!("holds the unfinished mark {mark}"));
         }
     }
+    let leaves_crate = format!("!(\"{}", "../".repeat(shown.iter().count() - 1));
+    if shown.iter().nth(1).is_some_and(|folder| folder == "src") && text.contains(&leaves_crate) {
+        complain("includes a file that `cargo package` leaves out; link to it inside the crate".into());
+    }
     let is_outside = |place| shown.starts_with("harness") && !shown.starts_with(place);
     if is_outside("harness/src/cli/liar.rs") && text.contains("liar::Injection") {
         complain("only harness/src/cli/liar.rs may name the crate liar".into());
@@ -128,6 +132,7 @@ mod tests {
         assert_eq!(source(Path::new("x.rs"), "fn main() {}\n").len(), 1);
         assert_eq!(source(Path::new("x.rs"), concat!("//! Doc.\n// TO", "DO: later\n")).len(), 1);
         assert_eq!(source(Path::new("x.rs"), &format!("//! Doc.\n{}", "\n".repeat(700))).len(), 1);
+        assert_eq!(source(Path::new("a/src/x.rs"), "//! Doc.\ninclude_str!(\"../../y\");").len(), 1);
         assert!(source(Path::new("x.rs"), "//! Doc.\n").is_empty());
         let manifest =
             "[package]\nname = 1\n[dependencies]\nserde = \"1\"\ntokio.workspace = true\n\n[lints]\nx = 1\n";

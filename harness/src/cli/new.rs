@@ -11,7 +11,7 @@ use crate::{files, print, spelling};
 
 /// The description; `NAME` stands for the name of the system.
 const DESCRIPTION: &str = include_str!("new/system.toml");
-const CLIENT: &str = include_str!("../../../examples/client.py");
+const CLIENT: &str = include_str!("new/client.py");
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {

@@ -146,7 +146,7 @@ mod tests {
 
     #[test]
     fn every_bug_is_a_run_and_on_the_page() {
-        let page = include_str!("../../../docs/known-bugs.md");
+        let page = include_str!("known-bugs.md");
         let Known { servers, bugs } = toml::from_str(BUGS).unwrap();
         for (name, bug) in bugs {
             let typed = ["--seed".to_owned(), "1".to_owned(), "--expect=valid".to_owned()];
