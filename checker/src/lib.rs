@@ -121,7 +121,7 @@ pub use linearizable::{linearizable, linearizable_register};
 pub use progress::{Progress, Snapshot};
 pub use spec::Spec;
 pub use verdicts::coverage::{Measured, Need, Requirements, measure};
-pub use verdicts::decide::{decide, decide_counted, decide_history};
+pub use verdicts::decide::{decide, decide_counted, decide_history, decide_with_caveats};
 pub use verdicts::expect::Expect;
 pub use verdicts::verdict::{
     Affected, Anomaly, Budget, CheckOutcome, CheckResult, CounterRange, Counts, Coverage, FaultTally,

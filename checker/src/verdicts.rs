@@ -1,5 +1,6 @@
 //! From the findings of the checks, the events of a run and its coverage to one verdict. Start reading at [`verdict`], then [`decide`].
 
+mod caveats;
 pub mod coverage;
 pub mod decide;
 pub mod expect;

@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use checker::raft_trace::{Trace, raft_trace};
-use checker::{Budget, Claim, Verdict, decide};
+use checker::{Budget, Claim, Verdict, decide_with_caveats};
 use history::import::{Choices, EventReader, ReadOptions};
 use history::{
     FaultPhase, History, NodeId, RunEvent, RunInfo, RunPaths, Truncation, open_input, read_history,
@@ -139,6 +139,7 @@ pub(crate) fn run_as(
     }
     // Functions of the workload that the target did not offer.
     let unused_functions: Vec<String> = record.get("unused_functions")?.unwrap_or_default();
+    let caveats = record.caveats;
     let info = record.info;
     let (history, truncation) = read_history(&paths.history())?;
     let mut remarks = truncation_remark(&paths.history(), truncation.as_ref());
@@ -160,7 +161,7 @@ pub(crate) fn run_as(
     if let Ok(findings) = &mut findings {
         findings.extend(traced.into_iter().chain(unreadable_reads(&history.operations)));
     }
-    let verdict = decide(&info, &history, &events, findings, &required);
+    let verdict = decide_with_caveats(&info, &history, &events, findings, &required, &caveats);
     let checked =
         CheckReport { run: Some(paths.clone()), verdict, depends: None, remarks, how_checked: None };
     Ok((checked, (history, truncation)))

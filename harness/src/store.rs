@@ -12,7 +12,7 @@ use anyhow::{Context, bail};
 use checker::{RunOutcome, Verdict};
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use history::{NodeId, RunInfo, RunPaths};
+use history::{Caveat, NodeId, RunInfo, RunPaths};
 use rustix::fs::{FallocateFlags, SeekFrom, fallocate, seek};
 use rustix::io::Errno;
 use serde::de::DeserializeOwned;
@@ -63,6 +63,8 @@ pub(crate) struct Record {
     /// What all crates read.
     #[serde(flatten)]
     pub(crate) info: RunInfo,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) caveats: Vec<Caveat>,
     /// The entries that only some of them read.
     #[serde(flatten)]
     pub(crate) more: Map<String, Value>,

@@ -16,6 +16,7 @@
 mod batch;
 #[doc(hidden)]
 pub mod canonical;
+pub mod caveat;
 #[doc(hidden)]
 pub mod cluster;
 pub mod columns;
@@ -47,6 +48,7 @@ pub mod time;
 pub mod timeline;
 pub mod values;
 
+pub use caveat::{Caveat, MissingFault};
 pub use columns::Operations;
 pub use event::{Event, EventKind, Header, NodeId, Process};
 #[allow(deprecated, reason = "the alias stays available under its former path")]

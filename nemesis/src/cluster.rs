@@ -7,11 +7,13 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use history::cluster::Reply;
-use history::{Clock, Nanos, NodeId, RunEvent};
+use history::{Caveat, Clock, Nanos, NodeId, RunEvent};
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use crate::guardian::OpenExecutable;
@@ -167,11 +169,24 @@ pub trait Cluster: Send + Sync + 'static {
 pub struct EventSink {
     clock: Clock,
     events: mpsc::Sender<RunEvent>,
+    caveats: Arc<Mutex<Vec<Caveat>>>,
 }
 
 impl EventSink {
     pub fn new(clock: Clock, events: mpsc::Sender<RunEvent>) -> Self {
-        Self { clock, events }
+        Self { clock, events, caveats: Arc::default() }
+    }
+
+    /// Records something that limits the meaning of the run. Repetitions are dropped.
+    pub fn caveat(&self, caveat: Caveat) {
+        let mut caveats = self.caveats.lock();
+        if !caveats.contains(&caveat) {
+            caveats.push(caveat);
+        }
+    }
+
+    pub fn caveats(&self) -> Vec<Caveat> {
+        self.caveats.lock().clone()
     }
 
     pub fn now(&self) -> Nanos {

@@ -6,8 +6,9 @@
 use std::borrow::Cow;
 
 use history::text::DISK_IS_FULL;
-use history::{FaultPhase, Header, History, Nanos, Operations, RunEvent, RunInfo};
+use history::{Caveat, FaultPhase, Header, History, Nanos, Operations, RunEvent, RunInfo};
 
+use super::caveats::Caveats;
 use crate::coverage::{Requirements, advice, measure, tallies, windows};
 use crate::events::{faults, phase};
 use crate::sorting::sort_by_key;
@@ -23,8 +24,25 @@ pub fn decide(
     findings: Result<Vec<Finding>, CheckError>,
     required: &Requirements,
 ) -> Verdict {
-    let mut infrastructure = infrastructure(info, events);
-    let health = &without_effects_of_a_full_disk(events);
+    decide_with_caveats(info, history, events, findings, required, &[])
+}
+
+/// The same for a run that has recorded what it could not test.
+pub fn decide_with_caveats(
+    info: &RunInfo,
+    history: &History,
+    events: &[RunEvent],
+    findings: Result<Vec<Finding>, CheckError>,
+    required: &Requirements,
+    caveats: &[Caveat],
+) -> Verdict {
+    let caveats = Caveats(caveats);
+    let machine_failure = caveats.machine_failure().map(str::to_owned);
+    let mut infrastructure = machine_failure.or_else(|| infrastructure(info, events));
+
+    let mut health = without_effects_of_a_full_disk(events).into_owned();
+    health.retain(|event| !caveats.explains(event));
+    let health = &health;
     let mut found = vec![run_health::recovery(health)];
     if !run_health::nodes_are_external(events) {
         found.splice(0..0, [run_health::crash(health), run_health::forbidden_log(health)]);
@@ -40,11 +58,24 @@ pub fn decide(
             found.clear();
         }
     }
-    let measured = measure(info, history, events, required);
+
+    let mut measured = measure(info, history, events, required);
+    measured.retain(|one| !caveats.replaces(&one.need));
+    let mut coverage = Coverage::from(&measured[..]);
+    coverage.missing.splice(0..0, caveats.missing_coverage());
+
+    let mut faults = tallies(info, events);
+    for tally in faults.iter_mut().filter(|tally| caveats.is_missing(&tally.kind)) {
+        tally.evidenced = 0;
+        tally.effective = 0;
+    }
+
     for anomaly in found.iter_mut().flat_map(|finding| &mut finding.anomalies) {
         compare_with_leaders(anomaly, history, events);
+        caveats.add_hints(anomaly);
     }
     let context = Context {
+        caveats,
         recorded: Some((history, events)),
         infrastructure,
         interrupted: interrupted(info, events),
@@ -52,7 +83,6 @@ pub fn decide(
         advice: advice(info, &history.operations, events, required, &measured),
     };
     let RunInfo { run_id, plan_id, target, workload, nemesis, seed, repro, .. } = info.clone();
-    let (faults, coverage) = (tallies(info, events), Coverage::from(&measured[..]));
     let rest = of_history(None, Counts::of(history));
     let verdict =
         Verdict { run_id, plan_id, target, workload, nemesis, seed, faults, coverage, repro, ..rest };
@@ -75,6 +105,7 @@ fn without_effects_of_a_full_disk(events: &[RunEvent]) -> Cow<'_, [RunEvent]> {
 /// What determines the verdict beside findings and coverage.
 #[derive(Debug, Default)]
 struct Context<'a> {
+    caveats: Caveats<'a>,
     /// The history and the events, if they are in memory.
     recorded: Option<(&'a History, &'a [RunEvent])>,
     /// An error of the harness.
@@ -138,6 +169,9 @@ fn conclude(mut verdict: Verdict, found: Vec<Finding>, context: &Context<'_>) ->
         anomaly.id = format!("A{}", i + 1);
     }
     (verdict.outcome, verdict.reason) = outcome(&verdict, context);
+    for remark in context.caveats.remarks() {
+        verdict.reason += &format!(" {remark}");
+    }
     verdict
 }
 
@@ -147,6 +181,13 @@ fn outcome(verdict: &Verdict, context: &Context<'_>) -> (RunOutcome, String) {
     }
     if let Some(reason) = &context.infrastructure {
         return (RunOutcome::Infrastructure, reason.clone());
+    }
+    let required = context.caveats.required_faults().join(",");
+    if let Some(without) = context.caveats.without().filter(|_| !required.is_empty()) {
+        return (RunOutcome::Unknown, format!("The system was tested {without}."));
+    }
+    if let Some(untested) = context.caveats.first_untested() {
+        return (RunOutcome::Unknown, untested.to_owned());
     }
     let unfinished = verdict.checks.iter().find(|check| check.outcome == CheckOutcome::Unknown);
     if let Some(interrupted) = &context.interrupted

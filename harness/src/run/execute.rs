@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use history::text::DISK_IS_FULL;
-use history::{Clock, Header, Nanos, NodeId, RunEvent, RunPaths, ScheduledFault};
+use history::{Caveat, Clock, Header, Nanos, NodeId, RunEvent, RunPaths, ScheduledFault};
 use nemesis::{EventSink, runner};
 use targets::system::System;
 use targets::{ClientOptions, Executable, Replica};
@@ -62,16 +62,31 @@ pub(crate) async fn execute(
     let all_phases = async {
         let (paths, recorder) = (&open.paths, &recorder);
         let cluster = RunCluster::start(plan, binaries, paths, &sink).await?;
+        let sink = sink.clone();
         Run { plan, paths, record, recorder, sink, progress, cluster, stop }.until_shutdown().await
     };
     if let Err(error) = all_phases.await {
         recorder.infrastructure(with_causes(&error)).await;
     }
+    if let Err(error) = store_caveats(&open.paths, sink.caveats()) {
+        recorder.infrastructure(with_causes(&error)).await;
+    }
     recorder.phase("end").await;
+    drop(sink);
     drop(recorder);
     // The last sender was dropped with the tasks of the cluster.
     let _panicked = forward.await;
     ending.wait().await.map_or_else(broken, |()| Vec::new())
+}
+
+/// Adds the caveats that turned up during the run to those of its plan.
+fn store_caveats(paths: &RunPaths, caveats: Vec<Caveat>) -> anyhow::Result<()> {
+    if caveats.is_empty() {
+        return Ok(());
+    }
+    let mut record: Record = store::read_json(&paths.run())?;
+    record.caveats.extend(caveats);
+    store::write_json(&paths.run(), &record)
 }
 
 pub(super) fn header(record: &Record, clock: Clock) -> Header {

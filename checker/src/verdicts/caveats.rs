@@ -1,0 +1,107 @@
+//! What the [caveats](history::Caveat) of a run mean for its verdict, and the sentences that say so.
+
+use history::{Caveat, MissingFault, RunEvent};
+
+use crate::text::joined;
+use crate::{Anomaly, Need};
+
+/// The caveats of one run.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Caveats<'a>(pub(super) &'a [Caveat]);
+
+impl<'a> Caveats<'a> {
+    fn missing_faults(self) -> impl Iterator<Item = &'a MissingFault> {
+        self.0.iter().filter_map(Caveat::missing_fault)
+    }
+
+    pub(super) fn is_missing(self, fault: &str) -> bool {
+        self.missing_faults().any(|missing| missing.fault == fault)
+    }
+
+    /// Whether a requirement is about a missing fault, whose injections prove nothing.
+    pub(super) fn replaces(self, need: &Need) -> bool {
+        matches!(need, Need::Verified(fault) | Need::Effect(fault) if self.is_missing(fault))
+    }
+
+    /// One line for each caveat that prevents `valid`.
+    pub(super) fn missing_coverage(self) -> impl Iterator<Item = String> {
+        self.0.iter().filter_map(|caveat| match caveat {
+            Caveat::MissingFault(MissingFault { fault, cause, required: true, .. }) => {
+                Some(format!("`{fault}` was not tested: {cause}"))
+            }
+            Caveat::Untested { detail } => Some(detail.clone()),
+            _ => None,
+        })
+    }
+
+    /// The names of the faults without which the run cannot be valid.
+    pub(super) fn required_faults(self) -> Vec<&'a str> {
+        self.missing_faults().filter(|missing| missing.required).map(|missing| &*missing.fault).collect()
+    }
+
+    pub(super) fn first_untested(self) -> Option<&'a str> {
+        self.0.iter().find_map(|caveat| match caveat {
+            Caveat::Untested { detail } => Some(&**detail),
+            _ => None,
+        })
+    }
+
+    /// Names all missing faults with cause and fix, such as ``without `power` (CAUSE; FIX)``.
+    pub(super) fn without(self) -> Option<String> {
+        let mut groups: Vec<Vec<&MissingFault>> = Vec::new();
+        for missing in self.missing_faults() {
+            match groups.iter_mut().find(|group| group[0].cause == missing.cause) {
+                Some(group) => group.push(missing),
+                None => groups.push(vec![missing]),
+            }
+        }
+
+        let clause = |group: &Vec<&MissingFault>| {
+            let names = joined(group.iter().map(|missing| format!("`{}`", missing.fault)), ", ");
+            format!("without {names} ({}; {})", group[0].cause, group[0].fix)
+        };
+        (!groups.is_empty()).then(|| joined(groups.iter().map(clause), " and "))
+    }
+
+    pub(super) fn remarks(self) -> impl Iterator<Item = &'a str> {
+        self.0.iter().filter_map(|caveat| match caveat {
+            Caveat::Remark { detail } => Some(&**detail),
+            _ => None,
+        })
+    }
+
+    /// Adds the possible causes of lost data to an anomaly that operations prove.
+    pub(super) fn add_hints(self, anomaly: &mut Anomaly) {
+        if anomaly.operations.is_empty() {
+            return;
+        }
+        for caveat in self.0 {
+            if let Caveat::LossHint { detail } = caveat {
+                anomaly.explanation += &format!(" {detail}");
+            }
+        }
+    }
+
+    pub(super) fn machine_failure(self) -> Option<&'a str> {
+        self.0.iter().find_map(|caveat| match caveat {
+            Caveat::MachineFailure { detail, .. } => Some(&**detail),
+            _ => None,
+        })
+    }
+
+    /// Whether an event is a failure of a node that shakedown or the machine caused.
+    pub(super) fn explains(self, event: &RunEvent) -> bool {
+        let failed = match event {
+            RunEvent::Exited { node, .. }
+            | RunEvent::RestartFailed { node, .. }
+            | RunEvent::ForbiddenLog { node, .. } => Some(node),
+            RunEvent::NotRecovered { .. } => None,
+            _ => return false,
+        };
+        self.0.iter().any(|caveat| {
+            let Caveat::MachineFailure { time, node, .. } = caveat else { return false };
+            let is_affected = node.is_none() || failed.is_none() || node.as_ref() == failed;
+            is_affected && event.time() >= *time
+        })
+    }
+}

@@ -1,0 +1,72 @@
+//! What limits the meaning of a run, and cannot be seen in its history: a fault that was missing, something that was not
+//! tested, a failure of the test machine.
+//!
+//! A run stores its caveats in `run.json`. Histories of other programs, and runs of earlier versions, have none.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Nanos, NodeId};
+
+/// One entry of `caveats` in `run.json`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Caveat {
+    /// The machine cannot apply a fault, or the fault did not reach the server.
+    MissingFault(MissingFault),
+    /// Something that the run is meant to test was not tested. The outcome is at best `unknown`.
+    Untested {
+        /// Sentences with the cause and the fix.
+        detail: String,
+    },
+    /// A fact that the reader of the verdict has to know. It does not change the outcome.
+    Remark {
+        /// Complete sentences.
+        detail: String,
+    },
+    /// A possible cause of lost data. It is shown only with anomalies that operations prove.
+    LossHint {
+        /// Complete sentences.
+        detail: String,
+    },
+    /// shakedown or the test machine made nodes fail. The outcome is `infrastructure`, unless there is an independent violation.
+    MachineFailure {
+        /// From this time on, crashes and failed restarts of the nodes are not violations.
+        time: Nanos,
+        /// The affected node; `None` for all.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        node: Option<NodeId>,
+        /// The evidence, and the fix.
+        detail: String,
+    },
+}
+
+/// A kind of fault with which the system was not tested.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MissingFault {
+    /// The fault, as named on the command line: `partition`, `power@acked`, …
+    pub fault: String,
+    /// Why it is missing, as a short clause: `this machine does not allow network namespaces`.
+    pub cause: String,
+    /// What to change, as a clause in the imperative.
+    pub fix: String,
+    /// Whether the outcome is at best `unknown` without it.
+    pub required: bool,
+}
+
+impl Caveat {
+    /// A fault that was injected, but did not reach the server.
+    pub fn unreached(fault: impl Into<String>, cause: impl Into<String>, fix: impl Into<String>) -> Self {
+        let missing =
+            MissingFault { fault: fault.into(), cause: cause.into(), fix: fix.into(), required: true };
+        Self::MissingFault(missing)
+    }
+
+    /// The fault, if this caveat is about one.
+    pub fn missing_fault(&self) -> Option<&MissingFault> {
+        match self {
+            Self::MissingFault(missing) => Some(missing),
+            _ => None,
+        }
+    }
+}
