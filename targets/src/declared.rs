@@ -6,6 +6,7 @@
 //! What is wrong with a request is found while the file is read, so that the message has its line. Which functions the workloads of the
 //! user have is known only later, so misspelled ones are not found here.
 
+mod ambiguous;
 mod http;
 mod redis;
 mod resp;
@@ -24,6 +25,7 @@ use toml::Spanned;
 use workloads::own::interned;
 use workloads::{Client, Feature, Request};
 
+use self::ambiguous::AmbiguousResponses;
 use self::http::{Headers, HttpCall, HttpClient};
 use self::redis::{Command, RedisClient};
 use crate::sized;
@@ -57,6 +59,7 @@ pub struct Table {
     pub(crate) entries: Vec<Entry>,
     /// The values that are the same for all requests.
     pub(crate) constants: Secrets,
+    pub(crate) ambiguous: AmbiguousResponses,
 }
 
 /// What a table says about one function.

@@ -191,9 +191,13 @@ impl Run<'_> {
     /// Reports what was wrong with client programs. One that breaks the protocol has to be corrected before a result counts; the
     /// others are worth a look.
     async fn report_client_problems(&self) {
+        let secrets = self.plan.target.system().map(System::secrets).unwrap_or_default();
+        for sentence in self.plan.target.system().into_iter().flat_map(System::take_ambiguous_responses) {
+            self.sink.caveat(Caveat::Remark { detail: redact::text(&sentence, &secrets) });
+        }
+
         let Some(programs) = &self.cluster.programs else { return };
         let errors = programs.protocol_errors();
-        let secrets = self.plan.target.system().map(System::secrets).unwrap_or_default();
         for problem in programs.problems().iter().filter(|problem| !errors.contains(problem)) {
             self.progress.line("note:", &redact::text(problem, &secrets));
         }

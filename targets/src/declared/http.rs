@@ -20,7 +20,7 @@ use serde_json::Value;
 use workloads::outcome::{CUT_OFF, Exchange, completion};
 use workloads::{Client, Completion, Request, Transcript};
 
-use super::{Call, Function, Returns, Table, Values, is_constant, names};
+use super::{AmbiguousResponses, Call, Function, Returns, Table, Values, is_constant, names};
 use crate::http::{self, Answer, RESERVED, unreadable};
 use crate::sized;
 use crate::template::{Secrets, Template};
@@ -85,7 +85,7 @@ impl Client for HttpClient {
             let sent = call.build(&self.http, self.address, &values).headers(self.headers.clone());
             self.answer = None;
             match http::exchange(sent).await {
-                Ok(answer) => call.completion(function, self.answer.insert(answer)),
+                Ok(answer) => call.completion(function, self.answer.insert(answer), &self.table.ambiguous),
                 Err(exchange) => completion(request.is_read(), exchange),
             }
         })
@@ -106,6 +106,9 @@ impl Client for HttpClient {
 
 /// The statuses of success unless the table names others. 202 is none of them: the operation may not have taken effect yet.
 const SUCCESS: [u16; 3] = [200, 201, 204];
+/// Statuses of a request that was not served: redirects, timeouts, the wrong node, overload. The body of such a response
+/// may have the fields of a result with their default values.
+const NOT_SERVED: [u16; 10] = [301, 302, 307, 308, 408, 421, 429, 502, 503, 504];
 
 /// The request of one function, and what its answers mean.
 #[derive(Debug, Clone, Deserialize)]
@@ -154,16 +157,28 @@ impl TryFrom<String> for RequestLine {
 }
 
 /// What the table says about an answer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 enum Meaning {
     /// The key is absent, or the queue is empty.
+    #[display("`absent`")]
     Absent,
     /// The condition did not hold.
+    #[display("`mismatch`")]
     Mismatch,
+    #[display("`fail`")]
     Fail,
+    #[display("`info`")]
     Info,
+    #[display("`ok`")]
     Ok,
+    #[display("an error status")]
     Unlisted,
+}
+
+impl Meaning {
+    fn is_result(self) -> bool {
+        matches!(self, Self::Absent | Self::Mismatch | Self::Ok)
+    }
 }
 
 impl HttpCall {
@@ -217,9 +232,21 @@ impl HttpCall {
     }
 
     /// The outcome that an answer means.
-    fn completion(&self, function: Function, answer: &Answer) -> Completion {
+    fn completion(&self, function: Function, answer: &Answer, ambiguous: &AmbiguousResponses) -> Completion {
         let is_read = function.is_read();
-        match self.meaning(answer) {
+        let by_text = self.meanings_of_texts(&String::from_utf8_lossy(&answer.body));
+
+        let meaning = match self.contradiction(&by_text, answer.status) {
+            Some((result, error)) => {
+                ambiguous.add(function.name, format!("{result} and {error}"), &answer.text());
+                // Of the results only `ok` says that something changed.
+                if result == Meaning::Ok { Meaning::Info } else { error }
+            }
+            // A text in the body says more than a status: some servers answer 200 to everything.
+            None => by_text.first().copied().unwrap_or_else(|| self.meaning_of_status(answer.status)),
+        };
+
+        match meaning {
             Meaning::Mismatch => Completion::Ok(false.into()),
             Meaning::Absent => Completion::Ok(Value::Null),
             Meaning::Info if !is_read => Completion::Info(answer.rejected().to_string()),
@@ -232,17 +259,32 @@ impl HttpCall {
         }
     }
 
-    /// A text in the body says more than a status: some servers answer 200 to everything.
-    fn meaning(&self, answer: &Answer) -> Meaning {
-        let body = String::from_utf8_lossy(&answer.body);
-        let by_text =
-            self.answers().find(|(_, answers)| answers.texts.iter().any(|text| body.contains(text)));
-        let by_status = || self.answers().find(|(_, answers)| answers.statuses.contains(&answer.status));
-        match by_text.or_else(by_status) {
+    /// The meanings whose texts are in a body. A text does not count where it is part of a longer one: `stored` in
+    /// `not stored`.
+    fn meanings_of_texts(&self, body: &str) -> Vec<Meaning> {
+        let is_found = |text: &String| {
+            let all = self.answers().flat_map(|(_, answers)| &answers.texts);
+            let mut longer = all.filter(|other| *other != text && other.contains(text));
+            body.contains(text) && longer.all(|other| body.split(other).any(|rest| rest.contains(text)))
+        };
+        let found = self.answers().filter(|(_, answers)| answers.texts.iter().any(is_found));
+        found.map(|(meaning, _)| meaning).collect()
+    }
+
+    fn meaning_of_status(&self, status: u16) -> Meaning {
+        match self.answers().find(|(_, answers)| answers.statuses.contains(&status)) {
             Some((meaning, _)) => meaning,
-            None if self.ok.is_none() && SUCCESS.contains(&answer.status) => Meaning::Ok,
+            None if self.ok.is_none() && SUCCESS.contains(&status) => Meaning::Ok,
             None => Meaning::Unlisted,
         }
+    }
+
+    /// A result and an error that a response means at once.
+    fn contradiction(&self, by_text: &[Meaning], status: u16) -> Option<(Meaning, Meaning)> {
+        let result = by_text.iter().copied().find(|meaning| meaning.is_result())?;
+        let by_status = NOT_SERVED.contains(&status).then(|| self.meaning_of_status(status));
+        let error = by_text.iter().copied().chain(by_status).find(|meaning| !meaning.is_result())?;
+        Some((result, error))
     }
 
     fn answers(&self) -> impl Iterator<Item = (Meaning, &Answers)> {
@@ -412,105 +454,4 @@ impl<'de> Visitor<'de> for AnswersVisitor {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn answer(status: u16, body: &str) -> Answer {
-        let headers = [(CONTENT_LENGTH, body.len().into())].into_iter().collect();
-        Answer { status, headers, body: body.as_bytes().to_vec() }
-    }
-
-    /// What a table makes of an answer: `ok` with the result, `fail` or `info`.
-    fn outcome(table: &str, function: &str, answer: &Answer) -> String {
-        let call: HttpCall = toml::from_str(&format!("send = 'POST /'\n{table}")).expect(table);
-        match call.completion(Function::named(function), answer) {
-            Completion::Ok(value) => format!("ok {value}"),
-            other => other.kind().to_string(),
-        }
-    }
-
-    #[test]
-    fn statuses_and_texts_decide_the_outcome() {
-        let cas = "mismatch = [409, '\"swapped\": false']";
-        let table = [
-            // table, function, status, body, outcome
-            ("", "write", 200, "", "ok null"),
-            ("", "write", 204, "", "ok null"),
-            ("", "write", 202, "", "info"),
-            ("", "write", 307, "", "info"),
-            ("", "write", 400, "", "fail"),
-            ("", "write", 408, "", "info"),
-            ("", "write", 503, "", "info"),
-            ("ok = 202", "write", 202, "", "ok null"),
-            ("ok = 202", "write", 200, "", "info"),
-            ("ok = 'stored'", "write", 200, "failed", "info"),
-            ("fail = [307, 503]", "write", 503, "", "fail"),
-            ("info = 429", "write", 429, "", "info"),
-            ("info = 429", "read", 429, "", "fail"),
-            ("fail = 503\ninfo = 'timeout'", "write", 503, "timeout", "info"),
-            ("info = 'error'", "write", 200, r#"{"error": "timeout"}"#, "info"),
-            ("info = 'error'", "read", 200, r#"{"error": "timeout"}"#, "fail"),
-            (cas, "cas", 200, r#"{"swapped": true}"#, "ok true"),
-            (cas, "cas", 200, r#"{"swapped": false}"#, "ok false"),
-            (cas, "cas", 409, "", "ok false"),
-            (cas, "cas", 412, "", "fail"),
-            ("absent = 404", "read", 404, "no such key", "ok null"),
-            ("absent = 'no such key'", "read", 200, "no such key", "ok null"),
-            ("", "read", 404, "", "fail"),
-            ("", "read", 500, "5", "fail"),
-            ("", "reserve", 200, "5", "ok null"),
-            ("mismatch = 409", "reserve", 200, "", "ok true"),
-            ("mismatch = 409", "reserve", 409, "sold", "ok false"),
-            ("mismatch = 409", "reserve", 503, "", "info"),
-            ("value = '/lease'\nmismatch = 409", "reserve", 200, r#"{"lease": [7]}"#, "ok [7]"),
-            ("value = 'body'\nabsent = 404", "owner", 200, "Ann", r#"ok "Ann""#),
-            ("value = 'body'\nabsent = 404", "owner", 404, "", "ok null"),
-            ("value = '/owner'", "owner", 200, "{}", "info"),
-        ];
-        for (table, function, status, body, expected) in table {
-            assert_eq!(outcome(table, function, &answer(status, body)), expected, "{table} {status} {body}");
-        }
-    }
-
-    #[test]
-    fn results_are_found_in_texts_and_json() {
-        let table = [
-            // function, value, body, outcome
-            ("read", "body", "5\n", "ok 5"),
-            ("read", "body", "\"-5\"", "ok -5"),
-            ("read", "body", "NQ==", "ok 5"),
-            ("read", "body", "null", "ok null"),
-            ("read", "body", "", "ok null"),
-            ("read", "body", "five", "fail"),
-            ("read", "body", r#"{"value": 5}"#, "fail"),
-            ("read", "/data/value", r#"{"data": {"value": "5"}}"#, "ok 5"),
-            ("read", "/0/Value", r#"[{"Value": "LTEyMw=="}]"#, "ok -123"),
-            ("read", "/value", r#"{"value": null}"#, "ok null"),
-            ("read", "/value", r#"{"value": 5.5}"#, "fail"),
-            ("read", "/value", r#"{"error": "timeout"}"#, "fail"),
-            ("read", "/value?", "{}", "ok null"),
-            ("read", "/value", "", "ok null"),
-            ("read", "/value?", "Bad Gateway", "fail"),
-            ("elements", "body", "[3, \"1\"]", "ok [3,1]"),
-            ("elements", "body", "null", "ok []"),
-            ("elements", "body", "", "ok []"),
-            ("elements", "body", "[null]", "fail"),
-            ("elements", "body", "{}", "fail"),
-            ("elements", "/kvs/*/value?", r#"{"kvs": [{"value": "MTI="}, {"value": "Mw=="}]}"#, "ok [12,3]"),
-            ("elements", "/kvs/*/value?", "{}", "ok []"),
-            ("elements", "/*/Value", r#"[{"Key": "k"}]"#, "fail"),
-            // A function of a user gets the named part of each item.
-            ("list", "/items/*/id", r#"{"items": [{"id": "a"}, {"id": 2}]}"#, r#"ok ["a",2]"#),
-        ];
-        for (function, place, body, expected) in table {
-            let value = format!("value = '{place}'");
-            assert_eq!(outcome(&value, function, &answer(200, body)), expected, "{function} {place} {body}");
-        }
-    }
-
-    #[test]
-    fn empty_answer_that_may_have_been_cut_off_is_no_absent_key() {
-        assert_eq!(outcome("", "read", &Answer::new(200, "")), "fail");
-        assert_eq!(outcome("", "read", &Answer::new(204, "")), "ok null");
-    }
-}
+mod tests;

@@ -82,11 +82,7 @@ impl Client for RedisClient {
                 Ok(reply) => self.reply.insert(reply),
                 Err(exchange) => return completion(function.is_read(), exchange),
             };
-            match (&*reply, observed(function, reply)) {
-                (Reply::Error(why), _) => failed(function, why.clone(), &self.table.fail),
-                (_, Some(value)) => Completion::Ok(value),
-                (reply, None) => completion(function.is_read(), Exchange::Unreadable(reply.to_string())),
-            }
+            outcome(&self.table, function, reply)
         })
     }
 
@@ -139,6 +135,27 @@ async fn in_time<T>(deadline: Instant, answer: impl Future<Output = io::Result<T
     match timeout_at(deadline, answer).await {
         Ok(answer) => answer.map_err(|error| error.to_string()),
         Err(_) => Err("timeout".to_owned()),
+    }
+}
+
+fn outcome(table: &Table, function: Function, reply: &Reply) -> Completion {
+    let text: &[u8] = match reply {
+        Reply::Error(why) => return failed(function, why.clone(), &table.fail),
+        Reply::Simple(text) => text.as_bytes(),
+        Reply::Bulk(bytes) => bytes,
+        _ => &[],
+    };
+
+    // Some servers and scripts refuse with an ordinary string, whose type means success.
+    if table.fail.iter().any(|fail| !fail.is_empty() && text.starts_with(fail.as_bytes())) {
+        let why = reply.to_string();
+        table.ambiguous.add(function.name, "the type of a result and `fail`".to_owned(), &why);
+        return if function.is_read() { Completion::Fail(why) } else { Completion::Info(why) };
+    }
+
+    match observed(function, reply) {
+        Some(value) => Completion::Ok(value),
+        None => completion(function.is_read(), Exchange::Unreadable(reply.to_string())),
     }
 }
 
@@ -195,6 +212,19 @@ mod tests {
             assert_eq!(failed(Function::named("write"), why.into(), &fail), outcome(why.into()));
             assert_eq!(failed(Function::named("read"), why.into(), &fail), Completion::Fail(why.into()));
         }
+    }
+
+    #[test]
+    fn string_that_begins_like_a_definite_error_has_no_result() {
+        let table = Table { fail: vec!["NOTLEADER".into()], ..Table::default() };
+        let write = |reply| outcome(&table, Function::named("write"), &reply);
+
+        assert!(write(Reply::Simple("OK".into())).is_ok());
+        assert!(matches!(write(Reply::Error("NOTLEADER n2".into())), Completion::Fail(_)));
+        assert!(matches!(write(Reply::Simple("NOTLEADER n2".into())), Completion::Info(_)));
+        assert!(matches!(write(Reply::Bulk(b"NOTLEADER n3".into())), Completion::Info(_)));
+
+        expect_test::expect!["2 responses to `write` matched both the type of a result and `fail`, and did not count as a result; the first was `NOTLEADER n2`."].assert_eq(&table.ambiguous.take().concat());
     }
 
     #[test]

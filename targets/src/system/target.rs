@@ -60,6 +60,15 @@ impl System {
         Some(ClientPrograms::new(self.request_timeout(), self.offer.clone(), commands))
     }
 
+    /// Sentences about the responses since the last call that the client's table describes both as a result and as an
+    /// error. They may contain secrets.
+    pub fn take_ambiguous_responses(&self) -> Vec<String> {
+        match &self.description.client {
+            Client::Table(table) => table.ambiguous.take(),
+            Client::Program(_) => Vec::new(),
+        }
+    }
+
     /// The log files that a node writes beside its output, as far as they exist.
     pub fn own_logs(&self, node: &NodeId, directory: &Path, data: &Path) -> Vec<PathBuf> {
         let mut values = self.common().of(node).with("dir", directory.display()).with("data", data.display());

@@ -1,0 +1,129 @@
+//! What tables make of responses.
+
+use super::*;
+
+fn answer(status: u16, body: &str) -> Answer {
+    let headers = [(CONTENT_LENGTH, body.len().into())].into_iter().collect();
+    Answer { status, headers, body: body.as_bytes().to_vec() }
+}
+
+/// What a table makes of an answer: `ok` with the result, `fail` or `info`.
+fn outcome(table: &str, function: &str, answer: &Answer) -> String {
+    let call: HttpCall = toml::from_str(&format!("send = 'POST /'\n{table}")).expect(table);
+    match call.completion(Function::named(function), answer, &AmbiguousResponses::default()) {
+        Completion::Ok(value) => format!("ok {value}"),
+        other => other.kind().to_string(),
+    }
+}
+
+#[test]
+fn statuses_and_texts_decide_the_outcome() {
+    let cas = "mismatch = [409, '\"swapped\": false']";
+    let table = [
+        // table, function, status, body, outcome
+        ("", "write", 200, "", "ok null"),
+        ("", "write", 204, "", "ok null"),
+        ("", "write", 202, "", "info"),
+        ("", "write", 307, "", "info"),
+        ("", "write", 400, "", "fail"),
+        ("", "write", 408, "", "info"),
+        ("", "write", 503, "", "info"),
+        ("ok = 202", "write", 202, "", "ok null"),
+        ("ok = 202", "write", 200, "", "info"),
+        ("ok = 'stored'", "write", 200, "failed", "info"),
+        ("fail = [307, 503]", "write", 503, "", "fail"),
+        ("info = 429", "write", 429, "", "info"),
+        ("info = 429", "read", 429, "", "fail"),
+        ("fail = 503\ninfo = 'timeout'", "write", 503, "timeout", "info"),
+        ("info = 'error'", "write", 200, r#"{"error": "timeout"}"#, "info"),
+        ("info = 'error'", "read", 200, r#"{"error": "timeout"}"#, "fail"),
+        (cas, "cas", 200, r#"{"swapped": true}"#, "ok true"),
+        (cas, "cas", 200, r#"{"swapped": false}"#, "ok false"),
+        (cas, "cas", 409, "", "ok false"),
+        (cas, "cas", 412, "", "fail"),
+        ("absent = 404", "read", 404, "no such key", "ok null"),
+        ("absent = 'no such key'", "read", 200, "no such key", "ok null"),
+        ("", "read", 404, "", "fail"),
+        ("", "read", 500, "5", "fail"),
+        ("", "reserve", 200, "5", "ok null"),
+        ("mismatch = 409", "reserve", 200, "", "ok true"),
+        ("mismatch = 409", "reserve", 409, "sold", "ok false"),
+        ("mismatch = 409", "reserve", 503, "", "info"),
+        ("value = '/lease'\nmismatch = 409", "reserve", 200, r#"{"lease": [7]}"#, "ok [7]"),
+        ("value = 'body'\nabsent = 404", "owner", 200, "Ann", r#"ok "Ann""#),
+        ("value = 'body'\nabsent = 404", "owner", 404, "", "ok null"),
+        ("value = '/owner'", "owner", 200, "{}", "info"),
+    ];
+    for (table, function, status, body, expected) in table {
+        assert_eq!(outcome(table, function, &answer(status, body)), expected, "{table} {status} {body}");
+    }
+}
+
+#[test]
+fn response_that_is_both_a_result_and_an_error_has_no_result() {
+    let table = [
+        // table, function, status, body, outcome
+        ("absent = 'none'\nfail = 'follower'", "read", 200, "follower, none", "fail"),
+        ("absent = 'none'\nfail = 'follower'", "read", 200, "none", "ok null"),
+        ("absent = 'none'\ninfo = 'timeout'", "dequeue", 200, "timeout, none", "info"),
+        ("mismatch = 'kept'\nfail = 'follower'", "cas", 200, "follower, kept", "fail"),
+        ("mismatch = 'kept'\ninfo = 'timeout'", "cas", 200, "timeout, kept", "info"),
+        ("ok = 'done'\nfail = 'follower'", "write", 200, "follower, done", "info"),
+        ("absent = 'none'\nfail = 307", "read", 307, "none", "fail"),
+        ("mismatch = 'kept'", "cas", 504, "kept", "info"),
+        ("ok = 'done'\nfail = 503", "write", 503, "done", "info"),
+        // The more specific description decides.
+        ("absent = ['none', 503]", "read", 503, "none", "ok null"),
+        ("absent = 'none'\nfail = 500", "read", 500, "none", "ok null"),
+        ("ok = 'done'\nfail = 200", "write", 200, "done", "ok null"),
+        ("ok = 'done'\nfail = 'not done'", "write", 200, "not done", "fail"),
+        ("absent = 'error: none'\ninfo = 'error'", "read", 200, "error: none", "ok null"),
+        ("absent = 'error: none'\ninfo = 'error'", "read", 200, "error: none, error: late", "fail"),
+        ("fail = 'follower'\ninfo = 'error'", "write", 200, "error: follower", "fail"),
+    ];
+    for (table, function, status, body, expected) in table {
+        assert_eq!(outcome(table, function, &answer(status, body)), expected, "{table} {status} {body}");
+    }
+}
+
+#[test]
+fn results_are_found_in_texts_and_json() {
+    let table = [
+        // function, value, body, outcome
+        ("read", "body", "5\n", "ok 5"),
+        ("read", "body", "\"-5\"", "ok -5"),
+        ("read", "body", "NQ==", "ok 5"),
+        ("read", "body", "null", "ok null"),
+        ("read", "body", "", "ok null"),
+        ("read", "body", "five", "fail"),
+        ("read", "body", r#"{"value": 5}"#, "fail"),
+        ("read", "/data/value", r#"{"data": {"value": "5"}}"#, "ok 5"),
+        ("read", "/0/Value", r#"[{"Value": "LTEyMw=="}]"#, "ok -123"),
+        ("read", "/value", r#"{"value": null}"#, "ok null"),
+        ("read", "/value", r#"{"value": 5.5}"#, "fail"),
+        ("read", "/value", r#"{"error": "timeout"}"#, "fail"),
+        ("read", "/value?", "{}", "ok null"),
+        ("read", "/value", "", "ok null"),
+        ("read", "/value?", "Bad Gateway", "fail"),
+        ("elements", "body", "[3, \"1\"]", "ok [3,1]"),
+        ("elements", "body", "null", "ok []"),
+        ("elements", "body", "", "ok []"),
+        ("elements", "body", "[null]", "fail"),
+        ("elements", "body", "{}", "fail"),
+        ("elements", "/kvs/*/value?", r#"{"kvs": [{"value": "MTI="}, {"value": "Mw=="}]}"#, "ok [12,3]"),
+        ("elements", "/kvs/*/value?", "{}", "ok []"),
+        ("elements", "/*/Value", r#"[{"Key": "k"}]"#, "fail"),
+        // A function of a user gets the named part of each item.
+        ("list", "/items/*/id", r#"{"items": [{"id": "a"}, {"id": 2}]}"#, r#"ok ["a",2]"#),
+    ];
+    for (function, place, body, expected) in table {
+        let value = format!("value = '{place}'");
+        assert_eq!(outcome(&value, function, &answer(200, body)), expected, "{function} {place} {body}");
+    }
+}
+
+#[test]
+fn empty_answer_that_may_have_been_cut_off_is_no_absent_key() {
+    assert_eq!(outcome("", "read", &Answer::new(200, "")), "fail");
+    assert_eq!(outcome("", "read", &Answer::new(204, "")), "ok null");
+}
