@@ -15,6 +15,9 @@ from collections.abc import Callable
 from http.client import HTTPConnection
 from typing import Any
 
+# The statuses after which a write can never take effect. If in doubt, leave a status out.
+REJECTED = {400, 401, 403, 404, 405, 421}
+
 
 class NotDone(Exception):
     """The system answered that the operation has no effect."""
@@ -44,7 +47,8 @@ class Store:
 
     def write(self, key: str, value: int) -> None:
         status, _ = self.request("PUT", key, str(value))
-        if status == 503:
+        # Only a rejection is certain. After 503, for example, many servers still commit the write.
+        if status in REJECTED:
             raise NotDone(f"status {status}")
         if status != 204:
             raise OSError(f"status {status}")
