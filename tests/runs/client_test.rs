@@ -161,3 +161,48 @@ fn failed_init_script_is_shown_with_the_beginning_and_the_end_of_its_log() {
     assert_has(&text, &["create.sh ended with exit status 3"]);
     assert_has(&text, &["first for cluster-1", "more lines", "last [removed]"]);
 }
+
+/// Three nodes of `tests/clients/leader.py`, whose leader changes after these numbers of writes.
+fn leader_only(changes: &str, client: &str) -> String {
+    format!(
+        r#"
+            name = "leader-only"
+            command = ["python3", "{ROOT}/tests/clients/leader.py", "{{index}}", "{{ip}}", "{{here}}", "{changes}"]
+            port = 8001
+            {client}
+        "#
+    )
+}
+
+/// The response of a follower matches both `absent` and `fail`.
+const AMBIGUOUS: &str = r#"
+    [client.http]
+    read = { send = "GET /kv/{key}", absent = "found: false", fail = "not the leader" }
+    write = { send = "PUT /kv/{key}", body = "{value}", fail = 307 }
+"#;
+
+#[test]
+fn responses_of_followers_are_shown_and_leader_changes_are_followed() {
+    let text = ended(0, &tries(&leader_only("1,9", AMBIGUOUS)));
+
+    assert_has(&text, &["n3 write", "n3 read", "n3 absent", "matched both `absent` and `fail`"]);
+    assert_has(&text, &["Moved to n2", "Moved to n3"]);
+}
+
+#[test]
+fn ambiguous_responses_are_quoted_and_prove_no_violation() {
+    let dir = Folder::in_memory();
+    dir.write("system.toml", &leader_only("1", AMBIGUOUS));
+    dir.run_any(&[0, 3], "run system.toml --nemesis none --time-limit 1s --rate 100");
+
+    assert_has(&dir.verdict().reason, &["to `read` matched both", "`307 not the leader; found: false`"]);
+}
+
+#[test]
+fn client_that_ignores_its_address_is_found() {
+    let client = format!(r#"client = ["sh", "-c", "exec python3 {ROOT}/examples/client.py $(cat n1):8001"]"#);
+    let description = leader_only("1000", &client);
+    let text = ended(1, &output_of(&Folder::in_memory(), "try system.toml --net links", &description));
+
+    assert_has(&text, &["the client does not use {ip}:{port}"]);
+}

@@ -7,9 +7,11 @@
 
 mod fault;
 mod functions;
+mod nodes;
 pub(super) mod object;
 mod observers;
 mod output;
+mod serving;
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -24,8 +26,8 @@ use tokio::sync::{mpsc, watch};
 
 use self::fault::{Fault, Testbed, WriteResult};
 use self::object::Object;
-use self::observers::Observers;
 use self::output::Output;
+use self::serving::Clients;
 use super::cluster::RunCluster;
 use crate::plan::binary::Binaries;
 use crate::plan::{Plan, SHARED_SET, quoted, typed};
@@ -77,10 +79,13 @@ async fn with_cluster(
     let cluster = RunCluster::start(plan, binaries, &open.paths, &sink).await?;
     let output = Output { secrets: system.secrets(), bugs: 0.into() };
     let result = tokio::select! {
-        result = Box::pin(test(plan, system, &cluster, &output)) => {
-            result.map(|untested| conclude(system, untested, &output))
-        }
+        // Ctrl-C can also end client programs, which is not their bug.
+        biased;
         _ = interrupted.wait_for(|is_interrupted| *is_interrupted) => Ok(exit::INTERRUPTED),
+        result = Box::pin(test(plan, system, &cluster, &output)) => match result {
+            Ok(untested) => Ok(conclude(system, untested, &output)),
+            Err(error) => Err(anyhow!(output.without_secrets(&print::with_causes(&error)))),
+        },
     };
     let stopped = cluster.processes.shutdown().await.context("cannot stop every node");
     result.and_then(|code| stopped.map(|_| code))
@@ -98,17 +103,17 @@ async fn test(
         return without_faults(system, cluster, output).await.map(|()| 0);
     };
     let deadline = Instant::now() + plan.target.start_timeout();
-    let hide_secrets = |error: anyhow::Error| anyhow!(output.without_secrets(&error.to_string()));
-    cluster.initialize(deadline).await.map_err(hide_secrets)?;
-    let mut observers = Observers::start(cluster, object).await?;
-    let home = observers.writable(cluster, deadline).await.map_err(hide_secrets)?;
-    let mut tested = cluster.linked(&home).await?;
-    functions::call_all(offered, &mut tested, output).await;
-    functions::call_own(system, &mut tested, output).await;
+    cluster.initialize(deadline).await?;
+
+    let mut clients = Clients::start(cluster, object, deadline, output).await?;
+    functions::call_all(offered, &mut clients, output).await?;
+    functions::call_own(system, &mut clients.tested, output).await;
     if system.addresses().is_some() {
-        let mut other = cluster.unlinked(&plan.target.for_new_run().shared(), &home).await?;
-        functions::test_separation(offered, &mut tested, &mut other, output).await;
+        let mut other = cluster.unlinked(&plan.target.for_new_run().shared(), &clients.home()).await?;
+        functions::test_separation(offered, &mut clients.tested, &mut other, output).await;
     }
+    nodes::call_each(&cluster.nodes, object, &mut clients.observers, output).await;
+
     further(system, cluster, output).await;
     for (i, (functions, workloads)) in functions::missing(system).into_iter().enumerate() {
         let word = if i == 0 { "Not offered" } else { "" };
@@ -117,8 +122,18 @@ async fn test(
     if output.bugs.get() > 0 {
         return Ok(Fault::ALL.len());
     }
-    observers.retain_readable(&home).await;
-    faults(Testbed::new(cluster, object, tested, observers), output).await
+    if !clients.uses_links() {
+        let what = "the client does not use {ip}:{port}: its requests succeeded without a connection to that address";
+        let advice = "pass {ip} and {port} in `client` and connect to them, so that faults reach the client and \
+                      each operation goes to the node that the history names";
+        output.report("Address", what, advice);
+        return Ok(Fault::ALL.len());
+    }
+
+    let home = clients.home();
+    clients.observers.retain_readable(&home).await;
+    while !clients.observers.can_read() && clients.follow_leader().await? {}
+    faults(Testbed::new(clients, object), output).await
 }
 
 /// Tests a client that has only functions of workloads in the description.
@@ -128,7 +143,7 @@ async fn without_faults(system: &System, cluster: &RunCluster, output: &Output<'
         "the client offers too little for any workload; it needs at least `read` and `write`, or the functions of a workload in the \
          description"
     );
-    cluster.ready().await.map_err(|error| anyhow!(output.without_secrets(&error.to_string())))?;
+    cluster.ready().await?;
     // Followers may refuse operations.
     let mut home = &cluster.nodes[0];
     for node in &cluster.nodes {
@@ -144,8 +159,12 @@ async fn without_faults(system: &System, cluster: &RunCluster, output: &Output<'
     Ok(())
 }
 
-/// Prints who leads, and why a set is not offered.
+/// Prints ambiguous responses, who leads, and why a set is not offered.
 async fn further(system: &System, cluster: &RunCluster, output: &Output<'_>) {
+    for sentence in system.take_ambiguous_responses() {
+        let advice = "That is correct for a refusal. If it is a result, use texts that tell the two apart";
+        output.line("Warning", &format!("{sentence} {advice}"));
+    }
     if system.properties().reports_leader {
         let leader = cluster.find_leader().await.map(|node| node.0);
         output.line("leader", &leader.unwrap_or_else(|why| format!("no node says that it leads\n{why}")));
@@ -192,11 +211,11 @@ async fn holds_by(deadline: Instant, pause: Duration, mut condition: impl AsyncF
 
 /// Writes under each fault until nothing is wrong, or the same bug was seen twice. Returns how many faults showed nothing.
 async fn faults(mut testbed: Testbed<'_>, output: &Output<'_>) -> anyhow::Result<usize> {
-    if !testbed.observers.can_read() {
+    if !testbed.clients.observers.can_read() {
         output.line("Not tested", "faults: no other client can read what this one writes");
         return Ok(Fault::ALL.len());
     }
-    testbed.counts_effects = testbed.can_count_effects().await;
+    testbed.counts_effects = testbed.can_count_effects().await?;
     if !testbed.counts_effects {
         let reason =
             "a value that was overwritten came back without any fault, or the nodes did not agree on it";

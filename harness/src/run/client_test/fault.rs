@@ -5,17 +5,16 @@
 
 use std::time::{Duration, Instant};
 
-use history::NodeId;
 use nemesis::links::{FaultId, LinkStats, Rule};
 use nemesis::{Endpoint, Link, Links};
 use workloads::Completion;
 
 use super::object::Object;
-use super::observers::{Effects, Observers};
+use super::observers::Effects;
 use super::output::Bug;
+use super::serving::Clients;
 use super::{FIRST_NUMBER, holds_by};
-use crate::run::cluster::RunCluster;
-use crate::run::cluster::node_client::{Exchange, NodeClient, PAUSE};
+use crate::run::cluster::node_client::{Exchange, PAUSE};
 
 /// Longer than any client waits.
 const FOREVER: Duration = Duration::from_secs(3600);
@@ -76,12 +75,8 @@ enum Lost {
 
 /// The tested client, the other clients, and the link between the tested client and its node.
 pub(super) struct Testbed<'a> {
-    cluster: &'a RunCluster,
-    home: NodeId,
+    pub(super) clients: Clients<'a>,
     object: Object,
-    tested: NodeClient,
-    pub(super) observers: Observers,
-    link: ClientLink,
     /// The last number that was used for a key or a value.
     last: i64,
     /// Whether other clients can see that an operation took effect twice.
@@ -91,15 +86,14 @@ pub(super) struct Testbed<'a> {
 }
 
 impl<'a> Testbed<'a> {
-    pub(super) fn new(
-        cluster: &'a RunCluster,
-        object: Object,
-        tested: NodeClient,
-        observers: Observers,
-    ) -> Self {
-        let (home, last) = (tested.options.home.clone(), FIRST_NUMBER);
-        let link = ClientLink { links: cluster.links.clone(), requests: Link::new(Endpoint::Clients, &home) };
-        Self { cluster, home, object, tested, observers, link, last, counts_effects: true, delay: FOREVER }
+    pub(super) fn new(clients: Clients<'a>, object: Object) -> Self {
+        Self { clients, object, last: FIRST_NUMBER, counts_effects: true, delay: FOREVER }
+    }
+
+    /// The link between the tested client and its present node.
+    fn link(&self) -> ClientLink {
+        let requests = Link::new(Endpoint::Clients, &self.clients.home());
+        ClientLink { links: self.clients.cluster.links.clone(), requests }
     }
 
     /// A number that was not used before.
@@ -109,27 +103,51 @@ impl<'a> Testbed<'a> {
     }
 
     /// Whether other clients can tell a write that takes effect twice: without a fault it must take effect once.
-    pub(super) async fn can_count_effects(&mut self) -> bool {
-        let (key, first, second) = (self.object.key(self.next()), self.next(), self.next());
-        let limit = self.tested.timeout();
-        let exchange = self.tested.invoke(&self.object.write(&key, first)).await;
-        exchange.is_ok()
-            && self.observers.see(&key, first, VISIBLE_LIMIT).await
-            && (!self.object.is_overwritten()
-                || self.observers.overwrite(&self.home, &key, second, limit).await)
-            && self.observers.effects(&key, first, second).await == Effects::One
+    pub(super) async fn can_count_effects(&mut self) -> anyhow::Result<bool> {
+        while !self.write_takes_effect_once().await {
+            if !self.clients.follow_leader().await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
-    /// Writes under a fault. The client succeeds before, so that it has a connection if it keeps any.
+    async fn write_takes_effect_once(&mut self) -> bool {
+        let (key, first, second) = (self.object.key(self.next()), self.next(), self.next());
+        let limit = self.clients.tested.timeout();
+        let home = self.clients.home();
+        let exchange = self.clients.tested.invoke(&self.object.write(&key, first)).await;
+        exchange.is_ok()
+            && self.clients.observers.see(&key, first, VISIBLE_LIMIT).await
+            && (!self.object.is_overwritten()
+                || self.clients.observers.overwrite(&home, &key, second, limit).await)
+            && self.clients.observers.effects(&key, first, second).await == Effects::One
+    }
+
+    /// Writes under a fault, and again if a leader change may have caused the result.
     pub(super) async fn write_under(&mut self, fault: Fault) -> anyhow::Result<WriteResult> {
-        let deadline = Instant::now() + RECOVERY_LIMIT;
+        let delay = self.delay;
+        loop {
+            let result = self.write_once_under(fault).await?;
+            if matches!(result, WriteResult::Correct(_)) || !self.clients.follow_leader().await? {
+                return Ok(result);
+            }
+            self.delay = delay;
+        }
+    }
+
+    /// The client succeeds before the fault, so that it has a connection if it keeps any.
+    async fn write_once_under(&mut self, fault: Fault) -> anyhow::Result<WriteResult> {
+        let mut deadline = Instant::now() + RECOVERY_LIMIT;
         loop {
             let (key, value) = (self.object.key(self.next()), self.next());
-            let exchange = self.tested.invoke(&self.object.write(&key, value)).await;
+            let exchange = self.clients.tested.invoke(&self.object.write(&key, value)).await;
             if exchange.is_ok() {
                 break;
             }
-            if Instant::now() > deadline {
+            if self.clients.follow_leader().await? {
+                deadline = Instant::now() + RECOVERY_LIMIT;
+            } else if Instant::now() > deadline {
                 let seen = format!("it did not succeed within {} s", RECOVERY_LIMIT.as_secs());
                 return Ok(WriteResult::Bug(Bug::NOT_RECOVERED, exchange, seen));
             }
@@ -155,11 +173,13 @@ impl<'a> Testbed<'a> {
         let (exchange, lost) = self.write_without_reply(&key, first, second, is_reset).await;
         let Some(lost) = lost else {
             // Perhaps the client connects for each operation.
-            self.delay = self.tested.timeout() / DELAY_PART;
+            self.delay = self.clients.tested.timeout() / DELAY_PART;
             return WriteResult::Nothing("the reply could not be separated from the write".to_owned());
         };
         let effects = match lost {
-            Lost::Overwritten if self.counts_effects => self.observers.effects(&key, first, second).await,
+            Lost::Overwritten if self.counts_effects => {
+                self.clients.observers.effects(&key, first, second).await
+            }
             _ => Effects::Unknown,
         };
         let seen = format!("another client had read {first} before this answer");
@@ -167,7 +187,7 @@ impl<'a> Testbed<'a> {
             _ if effects == Effects::Two => {
                 WriteResult::Bug(Bug::SENT_TWICE, exchange, self.seen_twice(first, second))
             }
-            _ if self.tested.is_too_late(&exchange) => {
+            _ if self.clients.tested.is_too_late(&exchange) => {
                 WriteResult::Bug(Bug::NO_ANSWER, exchange, String::new())
             }
             Completion::Fail(_) => WriteResult::Bug(Bug::FAILED_BUT_APPLIED, exchange, seen),
@@ -187,7 +207,11 @@ impl<'a> Testbed<'a> {
         second: i64,
         is_reset: bool,
     ) -> (Exchange, Option<Lost>) {
-        let Self { tested, observers, link, home, object, .. } = self;
+        let link = self.link();
+        let home = &self.clients.home();
+        let object = self.object;
+        let Clients { tested, observers, .. } = &mut self.clients;
+
         let (request, limit) = (object.write(key, first), tested.timeout());
         link.links.impose(HOLDS, &link.requests.reversed(), Rule::late(self.delay, Duration::ZERO));
         let write = async { (tested.invoke(&request).await, Instant::now()) };
@@ -223,25 +247,26 @@ impl<'a> Testbed<'a> {
 
     /// The request is held and then discarded, at once or after the client has given up.
     async fn lose_request(&mut self, hangs: bool) -> WriteResult {
-        let (key, value, limit) = (self.object.key(self.next()), self.next(), self.tested.timeout());
-        let (request, before) = (self.object.write(&key, value), self.link.stats());
-        self.link.links.impose(HOLDS, &self.link.requests, Rule::HOLD);
+        let (key, value, limit) = (self.object.key(self.next()), self.next(), self.clients.tested.timeout());
+        let link = self.link();
+        let (request, before) = (self.object.write(&key, value), link.stats());
+        link.links.impose(HOLDS, &link.requests, Rule::HOLD);
         let holds_something = |now: LinkStats| now.bytes_in > before.bytes_in || now.waited > before.waited;
         let interfere = async {
-            if !hangs && self.link.until(limit, holds_something).await {
+            if !hangs && link.until(limit, holds_something).await {
                 tokio::time::sleep(REQUEST_FOLLOWS).await;
-                self.link.restore().await;
+                link.restore().await;
             }
         };
-        let (exchange, ()) = tokio::join!(self.tested.invoke(&request), interfere);
-        self.link.restore().await;
+        let (exchange, ()) = tokio::join!(self.clients.tested.invoke(&request), interfere);
+        link.restore().await;
         self.compared(exchange, &key, value).await
     }
 
     /// The client gets an address that refuses connections.
     async fn refuse(&mut self) -> anyhow::Result<WriteResult> {
         let (key, value) = (self.object.key(self.next()), self.next());
-        let (mut refused, _reserved) = self.cluster.refused(&self.home).await?;
+        let (mut refused, _reserved) = self.clients.cluster.refused(&self.clients.home()).await?;
         let exchange = refused.invoke(&self.object.write(&key, value)).await;
         Ok(self.compared(exchange, &key, value).await)
     }
@@ -249,11 +274,11 @@ impl<'a> Testbed<'a> {
     /// Compares an answer with the effect of a write that did not arrive, unless the client sent it again.
     async fn compared(&mut self, exchange: Exchange, key: &str, value: i64) -> WriteResult {
         let (bug, seen) = match exchange.completion {
-            _ if self.tested.is_too_late(&exchange) => (Bug::NO_ANSWER, String::new()),
-            Completion::Ok(_) if !self.observers.see(key, value, VISIBLE_LIMIT).await => {
+            _ if self.clients.tested.is_too_late(&exchange) => (Bug::NO_ANSWER, String::new()),
+            Completion::Ok(_) if !self.clients.observers.see(key, value, VISIBLE_LIMIT).await => {
                 (Bug::OK_BUT_NOT_APPLIED, format!("no other client could read {value}"))
             }
-            Completion::Fail(_) if self.observers.see(key, value, ABSENT_FOR).await => {
+            Completion::Fail(_) if self.clients.observers.see(key, value, ABSENT_FOR).await => {
                 (Bug::FAILED_BUT_APPLIED, format!("another client read {value} later"))
             }
             _ => return WriteResult::Correct(exchange),

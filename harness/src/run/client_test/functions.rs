@@ -4,6 +4,7 @@
 //! workload judges the results, because a mistake in it would look like one of the system.
 
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 use checker::{Budget, CheckOutcome, Finding};
 use history::{Clock, History, Operation, Outcome};
@@ -18,8 +19,9 @@ use workloads::{Completion, Feature, Guard, Invocation, Request, Step, Workload}
 
 use super::object::Object;
 use super::output::{Bug, Output};
+use super::serving::Clients;
 use crate::plan::own_workload;
-use crate::run::cluster::node_client::{Exchange, NodeClient};
+use crate::run::cluster::node_client::{Exchange, NodeClient, PAUSE, REPEAT_LIMIT};
 
 /// The time to live of a lease that must not expire.
 const LEASE_SECONDS: i64 = 600;
@@ -32,22 +34,61 @@ const SEED: u64 = 1;
 /// The beginning of keys that no other test of the client uses.
 const KEYS: &str = "k9000";
 
-/// Calls each function until it answers as expected, as long as it has no effect before. Prints the exchanges.
-pub(super) async fn call_all(offered: &[Feature], tested: &mut NodeClient, output: &Output<'_>) {
-    for (request, expected) in offered.iter().flat_map(|feature| calls(*feature, offered)) {
-        // That includes a compare-and-set that did not match, and an empty queue.
-        let had_no_effect = |answer: &Value| request.is_read() || *answer == false || answer.is_null();
-        let is_last = |exchange: &Exchange| match &exchange.completion {
+/// Calls each function, and prints the exchanges.
+pub(super) async fn call_all(
+    offered: &[Feature],
+    clients: &mut Clients<'_>,
+    output: &Output<'_>,
+) -> anyhow::Result<()> {
+    for feature in offered {
+        for (request, expected) in calls(*feature, offered) {
+            let function = request.function();
+            let Some(exchange) = call_until_expected(&request, &expected, clients).await? else {
+                // The other requests of the feature depend on this one.
+                output.line(function, "not tested: the node stopped accepting writes during the request");
+                break;
+            };
+
+            match (&exchange.completion, &exchange.problem) {
+                (Completion::Ok(answer), _) if expected.fits(answer) => output.exchange(function, &exchange),
+                (_, Some(problem)) => output.bug(function, Bug::PROTOCOL, &exchange, problem),
+                (_, None) => output.bug(function, Bug::FUNCTION, &exchange, &format!("expected: {expected}")),
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Repeats a request until it answers as expected, as long as it has no effect. Returns `None` if its effect is unknown
+/// because of a leader change.
+async fn call_until_expected(
+    request: &Request,
+    expected: &Expected,
+    clients: &mut Clients<'_>,
+) -> anyhow::Result<Option<Exchange>> {
+    // That includes a compare-and-set that did not match, and an empty queue.
+    let had_no_effect = |answer: &Value| request.is_read() || *answer == false || answer.is_null();
+    let is_idempotent =
+        request.is_read() || matches!(request, Request::Write { .. } | Request::Delete { .. });
+
+    let mut deadline = Instant::now() + REPEAT_LIMIT;
+    loop {
+        let exchange = clients.tested.invoke(request).await;
+        let is_last = match &exchange.completion {
             Completion::Ok(answer) => expected.fits(answer) || !had_no_effect(answer),
             Completion::Fail(_) => false,
             Completion::Info(_) => true,
         };
-        let (function, exchange) = (request.function(), tested.repeat(&request, &is_last).await);
-        match (&exchange.completion, &exchange.problem) {
-            (Completion::Ok(answer), _) if expected.fits(answer) => output.exchange(function, &exchange),
-            (_, Some(problem)) => output.bug(function, Bug::PROTOCOL, &exchange, problem),
-            (_, None) => output.bug(function, Bug::FUNCTION, &exchange, &format!("expected: {expected}")),
+
+        if !exchange.is_ok() && clients.follow_leader().await? {
+            if is_last && !is_idempotent {
+                return Ok(None);
+            }
+            deadline = Instant::now() + REPEAT_LIMIT;
+        } else if is_last || Instant::now() > deadline {
+            return Ok(Some(exchange));
         }
+        tokio::time::sleep(PAUSE).await;
     }
 }
 

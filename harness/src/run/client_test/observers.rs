@@ -22,6 +22,8 @@ const AGREEMENT_LIMIT: Duration = Duration::from_secs(5);
 pub(super) struct Observers {
     object: Object,
     clients: Vec<NodeClient>,
+    /// The clients of nodes that do not show what is written, until the leader changes.
+    left_out: Vec<NodeClient>,
     /// All elements that were taken out of queues.
     taken: Vec<i64>,
 }
@@ -41,7 +43,17 @@ impl Observers {
         for node in &cluster.nodes {
             clients.push(cluster.unlinked(&cluster.target, node).await?);
         }
-        Ok(Self { object, clients, taken: Vec::new() })
+        Ok(Self { object, clients, left_out: Vec::new(), taken: Vec::new() })
+    }
+
+    pub(super) fn of(&mut self, node: &NodeId) -> &mut NodeClient {
+        let mut all = self.clients.iter_mut().chain(&mut self.left_out);
+        all.find(|client| client.options.home == *node).expect("invariant: every node has a client")
+    }
+
+    pub(super) async fn can_write_through(&mut self, node: &NodeId) -> bool {
+        let request = self.object.write(&self.object.key(FIRST_NUMBER), FIRST_NUMBER);
+        self.of(node).invoke(&request).await.is_ok()
     }
 
     /// Waits until a node accepts the first write; returns that node.
@@ -49,7 +61,7 @@ impl Observers {
         let request = self.object.write(&self.object.key(FIRST_NUMBER), FIRST_NUMBER);
         let mut last = String::new();
         loop {
-            for client in &mut self.clients {
+            for client in self.clients.iter_mut().chain(&mut self.left_out) {
                 let (exchange, node) = (client.invoke(&request).await, client.options.home.clone());
                 let (Completion::Fail(why) | Completion::Info(why)) = exchange.completion else {
                     return Ok(node);
@@ -68,17 +80,26 @@ impl Observers {
 
     /// Leaves out the nodes that never show the first value, such as replicas that answer no reads.
     pub(super) async fn retain_readable(&mut self, home: &NodeId) {
-        if self.object.is_taken() {
-            // What one of them takes, the others cannot see.
-            self.clients.retain(|observer| observer.options.home == *home);
-        }
+        let object = self.object;
         let deadline = Instant::now() + READABLE_LIMIT;
-        let read = self.object.read(&self.object.key(FIRST_NUMBER));
-        let has_value = |exchange| self.object.shows(&exchange, FIRST_NUMBER);
-        for i in (0..self.clients.len()).rev() {
-            if !holds_by(deadline, PERIOD, async || has_value(self.clients[i].invoke(&read).await)).await {
-                self.clients.remove(i);
+        let request = object.read(&object.key(FIRST_NUMBER));
+
+        self.left_out.append(&mut self.clients);
+        for mut client in std::mem::take(&mut self.left_out) {
+            let is_home = client.options.home == *home;
+            let mut has_value = false;
+
+            // What one client takes from a queue, the others cannot see.
+            if is_home || !object.is_taken() {
+                let is_decided = async || {
+                    let read = client.invoke(&request).await;
+                    has_value = object.shows(&read, FIRST_NUMBER);
+                    has_value || !is_home && !read.is_ok()
+                };
+                holds_by(deadline, PERIOD, is_decided).await;
             }
+
+            if has_value { self.clients.push(client) } else { self.left_out.push(client) }
         }
     }
 

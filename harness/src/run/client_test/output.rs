@@ -49,6 +49,11 @@ impl Bug {
         summary: "answered something else without any fault",
         advice: "correct this function, or what the description says about it",
     };
+    pub(super) const INVENTED_VALUE: Self = Self {
+        summary: "returned a value for a key that was never written",
+        advice: "an absent key is null, and a refusal is `fail`. In [client.http], name this response in `absent` \
+                 or `fail`",
+    };
     pub(super) const SHARED_DATA: Self = Self {
         summary: "uses the data of other runs",
         advice: "use the whole key, and write {run} into every name that the client chooses itself",
@@ -75,6 +80,15 @@ impl Output<'_> {
     /// An exchange without a fault.
     pub(super) fn exchange(&self, word: &str, exchange: &Exchange) {
         self.line(word, &lines(exchange));
+    }
+
+    /// The same, and what a history would record of it.
+    pub(super) fn outcome(&self, word: &str, exchange: &Exchange) {
+        let recorded = match &exchange.completion {
+            Completion::Ok(result) => format!("`ok` with {}", clipped(&result.to_string())),
+            other => format!("`{}`", other.kind()),
+        };
+        self.line(word, &format!("{}\ncounts as {recorded}", lines(exchange)));
     }
 
     /// An answer under a fault that is no bug.

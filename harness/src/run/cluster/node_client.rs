@@ -17,7 +17,7 @@ use super::RunCluster;
 use super::network::Side;
 
 /// How long a request is repeated: elections take time, and reads may be stale.
-const REPEAT_LIMIT: Duration = Duration::from_secs(5);
+pub(crate) const REPEAT_LIMIT: Duration = Duration::from_secs(5);
 pub(crate) const PAUSE: Duration = Duration::from_millis(50);
 
 /// An operation, from the request to its outcome.
