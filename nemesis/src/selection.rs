@@ -36,6 +36,11 @@ impl Victims {
             let lock = cluster.processes().try_lock(node);
             let lock = lock.ok_or_else(|| Skip(format!("{node} is locked by another fault")))?;
             victims.locks.push(lock);
+
+            // The choice may have waited for a leader, and a fault at an event does not wait for others.
+            if !eligible(node) {
+                return Err(Skip(format!("another fault has stopped {node} meanwhile")));
+            }
         }
         victims.nodes.sort();
         Ok(victims)

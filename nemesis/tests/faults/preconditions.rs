@@ -141,3 +141,9 @@ async fn scenario_whose_first_change_is_impossible_is_skipped() {
     let events = scene.run_whole(&[scenario(script, FOR_EVER)]).await;
     assert_eq!((failure(&events), details(&events, Skipped).len()), (None, 1), "{events:#?}");
 }
+
+#[tokio::test]
+async fn node_that_another_fault_kills_during_the_choice_is_not_chosen() {
+    let events = run_with_change("term", "leader", async |scene| scene.host.kill(&n(1)).await).await;
+    assert_eq!(phases(&events, 0), [Skipped], "{events:#?}");
+}
