@@ -60,17 +60,19 @@ impl Corruption {
         rng: &mut SeededRng,
     ) -> io::Result<Option<Self>> {
         let mut candidates = Vec::new();
-        for (number, inode) in inodes.all() {
+        for (number, _) in inodes.images().into_iter().filter(|(_, image)| image.lock().has_settled()) {
+            let Some(inode) = inodes.existing(number)? else { continue };
             let Some(path) = inodes.path(&inode) else { continue };
             if files.is_some_and(|files| !files.is_match(&path.to_string_lossy())) {
                 continue;
             }
             let pages = pages(&inode, form)?;
             if !pages.is_empty() {
-                candidates.push((number, inode, path, pages));
+                candidates.push((number, path, pages));
             }
         }
-        let Some((number, inode, path, pages)) = rng.pick(&candidates) else { return Ok(None) };
+        let Some((number, path, pages)) = rng.pick(&candidates) else { return Ok(None) };
+        let Some(inode) = inodes.existing(*number)? else { return Ok(None) };
         let &(page, ref before) = &pages[rng.below(pages.len())];
         // The part of the page within the file.
         let mut right = vec![0; PAGE_BYTES as usize];
@@ -132,9 +134,6 @@ impl Corruption {
 /// The settled pages of a file that can have this form of corruption, with their previous contents.
 fn pages(inode: &Inode, form: Form) -> io::Result<Vec<(u64, Page)>> {
     let image = inode.image();
-    if !image.has_settled() || inode.stat()?.st_nlink == 0 {
-        return Ok(Vec::new());
-    }
     let (file, mut found) = (inode.file()?, Vec::new());
     let size = file.metadata()?.len();
     // A stale page must differ from its previous contents, and a bit is only flipped where there is data.

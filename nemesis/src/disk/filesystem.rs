@@ -6,7 +6,7 @@
 //! writable mappings are written back later, at the latest when the disk is unmounted.
 //!
 //! It never accesses the mount point. Limits: `sync`, `syncfs` and `sync_file_range` are not passed on and save
-//! nothing; there are no extended attributes; the backing directory must be on one file system.
+//! nothing; `fuser` does not pass on `O_TMPFILE`; the backing directory must be on one file system.
 
 use std::cell::Cell;
 use std::collections::HashMap;
@@ -21,9 +21,9 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
 use fuser::{
-    BsdFileFlags, FileAttr, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, KernelConfig, LockOwner,
-    OpenFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen,
-    ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags,
+    BsdFileFlags, FileAttr, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, InitFlags, KernelConfig,
+    LockOwner, OpenFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry,
+    ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request, TimeOrNow, WriteFlags,
 };
 use parking_lot::Mutex;
 use rustix::fs::{AtFlags, DirEntry, FallocateFlags, Gid, Mode, OFlags, RenameFlags, Timestamps, Uid};
@@ -33,6 +33,8 @@ use super::failure::{Failures, Operation, PROBE_FILE, Subject};
 use super::image::read_up_to;
 use super::inodes::{Inode, Inodes, ROOT, kind, timestamp};
 use super::journal::{Journal, Place};
+use super::usage::Access;
+use super::xattr;
 
 /// How long the kernel may cache names and attributes. They only change through the kernel.
 const REMEMBERED: Duration = Duration::from_secs(3600);
@@ -85,6 +87,8 @@ impl DiskFilesystem {
             rustix::fs::chownat(&*directory, name, uid, gid, AtFlags::SYMLINK_NOFOLLOW)?;
         }
         let made = self.look_up(parent, name)?;
+        self.inodes.usage.names_changed();
+        self.inodes.record(made.ino.0, &*self.inodes.get(made.ino.0)?, Access::Write);
         if let Some(journal) = &self.inodes.journal {
             journal.named(self.place(parent, name)?, is_new)?;
         }
@@ -130,6 +134,7 @@ impl DiskFilesystem {
         let inode = self.inodes.get(number.0)?;
         let path = || self.inodes.path(&inode);
         let subject = Subject { number: number.0, path: &path };
+        self.inodes.record(number.0, &inode, if may_be_short { Access::Write } else { Access::WriteBack });
         let file = inode.file()?;
         let mut image = inode.image();
         let size = file.metadata()?.len();
@@ -179,7 +184,13 @@ impl DiskFilesystem {
         Ok(())
     }
 
+    /// Opens the inode of a name that is about to change: a closed one would not be found afterwards.
+    fn keep_open(&self, place: &Place) -> io::Result<Option<Arc<Inode>>> {
+        place.stat().map_or(Ok(None), |stat| self.inodes.existing(stat.st_ino))
+    }
+
     fn remove(&self, parent: INodeNo, name: &OsStr, flags: AtFlags) -> io::Result<()> {
+        let _removed = self.keep_open(&self.place(parent, name)?)?;
         match &self.inodes.journal {
             Some(journal) => journal.remove(self.place(parent, name)?, flags)?,
             None => self.place(parent, name)?.unlink(flags)?,
@@ -189,6 +200,7 @@ impl DiskFilesystem {
     }
 
     fn rename_file(&self, from: Place, to: Place, flags: RenameFlags) -> io::Result<()> {
+        let moved = [self.keep_open(&from)?, self.keep_open(&to)?];
         if let Some(journal) = &self.inodes.journal {
             journal.rename(from, to, flags)?;
         } else {
@@ -199,6 +211,17 @@ impl DiskFilesystem {
                 inode.image().settle();
             }
         }
+
+        self.inodes.usage.names_changed();
+        for inode in moved.iter().flatten() {
+            let stat = inode.stat()?;
+            self.inodes.record(stat.st_ino, inode, Access::Write);
+            if rustix::fs::FileType::from_raw_mode(stat.st_mode).is_dir()
+                && let Some(path) = self.inodes.path(inode)
+            {
+                self.inodes.relocate(&path)?;
+            }
+        }
         self.failures.renames();
         Ok(())
     }
@@ -206,8 +229,13 @@ impl DiskFilesystem {
     /// Saves a file or a directory, and answers after the simulated duration.
     fn save(&self, number: INodeNo, data_only: bool, reply: ReplyEmpty) {
         match self.begin_save(number, data_only) {
-            Ok(finish) => _ = thread::spawn(move || done(reply, finish())),
-            Err(error) => reply.error(error.into()),
+            Ok(finish) => {
+                thread::spawn(move || match finish() {
+                    Ok(()) => reply.ok(),
+                    Err(error) => reply.error(error.into()),
+                });
+            }
+            Err(error) => reply.error(self.refusal(error)),
         }
     }
 
@@ -218,6 +246,7 @@ impl DiskFilesystem {
         data_only: bool,
     ) -> io::Result<impl FnOnce() -> io::Result<()> + use<>> {
         let inode = self.inodes.get(number.0)?;
+        self.inodes.record(number.0, &inode, Access::Sync);
         let sync = inode.image().begin_sync();
         let mark = self.inodes.journal.as_ref().map(Journal::mark);
         let (written_at, end) = (self.failures.written_at(), Instant::now() + self.failures.delay());
@@ -257,31 +286,43 @@ impl DiskFilesystem {
 }
 
 macro_rules! answer {
-    ($reply:ident, $result:expr, $value:ident => $answer:expr) => {
+    ($disk:ident, $reply:ident, $result:expr, $value:ident => $answer:expr) => {
         match $result {
             Ok($value) => $answer,
-            Err(error) => $reply.error(error.into()),
+            Err(error) => $reply.error($disk.refusal(error)),
         }
     };
 }
 
-fn done(reply: ReplyEmpty, result: io::Result<()>) {
-    answer!(reply, result, _done => reply.ok());
-}
+impl DiskFilesystem {
+    fn done(&self, reply: ReplyEmpty, result: io::Result<()>) {
+        answer!(self, reply, result, _done => reply.ok());
+    }
 
-fn entry(reply: ReplyEntry, found: io::Result<FileAttr>) {
-    answer!(reply, found, attr => reply.entry(&REMEMBERED, &attr, Generation(0)));
+    fn entry(&self, reply: ReplyEntry, found: io::Result<FileAttr>) {
+        answer!(self, reply, found, attr => reply.entry(&REMEMBERED, &attr, Generation(0)));
+    }
+
+    /// The error for the node. A lack of descriptors is recorded, because it is not the node's.
+    fn refusal(&self, error: io::Error) -> fuser::Errno {
+        if matches!(Errno::from_io_error(&error), Some(Errno::MFILE | Errno::NFILE)) {
+            self.inodes.usage.record_lack_of_descriptors();
+        }
+        error.into()
+    }
 }
 
 impl Filesystem for DiskFilesystem {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
         // The kernel uses the nearest possible size; a smaller one does no harm.
         let _ = config.set_max_write(WRITE_BYTES);
+        // Without this the kernel asks for the attribute `security.capability` before every write.
+        let _ = config.add_capabilities(InitFlags::FUSE_HANDLE_KILLPRIV_V2);
         Ok(())
     }
 
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        entry(reply, self.look_up(parent, name));
+        self.entry(reply, self.look_up(parent, name));
     }
 
     fn forget(&self, _: &Request, ino: INodeNo, times: u64) {
@@ -289,7 +330,7 @@ impl Filesystem for DiskFilesystem {
     }
 
     fn getattr(&self, _: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        answer!(reply, self.attributes_of(ino), attr => reply.attr(&REMEMBERED, &attr));
+        answer!(self, reply, self.attributes_of(ino), attr => reply.attr(&REMEMBERED, &attr));
     }
 
     fn setattr(
@@ -328,13 +369,13 @@ impl Filesystem for DiskFilesystem {
             }
             self.attributes_of(ino)
         };
-        answer!(reply, change(), attr => reply.attr(&REMEMBERED, &attr));
+        answer!(self, reply, change(), attr => reply.attr(&REMEMBERED, &attr));
     }
 
     fn readlink(&self, _: &Request, ino: INodeNo, reply: ReplyData) {
         let read =
             self.inodes.get(ino.0).and_then(|inode| Ok(rustix::fs::readlinkat(&*inode, "", Vec::new())?));
-        answer!(reply, read, target => reply.data(target.as_bytes()));
+        answer!(self, reply, read, target => reply.data(target.as_bytes()));
     }
 
     fn mknod(
@@ -349,25 +390,25 @@ impl Filesystem for DiskFilesystem {
     ) {
         let (kind, mode) = (rustix::fs::FileType::from_raw_mode(mode), Mode::from_raw_mode(mode));
         let make = |directory: &Inode| rustix::fs::mknodat(directory, name, kind, mode, rdev.into());
-        entry(reply, self.make(request, (parent, name), true, &make));
+        self.entry(reply, self.make(request, (parent, name), true, &make));
     }
 
     fn mkdir(&self, request: &Request, parent: INodeNo, name: &OsStr, mode: u32, _: u32, reply: ReplyEntry) {
         let make = |directory: &Inode| rustix::fs::mkdirat(directory, name, Mode::from_raw_mode(mode));
-        entry(reply, self.make(request, (parent, name), true, &make));
+        self.entry(reply, self.make(request, (parent, name), true, &make));
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        done(reply, self.remove(parent, name, AtFlags::empty()));
+        self.done(reply, self.remove(parent, name, AtFlags::empty()));
     }
 
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        done(reply, self.remove(parent, name, AtFlags::REMOVEDIR));
+        self.done(reply, self.remove(parent, name, AtFlags::REMOVEDIR));
     }
 
     fn symlink(&self, request: &Request, parent: INodeNo, name: &OsStr, target: &Path, reply: ReplyEntry) {
         let make = |directory: &Inode| rustix::fs::symlinkat(target, directory, name);
-        entry(reply, self.make(request, (parent, name), true, &make));
+        self.entry(reply, self.make(request, (parent, name), true, &make));
     }
 
     fn rename(
@@ -382,7 +423,7 @@ impl Filesystem for DiskFilesystem {
     ) {
         let flags = RenameFlags::from_bits_retain(flags.bits());
         let rename = || self.rename_file(self.place(parent, name)?, self.place(newparent, newname)?, flags);
-        done(reply, rename());
+        self.done(reply, rename());
     }
 
     fn link(&self, request: &Request, ino: INodeNo, newparent: INodeNo, newname: &OsStr, reply: ReplyEntry) {
@@ -390,12 +431,12 @@ impl Filesystem for DiskFilesystem {
             let inode = self.inodes.get(ino.0).map_err(|_| Errno::STALE)?;
             rustix::fs::linkat(rustix::fs::CWD, inode.path(), directory, newname, AtFlags::SYMLINK_FOLLOW)
         };
-        entry(reply, self.make(request, (newparent, newname), false, &make));
+        self.entry(reply, self.make(request, (newparent, newname), false, &make));
     }
 
     fn open(&self, _: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
         let opened = self.inodes.get(ino.0).and_then(|inode| inode.file().map(|_| ()));
-        answer!(reply, opened, _done => reply.opened(FileHandle(0), FopenFlags::FOPEN_KEEP_CACHE));
+        answer!(self, reply, opened, _done => reply.opened(FileHandle(0), FopenFlags::FOPEN_KEEP_CACHE));
     }
 
     fn create(
@@ -418,7 +459,7 @@ impl Filesystem for DiskFilesystem {
         {
             inode.created_by(file);
         }
-        answer!(reply, made, attr => {
+        answer!(self, reply, made, attr => {
             reply.created(&REMEMBERED, &attr, Generation(0), FileHandle(0), FopenFlags::FOPEN_KEEP_CACHE);
         });
     }
@@ -435,8 +476,11 @@ impl Filesystem for DiskFilesystem {
         reply: ReplyData,
     ) {
         let mut bytes = vec![0; size as usize];
-        let read = self.inodes.get(ino.0).and_then(|inode| read_up_to(inode.file()?, &mut bytes, offset));
-        answer!(reply, read, count => {
+        let read = self.inodes.get(ino.0).and_then(|inode| {
+            self.inodes.record(ino.0, &inode, Access::Read);
+            read_up_to(inode.file()?, &mut bytes, offset)
+        });
+        answer!(self, reply, read, count => {
             self.failures.misread(ino.0, offset, &mut bytes[..count]);
             reply.data(&bytes[..count]);
         });
@@ -457,7 +501,7 @@ impl Filesystem for DiskFilesystem {
         // No process waits for writes of a mapped page.
         let may_be_short = !flags.contains(WriteFlags::FUSE_WRITE_CACHE);
         let written = self.write_file(ino, offset, data, may_be_short);
-        answer!(reply, written, count => {
+        answer!(self, reply, written, count => {
             reply.written(u32::try_from(count).expect("invariant: no more than was asked for"));
         });
     }
@@ -496,7 +540,7 @@ impl Filesystem for DiskFilesystem {
         if offset == 0 || entries.is_empty() {
             match self.list(ino) {
                 Ok(listed) => *entries = listed,
-                Err(error) => return reply.error(error.into()),
+                Err(error) => return reply.error(self.refusal(error)),
             }
         }
         let begin = usize::try_from(offset).unwrap_or(usize::MAX).min(entries.len());
@@ -516,7 +560,7 @@ impl Filesystem for DiskFilesystem {
 
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
         let stat = self.inodes.get(ROOT).and_then(|root| Ok(rustix::fs::statvfs(root.path())?));
-        answer!(reply, stat, stat => {
+        answer!(self, reply, stat, stat => {
             let small = |number: u64| u32::try_from(number).unwrap_or(u32::MAX);
             let full = self.failures.is_full();
             let free = |number: u64| if full { 0 } else { number };
@@ -533,6 +577,33 @@ impl Filesystem for DiskFilesystem {
         });
     }
 
+    fn getxattr(&self, _: &Request, ino: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
+        let value = self.inodes.get(ino.0).and_then(|inode| xattr::get(&inode, name));
+        answer!(self, reply, value, value => xattr::send(reply, size, &value));
+    }
+
+    fn listxattr(&self, _: &Request, ino: INodeNo, size: u32, reply: ReplyXattr) {
+        let names = self.inodes.get(ino.0).and_then(|inode| xattr::list(&inode));
+        answer!(self, reply, names, names => xattr::send(reply, size, &names));
+    }
+
+    fn setxattr(
+        &self,
+        _: &Request,
+        ino: INodeNo,
+        name: &OsStr,
+        value: &[u8],
+        flags: i32,
+        _: u32,
+        reply: ReplyEmpty,
+    ) {
+        self.done(reply, self.inodes.get(ino.0).and_then(|inode| xattr::set(&inode, name, value, flags)));
+    }
+
+    fn removexattr(&self, _: &Request, ino: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        self.done(reply, self.inodes.get(ino.0).and_then(|inode| xattr::remove(&inode, name)));
+    }
+
     fn fallocate(
         &self,
         _: &Request,
@@ -543,7 +614,10 @@ impl Filesystem for DiskFilesystem {
         mode: i32,
         reply: ReplyEmpty,
     ) {
-        done(reply, self.inodes.get(ino.0).and_then(|inode| self.allocate(&inode, offset, length, mode)));
+        self.done(
+            reply,
+            self.inodes.get(ino.0).and_then(|inode| self.allocate(&inode, offset, length, mode)),
+        );
     }
 }
 

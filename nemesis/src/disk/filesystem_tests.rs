@@ -15,7 +15,9 @@ fn disk() -> (tempfile::TempDir, DiskFilesystem) {
         fs::create_dir_all(backing.join(&path[..1])).unwrap();
         fs::write(backing.join(path), path).unwrap();
     }
-    let inodes = Inodes::open(&backing, Some(&trash)).unwrap();
+    let mut inodes = Inodes::open(&backing, Some(&trash)).unwrap();
+    // Every test also shows that closing idle inodes changes nothing.
+    inodes.open_limit = 0;
     (directory, DiskFilesystem::new(Arc::new(inodes), Arc::default()))
 }
 
@@ -194,4 +196,29 @@ fn file_of_probes_is_not_listed() {
         fs::write(disk.inodes.directory.join(name), "").unwrap();
     }
     assert_eq!(disk.list(INodeNo(ROOT)).unwrap().len(), before + 1);
+}
+
+#[test]
+fn closed_file_is_found_after_its_directory_was_moved_and_loses_unsaved_data() {
+    for seed in 0..8 {
+        let (_directory, disk) = disk();
+        let file = disk.number("a/old");
+        let removed = disk.number("b/new");
+        disk.write_file(file, 0, b"A", true).unwrap();
+        let descriptor = Arc::downgrade(&disk.inodes.get(file.0).unwrap());
+        disk.number("c/other");
+        assert!(descriptor.upgrade().is_none());
+
+        let directory = disk.place(INodeNo(ROOT), "a".as_ref()).unwrap();
+        disk.rename_file(directory, disk.at("c/moved"), RenameFlags::empty()).unwrap();
+        disk.remove(disk.number("b"), "new".as_ref(), AtFlags::empty()).unwrap();
+        disk.write_file(file, 2, b"O", true).unwrap();
+        assert_eq!(disk.text("c/moved/old"), "A/Old");
+        assert_eq!(disk.attributes_of(removed).unwrap().nlink, 0);
+
+        disk.inode("c/other");
+        disk.inodes.journal.as_ref().unwrap().cut(&mut SeededRng::new(seed)).unwrap();
+        cut_files(&disk.inodes, None).unwrap();
+        assert_eq!(disk.text("a/old") + &disk.text("c/moved/old"), "a/old");
+    }
 }

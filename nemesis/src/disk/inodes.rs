@@ -1,13 +1,15 @@
 //! The files below a backing directory, by inode, and their attributes as FUSE has them.
 //!
-//! Each is held by a descriptor, which follows it through renames and unlinks, until the kernel forgets it and the
-//! backing file has all information.
+//! An inode is known until the kernel forgets it and the backing file has all information. Its descriptor
+//! follows it through renames and unlinks. A server may have more files than this process can open, so idle
+//! inodes are closed, and opened again by their path.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, VecDeque};
 use std::ffi::OsStr;
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, UNIX_EPOCH};
@@ -15,11 +17,20 @@ use std::time::{Duration, UNIX_EPOCH};
 use fuser::{FileAttr, FileType, INodeNo, TimeOrNow};
 use parking_lot::{Mutex, MutexGuard};
 use rustix::fs::{AtFlags, Mode, OFlags, Stat, Timespec};
+use rustix::process::{Resource, getrlimit};
 
 use super::image::Image;
 use super::journal::Journal;
+use super::usage::{Access, Usage};
 
 pub(super) const ROOT: u64 = 1;
+/// A disk keeps one idle inode open for so many descriptors that this process may have. An inode takes two,
+/// and the disks of all nodes have to leave most to the links.
+const DESCRIPTORS_PER_OPEN_INODE: u64 = 64;
+/// How many inodes are tried to be closed when one is opened. Some are in use, or have no path.
+const CLOSE_ATTEMPTS: usize = 4;
+
+type SharedImage = Arc<Mutex<Image>>;
 
 /// A file, a directory, or any other inode.
 #[derive(Debug)]
@@ -28,17 +39,21 @@ pub(super) struct Inode {
     handle: OwnedFd,
     /// A descriptor for reads and writes, after the first one.
     file: OnceLock<File>,
-    image: Mutex<Image>,
+    image: SharedImage,
 }
 
 impl Inode {
     fn new(handle: OwnedFd) -> Arc<Self> {
-        Arc::new(Self { handle, file: OnceLock::new(), image: Mutex::default() })
+        Arc::new(Self { handle, file: OnceLock::new(), image: Arc::default() })
     }
 
     pub(super) fn child(&self, name: &OsStr) -> io::Result<Arc<Self>> {
+        self.handle_of(name.as_ref()).map(Self::new)
+    }
+
+    fn handle_of(&self, path: &Path) -> io::Result<OwnedFd> {
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        Ok(Self::new(rustix::fs::openat(self, name, flags, Mode::empty())?))
+        Ok(rustix::fs::openat(self, path, flags, Mode::empty())?)
     }
 
     /// Keeps the descriptor that has created the file. It can write even if the mode of the file forbids that.
@@ -60,9 +75,23 @@ impl Inode {
         if let Some(file) = self.file.get() {
             return Ok(file);
         }
-        let file = OpenOptions::new().read(true).write(true).open(self.path());
-        let file = file.or_else(|_| File::open(self.path()))?;
+        let file = self.open_writable().or_else(|_| File::open(self.path()))?;
         Ok(self.file.get_or_init(|| file))
+    }
+
+    /// A read-only file is still written through the descriptor that has created it, and by a power failure.
+    fn open_writable(&self) -> io::Result<File> {
+        let open = || OpenOptions::new().read(true).write(true).open(self.path());
+        match open() {
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
+            opened => return opened,
+        }
+
+        let mode = Mode::from_raw_mode(self.stat()?.st_mode);
+        rustix::fs::chmod(self.path(), mode | Mode::RUSR | Mode::WUSR)?;
+        let opened = open();
+        rustix::fs::chmod(self.path(), mode)?;
+        opened
     }
 
     /// What a power failure would lose of it. Locked during every change of the file.
@@ -78,8 +107,25 @@ impl AsFd for Inode {
 }
 
 #[derive(Debug)]
+enum Handle {
+    Open(Arc<Inode>),
+    /// The path from the root.
+    Closed(PathBuf),
+}
+
+#[derive(Debug, Default)]
+struct Table {
+    known: BTreeMap<u64, Known>,
+    /// The inodes in the order in which they were opened. Some may be forgotten since.
+    opened: VecDeque<u64>,
+}
+
+#[derive(Debug)]
 struct Known {
-    inode: Arc<Inode>,
+    handle: Handle,
+    image: SharedImage,
+    /// The path of its last lookup, which is left if a file is moved by `link` and `unlink`.
+    last_path: Option<PathBuf>,
     /// How many references the kernel has.
     lookups: u64,
 }
@@ -91,7 +137,10 @@ pub(crate) struct Inodes {
     pub(crate) directory: PathBuf,
     root: Arc<Inode>,
     device: u64,
-    known: Mutex<HashMap<u64, Known>>,
+    table: Mutex<Table>,
+    /// The number of idle inodes that stay open.
+    pub(super) open_limit: usize,
+    pub(super) usage: Arc<Usage>,
     /// In strict mode: changes that only an fsync of a directory saves.
     pub(super) journal: Option<Journal>,
 }
@@ -103,7 +152,17 @@ impl Inodes {
         let root = Inode::new(rustix::fs::open(directory, flags, Mode::empty())?);
         let device = root.stat()?.st_dev;
         let journal = trash.map(Journal::open).transpose()?;
-        Ok(Self { directory: directory.to_owned(), root, device, known: Mutex::default(), journal })
+        let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+        let open_limit = usize::try_from(descriptors / DESCRIPTORS_PER_OPEN_INODE).unwrap_or(usize::MAX);
+        Ok(Self {
+            directory: directory.to_owned(),
+            root,
+            device,
+            table: Mutex::default(),
+            open_limit,
+            usage: Arc::default(),
+            journal,
+        })
     }
 
     /// The attributes of an inode, as the kernel gets them.
@@ -138,8 +197,68 @@ impl Inodes {
         if number == ROOT {
             return Ok(Arc::clone(&self.root));
         }
-        let known = self.known.lock().get(&number).map(|known| Arc::clone(&known.inode));
-        known.ok_or_else(|| rustix::io::Errno::STALE.into())
+
+        let mut table = self.table.lock();
+        let known = table.known.get_mut(&number).ok_or(rustix::io::Errno::STALE)?;
+        let handle = match &known.handle {
+            Handle::Open(inode) => return Ok(Arc::clone(inode)),
+            Handle::Closed(path) if self.is_at(number, path) => self.root.handle_of(path)?,
+            Handle::Closed(_) => return Err(rustix::io::Errno::STALE.into()),
+        };
+        let inode = Arc::new(Inode { handle, file: OnceLock::new(), image: Arc::clone(&known.image) });
+        known.handle = Handle::Open(Arc::clone(&inode));
+
+        self.close_idle(&mut table);
+        table.opened.push_back(number);
+        Ok(inode)
+    }
+
+    /// The same; `None` if the inode is unknown or was removed.
+    pub(super) fn existing(&self, number: u64) -> io::Result<Option<Arc<Inode>>> {
+        match self.get(number) {
+            Ok(inode) => Ok((inode.stat()?.st_nlink > 0).then_some(inode)),
+            Err(error) if error.kind() == io::ErrorKind::StaleNetworkFileHandle => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn close_idle(&self, table: &mut Table) {
+        for _ in 0..table.opened.len().saturating_sub(self.open_limit).min(CLOSE_ATTEMPTS) {
+            let Some(number) = table.opened.pop_front() else { return };
+            let Some(known) = table.known.get_mut(&number) else { continue };
+            let Handle::Open(inode) = &known.handle else { continue };
+
+            let last_path = || known.last_path.clone().filter(|path| self.is_at(number, path));
+            let is_idle = Arc::strong_count(inode) == 1;
+            match is_idle.then(|| self.path(inode).or_else(last_path)).flatten() {
+                Some(path) => known.handle = Handle::Closed(path),
+                None => table.opened.push_back(number),
+            }
+        }
+    }
+
+    /// Updates the paths of the closed inodes below a directory, after they were moved.
+    pub(super) fn relocate(&self, directory: &Path) -> io::Result<()> {
+        let entries = match fs::read_dir(self.directory.join(directory)) {
+            // The node cannot use the files in it either.
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => return Ok(()),
+            entries => entries?,
+        };
+        for entry in entries {
+            let entry = entry?;
+            let path = directory.join(entry.file_name());
+            if entry.file_type()?.is_dir() {
+                self.relocate(&path)?;
+            }
+
+            let mut table = self.table.lock();
+            if let Some(Known { handle: Handle::Closed(old), .. }) =
+                table.known.get_mut(&entry.metadata()?.ino())
+            {
+                *old = path;
+            }
+        }
+        Ok(())
     }
 
     /// Finds a name in a directory and adds a reference of the kernel.
@@ -149,7 +268,20 @@ impl Inodes {
         if stat.st_dev != self.device {
             return Err(rustix::io::Errno::XDEV.into());
         }
-        self.known.lock().entry(stat.st_ino).or_insert(Known { inode, lookups: 0 }).lookups += 1;
+
+        let mut table = self.table.lock();
+        if let Some(known) = table.known.get_mut(&stat.st_ino) {
+            known.lookups += 1;
+            known.last_path = self.path(&inode);
+        } else {
+            let image = Arc::clone(&inode.image);
+            table.known.insert(
+                stat.st_ino,
+                Known { handle: Handle::Open(inode), image, last_path: None, lookups: 1 },
+            );
+            self.close_idle(&mut table);
+            table.opened.push_back(stat.st_ino);
+        }
         Ok(stat)
     }
 
@@ -157,26 +289,35 @@ impl Inodes {
     pub(super) fn path(&self, inode: &Inode) -> Option<PathBuf> {
         let (root, path) = (fs::read_link(self.root.path()).ok()?, fs::read_link(inode.path()).ok()?);
         let path = path.strip_prefix(root).ok()?.to_owned();
-        let there = rustix::fs::statat(&*self.root, &path, AtFlags::SYMLINK_NOFOLLOW).ok()?;
-        (there.st_ino == inode.stat().ok()?.st_ino).then_some(path)
+        self.is_at(inode.stat().ok()?.st_ino, &path).then_some(path)
+    }
+
+    fn is_at(&self, number: u64, path: &Path) -> bool {
+        let there = rustix::fs::statat(&*self.root, path, AtFlags::SYMLINK_NOFOLLOW);
+        there.is_ok_and(|there| there.st_ino == number)
+    }
+
+    pub(super) fn record(&self, number: u64, inode: &Inode, access: Access) {
+        self.usage.record(number, access, &|| self.path(inode));
     }
 
     /// Removes references of the kernel. Inodes that a power failure could change are kept.
     pub(super) fn forget(&self, number: u64, times: u64) {
-        let mut known = self.known.lock();
+        let known = &mut self.table.lock().known;
         let Some(entry) = known.get_mut(&number) else { return };
         entry.lookups = entry.lookups.saturating_sub(times);
-        let is_unlinked = || entry.inode.stat().is_ok_and(|stat| stat.st_nlink == 0);
-        if entry.lookups == 0 && (entry.inode.image().is_blank() || is_unlinked()) {
+        let is_unlinked = || match &entry.handle {
+            Handle::Open(inode) => inode.stat().is_ok_and(|stat| stat.st_nlink == 0),
+            Handle::Closed(_) => false,
+        };
+        if entry.lookups == 0 && (entry.image.lock().is_blank() || is_unlinked()) {
             known.remove(&number);
         }
     }
 
-    /// All inodes, ordered by number.
-    pub(super) fn all(&self) -> Vec<(u64, Arc<Inode>)> {
-        let known = self.known.lock();
-        let numbers = BTreeSet::from_iter(known.keys().copied());
-        numbers.into_iter().map(|number| (number, Arc::clone(&known[&number].inode))).collect()
+    /// The images of all inodes, ordered by number.
+    pub(super) fn images(&self) -> Vec<(u64, SharedImage)> {
+        self.table.lock().known.iter().map(|(number, known)| (*number, Arc::clone(&known.image))).collect()
     }
 }
 

@@ -5,6 +5,7 @@
 //! * `filesystem` passes requests on, `inodes` has the files, `image` tracks the saved contents of each,
 //!   `journal` the saved names, `failure` has the active faults, and `corruption` the corrupt bytes.
 //! * `disk_fault`, `damage` and `wrong_page` are the faults, with `probes` as their evidence.
+//! * `usage` records whether the node uses the disk at all.
 //!
 //! In a power failure the processes are killed first. Then the disk is unmounted, so that the kernel writes mapped
 //! pages; unsaved changes are undone in the backing files; and the disk is mounted again. [`Promises`] defines what is
@@ -19,11 +20,14 @@ mod image;
 mod inodes;
 mod journal;
 pub(crate) mod probes;
+pub(crate) mod unsupported;
+mod usage;
 pub(crate) mod wrong_page;
+mod xattr;
 
 use std::fs;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use fuser::{BackgroundSession, Config, Session, SessionACL};
@@ -34,11 +38,14 @@ use tokio::task::spawn_blocking;
 use crate::guardian::{Guardian, GuardianError, Mounter};
 use crate::rng::SeededRng;
 use filesystem::DiskFilesystem;
+use usage::Access;
 
 pub(crate) use corruption::{Corruption, Form};
 pub(crate) use failure::{Failure, Failures, Files, Operation, PROBE_FILE, Pace};
 pub use image::Loss;
 pub(crate) use inodes::Inodes;
+pub use unsupported::UNSUPPORTED_CALLS;
+pub use usage::{FileUse, Usage};
 
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
@@ -69,6 +76,7 @@ pub struct Disk {
     trash: Option<PathBuf>,
     by_helper: bool,
     pub(crate) failures: Arc<Failures>,
+    pub(crate) usage: Arc<Usage>,
     mounted: Mutex<Option<Mounted>>,
 }
 
@@ -102,8 +110,9 @@ impl Disk {
     /// When the machine does not allow it.
     pub async fn mount(&self, guardian: &Guardian) -> Result<(), DiskError> {
         let mut mounted = self.mounted.lock().await;
+        self.usage.node_starts();
         match &*mounted {
-            Some(present) => present.inodes.all().iter().for_each(|(_, inode)| inode.image().forgive()),
+            Some(present) => present.inodes.images().iter().for_each(|(_, image)| image.lock().forgive()),
             None => *mounted = Some(self.begin(guardian).await?),
         }
         Ok(())
@@ -122,7 +131,9 @@ impl Disk {
 
     fn inodes(&self) -> Result<Arc<Inodes>, DiskError> {
         let inodes = Inodes::open(&self.backing, self.trash.as_deref());
-        inodes.map(Arc::new).map_err(|source| self.io(source))
+        let mut inodes = inodes.map_err(|source| self.io(source))?;
+        inodes.usage = Arc::clone(&self.usage);
+        Ok(Arc::new(inodes))
     }
 
     /// Chooses settled data that can be corrupted, in a file with a matching path; `None` when there is none.
@@ -190,12 +201,15 @@ pub(crate) fn cut_files(inodes: &Inodes, seed: Option<u64>) -> io::Result<Loss> 
     let (mut loss, mut rng) = (Loss::default(), SeededRng::new(seed.unwrap_or_default()));
     if let Some(journal) = &inodes.journal {
         loss.names = journal.cut(&mut rng)?;
+        inodes.relocate(Path::new(""))?;
     }
-    for (_, inode) in inodes.all() {
-        let mut image = inode.image();
-        if !image.is_clean() && inode.stat()?.st_nlink > 0 {
-            loss += image.cut(inode.file()?, seed.is_some().then_some(&mut rng))?;
+    for (number, _) in inodes.images().into_iter().filter(|(_, image)| !image.lock().is_clean()) {
+        let Some(inode) = inodes.existing(number)? else { continue };
+        let lost = inode.image().cut(inode.file()?, seed.is_some().then_some(&mut rng))?;
+        if !lost.is_none() {
+            inodes.record(number, &inode, Access::Loss);
         }
+        loss += lost;
     }
     Ok(loss)
 }
