@@ -50,6 +50,7 @@ pub use links::endpoint::{Endpoint, Link};
 pub use nemesis::{Nemesis, UnknownNemesis};
 pub use network::links;
 pub use process::registry::Registry;
+pub use process::server::ServerLocation;
 pub use process::{ProcessError, Processes, output, procfs};
 pub use recovery::heal_everything;
 pub use trigger::{Event, OpenOperation, OpenOperations, Trigger};

@@ -1,6 +1,7 @@
 //! A fault as requested on the command line: its kind, its argument, and the event that it waits for.
 
 use std::fmt;
+use std::path::Path;
 use std::str::FromStr;
 
 use regex_lite::Regex;
@@ -68,6 +69,13 @@ impl Nemesis {
 
     pub fn needs_disks(&self) -> bool {
         self.kind.needs_disks() || self.trigger.is_some_and(|trigger| trigger.event.needs_disks())
+    }
+
+    /// Whether a disk fault applies to the file with this path in the data directory.
+    pub fn affects_file(&self, path: &Path) -> bool {
+        let pattern =
+            self.argument().filter(|_| self.kind.needs_disks()).and_then(|text| Regex::new(text).ok());
+        pattern.is_none_or(|pattern| pattern.is_match(&path.to_string_lossy()))
     }
 
     /// Whether the nodes must reach each other through proxies or a switch.

@@ -2,8 +2,8 @@
 //!
 //! Programs in any language read the time through the vDSO. The guardian, as the parent of nodes, gives a process an
 //! edited copy of the vDSO before the first instruction of its program ([`substitute()`]). The copy leads to a small
-//! piece of code ([`stub`]) that calls the real one and adds the offset in the node's file ([`page`]). The process runs
-//! undisturbed from then on: a change of its clocks is a change of numbers in the file, and drift and strobe are
+//! piece of code ([`stub`]) that calls the real one and adds the offset in the node's file ([`page`]). From
+//! then on a change of its clocks is a change of numbers in the file, and drift and strobe are
 //! computed when the clock is read.
 //!
 //! The fault is in `wrong_clock`.
@@ -14,6 +14,7 @@
 
 mod page;
 pub(crate) mod probe;
+mod readers;
 mod skew;
 #[cfg(target_arch = "x86_64")]
 mod stub;
@@ -26,6 +27,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use page::ReportPage;
 pub use page::{Area, NodeClock, Reader};
 pub use skew::{Movement, Skew};
 #[cfg(target_arch = "x86_64")]
@@ -42,7 +44,11 @@ pub struct ClockFile {
 
 /// The stub exists only for x86-64.
 #[cfg(not(target_arch = "x86_64"))]
-pub(crate) fn substitute(pid: rustix::process::Pid, _clock: &ClockFile) -> Result<(), String> {
-    trace::detach(pid).map_err(|error| format!("cannot be continued: {error}"))?;
+pub(crate) fn substitute(
+    pid: rustix::process::Pid,
+    _file: &std::path::Path,
+    _page: ReportPage,
+) -> Result<(), String> {
+    trace::pass(pid, trace::Stop::Exec).map_err(|error| format!("cannot be continued: {error}"))?;
     Err("clocks can be changed on x86-64 only".to_owned())
 }

@@ -1,7 +1,7 @@
 //! The file that sets the clocks of a node, and in which its processes report the readings.
 //!
-//! It has three pages: the settings, which processes only read; the version that the node's processes have applied, and
-//! the number of readings; the same for probes, so that they cannot report for the node. The whole file is allocated at
+//! Its first page has the settings, which processes only read. In each of the others a program reports the
+//! version that it has applied and the number of its readings. The whole file is allocated at
 //! the start, because a page without room on the disk would kill the process that touches it.
 //!
 //! An update fills the unused slot and then names it in the version word. A reader checks the version before and after
@@ -16,7 +16,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::ptr::NonNull;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -25,10 +25,13 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
 use super::skew::{Movement, Skew};
+use crate::process::procfs;
 
-/// The size of a page, of which the file has three. The stub uses the following constants too.
+/// The size of a page. The stub uses the following constants too.
 pub(crate) const PAGE_BYTES: usize = 4096;
-const FILE_BYTES: usize = 3 * PAGE_BYTES;
+/// The number of programs of a node that can run at once and report separately.
+const PROGRAMS_LIMIT: usize = 32;
+const FILE_BYTES: usize = (ReportPage::SHARED.0 + PROGRAMS_LIMIT) * PAGE_BYTES;
 /// The offset of the second area in its page.
 pub(crate) const AREA_BYTES: usize = 256;
 /// The offset of the slots of an area, and the length of a slot.
@@ -96,17 +99,31 @@ pub enum Reader {
     Probe,
 }
 
-impl Reader {
-    /// The offset of its page.
-    pub(crate) fn offset(self) -> usize {
-        match self {
-            Self::Node => PAGE_BYTES,
-            Self::Probe => 2 * PAGE_BYTES,
-        }
+/// The page in which an executed program and its forked children report their readings.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ReportPage(usize);
+
+impl ReportPage {
+    pub(crate) const PROBES: Self = Self(1);
+    /// The page of the programs that find no free one.
+    pub(crate) const SHARED: Self = Self(2);
+
+    /// All pages for the programs of the node.
+    pub(crate) fn of_programs() -> impl Iterator<Item = Self> {
+        (Self::SHARED.0..).take(PROGRAMS_LIMIT).map(Self)
     }
 
-    /// Clears the readings in a file.
-    pub(crate) fn forget(self, file: &File) -> io::Result<()> {
+    /// The page of a file that a process of the node has mapped.
+    pub(crate) fn of(pid: i32, file: &Path) -> Option<Self> {
+        let offsets = procfs::mapped_offsets(pid, file);
+        Self::of_programs().find(|page| offsets.contains(&(page.offset() as u64)))
+    }
+
+    pub(crate) fn offset(self) -> usize {
+        self.0 * PAGE_BYTES
+    }
+
+    pub(crate) fn clear(self, file: &File) -> io::Result<()> {
         file.write_all_at(&[0; PAGE_BYTES], self.offset() as u64)
     }
 }
@@ -120,6 +137,8 @@ pub struct NodeClock {
     writer: Mutex<()>,
     /// Held by the fault that has reserved a clock.
     claims: [Arc<AsyncMutex<()>>; Area::ALL.len()],
+    /// Whether the server has not read a clock since the load began.
+    lacks_reader: [AtomicBool; Area::ALL.len()],
 }
 
 impl NodeClock {
@@ -133,12 +152,18 @@ impl NodeClock {
             _ => {}
         }
         let file = OpenOptions::new().read(true).write(true).create_new(true).open(path)?;
-        file.write_all_at(&[0; FILE_BYTES], 0)?;
+        file.write_all_at(&vec![0; FILE_BYTES], 0)?;
         let memory = Memory::of(&file)?;
         for area in Area::ALL {
             memory.word(area.start()).store(VERSION_STEP, Ordering::Release);
         }
-        Ok(Self { path: path.to_owned(), memory, writer: Mutex::new(()), claims: Default::default() })
+        Ok(Self {
+            path: path.to_owned(),
+            memory,
+            writer: Mutex::new(()),
+            claims: Default::default(),
+            lacks_reader: Default::default(),
+        })
     }
 
     /// Reserves a clock for one fault until the guard is dropped; `None` while another fault has it.
@@ -194,16 +219,37 @@ impl NodeClock {
 
     /// Whether a process of the node has read this clock since its last change.
     pub fn is_seen(&self, area: Area) -> bool {
-        self.reported(area, 0) == self.version(area)
+        ReportPage::of_programs().any(|page| self.is_seen_in(page, area))
     }
 
-    /// About how often the node has read a wrong time.
-    pub(crate) fn wrong_readings(&self, area: Area) -> u64 {
-        self.reported(area, READINGS_OFFSET)
+    pub(super) fn is_seen_in(&self, page: ReportPage, area: Area) -> bool {
+        self.reported(page, area, 0) == self.version(area)
     }
 
-    fn reported(&self, area: Area, offset: usize) -> u64 {
-        self.memory.word(Reader::Node.offset() + area.start() + offset).load(Ordering::Acquire)
+    /// About how often some programs have read a wrong time.
+    pub(super) fn wrong_readings(&self, pages: &[ReportPage], area: Area) -> u64 {
+        pages.iter().map(|page| self.reported(*page, area, READINGS_OFFSET)).sum()
+    }
+
+    /// Treats each clock as unused until the server reads it again.
+    pub(crate) fn require_reader(&self) {
+        for area in Area::ALL {
+            // This changes nothing but the version, which a program reports when it reads the clock.
+            self.make_right(area);
+            self.lacks_reader[area as usize].store(true, Ordering::Relaxed);
+        }
+    }
+
+    pub(super) fn lacks_reader(&self, area: Area) -> bool {
+        self.lacks_reader[area as usize].load(Ordering::Relaxed)
+    }
+
+    pub(super) fn found_reader(&self, area: Area) {
+        self.lacks_reader[area as usize].store(false, Ordering::Relaxed);
+    }
+
+    fn reported(&self, page: ReportPage, area: Area, offset: usize) -> u64 {
+        self.memory.word(page.offset() + area.start() + offset).load(Ordering::Acquire)
     }
 
     fn version(&self, area: Area) -> u64 {

@@ -14,14 +14,14 @@ use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::FileExt;
+use std::path::Path;
 
 use libc::{c_int, c_long, user_regs_struct};
 use rustix::process::Pid;
 
-use super::ClockFile;
-use super::page::PAGE_BYTES;
+use super::page::{PAGE_BYTES, ReportPage};
 use super::stub::Stub;
-use super::trace::{Stop, detach, next_stop, request, resume};
+use super::trace::{Stop, next_stop, request, resume};
 use crate::process::procfs;
 
 /// Auxiliary vectors have a few dozen entries.
@@ -32,19 +32,19 @@ const READ_WRITE: u64 = (libc::PROT_READ | libc::PROT_WRITE) as u64;
 const READ_EXECUTE: u64 = (libc::PROT_READ | libc::PROT_EXEC) as u64;
 const PAGE: u64 = PAGE_BYTES as u64;
 
-/// Substitutes the vDSO of a process that has just executed a program. The process continues and is not followed any
-/// more, even after an error.
+/// Substitutes the vDSO of a process that has just executed a program. The process continues,
+/// even after an error.
 ///
 /// # Errors
 /// The failed step, and its error.
-pub(crate) fn substitute(pid: Pid, clock: &ClockFile) -> Result<(), String> {
+pub(crate) fn substitute(pid: Pid, clock: &Path, page: ReportPage) -> Result<(), String> {
     let mut process = Stopped::after_exec(pid).map_err(|e| format!("cannot be followed: {e}"))?;
-    let substituted = substitute_stopped(pid, &mut process, clock);
-    process.detach().map_err(|e| format!("cannot be continued: {e}"))?;
+    let substituted = substitute_stopped(pid, &mut process, clock, page);
+    process.resume().map_err(|e| format!("cannot be continued: {e}"))?;
     substituted
 }
 
-fn substitute_stopped(pid: Pid, process: &mut Stopped, clock: &ClockFile) -> Result<(), String> {
+fn substitute_stopped(pid: Pid, process: &mut Stopped, clock: &Path, page: ReportPage) -> Result<(), String> {
     let step = |what: &'static str| move |error: io::Error| format!("{what}: {error}");
     let memory = OpenOptions::new().read(true).write(true).open(format!("/proc/{pid}/mem"));
     let memory = memory.map_err(step("cannot open its memory"))?;
@@ -59,8 +59,8 @@ fn substitute_stopped(pid: Pid, process: &mut Stopped, clock: &ClockFile) -> Res
         .map_err(step("cannot read its stack"))?
         .ok_or("its auxiliary vector does not name its vDSO")?;
     process.entry = vdso.syscall_instruction().ok_or("its vDSO never enters the kernel")?;
-    let base =
-        map(process, &memory, vdso.bytes.len() as u64, clock).map_err(step("cannot map the substitute"))?;
+    let base = map(process, &memory, vdso.bytes.len() as u64, clock, page)
+        .map_err(step("cannot map the substitute"))?;
     let behind = base + vdso.bytes.len() as u64;
     memory.write_all_at(&vdso.redirected(base, &stub), base).map_err(step("cannot write the substitute"))?;
     memory.write_all_at(&stub.code, behind).map_err(step("cannot write the substitute"))?;
@@ -71,19 +71,19 @@ fn substitute_stopped(pid: Pid, process: &mut Stopped, clock: &ClockFile) -> Res
 }
 
 /// Makes the process map memory for the copy and the stub, and the two pages of its file after them.
-fn map(process: &mut Stopped, memory: &File, copy: u64, clock: &ClockFile) -> io::Result<u64> {
+fn map(process: &mut Stopped, memory: &File, copy: u64, clock: &Path, page: ReportPage) -> io::Result<u64> {
     const NO_FILE: u64 = u64::MAX;
     let private = (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS) as u64;
     let shared = (libc::MAP_SHARED | libc::MAP_FIXED) as u64;
     let base = process.call(libc::SYS_mmap, &[0, copy + 3 * PAGE, READ_WRITE, private, NO_FILE, 0])?;
-    let mut path = clock.path.as_os_str().as_bytes().to_vec();
+    let mut path = clock.as_os_str().as_bytes().to_vec();
     path.push(0);
     memory.write_all_at(&path, base)?;
     let flags = (libc::O_RDWR | libc::O_CLOEXEC) as u64;
     let file = process.call(libc::SYS_open, &[base, flags, 0])?;
     let control = base + copy + PAGE;
     process.call(libc::SYS_mmap, &[control, PAGE, READ, shared, file, 0])?;
-    let seen = clock.reader.offset() as u64;
+    let seen = page.offset() as u64;
     process.call(libc::SYS_mmap, &[control + PAGE, PAGE, READ_WRITE, shared, file, seen])?;
     process.call(libc::SYS_close, &[file])?;
     Ok(base)
@@ -169,15 +169,14 @@ impl Stopped {
         }
     }
 
-    /// Lets the process run its program, and stops following it.
-    fn detach(self) -> io::Result<()> {
+    /// Lets the process run its program.
+    fn resume(self) -> io::Result<()> {
         set_registers(self.pid, &self.registers)?;
-        detach(self.pid)?;
         for signal in self.held {
             // SAFETY: it sends a signal to a child that was not waited for.
             let _ = unsafe { libc::kill(self.pid.as_raw_pid(), signal) };
         }
-        Ok(())
+        resume(libc::PTRACE_CONT as _, self.pid, 0)
     }
 }
 

@@ -66,11 +66,6 @@ pub(crate) fn pass(pid: Pid, stop: Stop) -> io::Result<()> {
     }
 }
 
-/// Stops following a stopped process.
-pub(crate) fn detach(pid: Pid) -> io::Result<()> {
-    resume(libc::PTRACE_DETACH as _, pid, 0)
-}
-
 /// Waits for the next stop of a process that was continued by one step.
 pub(crate) fn next_stop(pid: Pid) -> io::Result<Stop> {
     let waited = rustix::io::retry_on_intr(|| waitpid(Some(pid), WaitOptions::empty()))?;

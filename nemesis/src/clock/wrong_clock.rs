@@ -6,7 +6,7 @@
 //! The clock only moves forwards and keeps what it gained, because no machine has a monotonic clock that runs
 //! backwards.
 //!
-//! Evidence: the node's own processes have read the new time, and a probe with the node's clocks reads the expected
+//! Evidence: the node's server has read the new time, and a probe with the node's clocks reads the expected
 //! time, to the precision of a system call. Many servers read no time while they are idle, so they get reads until they
 //! have. Healing is verified in the same way, unless the node does not run; it starts with correct clocks. Effect: the
 //! number of wrong times that the node read. Each node gets a change of its own, so that clocks differ even when all
@@ -18,13 +18,12 @@ use std::time::Duration;
 use async_trait::async_trait;
 use history::NodeId;
 use tokio::sync::OwnedMutexGuard;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::Cluster;
-use crate::clock::{Area, Movement, NodeClock, Skew, probe};
+use crate::clock::{Area, Movement, NodeClock, ReportPage, Skew, probe};
 use crate::fault::{
-    EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, POLL_INTERVAL, Request, Resolved, Scope, Skip, any_left,
-    list, until,
+    EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, POLL_INTERVAL, Request, Resolved, Scope, Skip, list, until,
 };
 use crate::faults::description::{Description, Need, resolve};
 use crate::rng::SeededRng;
@@ -72,6 +71,8 @@ struct ChangedClock {
     movement: Movement,
     /// Distinguishes its probes from those of other faults.
     id: u32,
+    /// Where the server reports its readings.
+    pages: Vec<ReportPage>,
     readings_before: u64,
     /// Whether the node has read the new time.
     verified: bool,
@@ -87,8 +88,12 @@ impl Fault for WrongClock {
         if processes.nodes().iter().all(|node| processes.clock(node).is_none()) {
             return Err(Skip("the nodes have no simulated clocks".into()));
         }
+        if !processes.nodes().iter().any(|node| processes.server_uses_clock(node, area)) {
+            return Err(Skip(format!("no server has read its {area} during the load")));
+        }
         let eligible = |node: &NodeId| {
             processes.is_active(node)
+                && processes.server_uses_clock(node, area)
                 && processes.clock(node).is_some_and(|clock| clock.claim(area).is_some())
         };
         let victims = Victims::choose(request, cluster, &eligible).await?;
@@ -97,8 +102,19 @@ impl Fault for WrongClock {
             let Some(clock) = processes.clock(&node) else { continue };
             let Some(_claim) = clock.claim(area) else { continue };
             let (id, movement) = (request.id.0, draw(&mut rng, area));
-            let (readings_before, verified) = (clock.wrong_readings(area), false);
-            clocks.push(ChangedClock { node, clock, area, movement, id, readings_before, verified, _claim });
+            let pages = processes.server_pages(&node);
+            let readings_before = clock.wrong_readings(&pages, area);
+            clocks.push(ChangedClock {
+                node,
+                clock,
+                area,
+                movement,
+                id,
+                pages,
+                readings_before,
+                verified: false,
+                _claim,
+            });
         }
         let moves = list(clocks.iter().map(|moved| format!("{} {}", moved.node, moved.movement)));
         let scope = Scope::of_nodes(request, cluster, &victims.nodes, &[]).with(moves);
@@ -109,20 +125,25 @@ impl Fault for WrongClock {
         let mut evidence = Vec::new();
         let change = |moved: &ChangedClock| moved.clock.change(self.area, moved.movement);
         let skews: Vec<Skew> = self.clocks.iter().map(change).collect();
+        let deadline = Instant::now() + EVIDENCE_LIMIT;
         for (moved, skew) in self.clocks.iter_mut().zip(skews) {
-            if moved.is_seen(cluster, EVIDENCE_LIMIT).await? {
+            if moved.is_seen(cluster, deadline - Instant::now()).await {
                 evidence.push(moved.probe(cluster, "start", skew).await?);
                 moved.verified = true;
             }
         }
-        any_left(&evidence, &self.victims.nodes)?;
+        if evidence.is_empty() {
+            let nodes = list(&self.victims.nodes);
+            let reason = format!("the server of {nodes} has not read its {} since the change", self.area);
+            return Err(FaultError::NotApplicable(reason));
+        }
         self.victims.locks.clear();
         Ok(format!("the {} is wrong: {}", self.area, list(evidence)))
     }
 
     fn effect(&self, _cluster: &dyn Cluster) -> Option<String> {
         let wrong = self.clocks.iter().filter_map(|moved| {
-            let counted = moved.clock.wrong_readings(self.area);
+            let counted = moved.clock.wrong_readings(&moved.pages, self.area);
             // The count of a restarted process begins at zero.
             let readings = counted.checked_sub(moved.readings_before).unwrap_or(counted);
             (readings > 0).then(|| format!("{} ({readings} times)", moved.node))
@@ -136,7 +157,7 @@ impl Fault for WrongClock {
         let went_back = self.clocks.iter().filter(|moved| !moved.clock.make_right(area));
         let (went_back, mut healed) = (list(went_back.map(|moved| &moved.node)), Vec::new());
         for moved in &self.clocks {
-            let seen = moved.verified && moved.is_seen(cluster, HEAL_LIMIT).await?;
+            let seen = moved.verified && moved.is_seen(cluster, HEAL_LIMIT).await;
             let rest = if seen { "" } else { "; it has not read the time" };
             let skew = if area == Area::Wall { Skew::default() } else { moved.clock.skew(area) };
             healed.push(moved.probe(cluster, "end", skew).await? + rest);
@@ -151,26 +172,21 @@ impl Fault for WrongClock {
 }
 
 impl ChangedClock {
-    /// Waits until the node has read it; `false` when the node has no process, or is paused all the time.
-    async fn is_seen(&self, cluster: &dyn Cluster, limit: Duration) -> Result<bool, FaultError> {
-        let (processes, Self { node, clock, area, .. }) = (cluster.processes(), self);
+    /// Waits until the server has read it; `false` when it does not, or the node has no process.
+    async fn is_seen(&self, cluster: &dyn Cluster, limit: Duration) -> bool {
+        let Self { node, area, .. } = self;
+        let processes = cluster.processes();
         let requests = async {
             loop {
                 cluster.read(node).await;
                 sleep(POLL_INTERVAL).await;
             }
         };
-        let is_over = tokio::select! {
-            is_over = until(limit, || clock.is_seen(*area) || processes.identity(node).is_none()) => is_over,
+        let has_read = || processes.server_has_read(node, *area);
+        tokio::select! {
+            _ = until(limit, || has_read() || processes.identity(node).is_none()) => has_read(),
             never = requests => never,
-        };
-        if is_over || processes.is_paused(node) {
-            return Ok(clock.is_seen(*area));
         }
-        Err(FaultError::NotVerified(format!(
-            "{node} has not read the time since its {area} was changed; a program that asks the kernel itself, or never, \
-             cannot be reached"
-        )))
     }
 
     async fn probe(&self, cluster: &dyn Cluster, step: &str, skew: Skew) -> Result<String, FaultError> {

@@ -21,7 +21,7 @@ use history::NodeId;
 
 use crate::disk::wrong_page::WrongPage;
 use crate::disk::{Inodes, probes};
-use crate::fault::{Fault, FaultError, Request, Resolved, Scope, until};
+use crate::fault::{Fault, FaultError, Request, Resolved, Scope, Skip, until};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::members::data_directory;
 use crate::members::membership::all_are_whole;
@@ -90,6 +90,9 @@ impl Fault for Damage {
         all_are_whole(cluster).await?;
         let victims = Victims::active(&chosen, cluster).await?;
         let node = victims.only_one()?;
+        if cluster.processes().disk(&node).is_some_and(|disk| disk.usage.is_unwritten()) {
+            return Err(Skip(format!("{node} has written nothing during the load")));
+        }
         let page = match form {
             Some(form) => Some(WrongPage::choose(request, cluster, &node, form).await?),
             None => None,
@@ -108,7 +111,7 @@ impl Fault for Damage {
             None => self.damage_files(cluster).await?,
         };
         if self.page.is_none() || !cluster.survives_wrong_bytes() {
-            processes.tolerate_failures(&self.node);
+            processes.expose(&self.node);
         }
         self.started = Some(processes.launch(&self.node).await?);
         Ok(format!("ended: {ended}; {damaged}"))

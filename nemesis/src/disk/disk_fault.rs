@@ -93,7 +93,7 @@ impl Fault for DiskFault {
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
         if self.failure.is_fatal() {
-            self.victims.nodes.iter().for_each(|node| cluster.processes().tolerate_failures(node));
+            self.victims.nodes.iter().for_each(|node| cluster.processes().expose(node));
         }
         for disk in &self.disks {
             disk.failures.begin(self.id, self.failure.clone(), self.seed);

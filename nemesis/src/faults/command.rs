@@ -11,6 +11,7 @@
 //! | `SHAKEDOWN_LEADER` | the leader, if there is one |
 //! | `SHAKEDOWN_SEED` | a random number, as a seed for choices of the command |
 //! | `SHAKEDOWN_PID_n1` | the main process, for every running node |
+//! | `SHAKEDOWN_PIDS_n1` | all its processes, separated by blanks |
 //! | `SHAKEDOWN_ADDRESS_n1` | where clients reach a node without the links, for every node |
 //!
 //! The command runs below the guardian like a node, so nothing that it starts outlives the run; `end` must stop what
@@ -115,6 +116,8 @@ impl Command {
         for node in &all {
             let identity = cluster.processes().identity(node);
             variables.extend(identity.map(|identity| (format!("PID_{node}"), identity.pid.to_string())));
+            let tree = cluster.processes().tree(node);
+            variables.push((format!("PIDS_{node}"), words(tree.iter().map(|process| process.pid))));
             let address = cluster.address(node);
             variables.extend(address.map(|address| (format!("ADDRESS_{node}"), address.to_string())));
         }

@@ -163,6 +163,14 @@ impl Kind {
         !self.has(Need::PROMISE) && !self.takes_argument() && !self.needs_event()
     }
 
+    /// Whether it works on the processes of a node, and not through the network or a command.
+    pub fn affects_processes(self) -> bool {
+        let ends = matches!(self, Self::Kill | Self::Term | Self::CrashLoop | Self::Power | Self::Wipe);
+        let restarts = matches!(self, Self::RollingRestart | Self::Upgrade) || self.damages_data();
+        let limits = matches!(self, Self::MemoryLimit | Self::DescriptorLimit);
+        ends || restarts || limits || self.has(Need::Pausing) || self.clock().is_some()
+    }
+
     /// Whether it stops whole nodes for a while.
     pub fn stops_nodes(self) -> bool {
         matches!(self.description().removes, Removes::One | Removes::Chosen)

@@ -16,6 +16,7 @@
 //! has processes outside its tree. It does not restart nodes, and applies no faults except signals. It uses no pid
 //! namespace, so nodes and orchestrator see the same pids.
 
+mod following;
 mod mounts;
 mod networks;
 mod server;

@@ -7,12 +7,12 @@
 //! It restarts nothing, knows no faults, and trusts its orchestrator.
 
 use std::collections::BTreeSet;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::FileExt;
 use std::os::unix::net::UnixStream;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
@@ -23,6 +23,7 @@ use rustix::process::{
 };
 use serde_json::{Value, json};
 
+use super::following::Following;
 use super::mounts::{Mounts, detach};
 use super::networks::Networks;
 use super::sys::{self, Launch, Program};
@@ -31,16 +32,14 @@ use super::wire::{
     SpawnCommand, send_descriptors,
 };
 use super::{Context, GuardianEvent};
+use crate::clock::probe;
 use crate::clock::trace::{self, Stop};
-use crate::clock::{ClockFile, Reader, probe, substitute};
 use crate::process::procfs::{self, Identity, Image, TaskCount, own_pid};
 
-/// The interval at which exited orphans are reaped; exits of nodes are noticed at once.
+/// The longest wait for an event, in case that a signal is lost.
 const ORPHAN_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval at which remaining processes of an exited node are checked.
 const REMAINS_INTERVAL: Duration = Duration::from_millis(2);
-/// The maximum time that a followed process waits at each stop.
-const FOLLOW_INTERVAL: Duration = Duration::from_millis(1);
 const READ_BYTES: usize = 64 << 10;
 /// The maximum number of readings of a growing tree. A tree that is being paused or killed settles after a few.
 const READINGS_LIMIT: usize = 200;
@@ -48,9 +47,6 @@ const READINGS_LIMIT: usize = 200;
 const PAUSE: Duration = Duration::from_millis(2);
 /// The same for processes that are being paused, some of them many times a second.
 const STOP_PAUSE: Duration = Duration::from_micros(200);
-/// Programs that are treated as launchers, by the name of the executable.
-const LAUNCHERS: &str = "ash bash busybox chrt dash dumb-init env ionice ksh ksh93 mksh nice nohup numactl prlimit \
-                         setpriv setsid sh stdbuf taskset timeout tini zsh";
 
 /// Runs the guardian on the control socket at its standard input, and exits when that is closed. Its standard output is
 /// the socket for descriptors to the orchestrator.
@@ -98,8 +94,8 @@ struct Server {
     descriptors: UnixStream,
     mounts: Mounts,
     networks: Networks,
-    /// The followed processes, which stop at signals and new programs.
-    followed: Vec<Pid>,
+    /// Readable when there is something to reap or to continue.
+    child_signals: File,
 }
 
 impl Server {
@@ -113,8 +109,16 @@ impl Server {
         rustix::stdio::dup2_stdin(File::open("/dev/null")?)?;
         let descriptors = UnixStream::from(io::stdout().as_fd().try_clone_to_owned()?);
         rustix::stdio::dup2_stdout(OpenOptions::new().write(true).open("/dev/null")?)?;
-        let (inbox, programs, nodes, mounts, networks, followed) = Default::default();
-        Ok(Self { socket, inbox, programs, nodes, descriptors, mounts, networks, followed })
+        Ok(Self {
+            socket,
+            inbox: Vec::new(),
+            programs: Vec::new(),
+            nodes: Vec::new(),
+            descriptors,
+            mounts: Mounts::default(),
+            networks: Networks::default(),
+            child_signals: sys::child_signals()?,
+        })
     }
 
     fn run(&mut self) -> io::Result<()> {
@@ -129,14 +133,11 @@ impl Server {
     /// Waits for an event; returns whether the control socket is readable.
     fn wait(&self) -> io::Result<bool> {
         let ended = self.nodes.iter().any(|node| node.status.is_some());
-        let interval = match ended {
-            _ if !self.followed.is_empty() => FOLLOW_INTERVAL,
-            true => REMAINS_INTERVAL,
-            false => ORPHAN_INTERVAL,
-        };
+        let interval = if ended { REMAINS_INTERVAL } else { ORPHAN_INTERVAL };
         let timeout = Timespec::try_from(interval).map_err(io::Error::other)?;
         let alive = self.nodes.iter().filter(|node| node.status.is_none());
-        let mut sources = vec![PollFd::new(&self.socket, PollFlags::IN)];
+        let mut sources =
+            vec![PollFd::new(&self.socket, PollFlags::IN), PollFd::new(&self.child_signals, PollFlags::IN)];
         sources.extend(alive.map(|node| PollFd::new(&node.end, PollFlags::IN)));
         match poll(&mut sources, Some(&timeout)) {
             Ok(_) => Ok(!sources[0].revents().is_empty()),
@@ -226,13 +227,12 @@ impl Server {
         } else {
             (None, Vec::new())
         };
-        let following = command.clock.clone().map(|clock| Following { clock, log: command.stderr.clone() });
-        following.as_ref().map_or(Ok(()), Following::prepare)?;
+        let following = command.clock.clone().map(|clock| Following::new(clock, command.stderr.clone()));
+        let mut following = following.transpose()?;
         let network = self.networks.of(&name);
         let pid = sys::spawn(Launch { node: &name, command, program, pipes, network })?;
-        if let Some(following) = &following {
-            let is_followed = following.started(pid).context("cannot get simulated clocks")?;
-            self.followed.extend(is_followed.then_some(pid));
+        if let Some(following) = &mut following {
+            following.start(pid).context("cannot get simulated clocks")?;
         }
         // The child was not waited for, so its pid is not reused, even if it has exited.
         let identity = procfs::identity(pid.as_raw_pid()).ok_or("the new process is not in /proc")?;
@@ -245,9 +245,10 @@ impl Server {
     }
 
     fn signal(&mut self, id: &NodeId, signal: NodeSignal) -> Result<usize, String> {
-        let node = self.nodes.iter_mut().find(|node| node.name == *id);
-        let node = node.ok_or_else(|| format!("{id} is not running"))?;
-        let reached = signal_until_stable(node, signal.into());
+        let at = self.nodes.iter().position(|node| node.name == *id);
+        let at = at.ok_or_else(|| format!("{id} is not running"))?;
+        let reached = self.signal_until_stable(at, signal.into());
+        let node = &mut self.nodes[at];
         let processes = reached.len();
         match signal {
             NodeSignal::Kill => node.dying.extend(reached),
@@ -257,29 +258,62 @@ impl Server {
         Ok(processes)
     }
 
-    /// Lets a followed process continue; returns whether it is still followed.
-    fn follow(&self, pid: Pid, stop: Stop) -> bool {
-        if stop != Stop::Exec {
-            // This fails only for killed processes.
-            let _ = trace::pass(pid, stop);
-            return true;
+    /// Signals every process of a tree repeatedly, until a reading shows no process without the signal, because a tree may
+    /// fork while it is being read. Returns the signalled processes.
+    ///
+    /// A process that is stopped during a fork stops after it, while its child runs. So the last reading must begin after
+    /// all have stopped. `SIGKILL` cancels a fork in progress.
+    fn signal_until_stable(&mut self, at: usize, signal: Signal) -> BTreeSet<Identity> {
+        let mut reached = BTreeSet::new();
+        for _ in 0..READINGS_LIMIT {
+            // A traced process stops only when its signal is passed on.
+            if signal == Signal::STOP {
+                self.reap();
+            }
+            let node = &self.nodes[at];
+            let may_fork = signal == Signal::STOP && TaskCount::of(&reached).running > 0;
+            // The number of a main process that has exited may belong to another process by now.
+            let read = if node.status.is_some() { procfs::strays } else { procfs::tree };
+            let tree = read(&node.name, node.identity.pid, own_pid());
+            let fresh: Vec<Identity> = tree.difference(&reached).copied().collect();
+            if fresh.is_empty() {
+                if !may_fork {
+                    break;
+                }
+                thread::sleep(STOP_PAUSE);
+            }
+            fresh.iter().for_each(|process| _ = process.signal(signal));
+            reached.extend(fresh);
         }
-        let raw = pid.as_raw_pid();
-        let owns =
-            |node: &&Node| node.identity.pid == raw || procfs::belongs(raw, &node.name, node.identity.pid);
-        let Some(following) = self.nodes.iter().find(owns).and_then(|node| node.following.as_ref()) else {
-            let _ = trace::detach(pid);
-            return false;
-        };
-        following.began(pid).inspect_err(|reason| following.complain(pid, reason)).unwrap_or(false)
+        reached
     }
 
-    /// Reaps all exited children: main processes of nodes, and orphans.
+    /// Lets a traced task continue.
+    fn follow(&mut self, pid: Pid, stop: Stop) {
+        let raw = pid.as_raw_pid();
+        let owns = |node: &&mut Node| {
+            node.identity.pid == raw || procfs::belongs(raw, &node.name, node.identity.pid)
+        };
+        if stop == Stop::Exec
+            && let Some(Node { following: Some(following), .. }) = self.nodes.iter_mut().find(owns)
+        {
+            return following.executed(pid);
+        }
+
+        // This fails only for killed processes.
+        let _ = trace::pass(pid, stop);
+    }
+
+    /// Reaps all exited children, which are main processes of nodes and orphans, and continues traced tasks.
     fn reap(&mut self) {
-        while let Ok(Some((pid, status))) = wait(WaitOptions::NOHANG) {
-            self.followed.retain(|followed| *followed != pid);
+        // Signals of one kind are merged, so one read takes all. It fails if there is none.
+        let _ = self.child_signals.read(&mut [0; size_of::<libc::signalfd_siginfo>()]);
+
+        // All are collected first, or a task that stops again at once would keep the others waiting.
+        let changes = Vec::from_iter(std::iter::from_fn(|| wait(WaitOptions::NOHANG).ok().flatten()));
+        for (pid, status) in changes {
             if let Some(stop) = Stop::of(status) {
-                self.followed.extend(self.follow(pid, stop).then_some(pid));
+                self.follow(pid, stop);
                 continue;
             }
             let ended = self.nodes.iter_mut().find(|node| node.identity.pid == pid.as_raw_pid());
@@ -315,8 +349,8 @@ impl Server {
 
     /// Kills everything, after an orderly request or a lost orchestrator.
     fn end_all(&mut self) {
-        for node in &self.nodes {
-            signal_until_stable(node, Signal::KILL);
+        for at in 0..self.nodes.len() {
+            self.signal_until_stable(at, Signal::KILL);
         }
         while self.nodes.iter().any(|node| node.status.is_none()) {
             self.reap();
@@ -328,94 +362,11 @@ impl Server {
     }
 }
 
-/// Follows the processes of a node until they execute the program that gets simulated clocks.
-///
-/// Nodes are often started by a script, which executes other programs and finally the server, or starts it as a child.
-/// A process and its children are followed while it executes a *launcher*: a shell, or a program that only starts
-/// another. The first other program gets a substituted vDSO and is not followed any more; programs that it executes
-/// have true clocks, and so have launchers.
-///
-/// A followed process stops at every signal until the guardian has delivered it. Launchers receive few signals.
-struct Following {
-    clock: ClockFile,
-    /// The log for errors, after which a process keeps true clocks.
-    log: PathBuf,
-}
-
-impl Following {
-    /// Clears the readings of earlier processes.
-    fn prepare(&self) -> Result<(), String> {
-        let ClockFile { path, reader: Reader::Node } = &self.clock else { return Ok(()) };
-        let cleared = OpenOptions::new().write(true).open(path).and_then(|file| Reader::Node.forget(&file));
-        cleared.map_err(|error| format!("cannot use {}: {error}", path.display()))
-    }
-
-    /// Waits until a new process has executed its program, and continues as [`Self::began`] does.
-    fn started(&self, pid: Pid) -> Result<bool, String> {
-        loop {
-            match trace::next_stop(pid) {
-                Ok(Stop::Exec) => break,
-                Ok(stop) => trace::pass(pid, stop).map_err(|error| error.to_string())?,
-                Err(error) => return Err(format!("it has not started its program: {error}")),
-            }
-        }
-        self.began(pid).inspect_err(|_| sys::give_up(pid))
-    }
-
-    /// Handles a process that has just executed a program; returns whether it is still followed.
-    fn began(&self, pid: Pid) -> Result<bool, String> {
-        if is_launcher(pid) {
-            trace::pass(pid, Stop::Exec).map_err(|error| error.to_string())?;
-            return Ok(true);
-        }
-        substitute(pid, &self.clock).map(|()| false)
-    }
-
-    /// Writes an error to the log of the node.
-    fn complain(&self, pid: Pid, reason: &str) {
-        let line = format!("shakedown: the clocks of pid {} stay correct: {reason}\n", pid.as_raw_pid());
-        let log = OpenOptions::new().append(true).open(&self.log);
-        // An error of the log itself cannot be reported.
-        let _ = log.and_then(|mut log| log.write_all(line.as_bytes()));
-    }
-}
-
-fn is_launcher(pid: Pid) -> bool {
-    let executed = fs::read_link(format!("/proc/{}/exe", pid.as_raw_pid())).unwrap_or_default();
-    let name = executed.file_name().map(Path::new).and_then(Path::to_str);
-    name.is_some_and(|name| LAUNCHERS.split(' ').any(|launcher| launcher == name))
-}
-
 fn exit_status(status: WaitStatus) -> ExitStatus {
     match (status.terminating_signal(), status.exit_status()) {
         (Some(signal), _) => ExitStatus::Signal(signal),
         (None, code) => ExitStatus::Code(code.unwrap_or_default()),
     }
-}
-
-/// Signals every process of a tree repeatedly, until a reading shows no process without the signal, because a tree may
-/// fork while it is being read. Returns the signalled processes.
-///
-/// A process that is stopped during a fork stops after it, while its child runs. So the last reading must begin after
-/// all have stopped. `SIGKILL` cancels a fork in progress.
-fn signal_until_stable(node: &Node, signal: Signal) -> BTreeSet<Identity> {
-    let mut reached = BTreeSet::new();
-    for _ in 0..READINGS_LIMIT {
-        let may_fork = signal == Signal::STOP && TaskCount::of(&reached).running > 0;
-        // The number of a main process that has exited may belong to another process by now.
-        let read = if node.status.is_some() { procfs::strays } else { procfs::tree };
-        let tree = read(&node.name, node.identity.pid, own_pid());
-        let fresh: Vec<Identity> = tree.difference(&reached).copied().collect();
-        if fresh.is_empty() {
-            if !may_fork {
-                break;
-            }
-            thread::sleep(STOP_PAUSE);
-        }
-        fresh.iter().for_each(|process| _ = process.signal(signal));
-        reached.extend(fresh);
-    }
-    reached
 }
 
 /// Kills all descendants of the calling process, which must be a child subreaper without other children, until none is

@@ -76,7 +76,9 @@ impl Fault for Wipe {
         self.lost = member.empty().await?;
         let evidence = format!("ended: {ended}; its data directory held {} and is empty", self.lost);
         match removal {
-            _ if self.lost.files == 0 => Err(FaultError::NotVerified(format!("{node} had written nothing"))),
+            _ if self.lost.files == 0 => {
+                Err(FaultError::NotApplicable(format!("{node} had written nothing")))
+            }
             Some(removal) => Ok(format!("{evidence}; {}", member.gone(&removal).await?)),
             None => Ok(evidence),
         }

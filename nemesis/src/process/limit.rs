@@ -21,6 +21,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use history::NodeId;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
@@ -116,7 +117,7 @@ impl Fault for Limit {
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
         for node in self.victims.nodes.clone() {
-            cluster.processes().tolerate_failures(&node);
+            cluster.processes().expose(&node);
             // A concurrently forked process may have been created before its parent was limited.
             while self.tighten(&cluster.processes().tree(&node))? {}
         }
@@ -135,7 +136,7 @@ impl Fault for Limit {
                 seen => return Err(differs(process, &seen, &limit)),
             });
         }
-        let shows = || self.unanswered() > 0 || !cluster.processes().ended_of(&self.processes).is_empty();
+        let shows = || self.unanswered() > 0 || !self.ended(cluster).is_empty();
         if self.means.resource == Resource::Nofile && !until(EVIDENCE_LIMIT, shows).await {
             let what = format!("all of {} connections were accepted", self.connections.len());
             return Err(FaultError::NotVerified(what));
@@ -144,7 +145,8 @@ impl Fault for Limit {
     }
 
     fn effect(&self, cluster: &dyn Cluster) -> Option<String> {
-        let (ended, unanswered) = (cluster.processes().ended_of(&self.processes), self.unanswered());
+        let ended = self.ended(cluster);
+        let unanswered = self.unanswered();
         let all = self.connections.len();
         if !ended.is_empty() {
             return Some(format!("{} ended", list(ended)));
@@ -169,6 +171,14 @@ impl Fault for Limit {
 }
 
 impl Limit {
+    /// The nodes that have exited, or whose server has exited below its supervisor.
+    fn ended(&self, cluster: &dyn Cluster) -> Vec<&NodeId> {
+        let processes = cluster.processes();
+        let exited = processes.ended_of(&self.processes);
+        let has_ended = |node: &&NodeId| exited.contains(node) || processes.has_lost_server(node);
+        self.victims.nodes.iter().filter(has_ended).collect()
+    }
+
     /// Limits the processes that are not limited yet. Returns whether there were any.
     fn tighten(&mut self, tree: &BTreeSet<Identity>) -> Result<bool, FaultError> {
         let limited = self.limits.len();

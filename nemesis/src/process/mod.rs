@@ -7,6 +7,7 @@
 //! Readiness and leadership depend on the target and are not known here. The faults of processes are files beside this
 //! one; `restart` makes sure that a node runs and answers again.
 
+pub(crate) mod grace;
 pub(crate) mod kill;
 pub(crate) mod limit;
 pub mod output;
@@ -15,6 +16,7 @@ pub mod procfs;
 pub(crate) mod registry;
 pub(crate) mod restart;
 pub(crate) mod rolling_restart;
+pub(crate) mod server;
 pub(crate) mod starve;
 pub(crate) mod state;
 mod tolerated;
@@ -179,6 +181,7 @@ impl Processes {
         self.modify(node, |state| {
             state.command.clock = Some(ClockFile { path: path.to_owned(), reader: Reader::Node });
             state.clock = Some(clock.clone());
+            disable_leak_check(&mut state.command.environment);
         });
         Ok(clock)
     }
@@ -239,6 +242,8 @@ impl Processes {
     /// When it is already running or cannot be executed.
     pub async fn launch(&self, node: &NodeId) -> Result<Identity, ProcessError> {
         let command = self.get(node, |state| state.command.clone())?;
+        self.end_grace(node);
+        self.modify(node, NodeState::set_starting);
         if let Some(disk) = self.disk(node) {
             disk.mount(&self.guardian).await.map_err(|error| ProcessError::Disk(node.clone(), error))?;
         }
@@ -447,11 +452,20 @@ impl Processes {
     }
 }
 
+/// LeakSanitizer traces its own process at the exit, and reports a fatal error if that is traced already.
+fn disable_leak_check(environment: &mut Vec<(String, String)>) {
+    const VARIABLE: &str = "LSAN_OPTIONS";
+    match environment.iter_mut().find(|(name, _)| name == VARIABLE) {
+        Some((_, options)) => options.push_str(":detect_leaks=0"),
+        None => environment.push((VARIABLE.to_owned(), "detect_leaks=0".to_owned())),
+    }
+}
+
 fn failed(node: &NodeId, source: GuardianError) -> ProcessError {
     ProcessError::Guardian(node.clone(), source)
 }
 
-/// Lets this process open as many descriptors as it may. A disk needs one for every file that the kernel knows, and a proxy two for
+/// Lets this process open as many descriptors as it may. A disk needs two for every file in use, and a proxy two for
 /// every connection.
 fn raise_descriptor_limit() {
     let limit = getrlimit(Resource::Nofile);

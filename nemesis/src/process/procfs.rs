@@ -8,14 +8,16 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
-use std::io;
+use std::io::{self, BufRead, BufReader};
+use std::net::SocketAddr;
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use history::NodeId;
-use procfs::FromRead;
-use procfs::process::{Limit, LimitValue, Limits, MMapPath, MemoryMaps, Stat, Status};
+use procfs::net::TcpNetEntries;
+use procfs::process::{Limit, LimitValue, Limits, MMapPath, MemoryMaps, Stat, StatFlags, Status};
+use procfs::{FromRead, FromReadSI};
 use rustix::process::{Pid, PidfdFlags, Rlimit, Signal, pidfd_open, pidfd_send_signal};
 use serde::{Deserialize, Serialize};
 
@@ -43,6 +45,12 @@ impl Identity {
     /// Whether the process still exists, as a zombie or alive.
     pub fn exists(&self) -> bool {
         identity(self.pid) == Some(*self)
+    }
+
+    /// Whether a task of the process has not exited.
+    pub(crate) fn is_alive(&self) -> bool {
+        let stat = stat(self.pid).filter(|stat| stat.starttime == self.start_time);
+        stat.is_some_and(|stat| !matches!(stat.state, 'Z' | 'X') || stat.num_threads > 1)
     }
 
     /// Sends a signal to exactly this process; `false` when it has exited.
@@ -104,6 +112,13 @@ pub fn status(pid: i32) -> Option<Status> {
 pub(crate) fn vdso(pid: i32) -> Option<Range<u64>> {
     let map = parsed::<MemoryMaps>(pid, "maps")?.into_iter().find(|map| map.pathname == MMapPath::Vdso)?;
     Some(map.address.0..map.address.1)
+}
+
+/// The offsets at which a process has mapped a file.
+pub(crate) fn mapped_offsets(pid: i32, file: &Path) -> Vec<u64> {
+    let Ok(file) = file.canonicalize().map(MMapPath::Path) else { return Vec::new() };
+    let maps = parsed::<MemoryMaps>(pid, "maps").into_iter().flatten();
+    maps.filter(|map| map.pathname == file).map(|map| map.offset).collect()
 }
 
 /// The process that has this pid at this moment.
@@ -190,6 +205,44 @@ pub(crate) fn sockets(pid: i32) -> BTreeSet<u64> {
     targets.filter_map(|target| inode(target.to_str()?)).collect()
 }
 
+/// The descriptors of a process, with what they refer to; empty when they cannot be read.
+pub fn open_files(pid: i32) -> Vec<(i32, PathBuf)> {
+    let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+    let open_file = |descriptor: fs::DirEntry| {
+        let number = descriptor.file_name().to_str()?.parse().ok()?;
+        Some((number, fs::read_link(descriptor.path()).ok()?))
+    };
+    descriptors.filter_map(open_file).collect()
+}
+
+/// The inodes of the TCP sockets that accept connections to an address, in the network of a process.
+pub(crate) fn listening_sockets(pid: i32, address: SocketAddr) -> BTreeSet<u64> {
+    let table = |name: &str| {
+        let file = fs::File::open(format!("/proc/{pid}/net/{name}")).ok()?;
+
+        // The heading and the listening sockets (state 0A) come first. Thousands of others may follow.
+        let is_wanted = |line: &String| matches!(line.split_whitespace().nth(3), Some("st" | "0A"));
+        let lines = Vec::from_iter(BufReader::new(file).lines().map_while(Result::ok).take_while(is_wanted));
+        TcpNetEntries::from_read(lines.join("\n").as_bytes(), procfs::current_system_info()).ok()
+    };
+    let accepts = |local: SocketAddr| {
+        let ip = local.ip().to_canonical();
+        local.port() == address.port() && (ip == address.ip() || ip.is_unspecified())
+    };
+    let sockets = ["tcp", "tcp6"].into_iter().filter_map(table).flat_map(|table| table.0);
+    sockets.filter(|socket| accepts(socket.local_address)).map(|socket| socket.inode).collect()
+}
+
+/// Whether a child of a process was stopped before it executed a program. After `vfork` the parent waits for
+/// that in state `D`, and can neither run nor stop.
+fn has_stopped_fork(pid: i32) -> bool {
+    let is_fork = |child: &Stat| child.flags & StatFlags::PF_FORKNOEXEC.bits() != 0;
+    children(pid)
+        .into_iter()
+        .filter_map(stat)
+        .any(|child| matches!(child.state, 'T' | 't') && is_fork(&child))
+}
+
 /// The number of stopped and of running tasks of a tree.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct TaskCount {
@@ -203,11 +256,14 @@ pub struct TaskCount {
 impl TaskCount {
     pub fn of(tree: &BTreeSet<Identity>) -> Self {
         let mut count = Self { processes: tree.len(), ..Self::default() };
-        for state in tree.iter().flat_map(|process| task_states(process.pid)) {
-            match state {
-                'T' | 't' => count.stopped += 1,
-                'Z' | 'X' => {}
-                _ => count.running += 1,
+        for process in tree {
+            for state in task_states(process.pid) {
+                match state {
+                    'T' | 't' => count.stopped += 1,
+                    'D' if has_stopped_fork(process.pid) => count.stopped += 1,
+                    'Z' | 'X' => {}
+                    _ => count.running += 1,
+                }
             }
         }
         count

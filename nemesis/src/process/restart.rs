@@ -4,6 +4,7 @@
 
 use history::NodeId;
 
+use super::NodeState;
 use crate::fault::{EVIDENCE_LIMIT, FaultError, HEAL_LIMIT, READY_LIMIT, list, unless_ended, until};
 use crate::guardian::GuardianError;
 use crate::process::procfs::{Identity, TaskCount};
@@ -35,14 +36,18 @@ pub(crate) async fn bring_up_all(cluster: &dyn Cluster, nodes: &[NodeId]) -> Res
     Ok(format!("answering again: {}", list(healed)))
 }
 
-/// The same for a fault that tolerates exits of its nodes and holds their locks. Exits are failures again before
-/// another fault can tolerate them.
+/// The same for a fault that tolerates exits of its nodes and holds their locks. Afterwards exits are
+/// failures again, except in a [grace period](super::grace).
 pub(crate) async fn bring_up_tolerated(
     cluster: &dyn Cluster,
     nodes: &[NodeId],
 ) -> Result<String, FaultError> {
+    let processes = cluster.processes();
+    let exposed = Vec::from_iter(nodes.iter().map(|node| processes.identity(node)));
     let answering = bring_up_held(cluster, nodes).await;
-    nodes.iter().for_each(|node| cluster.processes().stop_tolerating_failures(node));
+    for (node, exposed) in nodes.iter().zip(exposed) {
+        processes.end_exposure(node, exposed);
+    }
     answering
 }
 
@@ -50,12 +55,19 @@ async fn bring_up_held(cluster: &dyn Cluster, nodes: &[NodeId]) -> Result<String
     let processes = cluster.processes();
     let mut met_it = Vec::new();
     for node in nodes {
+        // A launch script can outlive its server.
+        if processes.lacks_server(node) {
+            processes.end(node).await?;
+        }
         met_it.push(processes.identity(node));
         start(cluster, node).await?;
     }
     let mut healed = Vec::new();
     for (node, met_it) in nodes.iter().zip(met_it) {
         let mut answering = bring_up_and_say(cluster, node).await;
+        if answering.is_err() && processes.lacks_server(node) {
+            processes.end(node).await?;
+        }
         // A process that was affected by the fault may exit as late as this. That is no failed restart, because it was
         // not started again.
         if answering.is_err() && met_it.is_some_and(|process| processes.status_of(node, process).is_some()) {
@@ -110,6 +122,9 @@ async fn start_and_wait(cluster: &dyn Cluster, node: &NodeId) -> Result<Identity
         ready = wait().await;
     }
     processes.modify(node, |state| state.is_restarting = ready.is_err());
+    if ready.is_ok() {
+        processes.modify(node, NodeState::set_ready);
+    }
     if processes.guardian_died() {
         return Err(ProcessError::Guardian(node.clone(), GuardianError::Gone).into());
     }

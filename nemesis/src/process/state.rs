@@ -1,18 +1,20 @@
 //! The state of the processes, as the guardian reports it, and the membership of their nodes.
 
 use std::collections::{BTreeMap, HashMap};
+use std::net::SocketAddr;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use history::{NodeId, RunEvent};
+use history::{Caveat, NodeId, RunEvent};
 use tokio::sync::{Mutex, mpsc, watch};
 
+use super::grace::Grace;
 use super::procfs::Identity;
 use super::tolerated::Downgrade;
 use super::{Processes, output};
 use crate::clock::NodeClock;
-use crate::disk::Disk;
+use crate::disk::{Disk, UNSUPPORTED_CALLS, unsupported};
 use crate::guardian::{ExitStatus, GuardianEvent, NodeSignal, SpawnCommand};
 use crate::{EventSink, Registry};
 
@@ -45,6 +47,13 @@ pub(super) struct NodeState {
     /// The fault that could not bring it back.
     pub(super) removal: Option<Removal>,
     pub(super) downgrade: Downgrade,
+    /// Where its server listens for clients, if that identifies the server's processes.
+    pub(super) server_address: Option<SocketAddr>,
+    /// Those processes, when the last fault began that they need not survive.
+    pub(super) exposed_servers: Vec<Identity>,
+    pub(super) grace: Option<Grace>,
+    /// The lengths of its logs when it was last started or found ready.
+    recent_output: [u64; 2],
 }
 
 #[derive(Debug, Default)]
@@ -55,11 +64,34 @@ pub(super) struct State {
     /// The run is over, and all nodes are killed.
     pub(super) closing: bool,
     pub(super) guardian_died: bool,
+    /// The number of tasks that wait for the end of a grace period.
+    pub(super) grace_watchers: usize,
 }
 
 impl NodeState {
     pub(super) fn logs(&self) -> [&Path; 2] {
         [&self.command.stdout, &self.command.stderr]
+    }
+
+    pub(super) fn set_starting(&mut self) {
+        self.exposed_servers.clear();
+        self.recent_output = self.log_lengths();
+    }
+
+    pub(super) fn set_ready(&mut self) {
+        self.recent_output = self.log_lengths();
+        if let Some(disk) = &self.disk {
+            disk.usage.node_is_ready();
+        }
+    }
+
+    fn log_lengths(&self) -> [u64; 2] {
+        self.logs().map(|log| log.metadata().map_or(0, |metadata| metadata.len()))
+    }
+
+    fn reports_unsupported_call(&self) -> bool {
+        let mut logs = self.logs().into_iter().zip(self.recent_output);
+        self.disk.is_some() && logs.any(|(log, from)| unsupported::is_reported(log, from))
     }
 
     /// The exit status of a process, if it was the last one that exited.
@@ -105,6 +137,11 @@ pub(super) async fn follow(
                 let refusal = state.borrow().nodes[&node].refusal();
                 let licensed = refusal.is_some() || state.borrow().expects(&node, status);
                 let (time, pid, text) = (sink.now(), identity.pid, status.to_string());
+                if !licensed && state.borrow().nodes[&node].reports_unsupported_call() {
+                    let detail =
+                        format!("{node} exited with \"Operation not supported\": {UNSUPPORTED_CALLS}");
+                    sink.caveat(Caveat::MachineFailure { time, node: Some(node.clone()), detail });
+                }
                 sink.record(RunEvent::Exited { time, node: node.clone(), pid, status: text, licensed }).await;
                 modify(&node, &|state| {
                     (state.running, state.paused, state.last_end) = (None, false, Some((identity, status)));

@@ -25,6 +25,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::fault::{Activity, Fault, FaultError, Request, Scope, Skip};
 use crate::links::FaultId;
 use crate::links::audit::audit_until;
+use crate::process::grace;
 use crate::process::state::Removal;
 use crate::recovery::heal_everything;
 use crate::schedule::Quorum;
@@ -308,9 +309,13 @@ impl Record<'_> {
     }
 
     /// Whether a change of the leader is no effect of the fault: the steps of a script cause it, and a fault that waits
-    /// for an acknowledgement must show that it was one.
+    /// for an acknowledgement must show that it was one. A disk counts the calls that a fault has affected;
+    /// without one, the change has another cause.
     fn has_own_effect(&self) -> bool {
-        self.is_script() || self.nemesis.trigger().is_some_and(|trigger| trigger.event == Event::Acked)
+        let is_counted = matches!(self.nemesis.kind(), Kind::DiskError | Kind::DiskFull | Kind::SlowDisk);
+        is_counted
+            || self.is_script()
+            || self.nemesis.trigger().is_some_and(|trigger| trigger.event == Event::Acked)
     }
 
     /// Lets the fault act until its time is over or it is done, and watches the leader meanwhile.
@@ -370,6 +375,7 @@ impl Record<'_> {
     async fn heal(&self, mut fault: Box<dyn Fault>, nodes: &[NodeId], mut leader: Option<NodeId>) {
         self.step(FaultPhase::Healing, nodes, String::new()).await;
         let healed = fault.heal(self.cluster).await;
+        nodes.iter().for_each(|node| self.watch_late_exit(node));
         self.check_leader(nodes, &mut leader).await;
         match healed {
             Ok(evidence) => self.step(FaultPhase::Healed, nodes, evidence).await,
@@ -386,6 +392,17 @@ impl Record<'_> {
             }
             Err(error) => self.failed(nodes, error).await,
         }
+    }
+
+    fn watch_late_exit(&self, node: &NodeId) {
+        let fault = self.index;
+        let kind = self.nemesis.to_string();
+        let nodes = vec![node.clone()];
+        let detail = format!("{node} ended soon after the heal");
+        let phase = FaultPhase::Effect;
+        let effect =
+            move |time| RunEvent::Fault { time, fault, kind, phase, nodes, leaves_quorum: None, detail };
+        grace::watch(self.runner.cluster.clone(), self.runner.sink.clone(), node.clone(), effect);
     }
 
     async fn failed(&self, nodes: &[NodeId], error: FaultError) {

@@ -172,6 +172,9 @@ async fn launch_scripts_are_followed_to_the_server() {
         format!("exec {inner}"),
         format!("exec env -u NOTHING nice setsid --wait {inner}"),
         format!("{inner} & wait"),
+        format!("exec find /dev/null -exec env -i PATH=$PATH setsid --wait {inner} ';'"),
+        // More programs than the clock file has pages, before the server and beside it.
+        format!("seq 40 | xargs -n 1 true; {inner} & seq 40 | xargs -n 1 true; wait"),
         format!("(sh -c '(exec {inner})'); true"),
         format!("sh -c '{inner} & true'; while :; do sleep 0.01; done"),
     ] {

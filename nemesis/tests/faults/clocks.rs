@@ -55,12 +55,12 @@ async fn idle_node_gets_reads_until_its_clock_is_right() {
 }
 
 #[tokio::test]
-async fn clock_fault_fails_when_the_node_never_reads_the_time() {
+async fn clock_fault_is_skipped_when_the_node_never_reads_the_time() {
     let mut scene = with_idle_leader().await;
     scene.system().loses_reads = true;
     let events = scene.run_whole(&[at_once(Kind::Clock, "leader")]).await;
-    let failed = &details(&events, Failed)[0];
-    assert!(failed.starts_with("n1 has not read the time since its wall clock was changed"), "{failed}");
+    let skipped = &details(&events, Skipped)[0];
+    assert!(skipped.ends_with("the server of n1 has not read its wall clock since the change"), "{skipped}");
     assert_eq!(phases(&events, 0).last(), Some(&Healed), "{events:#?}");
     assert_eq!(count(&events, Kind::Clock, Verified), 0);
 }

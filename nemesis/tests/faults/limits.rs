@@ -54,3 +54,12 @@ async fn late_exit_under_a_limit_is_tolerated_and_the_node_restarted() {
     let events = scene.run_one(at_once(Kind::DescriptorLimit, "leader")).await;
     assert!(matches!(exits(&events)[..], [("n1", _, true)]), "{events:#?}");
 }
+
+#[tokio::test]
+async fn grace_period_does_not_cover_the_next_process() {
+    let mut scene = Scene::new().await;
+    scene.run_one(at_once(Kind::DescriptorLimit, "leader")).await;
+    scene.run_one(at_once(Kind::Kill, "leader")).await;
+    scene.crash(&n(1)).await;
+    assert!(matches!(exits(scene.host.all_events())[..], [.., ("n1", _, false)]));
+}

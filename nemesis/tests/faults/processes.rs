@@ -194,3 +194,12 @@ async fn other_faults_leave_a_starved_node_alone() {
     let events = scene.run_well(&faults).await;
     assert_eq!((count(&events, Kind::Starve, Healed), phases(&events, 1)), (1, vec![Skipped]));
 }
+
+#[tokio::test]
+async fn listener_that_does_not_descend_from_the_node_is_noticed() {
+    use nemesis::ServerLocation::{InNode, Outside};
+
+    let scene = Scene::new().await;
+    assert_eq!(scene.processes.begin_load(&n(1), scene.upstreams[&n(1)]), InNode);
+    assert_eq!(scene.processes.begin_load(&n(2), scene.upstreams[&n(3)]), Outside);
+}

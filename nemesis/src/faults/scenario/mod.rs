@@ -130,8 +130,22 @@ impl Scripts {
 
 /// Whether a scheduled scenario fails the power of nodes. The script is that of the schedule, whose file may have changed.
 pub fn needs_disks(scheduled: &ScheduledFault) -> bool {
+    has_step(scheduled, Step::needs_disks)
+}
+
+/// Whether a scheduled scenario disturbs links between nodes.
+pub fn affects_peer_links(scheduled: &ScheduledFault) -> bool {
+    has_step(scheduled, |step| matches!(step, Step::Links(..) | Step::Isolate(_)) && !step.is_about_clients())
+}
+
+/// Whether a scheduled scenario signals the processes of nodes.
+pub fn affects_processes(scheduled: &ScheduledFault) -> bool {
+    has_step(scheduled, |step| matches!(step, Step::Process(..)))
+}
+
+fn has_step(scheduled: &ScheduledFault, such: fn(&Step) -> bool) -> bool {
     let is_scenario = Kind::find(&scheduled.kind) == Some(Kind::Scenario);
-    is_scenario && Script::parse("", &scheduled.selector).is_ok_and(|script| script.has(Step::needs_disks))
+    is_scenario && Script::parse("", &scheduled.selector).is_ok_and(|script| script.has(such))
 }
 
 struct Scenario {

@@ -158,6 +158,12 @@ impl Links {
         self.stats().iter().filter(|(link, _)| of(link)).map(|(_, stats)| counter(stats)).sum()
     }
 
+    /// Whether any node has tried to reach another one through the links. Probes do not count.
+    pub fn have_peer_traffic(&self) -> bool {
+        let traffic = |of: &LinkStats| of.connections + of.waited + of.bytes_in + of.bytes_held;
+        self.total(&Link::is_between_nodes, traffic) > 0
+    }
+
     /// Descriptions of the first connections that were refused because their source is unknown.
     pub fn unattributed(&self) -> Vec<String> {
         self.0.table.unattributed.lock().clone()
