@@ -13,5 +13,6 @@ mod maelstrom;
 mod main_job;
 mod own_workload;
 mod postgres;
+mod reach;
 mod recovery;
 mod running;

@@ -6,6 +6,7 @@
 mod interface;
 mod network;
 pub(super) mod node_client;
+pub(super) mod reach;
 mod ready;
 mod replicas;
 
@@ -41,8 +42,6 @@ use crate::plan::{Net, Options, Plan, guardian};
 use crate::run::stall::Patience;
 
 const WRITE_PAUSE: Duration = Duration::from_millis(20);
-/// The time limit for every node to read its clock once the cluster is ready.
-const CLOCK_LIMIT: Duration = Duration::from_secs(10);
 /// The time limit for a status request.
 const PROBE_LIMIT: Duration = Duration::from_secs(1);
 const LEADER_PERIOD: Duration = Duration::from_millis(50);
@@ -217,34 +216,6 @@ impl RunCluster {
         let mut all = targets::map_of(usual.map(|(name, value)| (name.to_owned(), value.to_owned())));
         all.extend(more.into_iter().chain([(RUN_VARIABLE.to_owned(), dir)]));
         all.into_iter().collect()
-    }
-
-    /// Checks that every node reads its time from the clock that the nemesis controls.
-    pub(crate) async fn clocks_can_be_changed(&self) -> anyhow::Result<()> {
-        let all = self.clocks.iter().flat_map(|area| self.nodes.iter().map(move |node| (*area, node)));
-        let clocks: Vec<_> =
-            all.filter_map(|(area, node)| Some((area, node, self.processes.clock(node)?))).collect();
-        // This changes nothing but a version number, which a node acknowledges when it reads its clock.
-        clocks.iter().for_each(|(area, _, clock)| _ = clock.make_right(*area));
-        let deadline = Instant::now() + CLOCK_LIMIT;
-        for (area, node, clock) in &clocks {
-            while !clock.is_seen(*area) {
-                if Instant::now() > deadline {
-                    bail!(
-                        "the nemesis cannot change the {area} of {node}, which has not read it within {} s: its program calls the \
-                         kernel directly, or never reads the time, or is started by a program that is not a launch script; \
-                         {}",
-                        CLOCK_LIMIT.as_secs(),
-                        self.log_end(node)
-                    );
-                }
-                // An idle node may not read the time without a request.
-                self.leadership().await;
-                let _refused = self.write_through(node).await;
-                tokio::time::sleep(WRITE_PAUSE).await;
-            }
-        }
-        Ok(())
     }
 
     pub(crate) fn client(&self, options: &ClientOptions) -> Box<dyn Client> {

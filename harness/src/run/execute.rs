@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use workloads::Feature;
 
 use super::cluster::RunCluster;
+use super::cluster::reach::Reach;
 use super::convergence::{self, empty_queues};
 use super::load::{Halted, Load, Session, join};
 use super::load_extension::Extension;
@@ -133,6 +134,7 @@ impl Run<'_> {
             StallDetector::start(self.recorder.clone()).context("cannot start the stall detector")?;
         let result = self.phases(&stalls).await;
         stalls.stop();
+        self.cluster.report_disk_limits(&self.sink);
         let shut = self.cluster.processes.shutdown().await.context("cannot stop every node");
         self.collect_logs().await;
         result.and(shut)
@@ -155,7 +157,6 @@ impl Run<'_> {
                 return Ok(());
             }
         }
-        cluster.clocks_can_be_changed().await?;
         cluster.prepare_clients(self.plan.concurrency).await?;
         let clock = self.recorder.clock;
         self.recorder.run_event(RunEvent::FirstAcknowledged { time: clock.now() }).await;
@@ -166,8 +167,9 @@ impl Run<'_> {
         let breakage =
             tokio::spawn(watch_breakage(self.recorder.clone(), cluster.clone(), dir, stop.clone(), halt));
         let leader = tokio::spawn(cluster.clone().watch_leader(self.sink.clone()));
+        let reach = Reach::observe(cluster, self.plan);
         let load = self.load();
-        let result = match self.load_and_faults(&load).await {
+        let result = match self.load_and_faults(&load, &reach).await {
             Ok(used) if *stop.borrow() != Stop::Broken => {
                 let read = self.final_phase(&load, used, halted).await;
                 self.compare_replicas(stalls).await;
@@ -236,7 +238,7 @@ impl Run<'_> {
     }
 
     /// Runs clients and nemesis concurrently; returns how many templates the busiest worker used.
-    async fn load_and_faults(&self, load: &Arc<Load>) -> anyhow::Result<u64> {
+    async fn load_and_faults(&self, load: &Arc<Load>, reach: &Arc<Reach>) -> anyhow::Result<u64> {
         let stop = &self.stop;
         let (end_load, is_over) = watch::channel(false);
         if self.plan.fail_fast {
@@ -247,7 +249,8 @@ impl Run<'_> {
         let shown = tokio::spawn(self.progress.clone().watch(self.recorder.clone(), self.plan.load_time()));
         let (goes_on, extended) = watch::channel(None);
         let faults = self.start_faults(begin, is_over, extended.clone());
-        let end = Extension::new(self.plan, &self.record.info, self.paths, self.progress, goes_on);
+        let end =
+            Extension::new(self.plan, &self.record.info, self.paths, self.progress, goes_on, reach.clone());
         let (halt, halted) = watch::channel(false);
         let mut working = std::pin::pin!(workers(load, halted));
         let mut stopped = stop.subscribe();
@@ -281,6 +284,11 @@ impl Run<'_> {
         let goes_on = matches!(*stop.borrow(), Stop::No | Stop::Violated);
         if unhealed.is_empty() && goes_on {
             unhealed = self.restart_all(&mut schedule, lasted).await;
+        }
+        reach.report(&self.sink, *stop.borrow() == Stop::No);
+        tokio::select! {
+            () = self.cluster.processes.grace_periods_over() => {}
+            () = async { _ = stopped.wait_for(|stop| *stop != Stop::No).await } => {}
         }
         self.lasted(lasted, schedule)?;
         if let Some(first) = unhealed.first() {

@@ -6,6 +6,7 @@
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -16,6 +17,7 @@ use history::{RunInfo, RunPaths, read_run_events};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
+use super::cluster::reach::Reach;
 use super::progress::Progress;
 use crate::plan::{Missing, Plan};
 
@@ -44,9 +46,11 @@ impl Extension {
         paths: &RunPaths,
         progress: &Progress,
         goes_on: watch::Sender<Option<Missing>>,
+        reach: Arc<Reach>,
     ) -> Self {
+        let meter = CoverageMeter::new(info.clone(), paths.clone(), of_the_load(plan));
         Self {
-            meter: CoverageMeter::new(info.clone(), paths.clone(), of_the_load(plan)),
+            meter: CoverageMeter { reach: Some(reach), ..meter },
             progress: progress.clone(),
             end: Instant::now() + plan.load_time(),
             limit: plan.extension(),
@@ -107,21 +111,39 @@ struct CoverageMeter {
     /// The line that is being read. Its end may not be written yet.
     line: Vec<u8>,
     pairing: Pairing,
+    reach: Option<Arc<Reach>>,
 }
 
 impl CoverageMeter {
     fn new(info: RunInfo, paths: RunPaths, required: Requirements) -> Self {
-        Self { info, paths, required, history: None, line: Vec::new(), pairing: Pairing::default() }
+        Self {
+            info,
+            paths,
+            required,
+            history: None,
+            line: Vec::new(),
+            pairing: Pairing::default(),
+            reach: None,
+        }
     }
 
     /// Measures the events up to the end of the file, or up to the first ones that are sufficient: coverage never decreases.
     fn measure(&mut self) -> anyhow::Result<Vec<Measured>> {
         let (run_events, _) = read_run_events(&self.paths.nemesis())?;
+
+        // More time does not help a fault that does not reach the server.
+        let unreached = self.reach.as_ref().map(|reach| reach.unreached_faults()).unwrap_or_default();
+        let is_futile = |need: &Need| match need {
+            Need::Verified(fault) | Need::Effect(fault) => unreached.contains(fault),
+            _ => false,
+        };
+
         loop {
             // Reading as much again as before limits the time of all measurements to twice that of the last one.
             let is_end = !self.read(FIRST_EVENTS.max(2 * self.pairing.operations().len()))?;
             let operations = self.pairing.operations();
-            let measured = measure_operations(&self.info, operations, &run_events, &self.required);
+            let mut measured = measure_operations(&self.info, operations, &run_events, &self.required);
+            measured.retain(|one| !is_futile(&one.need));
             if is_end || measured.iter().all(Measured::is_met) {
                 return Ok(measured);
             }

@@ -1,0 +1,173 @@
+//! Decides whether the faults of a run have reached the server.
+//!
+//! The evidence of a single fault shows that its mechanism works. It does not show that the server depends on
+//! what was disturbed: the data can be beside the simulated disk, and peers can talk past the links. Such a
+//! fault becomes a [`Caveat`] with the cause and the fix.
+
+mod storage;
+
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use history::{Caveat, NodeId, ScheduledFault};
+use nemesis::{Area, EventSink, Kind, Nemesis, ServerLocation, scenario};
+
+use self::storage::Storage;
+use super::RunCluster;
+use crate::plan::Plan;
+
+/// Why a fault has not reached the server.
+struct Unreached {
+    cause: String,
+    fix: &'static str,
+}
+
+/// A requested fault, and what it works on.
+struct Requested {
+    nemesis: Nemesis,
+    affects_processes: bool,
+    affects_data: bool,
+    affects_peer_links: bool,
+}
+
+impl Requested {
+    fn of(nemesis: &Nemesis, plan: &Plan) -> Self {
+        let kind = nemesis.kind();
+        let name = nemesis.to_string();
+        let script = plan.schedule.iter().find(|fault| fault.kind == name);
+        let script_does = |such: fn(&ScheduledFault) -> bool| script.is_some_and(such);
+
+        // These two may only concern the links of clients.
+        let needs_peers = !matches!(kind, Kind::Idle | Kind::Scenario)
+            && (nemesis.needs_peer_addresses() || kind.needs_switch());
+        Self {
+            nemesis: nemesis.clone(),
+            affects_processes: kind.affects_processes() || script_does(scenario::affects_processes),
+            affects_data: nemesis.needs_disks() || kind == Kind::Wipe || script_does(scenario::needs_disks),
+            affects_peer_links: needs_peers || script_does(scenario::affects_peer_links),
+        }
+    }
+}
+
+pub(crate) struct Reach {
+    cluster: Arc<RunCluster>,
+    faults: Vec<Requested>,
+    load_began: SystemTime,
+    /// A node whose server is not one of its processes.
+    outside: Option<NodeId>,
+    /// A node whose server has the clocks of the machine.
+    without_clock: Option<NodeId>,
+}
+
+impl Reach {
+    /// Begins to observe a cluster that is ready for its load.
+    pub(crate) fn observe(cluster: &Arc<RunCluster>, plan: &Plan) -> Arc<Self> {
+        let processes = &cluster.processes;
+        let mut outside = None;
+        for (node, launch) in &cluster.launches {
+            if processes.begin_load(node, launch.client_listen) == ServerLocation::Outside {
+                outside.get_or_insert_with(|| node.clone());
+            }
+        }
+
+        Arc::new(Self {
+            cluster: cluster.clone(),
+            faults: plan.nemesis.iter().map(|nemesis| Requested::of(nemesis, plan)).collect(),
+            load_began: SystemTime::now(),
+            outside,
+            without_clock: cluster.nodes.iter().find(|node| processes.server_lacks_clock(node)).cloned(),
+        })
+    }
+
+    /// The names of the faults that have not reached the server so far.
+    pub(crate) fn unreached_faults(&self) -> Vec<String> {
+        self.unreached(&self.storage()).into_iter().map(|(name, _)| name).collect()
+    }
+
+    /// Records the caveats after the load. One that was cut short says nothing about what the server uses.
+    pub(crate) fn report(&self, sink: &EventSink, is_complete: bool) {
+        let storage = self.storage();
+        if let Some(detail) = storage.loss_hint() {
+            sink.caveat(Caveat::LossHint { detail });
+        }
+        if !is_complete {
+            return;
+        }
+
+        for (name, Unreached { cause, fix }) in self.unreached(&storage) {
+            sink.caveat(Caveat::unreached(name, cause, fix));
+        }
+        if let Some(detail) = storage.remark() {
+            sink.caveat(Caveat::Remark { detail });
+        }
+    }
+
+    fn storage(&self) -> Storage {
+        if self.faults.iter().any(|fault| fault.affects_data) {
+            Storage::of(&self.cluster, self.load_began)
+        } else {
+            Storage::default()
+        }
+    }
+
+    fn unreached(&self, storage: &Storage) -> Vec<(String, Unreached)> {
+        let reason = |fault: &Requested| {
+            self.foreign_server(fault)
+                .or_else(|| self.unused_clock(fault.nemesis.kind().clock()?))
+                .or_else(|| storage.unreached_by(&fault.nemesis).filter(|_| fault.affects_data))
+                .or_else(|| self.unused_links(fault))
+        };
+        self.faults.iter().filter_map(|fault| Some((fault.nemesis.to_string(), reason(fault)?))).collect()
+    }
+
+    fn foreign_server(&self, fault: &Requested) -> Option<Unreached> {
+        let node = self.outside.as_ref().filter(|_| fault.affects_processes)?;
+        Some(Unreached {
+            cause: format!("the process that listens for {node} does not descend from its command"),
+            fix: "start the server directly, not through a daemon such as Docker or systemd",
+        })
+    }
+
+    fn unused_clock(&self, area: Area) -> Option<Unreached> {
+        if let Some(node) = &self.without_clock {
+            return Some(Unreached {
+                cause: format!("the server of {node} did not get the simulated clock, see its stderr.log"),
+                fix: "start a 64-bit server, without a change of the user or the root directory",
+            });
+        }
+
+        let RunCluster { nodes, processes, .. } = &*self.cluster;
+        let is_used = nodes.iter().any(|node| processes.server_uses_clock(node, area));
+        (!is_used).then(|| Unreached {
+            cause: format!("no process that listens for clients read the simulated {area} during the load"),
+            fix: "read the time through the C library or the vDSO, or leave out the fault",
+        })
+    }
+
+    fn unused_links(&self, fault: &Requested) -> Option<Unreached> {
+        let RunCluster { nodes, processes, links, .. } = &*self.cluster;
+
+        // Maelstrom programs have no other way to each other, and an existing cluster has only client links.
+        let can_be_bypassed = nodes.len() > 1 && !links.are_routed() && !processes.is_external(&nodes[0]);
+        (fault.affects_peer_links && can_be_bypassed && !links.have_peer_traffic()).then(|| Unreached {
+            cause: "the nodes sent each other nothing through the simulated network".to_owned(),
+            fix: "connect them by the addresses in {peers}, with --net switch if they use UDP",
+        })
+    }
+}
+
+impl RunCluster {
+    /// Records the requests that simulated disks have refused because of a limit of this process.
+    pub(crate) fn report_disk_limits(&self, sink: &EventSink) {
+        for node in &self.nodes {
+            let usage = self.processes.disk_usage(node);
+            let Some(since) = usage.and_then(|usage| usage.out_of_descriptors()) else { continue };
+
+            let time = sink.now() - since.elapsed().into();
+            let detail = format!(
+                "the simulated disk of {node} ran out of file descriptors; raise the hard limit (ulimit -n)"
+            );
+            sink.caveat(Caveat::MachineFailure { time, node: Some(node.clone()), detail });
+        }
+    }
+}

@@ -1,0 +1,178 @@
+//! Where the nodes have stored their data during the load: in `{data}`, or beside it.
+//!
+//! The nodes are judged together, because in a correct cluster some may store nothing. Logs are the files
+//! that the description names, and those that receive the output of a process. Names do not tell: the
+//! write-ahead logs of many servers end in `.log`.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use history::NodeId;
+use nemesis::disk::FileUse;
+use nemesis::{Kind, Nemesis, procfs};
+
+use super::Unreached;
+use crate::run::cluster::RunCluster;
+use crate::run::logs;
+
+/// The number of files that a message names.
+const NAMED_FILES: usize = 4;
+/// The descriptors of standard output and standard error.
+const OUTPUTS: [i32; 2] = [1, 2];
+/// The entries of a node's directory that belong to shakedown.
+const OWN_ENTRIES: [&str; 6] = ["data", "disk", "disk.removed", "clock", "stdout.exits", "stderr.exits"];
+/// The names and extensions of files that only say that a server runs.
+const LOCK_NAMES: [&str; 4] = ["pid", "pidfile", "lock", "lockfile"];
+
+#[derive(Debug, Default)]
+pub(super) struct Storage {
+    /// The files in `{data}` that were written, by their path in it.
+    written: Vec<(PathBuf, FileUse)>,
+    /// Whether simulated disks have recorded reads and fsyncs too.
+    is_simulated: bool,
+    /// The other files that have changed, by their path from the node's directory if they are in it.
+    beside: BTreeSet<PathBuf>,
+}
+
+impl Storage {
+    pub(super) fn of(cluster: &RunCluster, since: SystemTime) -> Self {
+        let mut storage = Self::default();
+        cluster.nodes.iter().for_each(|node| storage.add(cluster, node, since));
+        storage
+    }
+
+    fn add(&mut self, cluster: &RunCluster, node: &NodeId, since: SystemTime) {
+        // The kernel names open files by their canonical paths.
+        let canonical = |path: PathBuf| path.canonicalize().unwrap_or(path);
+        let directory = canonical(cluster.paths.node(node));
+        let data = directory.join("data");
+        let tree = cluster.processes.tree(node);
+        let open = Vec::from_iter(tree.iter().flat_map(|process| procfs::open_files(process.pid)));
+
+        let mut logs = logs::of_node(&cluster.paths, node, cluster.target.system());
+        logs.push(cluster.launches[node].trace.clone());
+        let mut logs = BTreeSet::from_iter(logs.into_iter().map(canonical));
+        logs.extend(open.iter().filter(|(number, _)| OUTPUTS.contains(number)).map(|(_, file)| file.clone()));
+        let holds_data = |file: &Path| !logs.contains(file) && !is_lock(file);
+
+        if let Some(usage) = cluster.processes.disk_usage(node) {
+            self.is_simulated = true;
+            let roots = [data, directory.join("disk")];
+            let counts = |(file, used): &(PathBuf, FileUse)| {
+                used.written && roots.iter().all(|root| holds_data(&root.join(file)))
+            };
+            self.written.extend(usage.files().into_iter().filter(counts));
+        } else {
+            let files = changed_files(&data, since, &[]).into_iter().filter(|file| holds_data(file));
+            self.written.extend(files.map(|file| (relative(&file, &data), FileUse::default())));
+        }
+
+        // Of the rest of the machine only the files are known that the node has open.
+        let own = OWN_ENTRIES.map(|name| directory.join(name));
+        let skipped = [&directory, Path::new("/proc"), Path::new("/sys")];
+        let is_elsewhere = |file: &PathBuf| !skipped.iter().any(|root| file.starts_with(root));
+        let elsewhere = open.into_iter().map(|(_, file)| file).filter(is_elsewhere);
+        let mut beside = changed_files(&directory, since, &own);
+        beside.extend(elsewhere.filter(|file| has_changed(file, since)));
+        self.beside
+            .extend(beside.iter().filter(|file| holds_data(file)).map(|file| relative(file, &directory)));
+    }
+
+    pub(super) fn unreached_by(&self, nemesis: &Nemesis) -> Option<Unreached> {
+        if let Some(cause) = self.why_unused() {
+            return Some(Unreached { cause, fix: "make the server keep its data in {data}" });
+        }
+        if !self.written.iter().any(|(file, _)| nemesis.affects_file(file)) {
+            let cause = format!("the nodes wrote only {} in {{data}}", self.written_names());
+            return Some(Unreached { cause, fix: "use a pattern that matches one of these paths" });
+        }
+
+        let is_synced = self.written.iter().any(|(_, used)| used.synced);
+        (nemesis.kind() == Kind::SlowDisk && !is_synced).then(|| Unreached {
+            cause: "no node called fsync on its data during the load".to_owned(),
+            fix: "configure the server to call it, or leave out the fault",
+        })
+    }
+
+    /// Names what disk faults have missed although `{data}` is used.
+    pub(super) fn remark(&self) -> Option<String> {
+        let is_split = self.why_unused().is_none() && !self.beside.is_empty();
+        let files = names(&self.beside);
+        is_split.then(|| format!("Disk faults did not affect what changed outside {{data}}: {files}."))
+    }
+
+    pub(super) fn loss_hint(&self) -> Option<String> {
+        let is_synced =
+            |file: &PathBuf| self.written.iter().any(|(other, used)| used.synced && other == file);
+        let lost = self.written.iter().filter(|(file, used)| used.lost && !used.synced && !is_synced(file));
+        let files = BTreeSet::from_iter(lost.map(|(file, _)| file.clone()));
+        (!files.is_empty()).then(|| {
+            format!(
+                "A power failure discarded writes to {}, which got no fsync during the load; the simulated \
+                 disk cannot see `sync` and `syncfs`.",
+                names(&files)
+            )
+        })
+    }
+
+    fn why_unused(&self) -> Option<String> {
+        const UNWRITTEN: &str = "no node wrote data to {data} during the load";
+        if self.beside.is_empty() {
+            return self.written.is_empty().then(|| UNWRITTEN.to_owned());
+        }
+
+        let beside = format!("while {} changed outside it", names(&self.beside));
+        if self.written.is_empty() {
+            return Some(format!("{UNWRITTEN}, {beside}"));
+        }
+
+        // This is how a log looks that the description does not name.
+        let is_write_only =
+            self.is_simulated && self.written.iter().all(|(_, used)| !used.synced && !used.read);
+        let written = self.written_names();
+        is_write_only.then(|| format!("the nodes neither fsynced nor read {written} in {{data}}, {beside}"))
+    }
+
+    fn written_names(&self) -> String {
+        names(&self.written.iter().map(|(file, _)| file.clone()).collect())
+    }
+}
+
+fn is_lock(file: &Path) -> bool {
+    let name = file.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+    name.rsplit('.').next().is_some_and(|last| LOCK_NAMES.contains(&last))
+}
+
+fn has_changed(file: &Path, since: SystemTime) -> bool {
+    let metadata = fs::symlink_metadata(file);
+    metadata.is_ok_and(|metadata| metadata.is_file() && metadata.modified().is_ok_and(|time| time > since))
+}
+
+/// The changed files in a directory and below. The node runs, so entries can disappear meanwhile.
+fn changed_files(directory: &Path, since: SystemTime, skipped: &[PathBuf]) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    for entry in entries.filter(|entry| !skipped.contains(&entry.path())) {
+        if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+            found.extend(changed_files(&entry.path(), since, skipped));
+        } else if has_changed(&entry.path(), since) {
+            found.push(entry.path());
+        }
+    }
+    found
+}
+
+fn relative(file: &Path, directory: &Path) -> PathBuf {
+    file.strip_prefix(directory).unwrap_or(file).to_owned()
+}
+
+fn names(files: &BTreeSet<PathBuf>) -> String {
+    let quoted = |file: &PathBuf| format!("`{}`", file.to_string_lossy().escape_debug());
+    let named = Vec::from_iter(files.iter().take(NAMED_FILES).map(quoted)).join(", ");
+    match files.len().saturating_sub(NAMED_FILES) {
+        0 => named,
+        more => format!("{named} and {more} more"),
+    }
+}
