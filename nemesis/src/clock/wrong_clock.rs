@@ -23,7 +23,8 @@ use tokio::time::{Instant, sleep};
 use crate::Cluster;
 use crate::clock::{Area, Movement, NodeClock, ReportPage, Skew, probe};
 use crate::fault::{
-    EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, POLL_INTERVAL, Request, Resolved, Scope, Skip, list, until,
+    EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, POLL_INTERVAL, Request, Resolved, Scope, Skip, any_left,
+    list, until,
 };
 use crate::faults::description::{Description, Need, resolve};
 use crate::rng::SeededRng;
@@ -133,6 +134,7 @@ impl Fault for WrongClock {
             }
         }
         if evidence.is_empty() {
+            any_left(&cluster.processes().running(&self.victims.nodes), &self.victims.nodes)?;
             let nodes = list(&self.victims.nodes);
             let reason = format!("the server of {nodes} has not read its {} since the change", self.area);
             return Err(FaultError::NotApplicable(reason));
