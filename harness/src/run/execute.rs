@@ -281,15 +281,17 @@ impl Run<'_> {
         let (mut schedule, mut unhealed) = faults.await.context("the nemesis panicked")??;
         let was_extended = extended.borrow().is_some();
         let lasted = if was_extended { lasted } else { lasted.min(self.plan.load_time()) };
+
+        // A node that is still dying of a fault would miss the last restart and the final reads.
+        tokio::select! {
+            () = self.cluster.processes.grace_periods_over() => {}
+            () = async { _ = stopped.wait_for(|stop| *stop != Stop::No).await } => {}
+        }
         let goes_on = matches!(*stop.borrow(), Stop::No | Stop::Violated);
         if unhealed.is_empty() && goes_on {
             unhealed = self.restart_all(&mut schedule, lasted).await;
         }
         reach.report(&self.sink, *stop.borrow() == Stop::No);
-        tokio::select! {
-            () = self.cluster.processes.grace_periods_over() => {}
-            () = async { _ = stopped.wait_for(|stop| *stop != Stop::No).await } => {}
-        }
         self.lasted(lasted, schedule)?;
         if let Some(first) = unhealed.first() {
             bail!("not everything could be healed: {first}");
