@@ -1,9 +1,9 @@
 //! A network of messages, for programs that talk over their standard input and output as in the protocol of Maelstrom: each
 //! line is a JSON object with `src`, `dest` and `body`.
 //!
-//! The router reads the output of every node and writes each line, unchanged, to the input of its destination: a node, a client, or
-//! a simulated [`Service`]. It applies the [`Rule`](super::Rule) of the link, as a switch does to packets. Clients reach a node at a
-//! port of its own, with the same lines.
+//! The router reads the output of every node and writes each message, its body unchanged, to the input of its
+//! destination: a node, a client, or a simulated [`Service`]. It applies the [`Rule`](super::Rule) of the
+//! link, as a switch does to packets. Clients reach a node at a port of its own, with the same lines.
 //!
 //! Guarantees: held messages are lost, also those in flight. Before a node has answered `init`, it gets only
 //! answers of services. A slow or stopped program does not delay others; what does not fit into its queue is lost. A line that is no
@@ -12,6 +12,8 @@
 //! Services and clients are never cut off from the nodes by rules between nodes. The router does not look into the messages between
 //! nodes, and does not know what programs do.
 
+mod journal;
+mod memory;
 mod network;
 mod node;
 
@@ -146,7 +148,8 @@ impl Network {
 
 /// A message as a line.
 fn line(from: &str, to: &str, body: &Value) -> Vec<u8> {
-    let message = json!({ "src": from, "dest": to, "body": body });
+    // The fields have Maelstrom's order.
+    let message = format!(r#"{{"src":{},"dest":{},"body":{body}}}"#, json!(from), json!(to));
     format!("{message}\n").into_bytes()
 }
 
@@ -182,16 +185,16 @@ async fn serve_client(network: Arc<Network>, node: NodeId, stream: TcpStream) {
                 if let Some(answers) = answers.take() {
                     network.connect(src.to_string(), &node, answers);
                 }
-                let place = network.node(&node).and_then(|node| node.place(false));
-                let refused = place.is_none().then(|| refusal(&node, &src, &body.msg_id));
+                let is_delivered =
+                    network.node(&node).is_some_and(|node| network.deliver(node, false, network.now(), &taken));
+                let refused = (!is_delivered).then(|| refusal(&node, &src, &body.msg_id));
                 name = Some(src.into_owned());
-                network.deliver(place, network.now(), taken);
                 let Some(refusal) = refused else { continue };
                 refusal
             }
             // The process of the node has ended when there are no more answers.
             answer = answered.recv() => match answer {
-                Some(answer) => answer,
+                Some(answer) => answer.line,
                 None => break,
             },
         };

@@ -2,23 +2,25 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::fs::File;
-use std::io::{self, BufWriter, Write};
+use std::io;
 use std::mem::discriminant;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use history::text::quoted;
-use history::{Nanos, NodeId, RunEvent};
+use history::{Caveat, Nanos, NodeId, RunEvent};
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value};
-use tokio::sync::mpsc::{self, OwnedPermit, UnboundedReceiver};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::mpsc::{self, UnboundedReceiver};
 use tokio::time::{Instant, sleep_until};
 
-use super::node::Node;
+use super::journal::{JOURNAL_LIMIT_BYTES, Journal};
+use super::memory::{MessageMemory, Queued};
+use super::node::{NoPlace, Node, QUEUE_MESSAGES};
 use super::{Messaging, Parcel, Service, line};
 use crate::links::messages::Outcome;
 use crate::links::table::{LinkView, Table};
@@ -27,10 +29,6 @@ use crate::{EventSink, Link};
 
 /// The name in which the router itself sends requests to nodes.
 pub(super) const ROUTER: &str = "c0";
-/// The size after which no more messages are recorded.
-const JOURNAL_LIMIT_BYTES: usize = 256 << 20;
-/// The most messages in flight; more wait. At 100 ms of latency it allows 10 million messages per second.
-const IN_FLIGHT_LIMIT: usize = 1 << 20;
 
 /// What the router reads of every message.
 #[derive(Debug, Deserialize)]
@@ -43,20 +41,25 @@ struct Envelope<'a> {
     _body: IgnoredAny,
 }
 
-/// A message with what the router reads of its body.
 #[derive(Deserialize)]
-struct Message<B> {
-    body: B,
+struct ServiceRequest {
+    src: NodeId,
+    body: Map<String, Value>,
 }
 
-/// What it reads of an answer to a client.
+#[derive(Deserialize)]
+struct ToClient {
+    body: Answer,
+}
+
+/// What the router reads of an answer to a client.
 #[derive(Deserialize)]
 struct Answer {
     in_reply_to: Option<IgnoredAny>,
 }
 
 /// The node that a client is connected to, and the queue of its answers.
-type Connection = (NodeId, mpsc::Sender<Vec<u8>>);
+type Connection = (NodeId, mpsc::Sender<Queued>);
 
 /// All hosts and clients.
 pub(crate) struct Network {
@@ -68,9 +71,12 @@ pub(crate) struct Network {
     delayed: mpsc::UnboundedSender<Delayed>,
     /// The number of messages between nodes, and with services.
     pub(super) counts: [AtomicU64; 2],
-    /// The record of all messages, and their size. It is complete when the router has ended. `None` after an error: it is only for
-    /// drawings.
-    journal: Mutex<Option<(BufWriter<File>, usize)>>,
+    /// The `id` of the next message to a node.
+    next_id: AtomicU64,
+    journal: Mutex<Journal>,
+    memory: MessageMemory,
+    /// Reports the first message that found the queue of a process full.
+    overflow: Once,
     sink: EventSink,
     /// The first mistake of each kind of each node.
     pub(super) mistakes: Mutex<Vec<Mistake>>,
@@ -97,7 +103,7 @@ impl Network {
         sink: EventSink,
     ) -> io::Result<Self> {
         let Messaging { seed, latency, services, greeting, journal } = messaging;
-        let journal = Mutex::new(Some((BufWriter::new(File::create(journal)?), 0)));
+        let journal = Mutex::new(Journal::create(&journal, JOURNAL_LIMIT_BYTES)?);
         let mut rng = SeededRng::new(seed);
         let names: BTreeSet<NodeId> =
             nodes.iter().cloned().chain(services.keys().cloned().map(NodeId)).collect();
@@ -115,7 +121,18 @@ impl Network {
             hosts.insert(hosts.partition_point(|host| host.name < name), Host { name, paths, role });
         }
         let (clients, counts, mistakes) = Default::default();
-        Ok(Self { hosts, clients, delayed, counts, journal, sink, mistakes })
+        Ok(Self {
+            hosts,
+            clients,
+            delayed,
+            counts,
+            next_id: AtomicU64::new(0),
+            journal,
+            memory: MessageMemory::new(sink.clone()),
+            overflow: Once::new(),
+            sink,
+            mistakes,
+        })
     }
 
     /// The number of a host.
@@ -144,16 +161,16 @@ impl Network {
             return Ok(());
         }
         let (to, answer) = (envelope.destination.into_owned(), serde_json::from_slice(&message));
-        let is_matched = answer.is_ok_and(|answer: Message<Answer>| answer.body.in_reply_to.is_some());
+        let is_matched = answer.is_ok_and(|answer: ToClient| answer.body.in_reply_to.is_some());
         let matched = if is_matched { Ok(()) } else { Err(mistake(MistakeKind::NoInReplyTo)) };
         if to == ROUTER {
-            node.has_answered(message);
+            if let Some(answer) = self.memory.queued(message) {
+                node.has_answered(answer);
+            }
             return matched;
         }
         match self.clients.lock().get(&to) {
-            // A client that reads no answers has closed its connection.
-            Some(Some((_, client))) => _ = client.try_send(message),
-            Some(None) => {}
+            Some(connection) => self.answer_client(connection.as_ref(), message),
             None => return Err(mistake(MistakeKind::UnknownName(to))),
         }
         matched
@@ -177,10 +194,21 @@ impl Network {
             if due <= now {
                 self.arrive(from, to, parcel);
             } else {
-                // Nothing is delivered any more when the run is over.
-                let _ = self.delayed.send(Delayed { due, from, to, parcel });
+                self.delay(due, from, to, parcel);
             }
         }
+    }
+
+    fn delay(&self, due: Instant, from: usize, to: usize, parcel: Parcel) {
+        let reserved = match &parcel {
+            Parcel::Line(_, line) => self.memory.reserve(line),
+            Parcel::Probe(..) => None,
+        };
+        if reserved.is_none() && !parcel.is_probe() {
+            return self.record_lost(&parcel);
+        }
+        // Nothing is delivered any more when the run is over.
+        let _ = self.delayed.send(Delayed { due, from, to, parcel, _reserved: reserved });
     }
 
     /// Delivers a message, unless its link was cut meanwhile.
@@ -192,25 +220,75 @@ impl Network {
             (Parcel::Probe(receiver, number), _) => receiver.receive(number, true),
             // A node without a process loses it.
             (Parcel::Line(sent, message), Role::Node(node)) => {
-                self.deliver(node.place(self.node_at(from).is_none()), sent, message);
+                self.deliver(node, self.node_at(from).is_none(), sent, &message);
             }
             (Parcel::Line(sent, message), Role::Service(service)) => {
                 self.record(sent, true, &message);
-                let (node, name) = (&self.hosts[from].name, &self.hosts[to].name);
-                let Ok(Message::<Map<_, _>> { body }) = serde_json::from_slice(&message) else { return };
-                let Some(mut answer) = (service.lock())(node, &body) else { return };
-                answer.extend(body.get("msg_id").map(|number| ("in_reply_to".to_owned(), number.clone())));
-                self.forward(to, from, Parcel::Line(self.now(), line(&name.0, &node.0, &answer.into())));
+                self.serve(service, from, to, &message);
             }
         }
     }
 
-    /// Puts a message into the queue of a process, and records it. Without a place there it is lost.
-    pub(super) fn deliver(&self, place: Option<OwnedPermit<Vec<u8>>>, sent: Nanos, message: Vec<u8>) {
-        self.record(sent, place.is_some(), &message);
-        if let Some(place) = place {
-            place.send(message);
+    /// A service responds to the `src` of a request, which need not be the node that printed it: a node may
+    /// pass on the request of a client as it is.
+    fn serve(&self, service: &Mutex<Service>, from: usize, to: usize, request: &[u8]) {
+        let Ok(ServiceRequest { src, body }) = serde_json::from_slice(request) else { return };
+        let client = self.clients.lock().get(&src.0).cloned();
+        let node = self.index(&src.0).filter(|host| self.node_at(*host).is_some()).unwrap_or(from);
+        let sender = if client.is_some() { &src } else { &self.hosts[node].name };
+
+        let Some(mut answer) = (service.lock())(sender, &body) else { return };
+        answer.insert("in_reply_to".to_owned(), body.get("msg_id").cloned().unwrap_or_default());
+        let answer = line(&self.hosts[to].name.0, &sender.0, &answer.into());
+
+        match client {
+            Some(connection) => self.answer_client(connection.as_ref(), answer),
+            None => self.forward(to, node, Parcel::Line(self.now(), answer)),
         }
+    }
+
+    fn answer_client(&self, connection: Option<&Connection>, answer: Vec<u8>) {
+        if let Some((_, client)) = connection
+            && let Some(answer) = self.memory.queued(answer)
+        {
+            // A client that reads no answers has closed its connection.
+            _ = client.try_send(answer);
+        }
+    }
+
+    /// Puts a message into a queue of a node's process, and records it. Returns `false` if it is lost.
+    pub(super) fn deliver(&self, node: &Node, is_of_service: bool, sent: Nanos, message: &[u8]) -> bool {
+        let place = node.place(is_of_service);
+        if matches!(place, Err(NoPlace::QueueIsFull)) {
+            self.overflow.call_once(|| {
+                let detail = format!(
+                    "{QUEUE_MESSAGES} messages were waiting for one node, so shakedown dropped further ones, \
+                     first {}.",
+                    quoted(message)
+                );
+                self.sink.caveat(Caveat::Remark { detail });
+            });
+        }
+
+        let ready = place.ok().and_then(|place| Some((place, self.memory.queued(self.numbered(message)?)?)));
+        self.record(sent, ready.is_some(), message);
+        let Some((place, queued)) = ready else { return false };
+        place.send(queued);
+        true
+    }
+
+    /// A message with an `id`, which Maelstrom gives to each. `None` if the line is not a JSON object.
+    pub(super) fn numbered(&self, message: &[u8]) -> Option<Vec<u8>> {
+        // Programs may copy the field from a request, and parsers may reject a second one.
+        let fields: BTreeMap<String, IgnoredAny> = serde_json::from_slice(message).ok()?;
+        if fields.contains_key("id") {
+            return Some(message.to_vec());
+        }
+
+        // The rest stays text, so that long integers are not rounded.
+        let rest = message.trim_ascii_start().strip_prefix(b"{")?;
+        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
+        Some([format!(r#"{{"id":{id},"#).as_bytes(), rest].concat())
     }
 
     fn record_lost(&self, parcel: &Parcel) {
@@ -219,18 +297,8 @@ impl Network {
         }
     }
 
-    /// Writes a [`history::Message`] to the journal. The line of the program is known to be JSON.
     fn record(&self, sent: Nanos, has_arrived: bool, line: &[u8]) {
-        let mut journal = self.journal.lock();
-        let Some((file, bytes)) = &mut *journal else { return };
-        let arrived = Value::from(has_arrived.then(|| self.now().0));
-        let written = write!(file, r#"{{"sent":{},"arrived":{arrived},"message":"#, sent.0)
-            .and_then(|()| file.write_all(line.trim_ascii_end()))
-            .and_then(|()| file.write_all(b"}\n"));
-        *bytes += line.len();
-        if written.is_err() || *bytes > JOURNAL_LIMIT_BYTES {
-            *journal = None;
-        }
+        self.journal.lock().record(sent, has_arrived.then(|| self.now()), line);
     }
 
     /// The time of the run.
@@ -239,12 +307,12 @@ impl Network {
     }
 
     /// Gives the answers to a client to its connection.
-    pub(super) fn connect(&self, client: String, node: &NodeId, answers: mpsc::Sender<Vec<u8>>) {
+    pub(super) fn connect(&self, client: String, node: &NodeId, answers: mpsc::Sender<Queued>) {
         self.clients.lock().insert(client, Some((node.clone(), answers)));
     }
 
     /// A client has closed its connection. A newer one with the same name stays.
-    pub(super) fn disconnect(&self, client: &str, answers: &mpsc::WeakSender<Vec<u8>>) {
+    pub(super) fn disconnect(&self, client: &str, answers: &mpsc::WeakSender<Queued>) {
         if let (Some(closed), Some(known)) = (answers.upgrade(), self.clients.lock().get_mut(client)) {
             known.take_if(|(_, present)| present.same_channel(&closed));
         }
@@ -278,6 +346,8 @@ pub(super) struct Delayed {
     from: usize,
     to: usize,
     parcel: Parcel,
+    /// Its part of the [`MessageMemory`]. Probes need none.
+    _reserved: Option<OwnedSemaphorePermit>,
 }
 
 /// Delivers messages when they are due, until it is aborted. Those with the same time keep their order.
@@ -286,7 +356,7 @@ pub(super) async fn deliver_when_due(network: Arc<Network>, mut new: UnboundedRe
     loop {
         let next = in_flight.first_key_value().map(|((due, _), _)| *due);
         tokio::select! {
-            Some(delayed) = new.recv(), if in_flight.len() < IN_FLIGHT_LIMIT => {
+            Some(delayed) = new.recv() => {
                 number += 1;
                 in_flight.insert((delayed.due, number), delayed);
             }
@@ -431,67 +501,4 @@ impl Latency {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::links::series::Series;
-    use crate::links::{Odds, Rule};
-
-    #[test]
-    fn sentence_has_the_node_the_reason_and_the_line() {
-        let of = |line: &str| {
-            let error = serde_json::from_str::<Envelope<'_>>(line).unwrap_err();
-            Mistake::new(error.into(), &NodeId::numbered(2), line.as_bytes()).sentence
-        };
-        expect_test::expect![[r#"
-            n2 printed a line that is no message (standard output is for messages, one JSON object a line; print anything else to standard error): `got� 17`
-            n2 printed a message that is incomplete (missing field `dest`): `{"src": "n2", "body": {}}`"#]]
-            .assert_eq(&[of("got\x07 17\n"), of(r#"{"src": "n2", "body": {}}"#)].join("\n"));
-        let long = of(&"é".repeat(1000));
-        assert_eq!(long.matches('é').count(), 160);
-    }
-
-    fn arrivals(rule: Rule, latency: Duration, parcel: &Parcel) -> Vec<Vec<Duration>> {
-        let latency = Latency { mean: latency, ..Latency::default() };
-        let (mut path, now) = (Path::new(LinkView::of_probe(rule), latency, 7), Instant::now());
-        let since = |due: Instant| due - now;
-        (0..1000).map(|_| path.admit(parcel, now).into_iter().map(since).collect()).collect()
-    }
-
-    fn message() -> Parcel {
-        Parcel::Line(Nanos(0), b"{}\n".to_vec())
-    }
-
-    #[test]
-    fn message_has_the_usual_latency_and_that_of_faults() {
-        let (usual, delay) = (Duration::from_millis(100), Duration::from_millis(30));
-        let late = Rule::late(delay, delay);
-        assert!(arrivals(Rule::OPEN, usual, &message()).iter().all(|arrivals| *arrivals == [usual]));
-        let delayed: Vec<Duration> = arrivals(late, usual, &message()).concat();
-        assert!(delayed.iter().all(|after| (usual + delay..=usual + 2 * delay).contains(after)));
-        assert!(delayed.is_sorted() && delayed.len() == 1000);
-        let probes = arrivals(late, usual, &Parcel::Probe(Series::begin().1, 0)).concat();
-        assert!(probes.iter().all(|after| *after < usual));
-    }
-
-    #[test]
-    fn cut_link_loses_every_message_and_odds_some() {
-        assert!(arrivals(Rule::HOLD, Duration::ZERO, &message()).iter().all(Vec::is_empty));
-        let odds = Odds { lost: 4, repeated: 4, late: 4, late_by: Duration::from_secs(1), ..Odds::NONE };
-        let all = arrivals(Rule { messages: odds, ..Rule::OPEN }, Duration::ZERO, &message());
-        let with = |copies| all.iter().filter(|arrivals| arrivals.len() == copies).count();
-        let late = all.iter().filter(|arrivals| arrivals[..] == [odds.late_by]).count();
-        assert!(with(0) > 150 && with(2) > 100 && late > 50, "{} {} {late}", with(0), with(2));
-    }
-
-    #[test]
-    fn latencies_have_the_mean_of_their_distribution() {
-        const MESSAGES: u32 = 20_000;
-        let mean = Duration::from_millis(100);
-        for distribution in ["constant", "uniform", "exponential"] {
-            let latency = Latency { mean, distribution: distribution.parse().unwrap() };
-            let mut rng = SeededRng::new(1);
-            let drawn = (0..MESSAGES).map(|_| latency.draw(&mut rng)).sum::<Duration>() / MESSAGES;
-            assert!((97..=103).contains(&drawn.as_millis()), "{distribution}: {drawn:?}");
-        }
-    }
-}
+mod tests;

@@ -8,17 +8,19 @@ use history::NodeId;
 use history::text::quoted;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, BufWriter};
 use tokio::net::unix::pipe;
+use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::mpsc::{self, OwnedPermit, Receiver, UnboundedReceiver};
 use tokio::task::JoinSet;
 
 use super::line;
+use super::memory::Queued;
 use super::network::{Mistake, MistakeKind, Network, ROUTER};
 use crate::guardian::Pipes;
 
 /// The most messages that wait for a program to read them; more are lost.
-const QUEUE_MESSAGES: usize = 1 << 16;
+pub(super) const QUEUE_MESSAGES: usize = 1 << 16;
 /// The longest line of a program.
 const LINE_LIMIT_BYTES: u64 = 64 << 20;
 /// The most messages that are written at once.
@@ -39,11 +41,18 @@ pub(super) struct Node {
 /// The queues of a process.
 struct Process {
     /// Messages, which wait until it has answered its greetings.
-    messages: mpsc::Sender<Vec<u8>>,
+    messages: mpsc::Sender<Queued>,
     /// Answers of services, which it may need before.
-    served: mpsc::Sender<Vec<u8>>,
+    served: mpsc::Sender<Queued>,
     /// Its answers to greetings.
-    greeted: mpsc::Sender<Vec<u8>>,
+    greeted: mpsc::Sender<Queued>,
+}
+
+/// Why a node cannot take a message.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum NoPlace {
+    NoProcess,
+    QueueIsFull,
 }
 
 impl Node {
@@ -87,16 +96,19 @@ impl Node {
         *self.last_line.lock() = None;
     }
 
-    /// A place in the queue for messages, or in that for answers of services; `None` when there is no process, or the queue is full.
-    pub(super) fn place(&self, is_of_service: bool) -> Option<OwnedPermit<Vec<u8>>> {
+    /// A place in the queue for messages, or in that for answers of services.
+    pub(super) fn place(&self, is_of_service: bool) -> Result<OwnedPermit<Queued>, NoPlace> {
         let process = self.process.lock();
-        let Process { messages, served, .. } = process.as_ref()?;
+        let Process { messages, served, .. } = process.as_ref().ok_or(NoPlace::NoProcess)?;
         let queue = if is_of_service { served } else { messages };
-        queue.clone().try_reserve_owned().ok()
+        queue.clone().try_reserve_owned().map_err(|error| match error {
+            TrySendError::Full(_) => NoPlace::QueueIsFull,
+            TrySendError::Closed(_) => NoPlace::NoProcess,
+        })
     }
 
     /// Its process has answered the router.
-    pub(super) fn has_answered(&self, message: Vec<u8>) {
+    pub(super) fn has_answered(&self, message: Queued) {
         if let Some(process) = &*self.process.lock() {
             let _ = process.greeted.try_send(message);
         }
@@ -163,24 +175,25 @@ async fn write(
     network: &Network,
     name: &NodeId,
     mut input: pipe::Sender,
-    [mut messages, mut served, mut greeted]: [Receiver<Vec<u8>>; 3],
+    [mut messages, mut served, mut greeted]: [Receiver<Queued>; 3],
 ) -> io::Result<()> {
     let node = network.node(name).expect("invariant: it is served");
     for (greeting, number) in node.greetings.iter().zip(1_u64..) {
-        input.write_all(&line(ROUTER, &name.0, greeting)).await?;
+        let greeting = network.numbered(&line(ROUTER, &name.0, greeting));
+        input.write_all(&greeting.expect("invariant: it is a message")).await?;
         let (answer, parsed) = loop {
             tokio::select! {
                 answer = greeted.recv() => {
-                    let Some(answer) = answer else { return Ok(()) };
+                    let Some(Queued { line: answer, .. }) = answer else { return Ok(()) };
                     let parsed: Value = serde_json::from_slice(&answer).unwrap_or_default();
                     // A program may answer an earlier greeting twice.
                     if parsed["body"]["in_reply_to"].as_u64().is_none_or(|answered| answered >= number) {
                         break (answer, parsed);
                     }
                 }
-                Some(message) = served.recv() => input.write_all(&message).await?,
+                Some(message) = served.recv() => input.write_all(&message.line).await?,
                 // After `init` a program may ask other nodes before it answers.
-                Some(message) = messages.recv(), if number > 1 => input.write_all(&message).await?,
+                Some(message) = messages.recv(), if number > 1 => input.write_all(&message.line).await?,
             }
         };
         if number == 1 && parsed["body"]["type"] != "init_ok" {
@@ -189,14 +202,19 @@ async fn write(
         }
         node.set_answered(number as usize);
     }
+    drop(greeted);
+
+    let mut input = BufWriter::new(input);
     let mut batch = Vec::new();
     loop {
         tokio::select! {
             count = messages.recv_many(&mut batch, BATCH_MESSAGES) => if count == 0 { return Ok(()) },
             Some(message) = served.recv() => batch.push(message),
         }
-        input.write_all(&batch.concat()).await?;
-        batch.clear();
+        for message in batch.drain(..) {
+            input.write_all(&message.line).await?;
+        }
+        input.flush().await?;
     }
 }
 
@@ -207,12 +225,13 @@ mod tests {
     #[test]
     fn answers_of_services_have_a_place_although_the_queue_of_messages_is_full() {
         let node = Node::new(&NodeId::numbered(1), &[], None);
-        assert!(node.place(false).is_none() && node.place(true).is_none(), "there is no process");
+        assert!(node.place(false).is_err() && node.place(true).is_err(), "there is no process");
         let [(messages, _messages), (served, _served), (greeted, _greeted)] =
             [(); 3].map(|()| mpsc::channel(1));
         *node.process.lock() = Some(Process { messages, served, greeted });
-        node.place(false).unwrap().send(Vec::new());
-        assert!(node.place(false).is_none() && node.place(true).is_some());
+        let _taken = node.place(false).unwrap();
+        assert_eq!(node.place(false).unwrap_err(), NoPlace::QueueIsFull);
+        assert!(node.place(true).is_ok());
     }
 
     #[test]
