@@ -23,8 +23,8 @@ mod template;
 mod watch;
 
 pub use target::{
-    ClientOptions, Executable, IsolationLevel, Launch, Leadership, Membership, NodeCommand, Operator, Peer,
-    Peering, Promise, Replica, StatusProbe, Target, all, find,
+    ClientFinding, ClientOptions, Executable, IsolationLevel, Launch, Leadership, Membership, NodeCommand,
+    Operator, Peer, Peering, Promise, Replica, StatusProbe, Target, all, find,
 };
 
 /// A small map. `collect` would compile a sorting algorithm for each caller.

@@ -111,6 +111,18 @@ pub struct IsolationLevel {
     pub promises: Isolation,
 }
 
+/// Something that clients have seen, and that a history cannot express.
+#[derive(Debug)]
+pub enum ClientFinding {
+    Caveat(history::Caveat),
+    /// A response that the protocol forbids. The sentence in `detail` begins with the node.
+    ProtocolViolation {
+        time: std::time::Instant,
+        node: NodeId,
+        detail: String,
+    },
+}
+
 /// What a system promises its users.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Promise {
@@ -360,6 +372,11 @@ pub trait Target: Send + Sync {
 
     /// Creates the client of a process. It does not connect yet.
     fn client(&self, options: &ClientOptions) -> Box<dyn Client>;
+
+    /// What its clients have found since the last call, beside the operations of the history.
+    fn take_client_findings(&self) -> Vec<ClientFinding> {
+        Vec::new()
+    }
 
     /// Creates a client for the status of nodes.
     fn status_probe(&self) -> Box<dyn StatusProbe>;

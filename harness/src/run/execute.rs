@@ -9,7 +9,7 @@ use history::text::DISK_IS_FULL;
 use history::{Caveat, Clock, Header, Nanos, NodeId, RunEvent, RunPaths, ScheduledFault};
 use nemesis::{EventSink, runner};
 use targets::system::System;
-use targets::{ClientOptions, Executable, Replica};
+use targets::{ClientFinding, ClientOptions, Executable, Replica};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -196,6 +196,16 @@ impl Run<'_> {
         let secrets = self.plan.target.system().map(System::secrets).unwrap_or_default();
         for sentence in self.plan.target.system().into_iter().flat_map(System::take_ambiguous_responses) {
             self.sink.caveat(Caveat::Remark { detail: redact::text(&sentence, &secrets) });
+        }
+
+        for finding in self.plan.target.take_client_findings() {
+            match finding {
+                ClientFinding::Caveat(caveat) => self.sink.caveat(caveat),
+                ClientFinding::ProtocolViolation { time, node, detail } => {
+                    let time = self.sink.now().saturating_sub(time.elapsed().into());
+                    self.recorder.run_event(RunEvent::Protocol { time, node, detail }).await;
+                }
+            }
         }
 
         let Some(programs) = &self.cluster.programs else { return };

@@ -1,7 +1,7 @@
 //! Responses that a table describes both as a result and as an error.
 //!
-//! Such a response proves nothing, so its operation has no result. Its cause may be the description, which a history
-//! does not show. So these responses are counted, and the first of each function is quoted.
+//! Such a response proves nothing, so its operation has no result. Its cause may be the description, which a
+//! history does not show. So these responses are counted, and the first of each function is quoted.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -106,8 +106,8 @@ impl Client for HttpClient {
 
 /// The statuses of success unless the table names others. 202 is none of them: the operation may not have taken effect yet.
 const SUCCESS: [u16; 3] = [200, 201, 204];
-/// Statuses of a request that was not served: redirects, timeouts, the wrong node, overload. The body of such a response
-/// may have the fields of a result with their default values.
+/// Statuses of a request that was not served: redirects, timeouts, the wrong node, overload. The body of such
+/// a response may have the fields of a result with their default values.
 const NOT_SERVED: [u16; 10] = [301, 302, 307, 308, 408, 421, 429, 502, 503, 504];
 
 /// The request of one function, and what its answers mean.
@@ -259,8 +259,8 @@ impl HttpCall {
         }
     }
 
-    /// The meanings whose texts are in a body. A text does not count where it is part of a longer one: `stored` in
-    /// `not stored`.
+    /// The meanings whose texts are in a body. A text does not count where it is part of a longer one:
+    /// `stored` in `not stored`.
     fn meanings_of_texts(&self, body: &str) -> Vec<Meaning> {
         let is_found = |text: &String| {
             let all = self.answers().flat_map(|(_, answers)| &answers.texts);

@@ -1,29 +1,38 @@
 //! A client of one node: it sends a request as a line, and waits for the answer.
 //!
 //! The keys of registers and transactions are numbers in Maelstrom's protocol, and many programs rely on it: `k12` becomes 12. Those of logs are
-//! text.
+//! numbers in a string: `p3` becomes `"3"`.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use history::NodeId;
 use history::canonical::with_long_integers_as_text;
+use history::text::shortened;
+use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use workloads::client::Pending;
+use workloads::log::Positions;
 use workloads::outcome::{Exchange, completion};
 use workloads::{Call, Client, Completion, Request, Shape, Step, Transcript};
 
-use super::services::{ABSENT, MISMATCH};
+use super::offsets::{COMMIT, CommittedOffsets, LIST, Offsets};
+use super::services::{ABSENT, MISMATCH, UNAVAILABLE};
 use crate::ClientOptions;
 use crate::program::validated;
 
 /// The codes of errors after which a request certainly had no effect: no such node, not supported, unavailable, malformed, aborted,
 /// key missing, key exists, condition not met, conflict of transactions.
 const WITHOUT_EFFECT: [i64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
+/// The codes of a node that does not serve the workload: no such node, not supported, unavailable, malformed.
+const NOT_SERVING: [i64; 4] = [1, 10, UNAVAILABLE, 12];
+/// The longest part of a response that an error quotes.
+const QUOTED_CHARS: usize = 160;
 /// The number of the next client. Every connection has a name of its own.
 static NEXT_CLIENT: AtomicU64 = AtomicU64::new(1);
 
@@ -41,10 +50,37 @@ pub(super) struct MaelstromClient {
     /// The `msg_id` of the last request.
     number: u64,
     transcript: Transcript,
+    /// Shared by all clients of a run.
+    offsets: Arc<Mutex<CommittedOffsets>>,
+    /// The keys whose committed offsets it has listed last.
+    listed: Vec<String>,
+}
+
+/// An error in response to a read that may only mean that nothing was written yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReadError {
+    KeyDoesNotExist,
+    /// Libraries turn the errors of a store into a code of their own.
+    Unspecific,
+}
+
+impl ReadError {
+    /// That of an exchange, if it ended with one.
+    pub fn of(transcript: &Transcript) -> Option<Self> {
+        let Message { body } = serde_json::from_str(&transcript.received).ok()?;
+        match body.get("code")?.as_i64()? {
+            ABSENT => Some(Self::KeyDoesNotExist),
+            code => (!NOT_SERVING.contains(&code)).then_some(Self::Unspecific),
+        }
+    }
 }
 
 impl MaelstromClient {
-    pub(super) fn new(options: &ClientOptions, timeout: Duration) -> Self {
+    pub(super) fn new(
+        options: &ClientOptions,
+        timeout: Duration,
+        offsets: Arc<Mutex<CommittedOffsets>>,
+    ) -> Self {
         Self {
             node: options.home.clone(),
             address: options.endpoints[&options.home],
@@ -53,6 +89,8 @@ impl MaelstromClient {
             connection: None,
             number: 0,
             transcript: Transcript::default(),
+            offsets,
+            listed: Vec::new(),
         }
     }
 
@@ -60,10 +98,67 @@ impl MaelstromClient {
         let Some(message) = message(request) else {
             return Completion::Fail(format!("the protocol has no `{}`", request.function()));
         };
-        let answered = tokio::time::timeout(self.timeout, self.exchange(message)).await;
-        let answer = answered.unwrap_or_else(|_| Err(Exchange::NoAnswer("timeout".to_owned())));
+        let answer = self.exchange_in_time(message).await;
         let outcome = answer.and_then(|answer| outcome(request, &answer).map_err(Exchange::Unreadable));
-        outcome.unwrap_or_else(|exchange| completion(request.is_read(), exchange))
+        let completion = outcome.unwrap_or_else(|exchange| completion(request.is_read(), exchange));
+
+        match (request, &completion) {
+            (Request::Send { partition, .. }, Completion::Ok(offset)) => {
+                if let Some(offset) = offset.as_i64() {
+                    self.offsets.lock().message_acknowledged(&log_key(partition), offset);
+                }
+            }
+            (Request::Poll { positions }, Completion::Ok(polled)) => self.commit(positions, polled).await,
+            _ => {}
+        }
+        completion
+    }
+
+    /// Commits the last offsets that a poll delivered, and lists the committed ones once for each assignment
+    /// of keys. The messages count as delivered whatever becomes of these requests.
+    async fn commit(&mut self, positions: &Positions, polled: &Value) {
+        let offset = |message: &Value| Some((log_key(message[0].as_str()?), message[1].as_i64()?));
+        let mut last = Offsets::new();
+        last.extend(polled.as_array().into_iter().flatten().filter_map(offset));
+        if last.is_empty() {
+            return;
+        }
+
+        self.offsets.lock().committing(&last);
+        let committed = self.call(COMMIT, json!({"offsets": last})).await;
+        self.offsets.lock().completed(COMMIT, committed.err());
+
+        let keys: Vec<String> = positions.keys().map(|partition| log_key(partition)).collect();
+        if keys != self.listed {
+            let listed = self.list(&keys).await;
+            self.offsets.lock().completed(LIST, listed.err());
+            self.listed = keys;
+        }
+    }
+
+    async fn list(&mut self, keys: &[String]) -> Result<(), String> {
+        let answer = self.call(LIST, json!({"keys": keys})).await?;
+        // Go omits an empty map, or writes it as `null`.
+        let offsets = Option::<Offsets>::deserialize(&answer["offsets"]).map_err(|_| {
+            format!("`offsets` must be {{key: offset}} in {}", shortened(&answer.to_string(), QUOTED_CHARS))
+        })?;
+        self.offsets.lock().listed(&self.node, &offsets.unwrap_or_default());
+        Ok(())
+    }
+
+    /// The body of the successful response to a request that is not an operation.
+    async fn call(&mut self, function: &str, mut body: Value) -> Result<Value, String> {
+        body["type"] = function.into();
+        let answer = self.exchange_in_time(body).await.map_err(|exchange| exchange.to_string())?;
+        if answer["type"] != format!("{function}_ok") {
+            return Err(shortened(&answer.to_string(), QUOTED_CHARS));
+        }
+        Ok(answer)
+    }
+
+    async fn exchange_in_time(&mut self, body: Value) -> Result<Value, Exchange> {
+        let answered = tokio::time::timeout(self.timeout, self.exchange(body)).await;
+        answered.unwrap_or_else(|_| Err(Exchange::NoAnswer("timeout".to_owned())))
     }
 
     /// Sends the body of a request, and returns that of its answer.
@@ -71,7 +166,7 @@ impl MaelstromClient {
         let broken = |error: std::io::Error| Exchange::NoAnswer(error.to_string());
         self.number += 1;
         body["msg_id"] = self.number.into();
-        let line = json!({ "src": self.name, "dest": self.node, "body": body }).to_string();
+        let line = format!(r#"{{"src":"{}","dest":"{}","body":{body}}}"#, self.name, self.node);
         self.transcript = Transcript { sent: line.clone(), received: String::new() };
         let connection = match &mut self.connection {
             Some(connection) => connection,
@@ -146,8 +241,13 @@ fn message(request: &Request) -> Option<Value> {
         Request::Cas { key, expected, new } => {
             json!({"type": "cas", "key": number(key), "from": expected, "to": new})
         }
-        Request::Send { partition, value } => json!({"type": "send", "key": partition, "msg": value}),
-        Request::Poll { positions } => json!({"type": "poll", "offsets": positions}),
+        Request::Send { partition, value } => {
+            json!({"type": "send", "key": log_key(partition), "msg": value})
+        }
+        Request::Poll { positions } => {
+            let offsets = positions.iter().map(|(partition, next)| (log_key(partition), *next));
+            json!({"type": "poll", "offsets": offsets.collect::<Value>()})
+        }
         Request::Transaction { guards, steps } if guards.is_empty() => {
             json!({"type": "txn", "txn": steps.iter().map(step).collect::<Value>()})
         }
@@ -159,6 +259,10 @@ fn message(request: &Request) -> Option<Value> {
 fn number(key: &str) -> Value {
     let digits = key.trim_start_matches(|c: char| !c.is_ascii_digit());
     digits.parse::<u64>().map_or_else(|_| json!(key), Value::from)
+}
+
+fn log_key(partition: &str) -> String {
+    number(partition).as_u64().map_or_else(|| partition.to_owned(), |number| number.to_string())
 }
 
 fn step(step: &Step) -> Value {
@@ -179,7 +283,9 @@ fn result(request: &Request, answer: &Value) -> Result<Value, String> {
         Request::Read { .. } => field("value")?,
         Request::Cas { .. } => Value::Bool(true),
         Request::Send { .. } => field("offset")?,
-        Request::Poll { .. } => polled(&field("msgs")?).ok_or("`msgs` must be {key: [[offset, msg], …]}")?,
+        Request::Poll { positions } => {
+            polled(positions, &field("msgs")?).ok_or("`msgs` must be {key: [[offset, msg], …]}")?
+        }
         Request::Transaction { steps, .. } => done(steps, field("txn")?),
         _ => Value::Null,
     };
@@ -198,13 +304,16 @@ fn shaped(name: &str, shape: Shape, value: Value) -> Result<Value, String> {
     }
 }
 
-/// The messages of all keys as `[key, offset, message]`.
-fn polled(messages: &Value) -> Option<Value> {
+/// The messages of the polled keys as `[partition, offset, message]`. Maelstrom accepts further keys, so they
+/// are ignored.
+fn polled(positions: &Positions, messages: &Value) -> Option<Value> {
+    let by_key = messages.as_object()?;
     let mut polled = Vec::new();
-    // Go writes an empty list as `null`.
-    for (key, messages) in messages.as_object()?.iter().filter(|(_, messages)| !messages.is_null()) {
+    for partition in positions.keys() {
+        // Go writes an empty list as `null`.
+        let Some(messages) = by_key.get(&log_key(partition)).filter(|list| !list.is_null()) else { continue };
         for message in messages.as_array()? {
-            polled.push(json!([key, message.get(0)?, message.get(1)?]));
+            polled.push(json!([partition, message.get(0)?.as_u64()?, message.get(1)?.as_i64()?]));
         }
     }
     Some(polled.into())
@@ -247,14 +356,14 @@ mod tests {
             (Request::Write { key: key(), value: 5 }, json!({"type": "write_ok"})),
             (Request::Cas { key: key(), expected: 5, new: 6 }, json!({"type": "cas_ok"})),
             (Request::Send { partition: "p1".into(), value: 7 }, json!({"type": "send_ok", "offset": 1000})),
-            (poll(), json!({"type": "poll_ok", "msgs": {"p1": [[2, 9], [4, 5]], "p2": null}})),
+            (poll(), json!({"type": "poll_ok", "msgs": {"1": [[2, 9], [4, 5]], "2": null, "7": [[0, 1]]}})),
             (transaction(), json!({"type": "txn_ok", "txn": [["r", 12, [1]], ["append", 3, 6]]})),
             // A wrong answer is an error that says what is missing.
             (Request::Read { key: key() }, json!({"type": "read_ok", "val": 5})),
             (read("messages", Shape::List), json!({"type": "read_ok", "value": [1]})),
             (read("value", Shape::List), json!({"type": "read_ok", "value": 5})),
             (read("value", Shape::Integer), json!({"type": "read_ok", "value": null})),
-            (poll(), json!({"type": "poll_ok", "msgs": {"p1": [2, 9]}})),
+            (poll(), json!({"type": "poll_ok", "msgs": {"1": [2, 9]}})),
             // A program that executes other steps than it was asked for.
             (transaction(), json!({"type": "txn_ok", "txn": [["r", 12, [1]]]})),
             (transaction(), json!({"type": "txn_ok", "txn": [["r", 11, [1]], ["append", 3, 6]]})),

@@ -5,6 +5,7 @@
 //! [`services`](mod@services). A program answers the requests of one workload.
 
 mod client;
+mod offsets;
 pub mod services;
 pub mod topology;
 
@@ -12,19 +13,23 @@ use std::fs::File;
 use std::io::Read;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use checker::Isolation;
 use history::NodeId;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use workloads::{Client, Feature};
 
 use self::client::MaelstromClient;
+pub use self::client::ReadError;
+use self::offsets::CommittedOffsets;
 use self::topology::Topology;
 use crate::search::is_executable;
 use crate::target::{Leadership, Properties, StatusProbe};
-use crate::{ClientOptions, Executable, IsolationLevel, Launch, NodeCommand, Peering, Target};
+use crate::{ClientFinding, ClientOptions, Executable, IsolationLevel, Launch, NodeCommand, Peering, Target};
 
 /// What transactions may promise: every level, the strongest first.
 const LEVELS: [IsolationLevel; Isolation::ALL.len()] = {
@@ -42,6 +47,7 @@ const LEVELS: [IsolationLevel; Isolation::ALL.len()] = {
 #[derive(Debug, Clone, Default)]
 pub struct Maelstrom {
     program: Option<PathBuf>,
+    offsets: Arc<Mutex<CommittedOffsets>>,
 }
 
 impl Maelstrom {
@@ -61,7 +67,7 @@ impl Maelstrom {
             true if is_text && !is_script => Some(Err(format!(
                 "{shown} has no interpreter: its first line must be one such as `#!/usr/bin/env python3`"
             ))),
-            true => Some(Ok(Self { program: Some(path.to_owned()) })),
+            true => Some(Ok(Self { program: Some(path.to_owned()), ..Self::default() })),
             false => is_script.then(|| Err(format!("{shown} is not executable; run `chmod +x {shown}`"))),
         }
     }
@@ -109,7 +115,11 @@ impl Target for Maelstrom {
     }
 
     fn client(&self, options: &ClientOptions) -> Box<dyn Client> {
-        Box::new(MaelstromClient::new(options, self.request_timeout()))
+        Box::new(MaelstromClient::new(options, self.request_timeout(), self.offsets.clone()))
+    }
+
+    fn take_client_findings(&self) -> Vec<ClientFinding> {
+        std::mem::take(&mut *self.offsets.lock()).into_findings()
     }
 
     fn status_probe(&self) -> Box<dyn StatusProbe> {

@@ -24,12 +24,16 @@ type Body = Map<String, Value>;
 pub type Service = Box<dyn FnMut(&NodeId, &Body) -> Option<Body> + Send>;
 
 /// Error codes of the protocol.
-const MALFORMED: i64 = 12;
+pub(super) const UNAVAILABLE: i64 = 11;
 pub(super) const ABSENT: i64 = 20;
 pub(super) const MISMATCH: i64 = 22;
 
 /// How many old states `seq-kv` remembers.
 const OLD_STATES: usize = 31;
+/// The most that a store holds, measured as JSON.
+const STORE_LIMIT_BYTES: usize = 128 << 20;
+/// What each key counts beside its text and its value.
+const KEY_OVERHEAD_BYTES: usize = 64;
 /// The copies of `lww-kv`.
 const COPIES: usize = 2;
 
@@ -51,7 +55,50 @@ pub fn services(seed: u64) -> BTreeMap<String, Service> {
         ("lww-kv", Box::new(move |_, request| eventual.answer(request))),
         ("lin-tso", Box::new(timestamps)),
     ];
-    crate::map_of(all.into_iter().map(|(name, service)| (name.to_owned(), service)))
+    crate::map_of(
+        all.into_iter().map(|(name, service)| (name.to_owned(), limited(service, STORE_LIMIT_BYTES))),
+    )
+}
+
+/// A service that refuses writes beyond a size. Each key counts with the largest value that was sent for it.
+fn limited(mut service: Service, limit_bytes: usize) -> Service {
+    let mut sizes = BTreeMap::<String, usize>::new();
+    let mut free_bytes = limit_bytes;
+
+    Box::new(move |node, request| {
+        if matches!(request.get("type")?.as_str(), Some("write" | "cas")) {
+            let key = key(request);
+            let values = ["value", "to"].into_iter().filter_map(|name| request.get(name));
+            let size =
+                KEY_OVERHEAD_BYTES + key.len() + values.map(|value| value.to_string().len()).sum::<usize>();
+
+            let growth = size.saturating_sub(sizes.get(&key).copied().unwrap_or_default());
+            if growth > free_bytes {
+                let text = format!("the store is full: shakedown limits it to {} MiB", limit_bytes >> 20);
+                return Some(error(UNAVAILABLE, &text));
+            }
+            free_bytes -= growth;
+            *sizes.entry(key).or_default() += growth;
+        }
+        service(node, request)
+    })
+}
+
+fn error(code: i64, text: &str) -> Body {
+    body(json!({"type": "error", "code": code, "text": text}))
+}
+
+/// A value as Clojure prints it.
+fn edn(value: &Value) -> String {
+    match value {
+        Value::Null => "nil".to_owned(),
+        Value::Array(items) => format!("[{}]", items.iter().map(edn).collect::<Vec<_>>().join(" ")),
+        Value::Object(fields) => {
+            let field = |(name, value)| format!("{} {}", json!(name), edn(value));
+            format!("{{{}}}", fields.iter().map(field).collect::<Vec<_>>().join(", "))
+        }
+        scalar => scalar.to_string(),
+    }
 }
 
 fn body(value: Value) -> Body {
@@ -70,24 +117,23 @@ fn key(request: &Body) -> String {
 /// not answered.
 fn effect(held: Option<&Value>, request: &Body) -> Option<(Body, Option<Value>)> {
     let kind = request.get("type")?.as_str()?;
-    let fields: &[&str] = match kind {
-        "read" => &["key"],
-        "write" => &["key", "value"],
-        "cas" => &["key", "from", "to"],
-        _ => return None,
-    };
-    let error = |code, text: &str| Some((body(json!({"type": "error", "code": code, "text": text})), None));
-    if let Some(missing) = fields.iter().find(|field| !request.contains_key(**field)) {
-        return error(MALFORMED, &format!("`{kind}` needs the field `{missing}`"));
-    }
-    let creates = request.get("create_if_not_exists") == Some(&Value::Bool(true));
+    let error = |code, text: &str| Some((error(code, text), None));
+
+    // Libraries omit fields that are null or unused, such as `from` of a key that is to be created.
+    let field = |name| request.get(name).unwrap_or(&Value::Null);
+    let creates = !matches!(field("create_if_not_exists"), Value::Null | Value::Bool(false));
+
+    // Programs parse the texts of errors, so these are part of the protocol.
     let written = match (kind, held) {
-        ("write", _) => &request["value"],
-        ("cas", Some(held)) if *held == request["from"] => &request["to"],
-        ("cas", None) if creates => &request["to"],
+        ("write", _) => field("value"),
+        ("cas", Some(held)) if held == field("from") => field("to"),
+        ("cas", None) if creates => field("to"),
         ("read", Some(held)) => return Some((body(json!({"type": "read_ok", "value": held})), None)),
-        (_, None) => return error(ABSENT, "the key does not exist"),
-        (_, Some(held)) => return error(MISMATCH, &format!("the key holds {held}, not {}", request["from"])),
+        ("read" | "cas", None) => return error(ABSENT, "key does not exist"),
+        ("cas", Some(held)) => {
+            return error(MISMATCH, &format!("current value {} is not {}", edn(held), edn(field("from"))));
+        }
+        _ => return None,
     };
     Some((body(json!({"type": format!("{kind}_ok")})), (held != Some(written)).then(|| written.clone())))
 }
@@ -257,7 +303,8 @@ mod tests {
             (1, "lin-kv", cas(4, 6)),
             (1, "lin-kv", cas(5, 6)),
             (1, "lin-kv", created),
-            (1, "lin-kv", json!({"type": "write", "key": 1})),
+            (1, "lin-kv", json!({"type": "cas", "key": 3, "to": 1, "create_if_not_exists": true})),
+            (1, "lin-kv", json!({"type": "cas", "key": [2], "from": [null, "b"], "to": 1})),
             (1, "lin-kv", json!({"type": "delete", "key": 1})),
             (1, "lin-kv", json!({"key": 1})),
             (1, "lin-kv", read(json!(1))),
@@ -272,6 +319,15 @@ mod tests {
             format!("n{node} to {name}: {request}\n    {answer}\n")
         };
         expect_test::expect_file!["snapshots/services.txt"].assert_eq(&requests.map(exchange).concat());
+    }
+
+    #[test]
+    fn full_store_refuses_to_grow() {
+        let mut store = limited(service("lin-kv", 1), 2 * KEY_OVERHEAD_BYTES);
+
+        assert_eq!(ask(&mut store, 1, write(1, 1))["type"], "write_ok");
+        assert_eq!(ask(&mut store, 1, write(2, 1))["code"], UNAVAILABLE);
+        assert_eq!(ask(&mut store, 1, write(1, 2))["type"], "write_ok");
     }
 
     /// A node that only reads may stay behind, and a write of a new value brings it up to date.

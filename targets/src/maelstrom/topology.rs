@@ -41,8 +41,13 @@ impl Topology {
             Self::Total => first < second,
         };
         let beside = |at: usize| {
-            let others = nodes.iter().enumerate();
-            others.filter(move |(other, _)| follows(at, *other) || follows(*other, at)).map(|(_, node)| node)
+            let mut others: Vec<usize> =
+                (0..nodes.len()).filter(|other| follows(at, *other) || follows(*other, at)).collect();
+            if self == Self::Grid {
+                // Maelstrom's order: below, above, right, left.
+                others.sort_by_key(|other| (other.abs_diff(at) == 1, *other < at));
+            }
+            others.into_iter().map(|other| &nodes[other])
         };
         crate::map_of(
             nodes.iter().enumerate().map(|(at, node)| (node.clone(), beside(at).cloned().collect())),
@@ -78,7 +83,7 @@ mod tests {
 
     #[test]
     fn nodes_have_the_neighbours_of_their_topology() {
-        assert_eq!(neighbours("grid", 5), "13 024 1 04 13");
+        assert_eq!(neighbours("grid", 5), "31 420 1 04 13");
         assert_eq!(neighbours("line", 4), "1 02 13 2");
         assert_eq!(neighbours("tree", 6), "12 034 05 1 1 2");
         assert_eq!(neighbours("tree3", 6), "123 045 0 0 1 1");

@@ -60,8 +60,8 @@ impl System {
         Some(ClientPrograms::new(self.request_timeout(), self.offer.clone(), commands))
     }
 
-    /// Sentences about the responses since the last call that the client's table describes both as a result and as an
-    /// error. They may contain secrets.
+    /// Sentences about the responses since the last call that the client's table describes both as a result
+    /// and as an error. They may contain secrets.
     pub fn take_ambiguous_responses(&self) -> Vec<String> {
         match &self.description.client {
             Client::Table(table) => table.ambiguous.take(),
