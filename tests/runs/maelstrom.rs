@@ -174,3 +174,41 @@ fn read_without_a_value_is_not_passed_over() {
     let text = folder_with(&program).run(3, &format!("{RUN} --workload lin-kv --nodes 1"));
     assert_has(&text, &["data may be corrupt"]);
 }
+
+/// [`ALONE`] with a further case, which comes first.
+fn with_case(pattern: &str, statement: &str) -> String {
+    let start = "    match body[\"type\"]:\n";
+    ALONE.replace(start, &format!("{start}        case {pattern}:\n            {statement}\n"))
+}
+
+const KAFKA: &str = "--workload kafka --nodes 1 --rate 200";
+
+#[test]
+fn messages_have_an_id_and_keys_of_logs_are_numbers() {
+    let program = with_case(r#"_ if message["id"] < 0 or int(body.get("key", "0")) < 0"#, "sys.exit()");
+    run(Valid, &program, KAFKA);
+}
+
+#[test]
+fn committed_offsets_are_requested_and_checked() {
+    let refuses = with_case(r#""commit_offsets""#, r#"answer.update(type="error", code=10)"#);
+    let text = folder_with(&refuses).run(3, &format!("{RUN} {KAFKA}"));
+    assert_has(&text, &["`commit_offsets` failed in"]);
+
+    let ends = r#"answer["offsets"] = {key: len(log) for key, log in logs.items()}"#;
+    let skips = with_case(r#""list_committed_offsets""#, ends);
+    assert_has(&run(Violation, &skips, KAFKA), &["a new consumer would skip"]);
+}
+
+#[test]
+fn counter_may_be_absent_before_the_first_addition() {
+    let program = with_case(r#""read" if not total"#, r#"answer.update(type="error", code=20)"#);
+    run(Valid, &program, "--workload g-counter --nodes 1 --node-arg=counter");
+}
+
+#[test]
+fn service_responds_to_the_client_whose_request_a_node_passes_on() {
+    let passes_on = r#"print(json.dumps(dict(message, dest="lin-kv")), flush=True); continue"#;
+    let program = with_case(r#""read" | "write" | "cas""#, passes_on);
+    run(Valid, &program, "--workload lin-kv --nodes 2 --rate 100");
+}

@@ -265,7 +265,8 @@ impl RunCluster {
         let status =
             self.processes.last_end(node).map_or("no status".into(), |(_, status)| status.to_string());
         bail!(
-            "node {node} did not start: it ended with {status} before the test began. {}",
+            "node {node} did not start: it ended with {status} before the test began. {}{}",
+            self.advice_after_exit(node),
             self.last_words(node)
         )
     }

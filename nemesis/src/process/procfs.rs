@@ -15,7 +15,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use history::NodeId;
-use procfs::net::TcpNetEntries;
+use procfs::net::{TcpNetEntries, TcpNetEntry};
 use procfs::process::{Limit, LimitValue, Limits, MMapPath, MemoryMaps, Stat, StatFlags, Status};
 use procfs::{FromRead, FromReadSI};
 use rustix::process::{Pid, PidfdFlags, Rlimit, Signal, pidfd_open, pidfd_send_signal};
@@ -217,7 +217,27 @@ pub fn open_files(pid: i32) -> Vec<(i32, PathBuf)> {
 
 /// The inodes of the TCP sockets that accept connections to an address, in the network of a process.
 pub(crate) fn listening_sockets(pid: i32, address: SocketAddr) -> BTreeSet<u64> {
-    let table = |name: &str| {
+    let accepts = |local: SocketAddr| {
+        let ip = local.ip().to_canonical();
+        local.port() == address.port() && (ip == address.ip() || ip.is_unspecified())
+    };
+    listeners(pid).filter(|socket| accepts(socket.local_address)).map(|socket| socket.inode).collect()
+}
+
+/// The TCP addresses on which some processes listen.
+pub fn listening_addresses(processes: &BTreeSet<Identity>) -> BTreeSet<SocketAddr> {
+    let mut addresses = BTreeSet::new();
+    for process in processes {
+        let inodes = sockets(process.pid);
+        let own = listeners(process.pid).filter(|socket| inodes.contains(&socket.inode));
+        addresses.extend(own.map(|socket| socket.local_address));
+    }
+    addresses
+}
+
+/// All listening TCP sockets in the network of a process.
+fn listeners(pid: i32) -> impl Iterator<Item = TcpNetEntry> {
+    let table = move |name: &str| {
         let file = fs::File::open(format!("/proc/{pid}/net/{name}")).ok()?;
 
         // The heading and the listening sockets (state 0A) come first. Thousands of others may follow.
@@ -225,12 +245,7 @@ pub(crate) fn listening_sockets(pid: i32, address: SocketAddr) -> BTreeSet<u64> 
         let lines = Vec::from_iter(BufReader::new(file).lines().map_while(Result::ok).take_while(is_wanted));
         TcpNetEntries::from_read(lines.join("\n").as_bytes(), procfs::current_system_info()).ok()
     };
-    let accepts = |local: SocketAddr| {
-        let ip = local.ip().to_canonical();
-        local.port() == address.port() && (ip == address.ip() || ip.is_unspecified())
-    };
-    let sockets = ["tcp", "tcp6"].into_iter().filter_map(table).flat_map(|table| table.0);
-    sockets.filter(|socket| accepts(socket.local_address)).map(|socket| socket.inode).collect()
+    ["tcp", "tcp6"].into_iter().filter_map(table).flat_map(|table| table.0)
 }
 
 /// Whether a child of a process was stopped before it executed a program. After `vfork` the parent waits for

@@ -12,8 +12,9 @@ use std::time::{Instant, SystemTime};
 use anyhow::{Context, bail};
 use history::NodeId;
 use nemesis::guardian::{ExitStatus, SpawnCommand};
-use nemesis::procfs::Identity;
+use nemesis::procfs::{self, Identity};
 use parking_lot::Mutex;
+use targets::maelstrom::ReadError;
 use targets::system::System;
 use targets::{ClientOptions, Target};
 use workloads::outcome::UNREADABLE;
@@ -113,6 +114,9 @@ impl RunCluster {
                 bail!("{node}: {reason}");
             }
             if Instant::now() > deadline {
+                if self.may_need_a_write(node).await {
+                    return Ok(());
+                }
                 let (limit, next, log) = (limit.as_secs(), self.next_step(), self.log_end(node));
                 let request = if self.links.are_routed() { "request" } else { "write" };
                 bail!(
@@ -122,6 +126,14 @@ impl RunCluster {
             tokio::time::sleep(WRITE_PAUSE).await;
         }
         unreachable!("invariant: the loop ends at its deadline")
+    }
+
+    /// Whether a Maelstrom program responds to the first read with an error that a write of the load could
+    /// end.
+    async fn may_need_a_write(&self, node: &NodeId) -> bool {
+        let Some(read) = self.own_requests.last().filter(|_| self.links.are_routed()) else { return false };
+        let mut client = self.client(&self.own_options(node));
+        client.invoke(read).await.is_ok() || ReadError::of(&client.transcript(read)).is_some()
     }
 
     /// What to do when all nodes run, but no write succeeds.
@@ -166,7 +178,8 @@ impl RunCluster {
                 let limit = self.target.start_timeout().as_secs();
                 let why = self.why_not_ready(node);
                 let option = if self.target.system().is_some() { " (start_timeout)" } else { "" };
-                bail!("{node}: {why} after {limit} s{option}; {}", self.log_end(node));
+                let instead = self.wrong_address(node).map(|why| format!(". {why}")).unwrap_or_default();
+                bail!("{node}: {why} after {limit} s{option}{instead}; {}", self.log_end(node));
             }
             tokio::time::sleep(WRITE_PAUSE).await;
         }
@@ -234,6 +247,45 @@ impl RunCluster {
         }
     }
 
+    /// Where the node of a description listens instead of its address, and what to change.
+    fn wrong_address(&self, node: &NodeId) -> Option<String> {
+        if self.target.system().is_none() || self.listens(node) {
+            return None;
+        }
+        let port = self.launches[node].client_listen.port();
+        let found = procfs::listening_addresses(&self.processes.tree(node));
+
+        if let Some(address) = found.iter().find(|address| address.port() == port) {
+            return Some(format!("It listens on {address}: make it listen on `{{ip}}`"));
+        }
+        let all: Vec<String> = found.iter().map(SocketAddr::to_string).collect();
+        (!all.is_empty()).then(|| format!("It listens on {}, but `port` is {port}", all.join(", ")))
+    }
+
+    /// A sentence with a following space, if a common mistake explains why a node exited at its start.
+    pub(super) fn advice_after_exit(&self, node: &NodeId) -> String {
+        if self.target.system().is_none() {
+            return String::new();
+        }
+        if matches!(self.processes.last_end(node), Some((_, ExitStatus::Code(0)))) {
+            return "Keep the server in the foreground: switch off its daemon mode, and in a script start it \
+                    with `exec`, without `&`. "
+                .to_owned();
+        }
+
+        // Without a switch, the first node takes such an address from all others.
+        let occupied = self.nodes.iter().filter(|_| !self.links.are_switched()).find_map(|other| {
+            let own = self.launches[other].client_listen;
+            let mut found = procfs::listening_addresses(&self.processes.tree(other)).into_iter();
+            let shared = found
+                .find(|address| address.port() == own.port() && address.ip().to_canonical() != own.ip())?;
+            Some(format!(
+                "{other} listens on {shared}, which all nodes share: make them listen on `{{ip}}`. "
+            ))
+        });
+        occupied.unwrap_or_default()
+    }
+
     /// Whether a node listens on its port for clients.
     fn listens(&self, node: &NodeId) -> bool {
         self.processes.is_external(node)
@@ -256,7 +308,12 @@ impl RunCluster {
         match client.invoke(request).await {
             Completion::Ok(_) => Ok(()),
             Completion::Fail(why) | Completion::Info(why) => {
-                Err(Self::failure(node, &why, client.transcript(request)))
+                let transcript = client.transcript(request);
+                // Maelstrom programs are only read, and may have no data yet.
+                if self.links.are_routed() && ReadError::of(&transcript) == Some(ReadError::KeyDoesNotExist) {
+                    return Ok(());
+                }
+                Err(Self::failure(node, &why, transcript))
             }
         }
     }
