@@ -13,7 +13,7 @@ use targets::Target;
 use targets::program::Functions;
 use targets::system::System;
 use workloads::message_queue::Delivery;
-use workloads::own::{Definition, JudgedBy};
+use workloads::own::{Definition, JudgedBy, OwnWorkload};
 use workloads::template::Observed;
 use workloads::{Completion, Feature, Guard, Invocation, Request, Step, Workload};
 
@@ -59,8 +59,8 @@ pub(super) async fn call_all(
     Ok(())
 }
 
-/// Repeats a request until it answers as expected, as long as it has no effect. Returns `None` if its effect is unknown
-/// because of a leader change.
+/// Repeats a request until it answers as expected, as long as it has no effect. Returns `None` if its effect
+/// is unknown because of a leader change.
 async fn call_until_expected(
     request: &Request,
     expected: &Expected,
@@ -232,7 +232,7 @@ pub(super) async fn call_own(system: &System, tested: &mut NodeClient, output: &
         let has_results = called.exchanges.values().any(Exchange::is_ok);
         // Without keys, other workloads have used the same object.
         if output.bugs.get() == bugs && has_results && one_key.keys.is_some() {
-            judge(&one_key, &workload, &called.history, output);
+            judge(&one_key, workload, called.history, output).await;
         }
     }
 }
@@ -283,20 +283,25 @@ fn recorded(request: &Request, exchange: &Exchange) -> Operation {
 }
 
 /// Reports results that the program of the workload rejects, or that it cannot judge.
-fn judge(definition: &Definition, workload: &dyn Workload, history: &History, output: &Output<'_>) {
+async fn judge(definition: &Definition, workload: OwnWorkload, history: History, output: &Output<'_>) {
     let rejected = |finding: Finding| match finding.anomalies.first() {
         Some(anomaly) => Some(anomaly.explanation.clone()),
         None if finding.result.outcome == CheckOutcome::Unknown => finding.result.note,
         None => None,
     };
-    let why = match workload.check(history, &Budget::default()) {
+
+    // The program may hang. An interrupt would wait for a blocking task of the runtime, but not for a thread.
+    let (sender, checked) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || _ = sender.send(workload.check(&history, &Budget::default())));
+
+    let why = match checked.await.expect("invariant: checks do not panic") {
         Ok(findings) => findings.into_iter().find_map(rejected),
         Err(error) => Some(error.to_string()),
     };
     let Some(why) = why else { return };
     let (JudgedBy::Model(program) | JudgedBy::Check(program)) = &definition.judged_by;
     let what = format!("without any fault, `{}` does not accept the results\n{why}", program.join(" "));
-    output.report(workload.name(), &what, "correct the program, or what the client returns");
+    output.report(&definition.name, &what, "correct the program, or what the client returns");
 }
 
 fn show(workload: &dyn Workload, exchanges: &BTreeMap<&'static str, Exchange>, output: &Output<'_>) {

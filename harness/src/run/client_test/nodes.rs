@@ -1,7 +1,7 @@
 //! Without faults: a write, a read, and a read of an absent key through every node.
 //!
-//! Followers often respond differently from the leader, and a run sends requests to all of them. A refusal is correct.
-//! What could also be a property of the system, such as a stale read, is a warning and not a bug.
+//! Followers often respond differently from the leader, and a run sends requests to all of them. A refusal is
+//! correct. What could also be a property of the system, such as a stale read, is a warning and not a bug.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,8 @@ use super::observers::Observers;
 use super::output::{Bug, Output};
 use crate::run::cluster::node_client::{Exchange, NodeClient, PAUSE};
 
-/// The key and value of the write through the first node. Other tests use numbers below it, or above [`ABSENT`].
+/// The key and value of the write through the first node. Other tests use numbers below it, or above
+/// [`ABSENT`].
 const FIRST_WRITTEN: i64 = 11;
 /// A key that is never written.
 const ABSENT: i64 = FIRST_NUMBER - 1;

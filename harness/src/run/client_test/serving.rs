@@ -1,7 +1,7 @@
 //! Keeps the tested client at a node that accepts writes.
 //!
-//! Many stores serve only through their leader, which can change at any time. A failure is a bug of the client only if
-//! another client succeeds through the same node.
+//! Many stores serve only through their leader, which can change at any time. A failure is a bug of the
+//! client only if another client succeeds through the same node.
 
 use std::time::Instant;
 
@@ -45,8 +45,8 @@ impl<'a> Clients<'a> {
         self.tested.options.home.clone()
     }
 
-    /// Returns whether the node of the tested client had stopped accepting writes. Afterwards the client has a node
-    /// that accepts them.
+    /// Returns whether the node of the tested client had stopped accepting writes. Afterwards the client has
+    /// a node that accepts them.
     pub(super) async fn follow_leader(&mut self) -> anyhow::Result<bool> {
         let old = self.home();
         if self.observers.can_write_through(&old).await {
