@@ -9,6 +9,7 @@ mod input;
 pub(crate) mod model_program;
 mod questions;
 mod reading;
+mod untested;
 pub(crate) mod user_program;
 
 use std::io;
@@ -38,6 +39,7 @@ pub(crate) use alternatives::AlternativeVerdict;
 pub(crate) use criterion::{Model, model_to_follow, models_of};
 pub(crate) use input::skipped_remark;
 pub(crate) use reading::Reading;
+pub(crate) use untested::EvidenceRecord;
 
 pub(crate) struct CheckReport {
     /// The run directory, unless only a history was checked.
@@ -137,6 +139,7 @@ pub(crate) fn run_as(
             "`{name}` has a model or check of its own: it cannot be checked for `{claim}`; leave --consistency out"
         );
     }
+    let evidence: Option<EvidenceRecord> = record.get("evidence")?;
     // Functions of the workload that the target did not offer.
     let unused_functions: Vec<String> = record.get("unused_functions")?.unwrap_or_default();
     let caveats = record.caveats;
@@ -157,11 +160,14 @@ pub(crate) fn run_as(
     let promised = info.availability.as_deref().map(str::parse::<Limits>).transpose();
     let promised = promised.map_err(|error| anyhow::anyhow!("run.json: availability: {error}"))?;
     let run = Run { history: &history, events: &events, promised: promised.map(|limits| limits.0) };
+    let gaps = evidence.map(|evidence| evidence.gaps(&*workload, &history)).unwrap_or_default();
+    let caveats = [caveats, gaps.caveats.clone()].concat();
     let mut findings = Criterion::of_workload(workload, claim)?.check(&run, budget);
     if let Ok(findings) = &mut findings {
         findings.extend(traced.into_iter().chain(unreadable_reads(&history.operations)));
     }
     let verdict = decide_with_caveats(&info, &history, &events, findings, &required, &caveats);
+    let verdict = gaps.qualify(verdict);
     let checked =
         CheckReport { run: Some(paths.clone()), verdict, depends: None, remarks, how_checked: None };
     Ok((checked, (history, truncation)))

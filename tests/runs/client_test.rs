@@ -206,3 +206,32 @@ fn client_that_ignores_its_address_is_found() {
 
     assert_has(&text, &["the client does not use {ip}:{port}"]);
 }
+
+#[test]
+fn daemon_and_wrong_address_are_explained() {
+    let dir = Folder::in_memory();
+    dir.write("refusing.py", REFUSING);
+    let description = refusing("start_timeout = '4s'");
+
+    let daemon = description.replace(r#""python3", "refusing.py""#, r#""sh", "-c", "sleep 60 &""#);
+    assert_has(&ended(5, &output_of(&dir, "try system.toml", &daemon)), &["foreground"]);
+
+    // Without a switch, all tests share this address.
+    let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port().to_string();
+    dir.write("refusing.py", &REFUSING.replace("8001", &port));
+    let local = description.replace("{ip}", "127.0.0.1").replace("8001", &port);
+    assert_has(&ended(5, &output_of(&dir, "try system.toml", &local)), &["listens on 127.0.0.1:", "`{ip}`"]);
+}
+
+#[test]
+fn functions_that_the_description_lacks_are_named_in_new_runs_only() {
+    let dir = Folder::in_memory();
+    dir.write("system.toml", &leader_only("100000", AMBIGUOUS));
+    dir.run(0, "run system.toml --nodes 1 --nemesis none --time-limit 1s --rate 100");
+    assert_has(&dir.verdict().reason, &["not tested: `cas`, `create`, `delete`."]);
+
+    let mut record: serde_json::Value = serde_json::from_str(&dir.read("store/latest/run.json")).unwrap();
+    record.as_object_mut().unwrap().remove("evidence").unwrap();
+    dir.write("store/latest/run.json", &record.to_string());
+    assert!(!dir.run(0, "check store/latest --json").contains("not tested"));
+}

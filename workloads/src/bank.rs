@@ -6,6 +6,7 @@
 use checker::bank;
 use serde_json::{Value, json};
 
+use crate::evidence::MONEY_MOVED;
 use crate::generator::mix;
 use crate::keys::Distribution;
 use crate::update::Decide;
@@ -30,6 +31,8 @@ impl Workload for Bank {
             default_rate: 300.0,
             checks: &[bank],
             functions: &[("transfer", 30), ("read", 30)],
+            evidence: &[MONEY_MOVED],
+            mistakes_stale_read_for: Some("missing accounts"),
             readers: &["read"],
             writers: &["transfer"],
             overlaps: 20,

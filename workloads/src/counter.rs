@@ -6,6 +6,7 @@
 use checker::{Claim, Spec};
 use serde_json::{Value, json};
 
+use crate::evidence::SUM_READ;
 use crate::generator::mix;
 use crate::keys::{Distribution, Keys};
 use crate::{Decision, Properties, Rng, Simple, Step, Template, Update};
@@ -25,6 +26,7 @@ pub(crate) const COUNTER: Simple = Simple {
         claim: Some(Claim::Linearizable),
         spec: Some(Spec::Counter),
         functions: &[("add", 30), ("read", 30)],
+        evidence: &[SUM_READ],
         readers: &["read"],
         writers: &["add"],
         overlaps: 20,

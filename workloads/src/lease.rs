@@ -5,6 +5,7 @@
 
 use checker::lease;
 
+use crate::evidence::{LEASE_EXPIRED, LEASE_READ};
 use crate::keys::Distribution;
 use crate::{Feature, Properties, Request, Rng, Simple, Template};
 
@@ -26,6 +27,8 @@ pub(crate) const LEASE: Simple = Simple {
         default_rate: 200.0,
         checks: &[lease],
         functions: &[("grant-lease", 5), ("renew-lease", 100), ("read", 50)],
+        evidence: &[LEASE_READ, LEASE_EXPIRED],
+        mistakes_stale_read_for: Some("an expired lease"),
         readers: &["read"],
         writers: &["grant-lease", "renew-lease"],
         ..Properties::default()

@@ -13,6 +13,7 @@ mod bank;
 mod calls;
 pub mod client;
 mod counter;
+pub mod evidence;
 mod exactly_once;
 pub mod generator;
 mod keys;

@@ -8,6 +8,7 @@
 use checker::{Claim, Spec};
 use serde_json::{Value, json};
 
+use crate::evidence::LOCK_CONTENDED;
 use crate::generator::unique;
 use crate::keys::{Distribution, Keys};
 use crate::{Decision, Properties, Rng, Simple, Step, Template, Update};
@@ -26,6 +27,7 @@ pub(crate) const LOCK: Simple = Simple {
         claim: Some(Claim::Linearizable),
         spec: Some(Spec::Mutex),
         functions: &[("acquire", 30), ("release", 15)],
+        evidence: &[LOCK_CONTENDED],
         readers: &["acquire"],
         writers: &["acquire", "release"],
         overlaps: 20,

@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use crate::client::ask;
+use crate::evidence::MESSAGE_POLLED;
 use crate::generator::{mix, unique};
 use crate::keys::{Distribution, Keys};
 use crate::workload::only_reads;
@@ -211,6 +212,7 @@ pub(crate) const LOG: Simple = Simple {
         sequence: Some(ASSIGNED_TEMPLATES),
         checks: &[checker::log],
         functions: &[("send", 100), ("poll", 50)],
+        evidence: &[MESSAGE_POLLED],
         readers: &["poll"],
         writers: &["send"],
         overlaps: 50,

@@ -6,6 +6,7 @@
 
 use checker::{Budget, CheckError, Finding, membership, membership_under};
 
+use crate::evidence::LEADER_NAMED;
 use crate::workload::Run;
 use crate::{Feature, Properties, Request, Rng, Template, Workload};
 
@@ -23,6 +24,7 @@ impl Workload for Membership {
             default_rate: 200.0,
             checks: &[membership],
             functions: &[("leader", 100), ("members", 30)],
+            evidence: &[LEADER_NAMED],
             readers: &["leader", "members"],
             writers: &[],
             ..Properties::default()

@@ -16,6 +16,7 @@ use checker::{delivery_order, message_queue};
 use serde_json::Value;
 
 use crate::client::ask;
+use crate::evidence::{MESSAGE_RECEIVED, MESSAGE_REQUEUED};
 use crate::generator::{mix, unique};
 use crate::keys::{Distribution, Keys};
 use crate::queue::{append, head, tail};
@@ -36,6 +37,8 @@ pub(crate) const MESSAGE_QUEUE: Simple = Simple {
         default_rate: 250.0,
         checks: &[message_queue],
         functions: &[("publish", 30), ("receive", 30), ("requeue", 1)],
+        evidence: &[MESSAGE_RECEIVED, MESSAGE_REQUEUED],
+        mistakes_stale_read_for: Some("a lost message"),
         readers: &["receive"],
         writers: &["publish"],
         overlaps: 20,

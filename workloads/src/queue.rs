@@ -7,6 +7,7 @@
 use checker::{Claim, Spec};
 use serde_json::{Value, json};
 
+use crate::evidence::ELEMENT_DEQUEUED;
 use crate::generator::{mix, unique};
 use crate::keys::{Distribution, Keys};
 use crate::{Decision, Feature, Properties, Rng, Simple, Step, Template, Update};
@@ -27,6 +28,7 @@ pub(crate) const QUEUE: Simple = Simple {
         claim: Some(Claim::Linearizable),
         spec: Some(Spec::Queue),
         functions: &[("enqueue", 30), ("dequeue", 30)],
+        evidence: &[ELEMENT_DEQUEUED],
         readers: &["dequeue"],
         writers: &["enqueue"],
         overlaps: 20,

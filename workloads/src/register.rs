@@ -10,6 +10,7 @@
 
 use checker::{Claim, Spec};
 
+use crate::evidence::CAS_MATCHED;
 use crate::generator::{mix, unique};
 use crate::keys::{Distribution, Keys};
 use crate::workload::only_reads;
@@ -45,6 +46,7 @@ impl Workload for Register {
             spec: Some(Spec::Register),
             has_local_writers: true,
             functions: &[("read", 50), ("write", 50), ("cas", 50)],
+            evidence: &[CAS_MATCHED],
             readers: &["read", "cas"],
             writers: &["write", "cas", "delete"],
             overlaps: 100,

@@ -11,6 +11,7 @@
 
 use checker::watch;
 
+use crate::evidence::CHANGE_WATCHED;
 use crate::generator::{mix, unique};
 use crate::keys::{Distribution, Keys};
 use crate::workload::only_reads;
@@ -45,6 +46,8 @@ pub(crate) const WATCH: Simple = Simple {
         checks: &[watch],
         // Not `delete`, which stored runs of earlier versions lack.
         functions: &[("write", 50), ("watch", 50)],
+        evidence: &[CHANGE_WATCHED],
+        mistakes_stale_read_for: Some("a change that was never delivered"),
         readers: &["watch"],
         writers: &["write"],
         overlaps: 20,

@@ -6,6 +6,7 @@ use checker::{
 };
 use history::{History, RunEvent};
 
+use crate::evidence::Evidence;
 use crate::generator::reserve;
 use crate::{Feature, Template};
 
@@ -75,6 +76,10 @@ pub struct Properties {
     pub checks: &'static [Check],
     /// Functions and micro-operations with the number of `ok` completions that 20 seconds of load must reach.
     pub functions: &'static [(&'static str, u64)],
+    /// The results without which these completions test little or nothing.
+    pub evidence: &'static [Evidence],
+    /// What its checks would mistake a stale read for, if not for a stale read.
+    pub mistakes_stale_read_for: Option<&'static str>,
     /// The functions that read.
     pub readers: &'static [&'static str],
     /// The functions that write.

@@ -132,6 +132,14 @@ fn target_options(plan: &Plan) -> anyhow::Result<()> {
     let reads = &plan.options.read_consistency;
     let has_reads = **reads == Reads::Linearizable || properties.has_local_reads;
     ensure!(has_reads, "--read-consistency {reads}: the target `{target}` has no such reads");
+    if let Some(mistake) = plan.workload.properties().mistakes_stale_read_for {
+        ensure!(
+            **reads == Reads::Linearizable || plan.nodes == 1,
+            "--read-consistency {reads}: `{}` would report a stale read as {mistake}; leave the option out, or \
+             use --workload sessions",
+            plan.workload.name()
+        );
+    }
     let Some(id) = plan.options.mutant.as_deref() else { return Ok(()) };
     ensure!(plan.target.executable() == Executable::This, "--mutant: only the target `raft` has mutants");
     let known: Vec<&str> = server::contained().mutants.iter().map(|(id, _)| *id).collect();
@@ -235,7 +243,10 @@ fn described(plan: &Plan) -> anyhow::Result<()> {
 /// Whether a workload can be checked for what the target claims.
 pub(super) fn is_judged(target: &dyn Target, workload: &dyn Workload) -> bool {
     target.properties().claim.is_none_or(|claim| {
-        workload.claim() != Some(Claim::Linearizable)
+        // A stale read of its key looks like the end of a lease.
+        let needs_current_reads =
+            workload.claim() == Some(Claim::Linearizable) || workload.needs().contains(&Feature::Leases);
+        !needs_current_reads
             || claim == Claim::Linearizable
             || workload.model().is_some_and(|model| claim.supports(model))
     })

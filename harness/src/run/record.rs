@@ -10,8 +10,11 @@ use anyhow::Context;
 use history::UpgradeInfo;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
+use targets::Promise;
 use targets::system::System;
+use workloads::Feature;
 
+use crate::judge::EvidenceRecord;
 use crate::plan::binary::Binaries;
 use crate::plan::{Plan, about, build_digest, quoted_path};
 use crate::store::system_files::SystemFiles;
@@ -68,7 +71,7 @@ fn record(plan: &Plan, facts: Value, files: Option<SystemFiles>) -> anyhow::Resu
         // The time in which the target notices a failed leader.
         "election_timeout_ms": plan.target.election_timeout().as_millis(),
         // What the target promises, and where it says so.
-        "promise": plan.target.promise(plan.isolation()),
+        "promise": promise(plan),
         // Whether the executable of a system is not the one that its file names.
         "has_binary": system.is_some() && plan.binary.is_some(),
         // The values of the placeholders `{value.NAME}`, with those of the setting.
@@ -77,6 +80,7 @@ fn record(plan: &Plan, facts: Value, files: Option<SystemFiles>) -> anyhow::Resu
         "key_prefix": system.and_then(System::key_prefix),
         // Functions of the workload that the target does not offer.
         "unused_functions": plan.workload.unused(&plan.target.strict_features()),
+        "evidence": EvidenceRecord::of(plan),
         "own_workload": plan.own_workload(),
         "about": about::with(&plan.labels.about),
         "campaign": plan.labels.campaign,
@@ -92,6 +96,19 @@ fn record(plan: &Plan, facts: Value, files: Option<SystemFiles>) -> anyhow::Resu
     // An option that was not given has no entry.
     record.more.retain(|_, value| ![json!([]), json!({}), json!(false)].contains(value));
     Ok(record)
+}
+
+/// What the target promises. That is about stored data, and does not imply what a lease run checks.
+fn promise(plan: &Plan) -> Option<Promise> {
+    let mut promise = plan.target.promise(plan.isolation())?;
+    if plan.workload.needs().contains(&Feature::Leases) {
+        promise.text = format!(
+            "{}. The workload also assumes that a lease lasts for its time to live after each acknowledged \
+             grant or renewal, and does not come back after its end.",
+            promise.text.trim_end().trim_end_matches('.')
+        );
+    }
+    Some(promise)
 }
 
 /// The command that repeats the run in a directory: `run` if the seed gives the same schedule, else `rerun`.

@@ -1,0 +1,301 @@
+//! What a run must have seen for its checks to mean something.
+//!
+//! The coverage counts operations that ended `ok`. But a refused transfer and an empty dequeue are `ok` too,
+//! and a history of nothing else satisfies every check. Each workload lists its [`Evidence`] in its
+//! properties. What a check reports or doubts by itself needs none.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use history::text::{count, quoted};
+use history::{Caveat, Operation, Operations, Outcome};
+use serde_json::Value;
+
+use crate::{Feature, Workload};
+
+/// With fewer operations, a correct system can lack a result by chance.
+const MANY: usize = 50;
+
+/// A result that some operation of a function should have.
+#[derive(Clone, Copy)]
+pub struct Evidence {
+    function: &'static str,
+    /// Gets the operations of the function that ended `ok`.
+    is_in: fn(&mut dyn Iterator<Item = Operation>) -> bool,
+    /// Continues "No `function`".
+    missing: &'static str,
+    /// From so many operations on, the run is at best `unknown` without it. Otherwise the verdict mentions
+    /// it.
+    required_from: Option<usize>,
+}
+
+pub(crate) const CAS_MATCHED: Evidence = Evidence {
+    function: "cas",
+    is_in: |all| any(all, |cas| cas.output == true),
+    missing: "matched, so its write was not tested",
+    required_from: Some(MANY),
+};
+
+pub(crate) const MONEY_MOVED: Evidence = Evidence {
+    function: "transfer",
+    is_in: |all| any(all, |transfer| transfer.output != false),
+    missing: "moved money, so the total could not change",
+    required_from: Some(1),
+};
+
+pub(crate) const SUM_READ: Evidence = Evidence {
+    function: "read",
+    is_in: |all| any(all, |read| read.output != 0),
+    missing: "returned a sum other than 0, so additions were not tested",
+    required_from: Some(MANY),
+};
+
+pub(crate) const ELEMENT_DEQUEUED: Evidence = Evidence {
+    function: "dequeue",
+    is_in: |all| any(all, |dequeue| has_content(&dequeue.output)),
+    missing: "returned an element, so the order of the queues was not tested",
+    required_from: Some(1),
+};
+
+pub(crate) const MESSAGE_RECEIVED: Evidence = Evidence {
+    function: "receive",
+    is_in: delivers_during_load,
+    missing: "returned a message during the load, so only the final delivery was tested",
+    required_from: None,
+};
+
+pub(crate) const MESSAGE_POLLED: Evidence = Evidence { function: "poll", ..MESSAGE_RECEIVED };
+
+pub(crate) const MESSAGE_REQUEUED: Evidence = Evidence {
+    function: "requeue",
+    is_in: delivers_during_load,
+    missing: "got a message, so redelivery was not tested",
+    required_from: None,
+};
+
+pub(crate) const CHANGE_WATCHED: Evidence = Evidence {
+    function: "watch",
+    is_in: delivers_during_load,
+    missing: "delivered a change during the load, so watches were not tested",
+    required_from: Some(1),
+};
+
+pub(crate) const LOCK_CONTENDED: Evidence = Evidence {
+    function: "acquire",
+    is_in: |all| any(all, |acquire| !acquire.is_final && acquire.output == false),
+    missing: "found the lock held during the load, so clients never competed for it",
+    required_from: None,
+};
+
+pub(crate) const LEASE_READ: Evidence = Evidence {
+    function: "read",
+    is_in: |all| any(all, |read| !read.output.is_null()),
+    missing: "found a lease, so the keys of leases were not tested",
+    required_from: Some(MANY),
+};
+
+pub(crate) const LEASE_EXPIRED: Evidence = Evidence {
+    function: "read",
+    is_in: |all| {
+        // A lease is also absent before its grant.
+        let mut found = BTreeSet::new();
+        any(all, |read| {
+            if read.output.is_null() {
+                return found.contains(&read.key);
+            }
+            found.insert(read.key);
+            false
+        })
+    },
+    missing: "saw a lease end, so expiry was not tested",
+    required_from: None,
+};
+
+pub(crate) const LEADER_NAMED: Evidence = Evidence {
+    function: "leader",
+    is_in: |all| any(all, |report| !report.output[1].is_null()),
+    missing: "named a leader, so two leaders of one term could not be seen",
+    required_from: Some(1),
+};
+
+fn any(mut all: impl Iterator<Item = Operation>, shows: impl FnMut(Operation) -> bool) -> bool {
+    all.any(shows)
+}
+
+fn delivers_during_load(all: &mut dyn Iterator<Item = Operation>) -> bool {
+    any(all, |operation| !operation.is_final && has_content(&operation.output))
+}
+
+fn has_content(result: &Value) -> bool {
+    !result.is_null() && !result.as_array().is_some_and(Vec::is_empty)
+}
+
+/// The operations of one function, or the transactions with one kind of step.
+#[derive(Default)]
+struct Tally {
+    sent: usize,
+    ok: usize,
+    /// Those that ended `ok` with `false`.
+    refused: usize,
+    /// Whether one returned something other than `null`, `false` or an empty list.
+    has_result: bool,
+    first_error: Option<String>,
+}
+
+type Tallies = BTreeMap<String, Tally>;
+
+/// What the history of a run of this workload has not tested.
+pub fn missing(workload: &dyn Workload, operations: &Operations) -> Vec<Caveat> {
+    let tallies = tallies(operations);
+    let ok = |function: &str| {
+        let own =
+            tallies.iter().filter(|(name, _)| *name == function || function == "cas" && *name == "create");
+        own.map(|(_, tally)| tally.ok).sum::<usize>()
+    };
+
+    // The coverage explains such a run.
+    let required = workload.requirements(0.0).functions;
+    let never_succeeds = |(function, _): &(&str, u64)| tallies.contains_key(*function) && ok(function) == 0;
+    if tallies.is_empty() || required.iter().any(never_succeeds) {
+        return Vec::new();
+    }
+    if workload.needs().iter().any(|feature| matches!(feature, Feature::Function(_))) {
+        return of_own_workload(&tallies);
+    }
+
+    let mut caveats: Vec<Caveat> = tallies.iter().filter_map(always_failed).collect();
+    for Evidence { function, is_in, missing, required_from } in workload.properties().evidence {
+        let mut completed = operations.iter().filter(|one| one.f == *function && one.outcome == Outcome::Ok);
+        let ok = ok(function);
+        if ok > 0 && !is_in(&mut completed) {
+            let detail = format!("No `{function}` {missing}.");
+            caveats.push(caveat(required_from.is_some_and(|least| ok >= least), detail));
+        }
+    }
+    caveats
+}
+
+/// The functions of a workload that the client of a description lacks, by their names there.
+pub fn unsent(workload: &dyn Workload, offers: &[Feature]) -> Vec<&'static str> {
+    const FUNCTIONS: [(Feature, &str); 3] =
+        [(Feature::CompareAndSet, "cas"), (Feature::Creates, "create"), (Feature::Deletes, "delete")];
+
+    let is_wanted = |feature| workload.properties().optional.iter().any(|(_, wanted)| *wanted == feature);
+    let lacking =
+        FUNCTIONS.into_iter().filter(|(feature, _)| is_wanted(*feature) && !offers.contains(feature));
+    lacking.map(|(_, name)| name).collect()
+}
+
+fn tallies(operations: &Operations) -> Tallies {
+    let mut tallies = Tallies::new();
+    for operation in operations.iter() {
+        // A creation is recorded as a compare-and-set from `null`, but is another request.
+        let is_creation = operation.f == "cas" && operation.input.get(0) == Some(&Value::Null);
+        let mut names = BTreeSet::from([if is_creation { "create" } else { &operation.f }]);
+        let steps = operation.input.as_array().filter(|_| operation.f == "txn");
+        names.extend(steps.into_iter().flatten().filter_map(|step| step[0].as_str()));
+
+        for name in names {
+            let tally = tallies.entry(name.to_owned()).or_default();
+            tally.sent += 1;
+            if operation.outcome == Outcome::Ok {
+                tally.ok += 1;
+                tally.refused += usize::from(operation.output == false);
+                tally.has_result |= operation.output != false && has_content(&operation.output);
+            } else if tally.first_error.is_none() {
+                tally.first_error.clone_from(&operation.error);
+            }
+        }
+    }
+    tallies
+}
+
+fn always_failed((function, tally): (&String, &Tally)) -> Option<Caveat> {
+    // `crash` of `log` replaces a client, and never ends `ok`.
+    if tally.ok > 0 || function == "crash" {
+        return None;
+    }
+    let attempts = count(tally.sent, "attempt");
+    let error = quoted(tally.first_error.as_ref()?.as_bytes());
+    let detail = format!("`{function}` never succeeded in {attempts}; the first error was {error}.");
+    Some(caveat(tally.sent >= MANY, detail))
+}
+
+/// Only the user's model knows what results mean, so these are remarks.
+fn of_own_workload(tallies: &Tallies) -> Vec<Caveat> {
+    let refused = tallies.iter().filter(|(_, tally)| tally.ok > 0 && tally.refused == tally.ok);
+    let mut details: Vec<String> =
+        refused.map(|(function, _)| format!("`{function}` always returned false.")).collect();
+
+    if !tallies.values().any(|tally| tally.has_result) {
+        details.push("No operation returned anything but null, false or an empty list.".to_owned());
+    }
+    details.into_iter().map(|detail| Caveat::Remark { detail }).collect()
+}
+
+fn caveat(is_required: bool, detail: String) -> Caveat {
+    if !is_required {
+        return Caveat::Remark { detail };
+    }
+    let advice = "Check the client and the server, or use a longer --time-limit.";
+    Caveat::Untested { detail: format!("{detail} {advice}") }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::memory::{self, Defect};
+
+    const OFFERS: [Feature; 3] = [Feature::CompareAndSet, Feature::Creates, Feature::Deletes];
+
+    /// The caveats of a run on a correct store, after each operation of a function was changed.
+    fn caveats(name: &str, function: &str, change: &dyn Fn(Operation) -> Operation) -> Vec<Caveat> {
+        let workload = crate::find(name).unwrap();
+        let history = memory::run(&*workload, Defect::None, &OFFERS, 9, 150);
+        let changed = history.operations.iter().map(|one| if one.f == function { change(one) } else { one });
+        missing(&*workload, &changed.collect())
+    }
+
+    #[test]
+    fn correct_store_has_all_required_evidence() {
+        for workload in crate::all() {
+            let found = caveats(workload.name(), "", &|unchanged| unchanged);
+            assert!(found.iter().all(|caveat| matches!(caveat, Caveat::Remark { .. })), "{found:?}");
+        }
+    }
+
+    #[test]
+    fn results_that_test_nothing_are_named() {
+        let table = [
+            ("register", "cas", json!(false)),
+            ("mixed", "cas", json!(false)),
+            ("bank", "transfer", json!(false)),
+            ("counter", "read", json!(0)),
+            ("queue", "dequeue", json!(null)),
+            ("message-queue", "receive", json!(null)),
+            ("message-queue", "requeue", json!(null)),
+            ("log", "poll", json!([])),
+            ("watch", "watch", json!([])),
+            ("lock", "acquire", json!(1)),
+            ("lease", "read", json!(null)),
+            ("lease", "read", json!(1)),
+            ("membership", "leader", json!([1, null])),
+        ];
+        let line = |(name, function, output): (&str, &str, Value)| {
+            let found = caveats(name, function, &|one| Operation { output: output.clone(), ..one });
+            format!("{name}, {function} returns {output}\n    {found:?}\n")
+        };
+        expect_test::expect_file!["snapshots/evidence.txt"].assert_eq(&table.map(line).concat());
+    }
+
+    #[test]
+    fn request_that_always_fails_is_not_hidden_by_others_of_its_function() {
+        let refuse = |cas: Operation| match cas.input[0] {
+            Value::Null => cas,
+            _ => Operation { outcome: Outcome::Fail, error: Some("405".into()), ..cas },
+        };
+        let found = caveats("register", "cas", &refuse);
+        expect_test::expect![[r#"[Untested { detail: "`cas` never succeeded in 228 attempts; the first error was `405`. Check the client and the server, or use a longer --time-limit." }]"#]].assert_eq(&format!("{found:?}"));
+    }
+}
