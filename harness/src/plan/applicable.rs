@@ -135,8 +135,8 @@ fn target_options(plan: &Plan) -> anyhow::Result<()> {
     if let Some(mistake) = plan.workload.properties().mistakes_stale_read_for {
         ensure!(
             **reads == Reads::Linearizable || plan.nodes == 1,
-            "--read-consistency {reads}: `{}` would report a stale read as {mistake}; leave the option out, or \
-             use --workload sessions",
+            "--read-consistency {reads}: `{}` would report a stale read as {mistake}; leave the option \
+             out, or use --workload sessions",
             plan.workload.name()
         );
     }

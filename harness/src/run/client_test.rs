@@ -123,9 +123,10 @@ async fn test(
         return Ok(Fault::ALL.len());
     }
     if !clients.uses_links() {
-        let what = "the client does not use {ip}:{port}: its requests succeeded without a connection to that address";
-        let advice = "pass {ip} and {port} in `client` and connect to them, so that faults reach the client and \
-                      each operation goes to the node that the history names";
+        let what = "the client does not use {ip}:{port}: its requests succeeded without a \
+                    connection to that address";
+        let advice = "pass {ip} and {port} in `client` and connect to them, so that faults reach the \
+                      client and each operation goes to the node that the history names";
         output.report("Address", what, advice);
         return Ok(Fault::ALL.len());
     }

@@ -67,8 +67,8 @@ impl CommittedOffsets {
                 time: Instant::now(),
                 node: node.clone(),
                 detail: format!(
-                    "{node} listed {listed} as the committed offset of key \"{key}\", so a new consumer would \
-                     skip the message at offset {skipped}, which no client has committed"
+                    "{node} listed {listed} as the committed offset of key \"{key}\", so a new consumer \
+                     would skip the message at offset {skipped}, which no client has committed"
                 ),
             });
         }

@@ -51,8 +51,8 @@ impl Bug {
     };
     pub(super) const INVENTED_VALUE: Self = Self {
         summary: "returned a value for a key that was never written",
-        advice: "an absent key is null, and a refusal is `fail`. In [client.http], name this response in `absent` \
-                 or `fail`",
+        advice: "an absent key is null, and a refusal is `fail`. In [client.http], name this response in \
+                 `absent` or `fail`",
     };
     pub(super) const SHARED_DATA: Self = Self {
         summary: "uses the data of other runs",

@@ -185,8 +185,8 @@ async fn serve_client(network: Arc<Network>, node: NodeId, stream: TcpStream) {
                 if let Some(answers) = answers.take() {
                     network.connect(src.to_string(), &node, answers);
                 }
-                let is_delivered =
-                    network.node(&node).is_some_and(|node| network.deliver(node, false, network.now(), &taken));
+                let deliver = |node| network.deliver(node, false, network.now(), &taken);
+                let is_delivered = network.node(&node).is_some_and(deliver);
                 let refused = (!is_delivered).then(|| refusal(&node, &src, &body.msg_id));
                 name = Some(src.into_owned());
                 let Some(refusal) = refused else { continue };
