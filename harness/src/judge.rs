@@ -20,11 +20,11 @@ use checker::raft_trace::{Trace, raft_trace};
 use checker::{Budget, Claim, Verdict, decide_with_caveats};
 use history::import::{Choices, EventReader, ReadOptions};
 use history::{
-    FaultPhase, History, NodeId, RunEvent, RunInfo, RunPaths, Truncation, open_input, read_history,
-    read_run_events,
+    Caveat, FaultPhase, History, MissingFault, NodeId, Operation, RunEvent, RunInfo, RunPaths, Truncation,
+    open_input, read_history, read_run_events,
 };
 use nemesis::Kind;
-use reports::{HistoryInfo, Proof};
+use reports::{HistoryInfo, Proof, StoredVerdict};
 use serde::Serialize;
 use workloads::outcome::unreadable_reads;
 use workloads::{Run, Workload};
@@ -33,7 +33,7 @@ use self::criterion::{Criterion, workload};
 use self::input::truncation_remark;
 use crate::plan::{Limits, own_workload};
 use crate::run::logs;
-use crate::store::{Record, read_json};
+use crate::store::{Record, read_json, write_json};
 
 pub(crate) use alternatives::AlternativeVerdict;
 pub(crate) use criterion::{Model, model_to_follow, models_of};
@@ -95,6 +95,7 @@ impl CheckReport {
         let how_checked = self.how_checked.as_ref().filter(|_| !self.verdict.anomalies.is_empty());
         serde_json::to_string_pretty(&JsonReport {
             verdict: &self.verdict,
+            missing_faults: self.run.as_ref().and_then(|run| missing_faults(run).ok()).unwrap_or_default(),
             depends: self.depends.as_ref(),
             proof: how_checked.map(HowChecked::proof),
         })
@@ -105,10 +106,22 @@ impl CheckReport {
 struct JsonReport<'a> {
     #[serde(flatten)]
     verdict: &'a Verdict,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    missing_faults: Vec<MissingFault>,
     #[serde(skip_serializing_if = "Option::is_none")]
     depends: Option<&'a AlternativeVerdict>,
     #[serde(skip_serializing_if = "Option::is_none")]
     proof: Option<Proof>,
+}
+
+fn missing_faults(run: &RunPaths) -> anyhow::Result<Vec<MissingFault>> {
+    read_json::<Record>(&run.run())?.missing_faults()
+}
+
+/// Writes the `verdict.json` of a run.
+pub(crate) fn write_verdict(run: &RunPaths, verdict: &Verdict) -> anyhow::Result<()> {
+    let stored = StoredVerdict { verdict: verdict.clone(), missing_faults: missing_faults(run)? };
+    write_json(&run.verdict(), &stored)
 }
 
 /// The workload of a run. Programs of the user start in the folder of the description, or in its copy if a file has changed.
@@ -142,9 +155,14 @@ pub(crate) fn run_as(
     let evidence: Option<EvidenceRecord> = record.get("evidence")?;
     // Functions of the workload that the target did not offer.
     let unused_functions: Vec<String> = record.get("unused_functions")?.unwrap_or_default();
-    let caveats = record.caveats;
+    let caveats = record.all_caveats()?;
     let info = record.info;
-    let (history, truncation) = read_history(&paths.history())?;
+    let (mut history, truncation) = read_history(&paths.history())?;
+    if caveats.contains(&Caveat::FinalReadsCutShort) {
+        // They count as ordinary operations: a queue that is half drained has not lost the other half.
+        let ordinary = history.operations.iter().map(|operation| Operation { is_final: false, ..operation });
+        history.operations = ordinary.collect();
+    }
     let mut remarks = truncation_remark(&paths.history(), truncation.as_ref());
     let (mut events, events_truncation) = read_run_events(&paths.nemesis())?;
     remarks.extend(truncation_remark(&paths.nemesis(), events_truncation.as_ref()));

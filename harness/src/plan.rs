@@ -9,6 +9,8 @@ pub(crate) mod arguments;
 pub(crate) mod binary;
 pub(crate) mod build_digest;
 mod faults;
+mod machine;
+pub(crate) mod missing;
 mod named;
 mod options;
 pub(crate) mod own_workload;
@@ -19,7 +21,8 @@ use std::time::Duration;
 
 use anyhow::Context;
 use checker::{Claim, Expect};
-use history::{Nanos, NodeId, RunInfo, ScheduledFault};
+use history::{MissingFault, Nanos, NodeId, RunInfo, ScheduledFault};
+use nemesis::scenario::Scripts;
 use nemesis::schedule::{Quorum, Timing};
 use nemesis::{Kind, Nemesis};
 use serde::{Deserialize, Serialize};
@@ -35,7 +38,8 @@ use crate::exit::usage;
 use crate::store::{Record, read_json};
 use crate::{digest, spelling};
 pub(crate) use applicable::SHARED_SET;
-pub(crate) use faults::{Missing, events, guardian, parse_nemeses, separated};
+pub(crate) use faults::{Missing, events, parse_nemeses, separated};
+pub(crate) use machine::guardian;
 pub(crate) use named::{Named, is_path, target_of_file};
 pub(crate) use options::{Limits, Options};
 
@@ -86,6 +90,9 @@ pub(crate) struct Plan {
     pub(crate) workload: Named<dyn Workload>,
     #[serde(skip_deserializing, serialize_with = "faults::serialize")]
     pub(crate) nemesis: Vec<Nemesis>,
+    /// The faults that would be in `nemesis` if the machine could apply them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) left_out: Vec<MissingFault>,
     #[serde(skip_deserializing)]
     pub(crate) nodes: usize,
     pub(crate) concurrency: u32,
@@ -165,8 +172,12 @@ impl Plan {
     }
 
     pub(crate) fn needs_disks(&self) -> bool {
-        self.nemesis.iter().any(Nemesis::needs_disks)
-            || self.schedule.iter().any(nemesis::scenario::needs_disks)
+        // A schedule has the scripts of its scenarios, whose files may have changed since.
+        let scenarios_do = match &self.schedule[..] {
+            [] => Scripts::load(&self.nemesis).is_ok_and(|scripts| scripts.need_disks()),
+            schedule => schedule.iter().any(nemesis::scenario::needs_disks),
+        };
+        scenarios_do || self.nemesis.iter().any(Nemesis::needs_disks)
     }
 
     /// The planned time of the load; what the run has to cover is measured by it.
@@ -219,6 +230,11 @@ impl Plan {
     pub(crate) fn forget_unused_nemeses(&mut self) {
         let schedule = &self.schedule;
         self.nemesis.retain(|nemesis| schedule.iter().any(|fault| fault.kind == nemesis.to_string()));
+        self.forget_unused_options();
+    }
+
+    /// Removes the options that none of the faults uses.
+    fn forget_unused_options(&mut self) {
         if !self.needs_disks() {
             self.options.disk = None;
         }

@@ -12,7 +12,7 @@ use anyhow::{Context, bail};
 use checker::{RunOutcome, Verdict};
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use history::{Caveat, NodeId, RunInfo, RunPaths};
+use history::{Caveat, MissingFault, NodeId, RunInfo, RunPaths};
 use rustix::fs::{FallocateFlags, SeekFrom, fallocate, seek};
 use rustix::io::Errno;
 use serde::de::DeserializeOwned;
@@ -21,6 +21,7 @@ use serde_json::{Map, Value};
 
 use self::system_files::SystemFiles;
 use crate::files;
+use crate::plan::missing::is_accepted;
 
 /// The maximum size of the kept data directories of a run, in bytes. Larger ones are removed, with a note.
 pub(crate) const DATA_LIMIT_BYTES: u64 = 256 << 20;
@@ -74,6 +75,25 @@ impl Record {
     /// An entry that may be missing.
     pub(crate) fn get<T: DeserializeOwned>(&self, key: &str) -> anyhow::Result<Option<T>> {
         self.more.get(key).map(T::deserialize).transpose().with_context(|| format!("run.json: {key}"))
+    }
+
+    /// The caveats of the plan and of the run. Missing faults that the user has accepted are not required.
+    pub(crate) fn all_caveats(&self) -> anyhow::Result<Vec<Caveat>> {
+        let left_out: Vec<MissingFault> = self.get("left_out")?.unwrap_or_default();
+        let accepted: Vec<String> = self.get("accept_missing")?.unwrap_or_default();
+
+        let mut all: Vec<Caveat> = left_out.into_iter().map(Caveat::MissingFault).collect();
+        all.extend_from_slice(&self.caveats);
+        for caveat in &mut all {
+            if let Caveat::MissingFault(missing) = caveat {
+                missing.required &= !is_accepted(&accepted, &missing.fault);
+            }
+        }
+        Ok(all)
+    }
+
+    pub(crate) fn missing_faults(&self) -> anyhow::Result<Vec<MissingFault>> {
+        Ok(self.all_caveats()?.iter().filter_map(Caveat::missing_fault).cloned().collect())
     }
 
     /// The files of a system that is described by one.

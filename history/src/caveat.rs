@@ -29,6 +29,16 @@ pub enum Caveat {
         /// Complete sentences.
         detail: String,
     },
+    /// Before the load one node served a read, and all others kept refusing it. Final reads through one node may
+    /// then be enough.
+    OnlyLeaderServes {
+        /// The errors with which they refused.
+        refusals: Vec<String>,
+        /// The time in which the system notices a failed leader.
+        election_timeout: Nanos,
+    },
+    /// An interrupt or a deadline ended the final reads, so what they lack need not be lost.
+    FinalReadsCutShort,
     /// shakedown or the test machine made nodes fail. The outcome is `infrastructure`, unless there is an independent violation.
     MachineFailure {
         /// From this time on, crashes and failed restarts of the nodes are not violations.
@@ -52,6 +62,23 @@ pub struct MissingFault {
     pub fix: String,
     /// Whether the outcome is at best `unknown` without it.
     pub required: bool,
+}
+
+impl MissingFault {
+    /// Describes faults, those with the same cause and fix together: `` `power`, `slow-disk` (CAUSE; FIX) ``.
+    pub fn grouped<'a>(faults: impl IntoIterator<Item = &'a Self>) -> Vec<String> {
+        let mut groups: Vec<(String, Vec<String>)> = Vec::new();
+        for Self { fault, cause, fix, .. } in faults {
+            let name = format!("`{fault}`");
+            let explanation = format!("{cause}; {fix}");
+            match groups.iter_mut().find(|(known, _)| *known == explanation) {
+                Some((_, names)) if names.contains(&name) => {}
+                Some((_, names)) => names.push(name),
+                None => groups.push((explanation, vec![name])),
+            }
+        }
+        groups.iter().map(|(explanation, names)| format!("{} ({explanation})", names.join(", "))).collect()
+    }
 }
 
 impl Caveat {

@@ -235,6 +235,14 @@ fn finds_own_connection() -> io::Result<bool> {
     Ok(inode.is_some_and(|inode| procfs::sockets(procfs::own_pid()).contains(&inode)))
 }
 
+/// Tests the clock that clock faults give to nodes.
+///
+/// # Errors
+/// The reason why this machine does not support it.
+pub fn clocks(guardian: Command) -> Answer<'static, Result<String, String>> {
+    Box::pin(async { clock(guardian).await.map_err(|reason| reason.to_string()) })
+}
+
 /// Sets the clock of a process back by a day and reads the time in it.
 async fn clock(guardian: Command) -> ProbeResult {
     let directory = tempfile::tempdir()?;

@@ -9,6 +9,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use checker::{Anomaly, RunOutcome};
+use history::MissingFault;
 use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestSuite};
 
 use crate::campaign::Cell;
@@ -34,6 +35,9 @@ pub(crate) fn render(run: &Run) -> Result<String, quick_junit::SerializeError> {
         let attachment = |report| printable(&format!("[[ATTACHMENT|{report}]]\n")).into();
         case.system_out = run.origin.report.as_ref().map(attachment);
         case.system_err = Some(system_err(run)).filter(|logs| !logs.is_empty()).map(Into::into);
+    } else if !run.missing_faults.is_empty() || verdict.nemesis.is_empty() {
+        // CI systems show the output of a test that passed, but few show its properties.
+        case.system_out = Some(printable(&verdict.reason).into());
     }
     let mut suite = TestSuite::new(printable(&format!("{} × {}", verdict.target, verdict.workload)));
     suite.set_time(Duration::from(run.end));
@@ -83,6 +87,7 @@ fn properties(run: &Run) -> Vec<(&'static str, String)> {
     ];
     all.extend(info.mutant.clone().map(|mutant| ("mutant", mutant)));
     all.extend(run.origin.build_digest.clone().map(|digest| ("build_digest", digest)));
+    all.extend(MissingFault::grouped(&run.missing_faults).into_iter().map(|group| ("missing_faults", group)));
     all
 }
 

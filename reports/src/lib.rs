@@ -47,6 +47,7 @@ use crate::metrics::Metrics;
 use crate::plots::Drawing;
 
 pub use faults::{fault_words, partition_shape};
+pub use load::StoredVerdict;
 pub use page::HistoryInfo;
 pub use proof::Proof;
 pub use summary::{headline, summary_with, summary_within};

@@ -12,11 +12,11 @@ use checker::{Anomaly, Verdict};
 use history::Operations;
 use history::sorting::distinct;
 use history::{
-    History, Message, Nanos, Operation, ReadError, RunEvent, RunInfo, RunPaths, Truncation, read_history,
-    read_run_events,
+    History, Message, MissingFault, Nanos, Operation, ReadError, RunEvent, RunInfo, RunPaths, Truncation,
+    read_history, read_run_events,
 };
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::campaign::CampaignLink;
@@ -53,11 +53,21 @@ pub(crate) struct Promise {
     pub(crate) source: String,
 }
 
+/// The content of `verdict.json`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct StoredVerdict {
+    #[serde(flatten)]
+    pub verdict: Verdict,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_faults: Vec<MissingFault>,
+}
+
 pub(crate) struct Run {
     /// `run.json`.
     pub(crate) info: RunInfo,
     pub(crate) origin: Origin,
     pub(crate) verdict: Verdict,
+    pub(crate) missing_faults: Vec<MissingFault>,
     /// The history, empty when it cannot be read.
     pub(crate) history: History,
     /// `nemesis.jsonl`, empty when it cannot be read.
@@ -81,7 +91,7 @@ impl Run {
         history: Option<(History, Option<Truncation>)>,
     ) -> Result<Self, ReportError> {
         let (info, origin): (RunInfo, Origin) = (read_json(&dir.run())?, read_json(&dir.run())?);
-        let verdict: Verdict = read_json(&dir.verdict())?;
+        let StoredVerdict { verdict, missing_faults } = read_json(&dir.verdict())?;
         let messages = spread::read(dir, &verdict);
         let (path, mut problems) = (dir.history(), Vec::new());
         let history = history.map_or_else(|| read_history(&path), Ok);
@@ -97,7 +107,20 @@ impl Run {
         let logs = logs::read_all(dir, wall_origin_ms.unwrap_or(info.started_wall_ms), &mut problems);
         let end = axis_end(&history, &events);
         let (faults, load) = (faults::collect(&events, end), load_window(&history, &events, end));
-        Ok(Self { info, origin, verdict, history, events, faults, logs, messages, problems, end, load })
+        Ok(Self {
+            info,
+            origin,
+            verdict,
+            missing_faults,
+            history,
+            events,
+            faults,
+            logs,
+            messages,
+            problems,
+            end,
+            load,
+        })
     }
 
     /// The operation with this invocation index.

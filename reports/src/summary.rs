@@ -98,7 +98,7 @@ fn anomaly(verdict: &Verdict, anomaly: &Anomaly, proof: &Proof, width: Option<us
     let kind = if anomaly.name() == anomaly.kind { "" } else { &format!(" ({})", anomaly.kind) };
     let mut out = format!("\n{} {}{kind}{key}\n", anomaly.id, anomaly.name());
     // The reason of the verdict is already in the first line.
-    if anomaly.explanation != verdict.reason {
+    if !verdict.reason.starts_with(&anomaly.explanation) {
         out += &wrapped("   ", "   ", &clip(&anomaly.explanation, EXPLANATION_CHARACTERS), width);
     }
     let rows: Vec<_> = proof.operations(anomaly).take(MAX_OPERATIONS).map(|found| proof.row(found)).collect();

@@ -2,7 +2,7 @@
 
 use history::{Caveat, MissingFault, RunEvent};
 
-use crate::text::joined;
+use crate::sorting::distinct;
 use crate::{Anomaly, Need};
 
 /// The caveats of one run.
@@ -34,9 +34,10 @@ impl<'a> Caveats<'a> {
         })
     }
 
-    /// The names of the faults without which the run cannot be valid.
+    /// The kinds of the faults without which the run cannot be valid.
     pub(super) fn required_faults(self) -> Vec<&'a str> {
-        self.missing_faults().filter(|missing| missing.required).map(|missing| &*missing.fault).collect()
+        let required = self.missing_faults().filter(|missing| missing.required);
+        distinct(required.filter_map(|missing| missing.fault.split([':', '@']).next()))
     }
 
     pub(super) fn first_untested(self) -> Option<&'a str> {
@@ -48,19 +49,8 @@ impl<'a> Caveats<'a> {
 
     /// Names all missing faults with cause and fix, such as ``without `power` (CAUSE; FIX)``.
     pub(super) fn without(self) -> Option<String> {
-        let mut groups: Vec<Vec<&MissingFault>> = Vec::new();
-        for missing in self.missing_faults() {
-            match groups.iter_mut().find(|group| group[0].cause == missing.cause) {
-                Some(group) => group.push(missing),
-                None => groups.push(vec![missing]),
-            }
-        }
-
-        let clause = |group: &Vec<&MissingFault>| {
-            let names = joined(group.iter().map(|missing| format!("`{}`", missing.fault)), ", ");
-            format!("without {names} ({}; {})", group[0].cause, group[0].fix)
-        };
-        (!groups.is_empty()).then(|| joined(groups.iter().map(clause), " and "))
+        let groups = MissingFault::grouped(self.missing_faults());
+        (!groups.is_empty()).then(|| format!("without {}", groups.join(" and without ")))
     }
 
     pub(super) fn remarks(self) -> impl Iterator<Item = &'a str> {

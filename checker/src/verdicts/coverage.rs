@@ -6,13 +6,18 @@
 //!
 //! [`measure`] can also be called during a run, with the history so far: coverage never decreases.
 
+mod final_reads;
 #[cfg(test)]
 mod tests;
 
-use history::{FaultPhase, History, Nanos, NodeId, Operation, Operations, Outcome, RunEvent, RunInfo};
+use history::{
+    Caveat, FaultPhase, History, Nanos, NodeId, Operation, Operations, Outcome, RunEvent, RunInfo,
+};
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::Value;
 
+use self::final_reads::FinalReads;
+pub use self::final_reads::is_same_refusal;
 use crate::events::{self, FaultEvent, fault_events, faults, phase};
 use crate::grouping::Keyed;
 use crate::sorting::merge_ranges;
@@ -111,6 +116,16 @@ pub fn measure_operations(
     events: &[RunEvent],
     required: &Requirements,
 ) -> Vec<Measured> {
+    measure_with_caveats(info, operations, events, required, &[])
+}
+
+pub(super) fn measure_with_caveats(
+    info: &RunInfo,
+    operations: &Operations,
+    events: &[RunEvent],
+    required: &Requirements,
+    caveats: &[Caveat],
+) -> Vec<Measured> {
     let skipped = skipped_late(events);
     let mut windows = windows(operations, events);
     windows.retain(|window| !skipped.contains(&window.fault));
@@ -132,9 +147,7 @@ pub fn measure_operations(
         measured.push(overlaps(operations, &windows, required));
     }
     if required.final_reads {
-        let refused = refused(events);
-        let nodes: Vec<NodeId> = info.nodes.iter().filter(|node| !refused.contains(node)).cloned().collect();
-        measured.push(final_reads(&nodes, operations));
+        measured.push(FinalReads::of(info, operations, events, caveats).measured());
     }
     if required.replicas {
         measured.push(replicas(info.nodes.len(), events));
@@ -251,42 +264,6 @@ fn replicas(nodes: usize, events: &[RunEvent]) -> Measured {
     Measured::new(Need::Replicas, compared as u64, nodes.max(2) as u64, what)
 }
 
-/// A client starts its next final read only after the last one was answered, so the last one shows whether
-/// all were.
-fn final_reads(nodes: &[NodeId], operations: &Operations) -> Measured {
-    let reads = (0..operations.len()).filter(|at| operations.is_final(*at));
-    let last =
-        |node: &str| reads.clone().rfind(|at| operations.names().get(operations.node(*at)) == Some(node));
-    let is_silent = |node: &&str| last(node).is_none_or(|at| operations.outcome(at) != Outcome::Ok);
-    let silent: Vec<&str> = nodes.iter().map(|node| &*node.0).filter(is_silent).collect();
-    let words = match &silent[..] {
-        [] => format!("final reads were answered through all {} nodes", nodes.len()),
-        silent => format!("not every final read was answered through {}", silent.join(", ")),
-    };
-    let least = nodes.len() as u64;
-    Measured { need: Need::FinalReads, found: least - silent.len() as u64, least, words }
-}
-
-/// The nodes that are down at the end because the system refused to add them again. It may do that, so nothing can be read
-/// through them.
-fn refused(events: &[RunEvent]) -> FxHashSet<&NodeId> {
-    let (mut down, mut refused) = (FxHashSet::default(), FxHashSet::default());
-    for event in events {
-        match event {
-            RunEvent::Exited { node, .. } => _ = down.insert(node),
-            RunEvent::Started { node, .. } => {
-                down.remove(node);
-                refused.remove(node);
-            }
-            RunEvent::Fault { phase: FaultPhase::Skipped, nodes, .. } => {
-                refused.extend(nodes.iter().filter(|node| down.contains(node)));
-            }
-            _ => {}
-        }
-    }
-    refused
-}
-
 /// The windows of all injected faults. The window of a fault that was never healed extends to the end.
 pub(crate) fn windows(operations: &Operations, events: &[RunEvent]) -> Vec<Window> {
     let ends = (0..operations.len()).map(|at| operations.ret(at).unwrap_or(operations.call(at)));
@@ -376,6 +353,7 @@ impl Times {
     }
 }
 
+const SEE_LOGS: &str = "See the logs of the nodes (nodes/*/*.log).";
 /// If the load started at least this share of the requested operations, the system did not slow it down.
 const STARTED_SHARE: f64 = 0.9;
 /// Fewer faults help if the share of successful operations during faults is less than this part of the share
@@ -390,13 +368,18 @@ pub(crate) fn advice(
     events: &[RunEvent],
     required: &Requirements,
     measured: &[Measured],
+    caveats: &[Caveat],
 ) -> Option<String> {
     let at = measured.iter().position(|one| !one.is_met())?;
     let Measured { need, found, least, .. } = &measured[at];
     // The requirements on functions are the first ones, in the same order.
     let calls = || function_counts(operations, &[], required)[at][0].all();
     let advice = match need {
-        Need::FinalReads | Need::Replicas => "See the logs of the nodes (nodes/*/*.log).",
+        Need::FinalReads => {
+            let cause = FinalReads::of(info, operations, events, caveats).first_failure();
+            &cause.map_or_else(|| SEE_LOGS.to_owned(), |cause| format!("{cause} {SEE_LOGS}"))
+        }
+        Need::Replicas => SEE_LOGS,
         Need::Operations if *found == 0 && calls() >= *least => {
             "See the most frequent errors of the clients."
         }

@@ -9,7 +9,7 @@ use history::text::DISK_IS_FULL;
 use history::{Caveat, FaultPhase, Header, History, Nanos, Operations, RunEvent, RunInfo};
 
 use super::caveats::Caveats;
-use crate::coverage::{Requirements, advice, measure, tallies, windows};
+use crate::coverage::{Requirements, advice, measure_with_caveats, tallies, windows};
 use crate::events::{faults, phase};
 use crate::sorting::sort_by_key;
 use crate::text::{Precision, count, joined};
@@ -59,7 +59,7 @@ pub fn decide_with_caveats(
         }
     }
 
-    let mut measured = measure(info, history, events, required);
+    let mut measured = measure_with_caveats(info, &history.operations, events, required, caveats.0);
     measured.retain(|one| !caveats.replaces(&one.need));
     let mut coverage = Coverage::from(&measured[..]);
     coverage.missing.splice(0..0, caveats.missing_coverage());
@@ -76,11 +76,12 @@ pub fn decide_with_caveats(
     }
     let context = Context {
         caveats,
+        is_without_faults: info.nemesis.is_empty(),
         recorded: Some((history, events)),
         infrastructure,
         interrupted: interrupted(info, events),
         has_failed_fast: events.iter().any(|event| matches!(event, RunEvent::FailedFast { .. })),
-        advice: advice(info, &history.operations, events, required, &measured),
+        advice: advice(info, &history.operations, events, required, &measured, caveats.0),
     };
     let RunInfo { run_id, plan_id, target, workload, nemesis, seed, repro, .. } = info.clone();
     let rest = of_history(None, Counts::of(history));
@@ -106,6 +107,8 @@ fn without_effects_of_a_full_disk(events: &[RunEvent]) -> Cow<'_, [RunEvent]> {
 #[derive(Debug, Default)]
 struct Context<'a> {
     caveats: Caveats<'a>,
+    /// Whether it is a run, and no faults were planned.
+    is_without_faults: bool,
     /// The history and the events, if they are in memory.
     recorded: Option<(&'a History, &'a [RunEvent])>,
     /// An error of the harness.
@@ -170,43 +173,38 @@ fn conclude(mut verdict: Verdict, found: Vec<Finding>, context: &Context<'_>) ->
     }
     (verdict.outcome, verdict.reason) = outcome(&verdict, context);
     for remark in context.caveats.remarks() {
-        verdict.reason += &format!(" {remark}");
+        verdict.reason = followed_by(&verdict.reason, &format!(" {remark}"));
     }
     verdict
 }
 
 fn outcome(verdict: &Verdict, context: &Context<'_>) -> (RunOutcome, String) {
+    let without = context.caveats.without();
+    let also_without = without.iter().map(|without| format!(" The system was tested {without}."));
+    let also_without: String = also_without.collect();
+
     if let Some(first) = verdict.anomalies.first() {
-        return (RunOutcome::Violation, first.explanation.clone());
+        return (RunOutcome::Violation, followed_by(&first.explanation, &also_without));
     }
     if let Some(reason) = &context.infrastructure {
         return (RunOutcome::Infrastructure, reason.clone());
     }
+
     let required = context.caveats.required_faults().join(",");
-    if let Some(without) = context.caveats.without().filter(|_| !required.is_empty()) {
-        return (RunOutcome::Unknown, format!("The system was tested {without}."));
+    if !required.is_empty() && context.interrupted.is_none() {
+        let accept = format!("To accept that, add `--accept-missing {required}`.");
+        return (RunOutcome::Unknown, format!("{} {accept}", also_without.trim_start()));
     }
-    if let Some(untested) = context.caveats.first_untested() {
-        return (RunOutcome::Unknown, untested.to_owned());
+    if let Some(doubt) = doubt(verdict, context) {
+        return (RunOutcome::Unknown, doubt + &also_without);
     }
-    let unfinished = verdict.checks.iter().find(|check| check.outcome == CheckOutcome::Unknown);
-    if let Some(interrupted) = &context.interrupted
-        && (unfinished.is_some() || !verdict.coverage.missing.is_empty())
-    {
-        return (RunOutcome::Unknown, format!("{interrupted}, before its coverage was sufficient."));
-    }
-    if let Some(check) = unfinished {
-        let why = check.note.as_deref().unwrap_or("it had no result");
-        return (RunOutcome::Unknown, format!("The check `{}` could not decide: {why}.", check.name));
-    }
-    if context.has_failed_fast {
-        let reason = "--fail-fast ended the load at a violation that these checks do not confirm. Repeat the run without it.";
-        return (RunOutcome::Unknown, reason.to_owned());
-    }
-    if let Some(missing) = verdict.coverage.missing.first() {
-        let advice = context.advice.iter().map(|advice| format!(" {advice}")).collect::<String>();
-        return (RunOutcome::Unknown, format!("The coverage of the run is too low: {missing}.{advice}"));
-    }
+
+    let limits = match (without, context.is_without_faults) {
+        (Some(without), true) => format!(", without faults: {without}"),
+        (Some(without), false) => format!(", but {without}"),
+        (None, true) => ", without faults".to_owned(),
+        (None, false) => String::new(),
+    };
     let Counts { ok, info, .. } = verdict.operations;
     let checks = joined(verdict.checks.iter().map(|check| &check.name), ", ");
     let interrupted = context.interrupted.iter().map(|when| format!(" {when}.")).collect::<String>();
@@ -215,7 +213,39 @@ fn outcome(verdict: &Verdict, context: &Context<'_>) -> (RunOutcome, String) {
     let unknown = if info > 0 { format!(" and {info} of unknown outcome") } else { String::new() };
     let all = count(ok as usize, "completed operation");
     let satisfy = if ok + info == 1 { "satisfies" } else { "satisfy" };
-    (RunOutcome::Valid, format!("{all}{unknown} {satisfy} every check ({checks}){unchecked}.{interrupted}"))
+    let reason = format!("{all}{unknown} {satisfy} every check ({checks}){limits}{unchecked}.{interrupted}");
+    (RunOutcome::Valid, reason)
+}
+
+/// Appends sentences to a text that may end with a quoted line instead of a full stop.
+fn followed_by(text: &str, sentences: &str) -> String {
+    let stop = if sentences.is_empty() || text.ends_with('.') { "" } else { "." };
+    format!("{text}{stop}{sentences}")
+}
+
+/// Why a run without a violation is not valid, if that is so.
+fn doubt(verdict: &Verdict, context: &Context<'_>) -> Option<String> {
+    let unfinished = verdict.checks.iter().find(|check| check.outcome == CheckOutcome::Unknown);
+    if let Some(interrupted) = &context.interrupted
+        && (unfinished.is_some() || !verdict.coverage.missing.is_empty())
+    {
+        return Some(format!("{interrupted}, before its coverage was sufficient."));
+    }
+    if let Some(untested) = context.caveats.first_untested() {
+        return Some(untested.to_owned());
+    }
+    if let Some(check) = unfinished {
+        let why = check.note.as_deref().unwrap_or("it had no result");
+        return Some(format!("The check `{}` could not decide: {why}.", check.name));
+    }
+    if context.has_failed_fast {
+        let reason = "--fail-fast ended the load at a violation that these checks do not confirm. Repeat the run without it.";
+        return Some(reason.to_owned());
+    }
+
+    let missing = verdict.coverage.missing.first()?;
+    let advice = context.advice.iter().map(|advice| format!(" {advice}")).collect::<String>();
+    Some(format!("The coverage of the run is too low: {missing}.{advice}"))
 }
 
 /// When the user interrupted the run: `The run was interrupted 3.2 s into a load of 30 s`.
@@ -252,6 +282,10 @@ fn infrastructure(info: &RunInfo, events: &[RunEvent]) -> Option<String> {
     };
     let settled = faults(events, &|event| matches!(event.phase, FaultPhase::Verified | FaultPhase::Skipped));
     own.chain(events).find_map(reason).or_else(|| {
+        // An interrupt may come between the two.
+        if interrupted(info, events).is_some() {
+            return None;
+        }
         let fault =
             *faults(events, &|event| event.phase == FaultPhase::Injected).difference(&settled).min()?;
         Some(format!("fault {fault} was injected but never verified; see {}/nemesis.jsonl", info.run_id))

@@ -92,6 +92,14 @@ impl Block {
         }
         Ok(typed)
     }
+
+    /// Adds faults to its option `accept-missing`.
+    pub(crate) fn accept_missing(&mut self, faults: &[String]) {
+        let option = self.options.entry("accept-missing".to_owned()).or_insert(Value::Array(Vec::new()));
+        let mut all = option.as_array().cloned().unwrap_or_else(|| vec![option.clone()]);
+        all.extend(faults.iter().cloned().map(Value::String));
+        *option = Value::Array(all);
+    }
 }
 
 /// The faults of a set such as `kill+pause`. A `+` before anything else than the name of a fault belongs to an argument.

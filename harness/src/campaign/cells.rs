@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, ensure};
+use history::MissingFault;
 use nemesis::scenario::SHIPPED;
 use nemesis::{Kind, Nemesis};
 use reports::campaign::Cell;
@@ -10,8 +11,9 @@ use targets::Target;
 
 use super::blocks::{Block, Campaign, faults};
 use crate::exit::usage;
-use crate::plan::arguments::{network, planned, possible_faults};
+use crate::plan::arguments::{network, planned, single_faults};
 use crate::plan::binary::Binaries;
+use crate::plan::missing::{self, Refused};
 use crate::plan::{Named, Plan, build_digest, is_path, own_workload};
 use crate::store::system_files::SystemFiles;
 use crate::{digest, print};
@@ -50,6 +52,10 @@ pub(crate) struct Cells {
     pub(crate) all: Vec<PlannedCell>,
     /// Combinations that cannot run, with the reason.
     pub(crate) left_out: Vec<String>,
+    /// The faults of `all` that this machine cannot apply.
+    pub(crate) missing_faults: Vec<MissingFault>,
+    /// Why one of the cells can run only on another machine.
+    pub(crate) refusal: Option<String>,
     /// The digests of the builds on this machine, by target.
     pub(crate) builds: BTreeMap<String, String>,
 }
@@ -77,15 +83,20 @@ impl Cells {
         ensure!(seeds > 0 && weight > 0, usage("`seeds` and `weight` must be at least 1"));
         let mut tried: Vec<(Names, Option<String>)> = Vec::new();
         let mut added = BTreeSet::new();
-        for (names, arguments) in combinations(campaign, block)? {
+        for (names, arguments) in combinations(campaign, block, &mut self.missing_faults)? {
             let reason = match PlannedCell::of(block.label.as_deref(), arguments) {
                 // `all` includes faults that are also named.
                 Ok((cell, _)) if !added.insert(cell.arguments.clone()) => None,
                 Ok((cell, plan)) => {
                     self.find_build(block, &plan)?;
+                    if let Err(error) = missing::check(&plan) {
+                        self.refusal.get_or_insert_with(|| print::with_causes(&error));
+                    }
                     self.all.push(PlannedCell { seeds, weight, ..cell });
                     None
                 }
+                // That another target gets this fault is no reason to test this one without it.
+                Err(error) if error.is::<Refused>() => return Err(error.context(names[0].clone())),
                 Err(error) => Some(print::with_causes(&error)),
             };
             tried.push((names, reason));
@@ -123,7 +134,11 @@ impl Cells {
 }
 
 /// All combinations of a block, with their arguments.
-fn combinations(campaign: &Campaign, block: &Block) -> anyhow::Result<Vec<(Names, Vec<String>)>> {
+fn combinations(
+    campaign: &Campaign,
+    block: &Block,
+    missing: &mut Vec<MissingFault>,
+) -> anyhow::Result<Vec<(Names, Vec<String>)>> {
     let nodes: Vec<String> = block.nodes.iter().map(usize::to_string).collect();
     let mut all = Vec::new();
     for target in or_default(&block.target) {
@@ -143,7 +158,7 @@ fn combinations(campaign: &Campaign, block: &Block) -> anyhow::Result<Vec<(Names
                 let base = [common.clone(), option("workload", workload), option("nodes", nodes)].concat();
                 for set in or_default(&block.nemesis) {
                     let names = [Some(target), workload, set, nodes].map(|name| name.unwrap_or("").into());
-                    all.extend(sets(&base, set).into_iter().map(|nemesis| {
+                    all.extend(sets(&base, set, missing).into_iter().map(|nemesis| {
                         (names.clone(), [&base[..], &option("nemesis", nemesis.as_deref())].concat())
                     }));
                 }
@@ -180,28 +195,40 @@ fn common(campaign: &Campaign, block: &Block, target: &str) -> anyhow::Result<Ve
     Ok(arguments)
 }
 
-/// The values of an option that are possible with these arguments.
+/// The values of an option that are possible with these arguments, on a machine that can apply every fault.
 fn possible(arguments: &[String], name: &str, values: impl Iterator<Item = String>) -> Vec<String> {
     let is_possible = |value: &String| {
-        planned(&[arguments, &option(name, Some(value)), &[SEED.to_owned()]].concat()).is_ok()
+        let plan = planned(&[arguments, &option(name, Some(value)), &[SEED.to_owned()]].concat());
+        plan.err().is_none_or(|error| error.is::<Refused>())
     };
     values.filter(is_possible).collect()
 }
 
 /// The sets of faults that an entry means: itself, one per fault for `all`, or one per scenario for `scenario:all`.
-fn sets(base: &[String], set: Option<&str>) -> Vec<Option<String>> {
+/// What this machine cannot apply of the latter two is added to `missing`.
+fn sets(base: &[String], set: Option<&str>, missing: &mut Vec<MissingFault>) -> Vec<Option<String>> {
     let Some(set) = set else { return vec![None] };
-    if set.trim() == "scenario:all" {
-        let names = SHIPPED.iter().map(|scenario| format!("{}:{}", Kind::Scenario, scenario.name));
-        return possible(base, "nemesis", names).into_iter().map(Some).collect();
+    let among = match set.trim() {
+        "all" => None,
+        "scenario:all" => {
+            let names = SHIPPED.iter().map(|scenario| format!("{}:{}", Kind::Scenario, scenario.name));
+            Some(possible(base, "nemesis", names).iter().filter_map(|name| name.parse().ok()).collect())
+        }
+        _ => return vec![Some(faults(set).join(","))],
+    };
+
+    let is_all = among.is_none();
+    let single = single_faults(base, among).unwrap_or_default();
+    if is_all && single.possible.is_empty() {
+        // Its plan or its verdict says why there is no fault.
+        return vec![Some("all".to_owned())];
     }
-    if set.trim() == "all"
-        && let Ok(faults) = possible_faults(base)
-        && !faults.is_empty()
-    {
-        return faults.iter().map(|fault| Some(fault.to_string())).collect();
+    for fault in single.left_out {
+        if !missing.contains(&fault) {
+            missing.push(fault);
+        }
     }
-    vec![Some(faults(set).join(","))]
+    single.possible.iter().map(|fault| Some(fault.to_string())).collect()
 }
 
 #[cfg(test)]

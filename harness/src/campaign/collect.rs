@@ -56,6 +56,7 @@ fn arguments(command: &str) -> Vec<String> {
 fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<RunResult> {
     let verdict: Verdict = read_json(&paths.verdict()).ok()?;
     let record: Record = read_json(&paths.run()).ok()?;
+    let missing_faults = record.missing_faults().ok()?;
     let (build_digest, info) = (record.get("build_digest").ok()?, record.info);
     let metrics: Value = read_json(&paths.metrics()).unwrap_or_default();
     let code = exit::expected(&expect.parse().unwrap_or(Expect::Valid), &verdict).0;
@@ -72,6 +73,7 @@ fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<R
         kind,
         title,
         kinds,
+        missing_faults,
         started_ms: info.started_wall_ms,
         seconds: rounded(elapsed.map_or(recorded, |time| time.as_secs_f64())),
         directory: None,
@@ -111,6 +113,7 @@ pub(crate) fn broken(campaign: &Path, planned: &PlannedRun, elapsed: Duration, h
         kind: None,
         title: None,
         kinds: Vec::new(),
+        missing_faults: Vec::new(),
         started_ms: 0,
         seconds: rounded(elapsed.as_secs_f64()),
         detected_s: None,

@@ -4,6 +4,7 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use history::MissingFault;
 use history::sorting::distinct;
 use history::text::count;
 use jiff::civil::Date;
@@ -87,6 +88,9 @@ struct PlanOptions {
     /// the target survives [default: those of `run`, in one run]
     #[arg(long, value_delimiter = ',')]
     nemesis: Vec<String>,
+    /// Faults without which runs may be valid, as for `run`
+    #[arg(long, value_delimiter = ',', value_name = "FAULTS")]
+    accept_missing: Vec<String>,
     /// The numbers of nodes, separated by commas [default: that of `run`]
     #[arg(long, value_delimiter = ',')]
     nodes: Vec<usize>,
@@ -165,7 +169,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
     match args.command {
         None => all(&args.what, &args.how),
         Some(Command::Plan { what, out }) => {
-            let plan = with_previous(inputs(&what)?, &what)?;
+            let plan = with_previous(inputs(&what, Machine::Any)?, &what)?;
             plan.write(&out)?;
             println!("{:>12} {}, {}", "plan:", out.display(), size(&plan, jobs(None)));
             Ok(exit::VALID)
@@ -188,7 +192,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
 
 /// Plans, runs and merges.
 fn all(what: &PlanOptions, how: &RunOptions) -> anyhow::Result<u8> {
-    let inputs = inputs(what)?;
+    let inputs = inputs(what, Machine::This)?;
     let new = CampaignPlan::new(&inputs);
     let folder = how.out.clone().unwrap_or_else(|| place(&new));
     let plan = match CampaignPlan::read(&folder.join("plan.jsonl")) {
@@ -255,8 +259,15 @@ fn run_and_merge(
     Ok(exit::of_campaign(summary.outcome))
 }
 
+/// Where the runs of a plan take place.
+#[derive(Debug, Clone, Copy)]
+enum Machine {
+    This,
+    Any,
+}
+
 /// The inputs of the plan, without earlier campaigns.
-fn inputs(what: &PlanOptions) -> anyhow::Result<Inputs> {
+fn inputs(what: &PlanOptions, machine: Machine) -> anyhow::Result<Inputs> {
     let [target, workload, nemesis] =
         [&what.target, &what.workload, &what.nemesis].map(|names| separated(names));
     let block = Block { target, workload, nemesis, nodes: what.nodes.clone(), ..Block::default() };
@@ -266,8 +277,19 @@ fn inputs(what: &PlanOptions) -> anyhow::Result<Inputs> {
     };
     campaign.seeds = what.seeds.or(campaign.seeds);
     campaign.time_limit = what.time_limit.clone().or(campaign.time_limit);
+    for block in &mut campaign.cells {
+        block.accept_missing(&separated(&what.accept_missing));
+    }
+
     let cells = Cells::of(&campaign)?;
-    for line in &cells.left_out {
+    match (&cells.refusal, machine) {
+        (Some(refusal), Machine::This) => return Err(exit::with(exit::INFRASTRUCTURE, refusal)),
+        (Some(refusal), Machine::Any) => {
+            print::notice("note:", &format!("the plan cannot run here: {refusal}"))
+        }
+        (None, _) => {}
+    }
+    for line in cells.left_out.iter().chain(&MissingFault::grouped(&cells.missing_faults)) {
         eprintln!("{:>12} {line}", "Left out");
     }
     let date = what.date.unwrap_or_else(today);
@@ -279,6 +301,7 @@ fn inputs(what: &PlanOptions) -> anyhow::Result<Inputs> {
         seed: what.seed.unwrap_or(day),
         builds: cells.builds,
         left_out: cells.left_out,
+        missing_faults: cells.missing_faults,
         known: campaign.known,
         about: about::with(&what.about),
         ..PlanHeader::default()

@@ -331,6 +331,7 @@ pub(super) mod tests {
         let mut planned = CampaignPlan::new(&inputs(1, &[(1, 1)], &[])).runs.remove(0);
         (planned.cell, planned.arguments) = (Cell::new("etcd", workload, Vec::new(), 3), Vec::new());
         let result = RunResult {
+            missing_faults: Vec::new(),
             outcome: if kind.is_some() { RunOutcome::Violation } else { RunOutcome::Valid },
             code: u8::from(kind.is_some()),
             kind: kind.map(str::to_owned),

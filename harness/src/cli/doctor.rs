@@ -3,29 +3,42 @@
 use std::process::Command;
 
 use anyhow::Context;
-use nemesis::Kind;
 use nemesis::doctor::Probe;
+use nemesis::{Kind, Nemesis};
 use targets::{Executable, Target};
 
 use crate::exit::{self, usage};
-use crate::plan::{binary, target_of_file, typed};
-use crate::{files, spelling};
+use crate::plan::arguments::planned;
+use crate::plan::{binary, missing, target_of_file, typed};
+use crate::{files, print, spelling};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// Targets and faults, as in `doctor etcd clock`: tests only what they need. The exit code is 5 if one of them does not work
-    /// [default: everything]
+    /// Targets and faults, as in `doctor etcd clock`: tests only what they need, and shows the faults that `run` would
+    /// apply and leave out. The exit code is 5 if such a run could not be valid [default: everything]
     #[arg(value_name = "TARGET|FAULT")]
     names: Vec<String>,
+    /// Options of that run, as in `doctor redis -- --setting everysec`
+    #[arg(last = true, requires = "names", value_name = "OPTION")]
+    options: Vec<String>,
 }
 
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let is_named = !args.names.is_empty();
     let (mut targets, mut kinds) = (if is_named { Vec::new() } else { targets::all() }, Vec::new());
+    let mut target_names = Vec::new();
+    let mut faults = Vec::new();
     for name in &args.names {
         match target_of_file(name).transpose().map_err(usage)?.or_else(|| targets::find(name)) {
-            Some(target) => targets.push(target),
-            None => kinds.push(Kind::find(name).ok_or_else(|| unknown(name))?),
+            Some(target) => {
+                targets.push(target);
+                target_names.push(name);
+            }
+            None => {
+                kinds.push(Kind::find(name).ok_or_else(|| unknown(name))?);
+                // Without its script or its other build, a name only asks for the mechanisms.
+                faults.extend(name.parse().ok().filter(|fault: &Nemesis| fault.kind() != Kind::Upgrade));
+            }
         }
     }
     let is_needed =
@@ -49,13 +62,52 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
         println!("targets");
     }
     let can_hide_root = !rustix::process::geteuid().is_root() || probes.iter().any(Probe::hides_root);
-    for target in &targets {
+    let mut installed = Vec::new();
+    for (position, target) in targets.iter().enumerate() {
         let (found, remedy) = look_for(&**target, can_hide_root);
         let detail = found.as_ref().unwrap_or_else(|reason| reason);
         row(found.is_ok(), target.name(), detail, &remedy);
         is_available &= found.is_ok();
+
+        // A Maelstrom program has no plan without its workload, and no default faults.
+        if found.is_ok() && !matches!(target.executable(), Executable::Given(_)) {
+            installed.extend(target_names.get(position).copied());
+        }
+    }
+    for name in installed {
+        println!("faults of `run {name}`");
+        is_available &= show_plan(name, &faults, &args.options);
     }
     Ok(if is_named && !is_available { exit::INFRASTRUCTURE } else { exit::VALID })
+}
+
+/// Shows the faults that `run` would apply and leave out. Returns whether that run could be valid.
+fn show_plan(target: &str, faults: &[Nemesis], options: &[String]) -> bool {
+    let mut arguments = vec![target.to_owned(), "--dry-run".to_owned()];
+    arguments.extend(faults.iter().map(|fault| format!("--nemesis={fault}")));
+    arguments.extend_from_slice(options);
+    if options.is_empty() && faults.iter().any(|fault| fault.kind().needs_switch()) {
+        arguments.push("--net=switch".to_owned());
+    }
+
+    let plan = match planned(&arguments).and_then(|plan| missing::check(&plan).map(|()| plan)) {
+        Ok(plan) => plan,
+        Err(error) => {
+            row(false, "the run is refused", &print::with_causes(&error), "");
+            return false;
+        }
+    };
+    for nemesis in &plan.nemesis {
+        row(true, &nemesis.to_string(), "planned", "");
+    }
+    for missing in &plan.left_out {
+        let effect = if missing.required { "left out, so the run is at best unknown" } else { "left out" };
+        row(false, &missing.fault, &format!("{effect}: {}", missing.cause), &missing.fix);
+    }
+    if plan.nemesis.is_empty() && plan.left_out.is_empty() {
+        row(true, "none", "the run is without faults", "");
+    }
+    plan.left_out.iter().all(|missing| !missing.required)
 }
 
 fn unknown(name: &str) -> anyhow::Error {

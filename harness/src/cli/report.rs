@@ -77,7 +77,7 @@ fn of_run(paths: &RunPaths) -> anyhow::Result<u8> {
         let secrets =
             target.as_ref().and_then(|target| target.system()).map(System::secrets).unwrap_or_default();
         redact::directory(&paths.dir, &secrets)?;
-        store::write_json(&paths.verdict(), &redact::value(checked.verdict, &secrets))?;
+        judge::write_verdict(paths, &redact::value(checked.verdict, &secrets))?;
         history = secrets.is_empty().then_some(recorded);
         eprintln!("{:>12} the run did not finish; its history was checked now", "note:");
     }

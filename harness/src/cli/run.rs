@@ -2,12 +2,13 @@
 
 use std::ffi::OsString;
 
+use history::MissingFault;
 use history::text::count;
 use rustix::process::{Signal, getppid, set_parent_process_death_signal};
 
 use crate::plan::arguments::{Arguments, completed, parsed, plan};
 use crate::plan::binary::Binaries;
-use crate::plan::{Plan, addresses, events};
+use crate::plan::{Plan, addresses, events, missing};
 use crate::run::progress::Progress;
 use crate::{exit, run};
 
@@ -55,12 +56,16 @@ fn start(args: Arguments) -> anyhow::Result<u8> {
 /// Says what a run would do, and which events its faults could wait for. Nothing is started.
 fn dry_run(plan: &Plan) -> anyhow::Result<u8> {
     let binaries = Binaries::find(plan)?;
+    missing::check(plan)?;
     let line = |word: &str, text: &str| println!("{word:>12} {text}");
     let (nodes, seconds) = (count(plan.nodes, "node"), plan.time_limit().as_secs_f64());
     let cluster = format!("{} ({}) with {nodes}", plan.target.name(), binaries.tested.display());
     let load = format!("{} clients and the workload {}", plan.concurrency, plan.workload.name());
     line("Would run", &format!("{cluster}, {load} for {seconds} s"));
     line("Faults", &faults(plan));
+    for group in MissingFault::grouped(&plan.left_out) {
+        line("Left out", &group);
+    }
     if let Some(load) = addresses::load(plan) {
         line("Load", &load);
     } else {

@@ -37,6 +37,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
     };
     // A run without load.
     let plan = Plan {
+        left_out: Vec::new(),
         workload: Named::register(),
         nemesis: Vec::new(),
         nodes: target.properties().default_nodes,

@@ -2,7 +2,6 @@
 
 use anyhow::{bail, ensure};
 use checker::Claim;
-use nemesis::scenario::Scripts;
 use nemesis::schedule::Quorum;
 use nemesis::{Kind, Nemesis};
 use targets::system::System;
@@ -175,6 +174,10 @@ fn network(plan: &Plan) -> anyhow::Result<()> {
 /// Options without the faults that they are for, or with faults that contradict them.
 fn fault_options(plan: &Plan) -> anyhow::Result<()> {
     let options = &plan.options;
+    if let Some(name) = options.accept_missing.iter().find(|name| Kind::find(name).is_none()) {
+        let known = Kind::ALL.map(Kind::name);
+        bail!("--accept-missing: {}", spelling::unknown("nemesis", name, &known, Some("nemeses")));
+    }
     if plan.nemesis.is_empty() {
         let why = "it has no effect, because --nemesis is none";
         ensure!(options.nemesis_interval.is_none(), "--nemesis-interval: {why}");
@@ -193,8 +196,7 @@ fn fault_options(plan: &Plan) -> anyhow::Result<()> {
             "--availability total: a node cannot answer while `{nemesis}` stops it; leave that out, or demand a share such as 0.9"
         );
     }
-    let fails_power = || Scripts::load(&plan.nemesis).is_ok_and(|scripts| scripts.need_disks());
-    if options.disk.is_some() && !plan.needs_disks() && !fails_power() {
+    if options.disk.is_some() && !plan.needs_disks() {
         bail!("--disk: only faults of disks use it; add one to --nemesis, such as `power`");
     }
     // The fault and the executable come together, where nodes execute it without a launcher.
@@ -220,14 +222,6 @@ fn described(plan: &Plan) -> anyhow::Result<()> {
     let Some(system) = plan.target.system() else { return Ok(()) };
     let file = system.path.display();
     let kinds = || plan.nemesis.iter().map(Nemesis::kind);
-    let lacks_links = |nemesis: &&Nemesis| nemesis.needs_peer_addresses() && lacks_peer_links(plan);
-    if let Some(nemesis) = plan.nemesis.iter().find(lacks_links) {
-        let kind = nemesis.kind();
-        bail!(
-            "--nemesis {nemesis}: without a switch it needs `peer_ports` in {file}, and `peers` with {{peer.ip}}; see also `shakedown \
-             doctor {kind}`"
-        );
-    }
     let needs_progress = |kind: &Kind| matches!(kind, Kind::Wipe | Kind::Membership);
     if let Some(kind) = kinds().find(needs_progress).filter(|_| !system.reports_progress()) {
         bail!(

@@ -10,6 +10,7 @@ use anyhow::{Context, ensure};
 use checker::Expect;
 use clap::Parser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+use history::MissingFault;
 use nemesis::Nemesis;
 use targets::{Executable, Target};
 use workloads::availability::Availability;
@@ -17,6 +18,8 @@ use workloads::{Promised, Workload};
 
 use super::about::Labels;
 use super::faults::{self, every_fault, is_program, wants_all};
+use super::machine::Mechanism;
+use super::missing::{self, Origin};
 use super::options::Limits;
 use super::{
     CONCURRENCY_LIMIT, NODE_LIMIT, Named, Net, Options, Plan, ROUTED_NODE_LIMIT, addresses, applicable,
@@ -48,6 +51,9 @@ pub(crate) struct Arguments {
         help = "The faults, separated by commas (see `shakedown list nemeses`), `none`, or `all` that the target survives [default: kill,pause,partition,idle,black-hole,power@acked; fewer for small clusters and short runs; what the file of your own system says]"
     )]
     nemesis: Vec<String>,
+    /// Whether `nemesis` comes from the `options` of a description.
+    #[arg(skip)]
+    is_nemesis_described: bool,
     /// The number of nodes [default: 5; 1 for systems without replication]
     #[arg(long)]
     nodes: Option<usize>,
@@ -117,7 +123,7 @@ pub(crate) fn completed(args: Arguments, typed: &[String]) -> anyhow::Result<Arg
     }
     let target = if all.binary == args.binary { target } else { all.chosen_target()? };
     target.system().map_or(Ok(()), binary::installed)?;
-    let mut all = Arguments { target, ..all };
+    let mut all = Arguments { target, is_nemesis_described: args.nemesis.is_empty(), ..all };
     if matches!(&separated(&all.nemesis)[..], [none] if none == "none") {
         // Without faults these have no effect. If they were typed, that is an error.
         let Options { nemesis_interval, quiet, quorum, .. } = &args.options;
@@ -162,19 +168,39 @@ pub(crate) fn planned(arguments: &[String]) -> anyhow::Result<Plan> {
     plan(completed(parsed(arguments)?, arguments)?)
 }
 
-/// The faults of `--nemesis all` that can be the only one of a run with these arguments.
-pub(crate) fn possible_faults(arguments: &[String]) -> anyhow::Result<Vec<Nemesis>> {
-    let all = ["--nemesis".to_owned(), "all".to_owned()];
-    let arguments = [arguments, &all].concat();
-    let plan = draft(completed(parsed(&arguments)?, &arguments)?)?;
-    let mut faults = every_fault(&plan)?;
-    faults.retain(|fault| applicable::check(&Plan { nemesis: vec![fault.clone()], ..plan.clone() }).is_ok());
-    Ok(faults)
+/// The faults that each can be the only one of a run, and those that this machine cannot apply.
+#[derive(Debug, Default)]
+pub(crate) struct SingleFaults {
+    pub(crate) possible: Vec<Nemesis>,
+    pub(crate) left_out: Vec<MissingFault>,
+}
+
+/// Sorts some faults, or else those of `--nemesis all`, for runs with these arguments.
+pub(crate) fn single_faults(
+    arguments: &[String],
+    among: Option<Vec<Nemesis>>,
+) -> anyhow::Result<SingleFaults> {
+    let arguments = [arguments, &["--nemesis=all".to_owned()]].concat();
+    let drafted = draft(completed(parsed(&arguments)?, &arguments)?)?;
+
+    let nemesis = among.map_or_else(|| every_fault(&drafted), Ok)?;
+    let mut plan = Plan { nemesis, ..drafted.clone() };
+    missing::leave_out(&mut plan, Origin::Defaults)?;
+
+    let alone = |fault: &Nemesis| Plan { nemesis: vec![fault.clone()], ..drafted.clone() };
+    plan.nemesis.retain(|fault| applicable::check(&alone(fault)).is_ok());
+    Ok(SingleFaults { possible: plan.nemesis, left_out: plan.left_out })
 }
 
 pub(crate) fn plan(args: Arguments) -> anyhow::Result<Plan> {
     let (has_all, may_load) = (wants_all(&args.nemesis), args.yes || args.dry_run);
     let has_default = args.nemesis.is_empty();
+    let origin = match args.is_nemesis_described {
+        _ if has_default || has_all => Origin::Defaults,
+        true => Origin::Options,
+        false => Origin::Typed,
+    };
+
     let mut plan = draft(args)?;
     if has_default {
         plan.nemesis = faults::default_faults(&plan)?;
@@ -189,11 +215,13 @@ pub(crate) fn plan(args: Arguments) -> anyhow::Result<Plan> {
     if has_all {
         plan.nemesis = every_fault(&plan)?;
         faults::add_late_acknowledgements(&mut plan)?;
+    }
+    missing::leave_out(&mut plan, origin)?;
+    if has_all {
         let names: Vec<String> = plan.nemesis.iter().map(Nemesis::to_string).collect();
         eprintln!("{:>12} {}", "Faults", names.join(", "));
     }
     applicable::check(&plan)?;
-    faults::leave_out_impossible(&mut plan)?;
     plan.with_schedule()
 }
 
@@ -235,6 +263,7 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
     let promised = (workload.name() == Availability.name()).then(promised);
     Ok(Plan {
         nemesis: faults::named(&args.nemesis, &*args.target)?,
+        left_out: Vec::new(),
         nodes,
         concurrency: concurrency(args.concurrency.as_deref().unwrap_or(usual_workers), nodes)?,
         rate,
@@ -243,6 +272,7 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
         extended_ms: 0,
         seed: args.seed.unwrap_or_else(draw_seed),
         options: Options {
+            accept_missing: separated(&args.options.accept_missing),
             keys: separated(&args.options.keys),
             clients: separated(&args.options.clients),
             availability: args.options.availability.or(promised),
@@ -281,9 +311,7 @@ pub(crate) fn network(target: &dyn Target) -> anyhow::Result<Option<Named<Net>>>
     if target.system().is_none_or(|system| system.addresses().is_some()) {
         return Ok(None);
     }
-    let runtime = tokio::runtime::Runtime::new().context("cannot start the runtime")?;
-    let has_switch = runtime.block_on(nemesis::doctor::switch(faults::guardian()?)).is_ok();
-    let name = if has_switch { "switch" } else { "links" };
+    let name = if Mechanism::Switch.works()? { "switch" } else { "links" };
     Ok(Some(name.parse().expect("invariant: both are networks")))
 }
 

@@ -2,10 +2,9 @@
 //!
 //! Their schedule is determined by the seed, for the load and for a possible extension.
 
-use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, anyhow};
+use anyhow::anyhow;
 use history::ScheduledFault;
 use nemesis::scenario::{SHIPPED, Scripts, UnknownScenario};
 use nemesis::schedule::{Quorum, Setting, Timing};
@@ -14,9 +13,10 @@ use serde::Serializer;
 use targets::system::System;
 use targets::{Peering, Target};
 
-use super::{HERE, NODE_LIMIT, Net, Plan, applicable};
-use crate::exit::{self, usage};
-use crate::{files, spelling};
+use super::machine::Mechanism;
+use super::{HERE, NODE_LIMIT, Net, Plan, applicable, missing};
+use crate::exit::usage;
+use crate::spelling;
 
 /// A power failure when a write is acknowledged. Systems that survive power failures survive it too.
 const AT_PROMISE: &str = "power@acked";
@@ -93,16 +93,15 @@ pub(super) fn default_faults(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
     ];
     let usual = usual.into_iter().filter(|(_, is_possible)| *is_possible).map(|(name, _)| name.to_owned());
     let names = target.system().and_then(System::default_faults).unwrap_or_else(|| usual.collect());
-    let mut nemeses = parse_nemeses(&names).map_err(|error| usage(format!("--nemesis: {error}")))?;
-    nemeses.retain(|nemesis| !nemesis.needs_peer_addresses() || !applicable::lacks_peer_links(plan));
-    Ok(nemeses)
+    parse_nemeses(&names).map_err(|error| usage(format!("--nemesis: {error}")))
 }
 
 pub(super) fn wants_all(typed: &[String]) -> bool {
     matches!(&separated(typed)[..], [all] if all == "all")
 }
 
-/// Every fault that is possible with the other options and that the target promises to survive.
+/// Every fault that is possible with the other options and that the target promises to survive, also if
+/// this machine cannot apply it.
 pub(super) fn every_fault(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
     let promised = plan.target.system().and_then(System::default_faults);
     let mut candidates = match promised {
@@ -124,6 +123,9 @@ pub(super) fn every_fault(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
         // These options are for some of the faults, and do not exclude the others.
         alone.options.disk = None;
         alone.upgrade_to.take_if(|_| nemesis.kind() != Kind::Upgrade);
+        if missing::lacks_switch(plan, nemesis) {
+            alone.options.net = "switch".parse().ok();
+        }
         applicable::check(&alone).is_ok() && alone.with_schedule().is_ok()
     };
     candidates.retain(is_possible);
@@ -151,26 +153,9 @@ pub(super) fn is_program(target: &dyn Target) -> bool {
     target.properties().peering == Peering::Messages
 }
 
-/// The guardian, to test a mechanism of this machine with it.
-pub(crate) fn guardian() -> anyhow::Result<Command> {
-    let mut guardian = Command::new(files::this_executable()?);
-    guardian.arg("guardian");
-    Ok(guardian)
-}
-
-/// Why this machine has no simulated disks, if that is so.
-fn no_disks() -> anyhow::Result<Option<String>> {
-    if cfg!(test) {
-        // The program of unit tests has no guardian; they plan for a machine that has everything.
-        return Ok(None);
-    }
-    let runtime = tokio::runtime::Runtime::new().context("cannot start the runtime")?;
-    Ok(runtime.block_on(nemesis::doctor::disks(guardian()?)).err())
-}
-
 /// Every event, with the reason why it cannot be seen in runs of this plan.
 pub(crate) fn events(plan: &Plan) -> anyhow::Result<Vec<(Event, Option<String>)>> {
-    let no_disks = no_disks()?.map(|reason| format!("needs simulated disks: {reason}"));
+    let no_disks = (!Mechanism::Disks.works()?).then(|| Mechanism::Disks.cause().to_owned());
     let obstacle = |event: Event| match event {
         _ if event.needs_disks() => no_disks.clone(),
         _ if event.needs_links() => no_links(plan),
@@ -191,23 +176,6 @@ fn no_links(plan: &Plan) -> Option<String> {
         Net::Links if applicable::lacks_peer_links(plan) => Some("its file has no `peer_ports`".to_owned()),
         Net::Links => None,
     }
-}
-
-/// Leaves out the faults that wait for an event and need simulated disks, if this machine has none, and says so.
-pub(super) fn leave_out_impossible(plan: &mut Plan) -> anyhow::Result<()> {
-    let is_possible = |nemesis: &Nemesis| nemesis.trigger().is_none() || !nemesis.needs_disks();
-    if plan.nemesis.iter().all(is_possible) {
-        return Ok(());
-    }
-    let Some(reason) = no_disks()? else { return Ok(()) };
-    let (kept, left_out): (Vec<Nemesis>, Vec<Nemesis>) = plan.nemesis.iter().cloned().partition(is_possible);
-    let message = format!("{}: it needs simulated disks: {reason}", joined(&left_out));
-    if kept.is_empty() {
-        return Err(exit::with(exit::INFRASTRUCTURE, format!("--nemesis {message}")));
-    }
-    eprintln!("{:>12} {message}", "Left out");
-    plan.nemesis = kept;
-    Ok(())
 }
 
 /// What the faults of an extension have to add.

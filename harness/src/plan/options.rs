@@ -44,6 +44,11 @@ pub(crate) struct Options {
     /// what that level promises [default: the target's strongest]
     #[arg(long, value_name = "LEVEL")]
     pub(crate) isolation: Option<String>,
+    /// Faults without which the run may be valid if this machine cannot apply them, or if they do not reach the server,
+    /// separated by commas. The verdict still names them
+    #[arg(long, value_delimiter = ',', value_name = "FAULTS")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) accept_missing: Vec<String>,
     /// The time from the start of one fault to the start of the next: `fixed:5s`, `uniform:1s..4s` or `exp:3s` [default: a short
     /// pause after each fault]
     #[arg(long, value_name = "DISTRIBUTION")]

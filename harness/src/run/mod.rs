@@ -25,7 +25,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::Context;
 use checker::{Budget, RunOutcome, Verdict};
 use history::text::count;
-use history::{History, RunEvent, RunInfo, RunPaths};
+use history::{History, MissingFault, RunEvent, RunInfo, RunPaths};
 use targets::system::System;
 use tokio::sync::watch;
 
@@ -52,6 +52,10 @@ pub(crate) fn perform(plan: Plan, store: &Path, progress: Progress) -> anyhow::R
     let rest = "healing, then checking and reporting what was recorded; interrupt again to stop at once";
     let interrupted = interrupts::listen(move || shown.line("Interrupted", rest))?;
     let binaries = Binaries::find(&plan)?;
+    plan::missing::check(&plan)?;
+    for group in MissingFault::grouped(&plan.left_out) {
+        progress.line("Left out", &group);
+    }
     let runtime = runtime(plan.target.system().is_some_and(|system| system.offer.is_concurrent))?;
     let (open, record) = runtime.block_on(record::begin(&plan, &binaries, store))?;
     progress
@@ -157,7 +161,7 @@ fn finish(
     if let Err(error) = store::prune_data(&open.paths, &info.nodes, verdict.outcome) {
         remarks.push(format!("the data directories are kept: {error}"));
     }
-    store::write_json(&open.paths.verdict(), verdict)?;
+    judge::write_verdict(&open.paths, verdict)?;
     match reports::render(&open.paths, recorded) {
         Ok(problems) => remarks.extend(problems),
         Err(error) => remarks.push(format!("cannot write the report: {error}")),

@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::time::Duration;
 
+use history::MissingFault;
 use quick_junit::{NonSuccessKind, Property, Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
 
 use super::finding::{Finding, Topic, Words, findings, repro, sentence};
@@ -35,7 +36,21 @@ pub(super) fn render(summary: &Summary, place: &str) -> Result<String, Serialize
         suite.add_test_cases(by_cell(rows).into_values().map(|rows| case(rows, &findings, place)));
         report.add_test_suite(suite);
     }
+    if !summary.plan.missing_faults.is_empty() {
+        let mut suite = TestSuite::new("missing faults");
+        suite.add_test_cases(summary.plan.missing_faults.iter().map(missing_case));
+        report.add_test_suite(suite);
+    }
     report.to_string()
+}
+
+/// The test case in place of the cells of a fault that the machine cannot apply.
+fn missing_case(MissingFault { fault, cause, fix, required }: &MissingFault) -> TestCase {
+    let status = match required {
+        true => TestCaseStatus::non_success(NonSuccessKind::Error),
+        false => TestCaseStatus::skipped(),
+    };
+    TestCase::new(printable(fault), with_finding(status, "missing-fault", cause, fix))
 }
 
 /// The test case of a cell, which describes its worst runs. Its output has their reports, and the failures that are gone.
@@ -52,6 +67,10 @@ fn case(mut rows: Vec<&Row>, findings: &[Finding<'_>], place: &str) -> TestCase 
         if let Some(report) = row.report().filter(|_| worst != Status::Passed) {
             let _ = writeln!(output, "[[ATTACHMENT|{}]]", Path::new(place).join(report).display());
         }
+    }
+    let results = rows.iter().take(MAX_RUNS).filter_map(|row| row.result.as_ref());
+    for group in MissingFault::grouped(results.flat_map(|result| &result.missing_faults)) {
+        let _ = writeln!(output, "tested without {group}");
     }
     for Finding { topic, words, .. } in found() {
         if let Topic::Gone(gone) = topic {

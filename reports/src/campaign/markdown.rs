@@ -13,7 +13,10 @@ const MAX_BYTES: usize = 65_000;
 const MAX_CHARACTERS: usize = 300;
 
 pub(super) fn render(summary: &Summary) -> String {
-    let mut text = format!("## {}\n\n{}", escaped(&super::headline(summary)), builds(summary));
+    let mut text = format!("## {}\n\n", escaped(&super::headline(summary)));
+    text.extend(super::missing_faults(summary).map(|missing| format!("**{}**\n\n", escaped(&missing))));
+    text += &builds(summary);
+
     let findings = findings(summary);
     for (title, topic) in [
         ("Failures", Topic::Runs(Status::Failed)),

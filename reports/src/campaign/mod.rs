@@ -20,6 +20,8 @@ pub use past::{CampaignLink, Failure, Gone, Past, REMEMBERED_DAYS, Started, UNEX
 pub use plan::{Cell, Earlier, Figures, Known, Night, PlanHeader, PlannedRun, RunResult, SCHEMA};
 pub use summary::{Row, Status, Summary};
 
+use history::MissingFault;
+
 use self::finding::{Topic, findings};
 use crate::text::{joined, plural, prefixed};
 use crate::{ReportError, generated};
@@ -53,6 +55,20 @@ pub fn headline(summary: &Summary) -> String {
     let counts: Vec<String> = counts.map(|(count, name)| format!("{count} {name}")).collect();
     let all = plural(summary.runs.len(), "run");
     all + &prefixed(": ", &joined(&[&news(summary), &counts.join(", ")], ". "))
+}
+
+/// Says which faults the campaign did not test, why, and what to change.
+pub fn missing_faults(summary: &Summary) -> Option<String> {
+    /// Causes can name files, and so differ from run to run.
+    const MAX_CAUSES: usize = 5;
+
+    let groups = MissingFault::grouped(summary.missing_faults());
+    let shown = groups[..groups.len().min(MAX_CAUSES)].join(" and without ");
+    let rest = if groups.len() > MAX_CAUSES { "; summary.json names more" } else { "" };
+    let is_required = summary.missing_faults().any(|missing| missing.required);
+    let effect =
+        if is_required { " The result is at best unknown, unless `accept-missing` names them." } else { "" };
+    (!groups.is_empty()).then(|| format!("Tested without {shown}{rest}.{effect}"))
 }
 
 /// The last campaign before this one in which every run passed: `2026-12-20 with 9e0b771`.

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use checker::RunOutcome;
+use history::MissingFault;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
@@ -41,6 +42,9 @@ pub struct PlanHeader {
     /// Combinations that cannot run, with the reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
+    /// The faults of `all` that have no cell, because the machine cannot apply them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_faults: Vec<MissingFault>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub known: Vec<Known>,
     /// Earlier campaigns of this name, the oldest first.
@@ -204,6 +208,9 @@ pub struct RunResult {
     /// The kinds of anomalies, in alphabetical order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kinds: Vec<String>,
+    /// The faults that the machine could not apply, or that did not reach the server.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_faults: Vec<MissingFault>,
     /// The wall-clock time at the start, in milliseconds since 1970.
     pub started_ms: u64,
     /// How long the run took, in seconds.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use checker::RunOutcome;
+use history::MissingFault;
 use serde::{Deserialize, Serialize};
 
 use super::build::{Build, Change};
@@ -82,7 +83,7 @@ impl Row {
 pub struct Summary {
     /// The version of the format: 1.
     pub schema: u32,
-    /// The worst status of all runs.
+    /// The worst status of all runs; at best `unknown` if the plan lacks a required fault.
     pub outcome: Status,
     /// The header of the plan. Its known failures, nights and past include this campaign.
     pub plan: PlanHeader,
@@ -108,7 +109,8 @@ impl Summary {
         runs.iter().for_each(|row| *counts.entry(row.status).or_default() += 1);
         plan.nights.push(Night { date: plan.date, digest: plan.digest.clone(), commit, counts });
         plan.nights.drain(..plan.nights.len().saturating_sub(NIGHTS));
-        let outcome = runs.iter().map(|row| row.status).min().unwrap_or(Status::Passed);
+        let untested = plan.missing_faults.iter().filter(|missing| missing.required).map(|_| Status::Unknown);
+        let outcome = runs.iter().map(|row| row.status).chain(untested).min().unwrap_or(Status::Passed);
         Self { schema: SCHEMA, outcome, plan, runs }
     }
 
@@ -120,6 +122,12 @@ impl Summary {
     /// The runs that have a result.
     pub(crate) fn results(&self) -> impl Iterator<Item = (&Row, &RunResult)> {
         self.runs.iter().filter_map(|row| Some((row, row.result.as_ref()?)))
+    }
+
+    /// The faults that the plan or one of its runs lacks, with repetitions.
+    pub(crate) fn missing_faults(&self) -> impl Iterator<Item = &MissingFault> {
+        let of_runs = self.results().flat_map(|(_, result)| &result.missing_faults);
+        self.plan.missing_faults.iter().chain(of_runs)
     }
 
     pub fn count(&self, status: Status) -> usize {

@@ -109,7 +109,7 @@ fn view<'a>(
     AnomalyView {
         anomaly,
         anchor,
-        is_reason: position == 0 && anomaly.explanation == verdict.reason,
+        is_reason: position == 0 && verdict.reason.starts_with(&anomaly.explanation),
         has_errors: operations.iter().any(|row| !row.error.is_empty()),
         has_nodes: found.iter().any(|operation| operation.node.is_some()),
         has_lines: false,

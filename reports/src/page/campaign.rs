@@ -11,7 +11,7 @@ use super::context::{self, Fact, about};
 use super::{Page, SENTENCE_CHARACTERS};
 use crate::campaign::finding::{self, Finding, Topic, findings, share};
 use crate::campaign::summary::group_by;
-use crate::campaign::{Cell, Gone, Known, Night, Row, Status, Summary, headline, last_pass};
+use crate::campaign::{Cell, Gone, Known, Night, Row, Status, Summary, headline, last_pass, missing_faults};
 use crate::manual;
 use crate::svg::escape;
 use crate::text::{self, clip, grouped, joined, plural, prefixed, printable, span, versioned, wall};
@@ -177,7 +177,7 @@ fn head<'a>(summary: &Summary, repro: &'a str, first: &[&List<'_>], others: &[&L
     Page {
         outcome,
         title: format!("{outcome}: {}, {}", plan.campaign, plan.date),
-        reason: headline(summary),
+        reason: joined(&[&headline(summary), &missing_faults(summary).unwrap_or_default()], ". "),
         facts,
         repeat: if failed { "Repeat the first failure" } else { "Repeat" },
         repro,

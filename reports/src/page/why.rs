@@ -32,7 +32,7 @@ pub(super) fn of_history(verdict: &Verdict) -> Option<NoResult> {
 pub(super) fn of_run(run: &Run, errors: &Errors) -> Option<NoResult> {
     let ((title, next), mut reasons) = match run.verdict.outcome {
         RunOutcome::Valid | RunOutcome::Violation => return None,
-        RunOutcome::Unknown => ((UNKNOWN, advice(&run.verdict)), missing(&run.verdict)),
+        RunOutcome::Unknown => ((UNKNOWN, advice(run)), missing(&run.verdict)),
         RunOutcome::Infrastructure => (without_test(run), failures(run)),
     };
     if let Some(ErrorRow { share, text, .. }) = errors.rows.first().filter(|_| title == UNKNOWN) {
@@ -43,8 +43,15 @@ pub(super) fn of_run(run: &Run, errors: &Errors) -> Option<NoResult> {
 }
 
 /// What the verdict advises after the missing requirement.
-fn advice(verdict: &Verdict) -> String {
+fn advice(Run { verdict, missing_faults, .. }: &Run) -> String {
+    if let Some(missing) = missing_faults.iter().find(|missing| missing.required) {
+        return format!("To test {}, {}.", missing.fault, missing.fix);
+    }
     let missing = verdict.coverage.missing.first();
+    if missing.is_some_and(|missing| verdict.reason.starts_with(missing)) {
+        return "Fix the cause above, and repeat the run.".to_owned();
+    }
+
     let advice = missing
         .and_then(|missing| Some(verdict.reason.split_once(missing)?.1.trim_start_matches('.').trim()));
     match advice {

@@ -33,6 +33,7 @@ fn header(runs: u32) -> PlanHeader {
         absent,
     };
     PlanHeader {
+        missing_faults: Vec::new(),
         schema: SCHEMA,
         id: "0123abcd".into(),
         campaign: "nightly".into(),
@@ -88,6 +89,7 @@ fn result(planned: &PlannedRun) -> Option<RunResult> {
     };
     let seconds = 34.0 + f64::from(run * 7 % 13);
     Some(RunResult {
+        missing_faults: Vec::new(),
         run,
         outcome,
         code,

@@ -59,7 +59,8 @@ fn node_without_an_answer_to_its_last_final_read_is_missing() {
         Operation { is_final: true, outcome, ret, ..operation(index, "read", index, 0) }
     };
     let measured = |rows: &[Operation]| {
-        let measured = final_reads(&[NodeId::numbered(1)], &rows.iter().cloned().collect());
+        let info = RunInfo { nodes: vec![NodeId::numbered(1)], ..RunInfo::default() };
+        let measured = FinalReads::of(&info, &rows.iter().cloned().collect(), &[], &[]).measured();
         (measured.is_met(), measured.words)
     };
     let (first, refused, next) = (read(0, Outcome::Ok), read(1, Outcome::Fail), read(2, Outcome::Ok));
@@ -116,7 +117,7 @@ fn node_that_the_system_refused_to_add_again_needs_no_final_reads() {
     let exited = RunEvent::Exited { time, node: node.clone(), pid: 7, status: String::new(), licensed: true };
     let started = RunEvent::Started { time, node, pid: 8, generation: 1 };
     let skipped = fault(time, (1, "membership"), FaultPhase::Skipped, (3, None));
-    let refused = |events: &[RunEvent]| refused(events).len();
+    let refused = |events: &[RunEvent]| final_reads::refused(events).len();
     assert_eq!(refused(&[exited.clone(), skipped.clone()]), 1);
     assert_eq!(refused(&[exited.clone(), skipped.clone(), started.clone()]), 0, "a later attempt succeeded");
     assert_eq!(refused(&[exited, started, skipped]), 0, "it is up");

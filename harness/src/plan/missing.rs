@@ -1,0 +1,145 @@
+//! Faults that this machine cannot apply. None of them is dropped silently: it is refused, or the plan lists it as left
+//! out, with the cause and the fix.
+
+use history::MissingFault;
+use nemesis::scenario::Scripts;
+use nemesis::{Kind, Nemesis};
+use targets::shipped::Shipped;
+use targets::system::System;
+
+use super::machine::Mechanism;
+use super::{Net, Plan, applicable};
+use crate::exit;
+
+/// Who chose the faults of a plan.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// The user, on the command line or in a campaign.
+    Typed,
+    /// `--nemesis` in the `options` of a description.
+    Options,
+    /// The defaults or `all`, which include the `faults` of a description.
+    Defaults,
+}
+
+/// The context of the error about a typed fault that cannot be applied.
+#[derive(Debug, thiserror::Error)]
+#[error("--nemesis {0}")]
+pub(crate) struct Refused(String);
+
+/// Whether `--accept-missing` names a fault. The name of a kind stands for all of its forms.
+pub(crate) fn is_accepted(accepted: &[String], fault: &str) -> bool {
+    let kind = Kind::find(fault).map(Kind::name);
+    accepted.iter().any(|name| name == fault || Some(name.as_str()) == kind)
+}
+
+/// Moves the faults that cannot be applied to [`Plan::left_out`]. Typed ones stay, unless they are accepted.
+pub(super) fn leave_out(plan: &mut Plan, origin: Origin) -> anyhow::Result<()> {
+    let mut kept = Vec::new();
+    let mut left_out = Vec::new();
+    for nemesis in &plan.nemesis {
+        let is_accepted = is_accepted(&plan.options.accept_missing, &nemesis.to_string());
+        let may_be_left_out = origin != Origin::Typed || is_accepted;
+        match obstacle(plan, nemesis)? {
+            Some(missing) if may_be_left_out => left_out.push((nemesis, missing, is_accepted)),
+            // The network is a part of the plan, so no other machine could run it either.
+            Some(missing) if lacks_switch(plan, nemesis) => return Err(refusal(exit::USAGE, &missing)),
+            _ => kept.push(nemesis.clone()),
+        }
+    }
+    if left_out.is_empty() {
+        return Ok(());
+    }
+
+    // Replication is hardly tested while all nodes can always reach each other.
+    let lost_network = plan.nodes > 1 && !kept.iter().any(is_network_fault);
+    for (nemesis, missing, is_accepted) in &mut left_out {
+        let is_essential = kept.is_empty() || lost_network && is_network_fault(nemesis);
+        missing.required = !*is_accepted && (is_essential || is_named_by_user(plan, origin, nemesis));
+    }
+
+    plan.left_out = left_out.into_iter().map(|(_, missing, _)| missing).collect();
+    plan.nemesis = kept;
+    plan.forget_unused_options();
+    Ok(())
+}
+
+/// Checks that this machine can apply all faults of a plan, which may have been made on another one.
+pub(crate) fn check(plan: &Plan) -> anyhow::Result<()> {
+    for nemesis in &plan.nemesis {
+        if let Some(missing) = obstacle(plan, nemesis)? {
+            return Err(refusal(exit::INFRASTRUCTURE, &missing));
+        }
+    }
+    Ok(())
+}
+
+fn refusal(code: u8, MissingFault { fault, cause, fix, .. }: &MissingFault) -> anyhow::Error {
+    let kind = Kind::find(fault).map_or(fault.as_str(), |kind| kind.name());
+    let message = format!("{cause}; {fix}. To run without it, add `--accept-missing {kind}`");
+    exit::with(code, message).context(Refused(fault.clone()))
+}
+
+fn is_network_fault(nemesis: &Nemesis) -> bool {
+    nemesis.kind().needs_peer_addresses() || nemesis.kind().needs_switch()
+}
+
+/// The description of the target, unless it comes with shakedown.
+fn user_description(plan: &Plan) -> Option<&System> {
+    plan.target.system().filter(|system| Shipped::of_path(&system.path).is_none())
+}
+
+fn is_named_by_user(plan: &Plan, origin: Origin, nemesis: &Nemesis) -> bool {
+    let Some(system) = user_description(plan) else { return false };
+    let named = system.default_faults().unwrap_or_default();
+    origin == Origin::Options
+        || named.iter().any(|name| name.parse().is_ok_and(|one: Nemesis| one == *nemesis))
+}
+
+/// Whether a fault of a described system is impossible because its nodes are on loopback.
+pub(super) fn lacks_switch(plan: &Plan, nemesis: &Nemesis) -> bool {
+    let starts_nodes = plan.target.system().is_some_and(|system| system.addresses().is_none());
+    let lacks_proxies = nemesis.needs_peer_addresses() && applicable::lacks_peer_links(plan);
+    starts_nodes && plan.net() == Net::Links && (lacks_proxies || nemesis.kind().needs_switch())
+}
+
+/// Why a fault cannot be applied here, if that is so.
+fn obstacle(plan: &Plan, nemesis: &Nemesis) -> anyhow::Result<Option<MissingFault>> {
+    // Only commands of the user change an existing cluster, and `applicable` rejects everything else.
+    if plan.target.system().is_some_and(|system| system.addresses().is_some()) {
+        return Ok(None);
+    }
+    if lacks_switch(plan, nemesis) {
+        return without_switch(plan, nemesis).map(Some);
+    }
+
+    let script = Scripts::load(std::slice::from_ref(nemesis));
+    let mechanism = if nemesis.needs_disks() || script.is_ok_and(|script| script.need_disks()) {
+        Mechanism::Disks
+    } else if nemesis.kind().clock().is_some() {
+        Mechanism::Clocks
+    } else {
+        return Ok(None);
+    };
+    Ok((!mechanism.works()?).then(|| missing(nemesis, mechanism.cause(), mechanism.fix())))
+}
+
+fn without_switch(plan: &Plan, nemesis: &Nemesis) -> anyhow::Result<MissingFault> {
+    const PROXIES: &str = "add `peer_ports` to the description";
+    if nemesis.needs_links() {
+        return Ok(missing(nemesis, "there are no proxies between the nodes", PROXIES));
+    }
+
+    let mut missing = match Mechanism::Switch.works()? {
+        true => missing(nemesis, "with `--net links` the nodes have no switch", "use `--net switch`"),
+        false => missing(nemesis, Mechanism::Switch.cause(), Mechanism::Switch.fix()),
+    };
+    if user_description(plan).is_some() && !nemesis.kind().needs_switch() {
+        missing.fix = format!("{PROXIES}, or {}", missing.fix);
+    }
+    Ok(missing)
+}
+
+fn missing(nemesis: &Nemesis, cause: &str, fix: &str) -> MissingFault {
+    MissingFault { fault: nemesis.to_string(), cause: cause.to_owned(), fix: fix.to_owned(), required: true }
+}
