@@ -14,6 +14,8 @@ use crate::Completion;
 pub const UNREADABLE: &str = "unreadable";
 /// What is unreadable about an answer whose end is unknown. A killed server causes it without any bug.
 pub const CUT_OFF: &str = "empty without Content-Length, perhaps cut off";
+const NOT_CONNECTED: &str = "not-connected: ";
+const NO_ANSWER: &str = "no-answer: ";
 /// The reason of [`Exchange::Compacted`], before the revision.
 const COMPACTED: &str = "compacted: the oldest revision is ";
 
@@ -21,10 +23,10 @@ const COMPACTED: &str = "compacted: the oldest revision is ";
 #[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub enum Exchange {
     /// No connection was made.
-    #[display("not-connected: {_0}")]
+    #[display("{NOT_CONNECTED}{_0}")]
     NotConnected(String),
     /// The connection broke, or the request timed out, after something may have been sent.
-    #[display("no-answer: {_0}")]
+    #[display("{NO_ANSWER}{_0}")]
     NoAnswer(String),
     /// A response with this status, which is not a success, and the reason that the server gives.
     #[display("{_0}: {_1}")]
@@ -46,6 +48,11 @@ pub fn completion(is_read: bool, exchange: Exchange) -> Completion {
     };
     let why = exchange.to_string();
     if definite || is_read { Completion::Fail(why) } else { Completion::Info(why) }
+}
+
+/// Whether the reason of a completion is that of an exchange without a response.
+pub fn is_silence(why: &str) -> bool {
+    why.starts_with(NOT_CONNECTED) || why.starts_with(NO_ANSWER)
 }
 
 /// A doubt about a run in which reads got complete answers without a value. No check sees them, and they may be corrupt data.

@@ -2,13 +2,15 @@
 //! others see. For reads that promise no more than that (`--read-consistency local`).
 //!
 //! A process is a session. It reads the keys that it writes, and those of others, through one node. After an operation of unknown
-//! outcome the worker continues as a new process with a session of its own.
+//! outcome the worker continues as a new process with a session of its own. Few such sessions outlive a fault, so a
+//! third of the workers only read, and keep their session whatever happens to their node.
 
 use checker::{Budget, CheckError, Claim, Finding, Spec, session_guarantees};
 use history::History;
 
 use crate::generator::{mix, unique};
 use crate::keys::{Distribution, Keys};
+use crate::workload::only_reads;
 use crate::{Feature, Properties, Request, Rng, Template, Workload};
 
 const KEYS: Keys = Keys { prefix: "s", busy: 5, templates_each: 40, distribution: Distribution::Zipf };
@@ -39,9 +41,14 @@ impl Workload for Sessions {
         let mut rng = Rng::of(seed, worker, i);
         let key = KEYS.name(KEYS.draw(&mut rng, i));
         match mix(&mut rng, &MIX) {
+            _ if only_reads(worker, workers) => Request::Read { key }.into(),
             "read" => Request::Read { key }.into(),
             _ => Request::Write { key, value: unique(worker, workers, i) }.into(),
         }
+    }
+
+    fn keeps_session(&self, worker: u32, workers: u32) -> bool {
+        only_reads(worker, workers)
     }
 
     fn final_templates(&self, used: u64) -> Vec<Template> {

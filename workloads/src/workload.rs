@@ -151,6 +151,11 @@ pub trait Workload: Send + Sync {
         !(self.properties().has_local_writers && reserve(worker, workers, 3) == 1)
     }
 
+    /// Whether a worker only reads, and stays with its node through errors, so that it remains one process.
+    fn keeps_session(&self, _worker: u32, _workers: u32) -> bool {
+        false
+    }
+
     /// The final reads of one node, after everything was healed, given how many templates the busiest worker used.
     fn final_templates(&self, used: u64) -> Vec<Template>;
 

@@ -51,7 +51,11 @@ pub fn recovery(events: &[RunEvent]) -> Finding {
             RunEvent::NotRecovered { time, limit } => {
                 (is_reached, remark) = (true, None);
                 let silence = format!("{} within {}", asked(events, "not answered"), duration(*limit));
-                let damage = format!("The system did not recover: {silence} after all faults were healed");
+                let had_faults = fault_events(events).any(|event| event.phase == FaultPhase::Injected);
+                let damage = match had_faults {
+                    true => format!("The system did not recover: {silence} after all faults were healed"),
+                    false => format!("The system stopped serving without a fault: {silence} after the load"),
+                };
                 anomalies.push(anomaly("not-recovered", format!("{damage}. {}.", exited(events, *time))));
             }
             _ => {}
@@ -322,6 +326,14 @@ mod tests {
         ] {
             let not_recovered = RunEvent::NotRecovered { time: at(90), limit: at(10) };
             let all = [vec![started(0, 1), started(0, 2)], events, vec![not_recovered]].concat();
+            let without_faults = recovery(&all).anomalies.remove(0).explanation;
+            assert!(
+                without_faults.starts_with("The system stopped serving without a fault"),
+                "{without_faults}"
+            );
+
+            let kill = r#"{"event": "fault", "time": 0, "fault": 0, "kind": "kill", "phase": "injected"}"#;
+            let all = [vec![serde_json::from_str(kill).unwrap()], all].concat();
             let anomaly = recovery(&all).anomalies.remove(0);
             let text = "The system did not recover: a read and then a write were not answered within 10.0 s after all faults \
                         were healed.";

@@ -4,6 +4,7 @@
 //! (processes, links).
 
 mod interface;
+mod leader;
 mod network;
 pub(super) mod node_client;
 pub(super) mod reach;
@@ -18,33 +19,31 @@ use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
-use history::{NodeId, RunEvent, RunPaths};
+use history::{NodeId, RunPaths};
 use nemesis::guardian::{Account, NodeSignal, OpenExecutable, SpawnCommand};
 use nemesis::links::{Latency, Messaging};
 use nemesis::procfs::Image;
 use nemesis::{Area, Disk, EventSink, Kind, Links, Processes, Upgrade};
+use parking_lot::Mutex;
 use targets::maelstrom::services::services;
 use targets::program::ClientPrograms;
 use targets::system::{StopSignal, System};
 use targets::{
-    ClientOptions, Executable, Launch, Leadership, Membership, Operator, Peering, StatusProbe, Target,
-    maelstrom,
+    ClientOptions, Executable, Launch, Membership, Operator, Peering, StatusProbe, Target, maelstrom,
 };
 use tokio::sync::watch;
 use workloads::{Client, Request};
 
+use self::leader::Claims;
 use self::network::{AddressBlock, ListenAddresses, Network};
 use self::ready::{ReadyLogs, own_requests};
 use super::logs;
 use crate::files;
 use crate::plan::binary::{Binaries, interpreter};
-use crate::plan::{Net, Options, Plan, guardian};
+use crate::plan::{NODE_LIMIT, Net, Options, Plan, guardian};
 use crate::run::stall::Patience;
 
 const WRITE_PAUSE: Duration = Duration::from_millis(20);
-/// The time limit for a status request.
-const PROBE_LIMIT: Duration = Duration::from_secs(1);
-const LEADER_PERIOD: Duration = Duration::from_millis(50);
 /// The key for writes of the harness, which no workload uses.
 const OWN_KEY: &str = "shakedown";
 /// The environment variable that identifies all processes of a run.
@@ -69,6 +68,7 @@ pub(crate) struct RunCluster {
     leader_programs: Option<ClientPrograms>,
     /// The last known leader.
     leader: watch::Sender<Option<NodeId>>,
+    claims: Mutex<Claims>,
     upgrade: Option<Upgrade>,
     operator: Option<Box<dyn Operator>>,
     membership: Option<Box<dyn Membership>>,
@@ -146,6 +146,7 @@ impl RunCluster {
             nodes,
             direct: network.direct,
             leader: watch::Sender::new(None),
+            claims: Mutex::default(),
             upgrade,
             program: program.words,
             extra_args: plan.options.node_args.iter().map(with_secrets).collect(),
@@ -238,20 +239,33 @@ impl RunCluster {
         (functions.len() != 2).then(|| functions.collect())
     }
 
-    /// The time until a read and then a write are answered; `None` if it exceeds the limit. The read comes first, because a leader
-    /// must also serve reads if nothing is written.
-    pub(crate) async fn recovery(&self, limit: Duration) -> Option<Duration> {
-        let (start, mut patience) = (Instant::now(), Patience::new(limit));
-        let mut nodes = self.nodes.iter().cycle();
+    /// A request that reads, or takes from, what no workload uses.
+    pub(crate) fn own_read(&self) -> Option<&Request> {
+        self.own_requests.first()
+    }
+
+    /// The time until a read and then a write are answered, or at the limit the last error of each node. The read comes
+    /// first, because a leader must also serve reads if nothing is written.
+    pub(crate) async fn recovery(&self, limit: Duration) -> Result<Duration, String> {
+        let start = Instant::now();
+        let mut patience = Patience::new(limit);
+
+        // The write goes first to the node that served the read: each silent node uses up a part of the limit.
+        let mut at = 0;
         for request in &self.own_requests {
-            while self.attempt(nodes.next()?, request).await.is_err() {
-                if patience.is_over() {
-                    return None;
+            let mut errors = BTreeMap::new();
+            while let Err(error) = self.attempt(&self.nodes[at], request).await {
+                errors.insert(at, error);
+                if patience.is_over() && errors.len() >= self.nodes.len().min(NODE_LIMIT) {
+                    let errors: Vec<&str> =
+                        errors.values().filter_map(|error| error.lines().next()).take(NODE_LIMIT).collect();
+                    return Err(format!("`{}` failed through {}", request.function(), errors.join("; ")));
                 }
+                at = (at + 1) % self.nodes.len();
                 tokio::time::sleep(WRITE_PAUSE).await;
             }
         }
-        Some(start.elapsed())
+        Ok(start.elapsed())
     }
 
     /// An error with the end of the log, if a node has ended or its program has made a mistake.
@@ -281,46 +295,6 @@ impl RunCluster {
             return "its logs are not known here".to_owned();
         }
         logs::end(&self.paths, node, self.target.system())
-    }
-
-    /// Asks all nodes concurrently for the leader; the answer with the highest term counts.
-    pub(crate) async fn leadership(&self) -> Option<(NodeId, Leadership)> {
-        let ask = |node: &NodeId| {
-            let (programs, probe) = (self.leader_programs.clone(), self.probe.clone());
-            let (node, address) = (node.clone(), self.direct[node]);
-            tokio::spawn(async move {
-                match programs {
-                    // Client programs know no terms.
-                    Some(programs) => programs.leads(&node).await.map(|leads| Leadership { leads, term: 0 }),
-                    None => probe.leadership(address).await,
-                }
-            })
-        };
-        let active = self.direct.keys().filter(|node| self.processes.is_active(node));
-        let asked: Vec<_> = active.map(|node| (node.clone(), ask(node))).collect();
-        let mut leader: Option<(NodeId, Leadership)> = None;
-        for (node, answer) in asked {
-            let Ok(Ok(Some(answer))) = tokio::time::timeout(PROBE_LIMIT, answer).await else { continue };
-            if answer.leads && leader.as_ref().is_none_or(|(_, best)| answer.term > best.term) {
-                leader = Some((node, answer));
-            }
-        }
-        leader
-    }
-
-    /// Records every leader change, and keeps the present leader for the nemesis, until it is aborted.
-    pub(crate) async fn watch_leader(self: Arc<Self>, sink: EventSink) {
-        let mut last = None;
-        loop {
-            let leader = self.leadership().await.map(|(node, answer)| (node, answer.term));
-            if leader != last {
-                let (node, term) = leader.clone().map_or((None, 0), |(node, term)| (Some(node), term));
-                self.leader.send_replace(node.clone());
-                sink.record(RunEvent::Leader { time: sink.now(), node, term }).await;
-                last = leader;
-            }
-            tokio::time::sleep(LEADER_PERIOD).await;
-        }
     }
 }
 

@@ -7,19 +7,21 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use history::text::DISK_IS_FULL;
 use history::{Caveat, Clock, Header, Nanos, NodeId, RunEvent, RunPaths, ScheduledFault};
-use nemesis::{EventSink, runner};
+use nemesis::{EventSink, Kind, runner};
 use targets::system::System;
 use targets::{ClientFinding, ClientOptions, Executable, Replica};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use workloads::Feature;
 
 use super::cluster::RunCluster;
 use super::cluster::reach::Reach;
 use super::convergence::{self, empty_queues};
+use super::final_reads::{FinalReads, follower_refusals};
 use super::load::{Halted, Load, Session, join};
 use super::load_extension::Extension;
+use super::phase::{Interrupted, Phases};
 use super::progress::{Progress, Stop};
 use super::recorder::Recorder;
 use super::stall::StallDetector;
@@ -31,6 +33,8 @@ use crate::store::{self, OpenRun, Record, redact};
 
 /// The time limit for the first acknowledged write after healing.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(15);
+/// The time for all final reads, in addition to the limit of the recovery and the duration of the load.
+const FINAL_READS_LIMIT: Duration = Duration::from_secs(60);
 /// The minimum free disk space. With less, nodes would soon fail because of the test machine.
 const LEAST_FREE_BYTES: u64 = 16 << 20;
 const SINK_EVENTS: usize = 1024;
@@ -64,7 +68,8 @@ pub(crate) async fn execute(
         let (paths, recorder) = (&open.paths, &recorder);
         let cluster = RunCluster::start(plan, binaries, paths, &sink).await?;
         let sink = sink.clone();
-        Run { plan, paths, record, recorder, sink, progress, cluster, stop }.until_shutdown().await
+        let phases = Phases::new(progress.clone(), interrupted.clone());
+        Run { plan, paths, record, recorder, sink, progress, phases, cluster, stop }.until_shutdown().await
     };
     if let Err(error) = all_phases.await {
         recorder.infrastructure(with_causes(&error)).await;
@@ -124,6 +129,7 @@ struct Run<'a> {
     recorder: &'a Recorder,
     sink: EventSink,
     progress: &'a Progress,
+    phases: Phases,
     cluster: Arc<RunCluster>,
     stop: watch::Sender<Stop>,
 }
@@ -132,15 +138,25 @@ impl Run<'_> {
     async fn until_shutdown(&self) -> anyhow::Result<()> {
         let stalls =
             StallDetector::start(self.recorder.clone()).context("cannot start the stall detector")?;
-        let result = self.phases(&stalls).await;
+        let mut result = self.all_phases(&stalls).await;
         stalls.stop();
         self.cluster.report_disk_limits(&self.sink);
+
+        if self.phases.is_interrupted() {
+            self.recorder.run_event(RunEvent::Interrupted { time: self.recorder.clock.now() }).await;
+        }
+        if result.as_ref().is_err_and(anyhow::Error::is::<Interrupted>) {
+            let detail = "The interrupt came before the checks after the load were complete.".to_owned();
+            self.sink.caveat(Caveat::Untested { detail });
+            result = Ok(());
+        }
+
         let shut = self.cluster.processes.shutdown().await.context("cannot stop every node");
         self.collect_logs().await;
         result.and(shut)
     }
 
-    async fn phases(&self, stalls: &StallDetector) -> anyhow::Result<()> {
+    async fn all_phases(&self, stalls: &StallDetector) -> anyhow::Result<()> {
         let Self { cluster, stop, .. } = self;
         let (workload, target) = (&self.plan.workload, &self.plan.target);
         if workload.unused(&target.strict_features()) != workload.unused(target.offers()) {
@@ -148,20 +164,9 @@ impl Run<'_> {
             let what = format!("`{}` leaves out transactions that have an isolation level", workload.name());
             self.progress.line("note:", &format!("{what}; {advice}"));
         }
-        self.progress.now("Starting", "waiting for the first committed write");
-        let mut stopped = stop.subscribe();
-        tokio::select! {
-            ready = cluster.ready() => ready?,
-            () = async { _ = stopped.wait_for(|stop| *stop == Stop::Interrupted).await } => {
-                self.recorder.run_event(RunEvent::Interrupted { time: self.recorder.clock.now() }).await;
-                return Ok(());
-            }
-        }
-        cluster.prepare_clients(self.plan.concurrency).await?;
-        let clock = self.recorder.clock;
-        self.recorder.run_event(RunEvent::FirstAcknowledged { time: clock.now() }).await;
-        self.recorder.phase("ready").await;
-        self.load().open(self.plan.node_ids().swap_remove(0)).await?;
+        let refusals =
+            self.phases.run("Starting", "waiting for the cluster to serve", self.prepare()).await??;
+
         let dir = self.paths.dir.clone();
         let (halt, halted) = watch::channel(false);
         let breakage =
@@ -169,25 +174,48 @@ impl Run<'_> {
         let leader = tokio::spawn(cluster.clone().watch_leader(self.sink.clone()));
         let reach = Reach::observe(cluster, self.plan);
         let load = self.load();
-        let result = match self.load_and_faults(&load, &reach).await {
-            Ok(used) if *stop.borrow() != Stop::Broken => {
-                let read = self.final_phase(&load, used, halted).await;
-                self.compare_replicas(stalls).await;
-                read
+        let tested = async {
+            let used = self.load_and_faults(&load, &reach).await?;
+            if *stop.borrow() == Stop::Broken {
+                return Ok(());
             }
-            other => other.map(|_| ()),
+            let read = self.final_phase(&load, used, refusals, halted).await;
+            self.phases
+                .run("Waiting", "for every replica to catch up", self.compare_replicas(stalls))
+                .await?;
+            read
         };
+        let result = tested.await;
+
         breakage.abort();
         leader.abort();
         if let Some([between_nodes, with_services]) = cluster.links.message_counts() {
-            let event = RunEvent::Messages { time: clock.now(), between_nodes, with_services };
+            let event = RunEvent::Messages { time: self.recorder.clock.now(), between_nodes, with_services };
             self.recorder.run_event(event).await;
         }
         self.report_client_problems().await;
-        if *stop.borrow() == Stop::Interrupted {
-            self.recorder.run_event(RunEvent::Interrupted { time: clock.now() }).await;
-        }
         result
+    }
+
+    /// Everything between the start of the processes and the load. Returns the errors with which followers refuse reads.
+    async fn prepare(&self) -> anyhow::Result<Vec<String>> {
+        let cluster = &self.cluster;
+        cluster.ready().await?;
+        cluster.prepare_clients(self.plan.concurrency).await?;
+        self.recorder.run_event(RunEvent::FirstAcknowledged { time: self.recorder.clock.now() }).await;
+        self.recorder.phase("ready").await;
+
+        let load = self.load();
+        let properties = load.workload.properties();
+        let needs_every_node = properties.is_eventual || properties.replicas || self.plan.nodes == 1;
+        let refusals = if needs_every_node { Vec::new() } else { follower_refusals(&load, cluster).await };
+        if !refusals.is_empty() {
+            let election_timeout = load.election_timeout.into();
+            self.sink.caveat(Caveat::OnlyLeaderServes { refusals: refusals.clone(), election_timeout });
+        }
+
+        load.open(&cluster.nodes, &refusals).await?;
+        Ok(refusals)
     }
 
     /// Reports what was wrong with client programs. One that breaks the protocol has to be corrected before a result counts; the
@@ -264,15 +292,15 @@ impl Run<'_> {
         let (halt, halted) = watch::channel(false);
         let mut working = std::pin::pin!(workers(load, halted));
         let mut stopped = stop.subscribe();
+        // Faults end with the load. The last requests may wait for that.
         let ended = tokio::select! {
             used = &mut working => Some(used),
-            () = async { _ = stopped.wait_for(|stop| *stop != Stop::No).await } => {
-                halt.send_replace(true);
-                Some((&mut working).await)
-            }
-            // Faults end with the load. The last requests may wait for that.
+            () = async { _ = stopped.wait_for(|stop| *stop != Stop::No).await } => None,
             () = end.over() => None,
         };
+        if self.phases.is_interrupted() {
+            self.phases.start_grace();
+        }
         halt.send_replace(true);
         let lasted = begin.elapsed();
         shown.abort();
@@ -282,31 +310,50 @@ impl Run<'_> {
             self.recorder.run_event(RunEvent::FailedFast { time }).await;
         }
         self.recorder.phase("heal").await;
-        self.progress.now("Healing", "");
         end_load.send_replace(true);
-        let used = match ended {
-            Some(used) => used,
-            None => working.await,
-        };
-        let (mut schedule, mut unhealed) = faults.await.context("the nemesis panicked")??;
+
+        // The last requests are tasks of their own, and go on meanwhile.
+        let (mut schedule, mut unhealed) = self.healed(faults).await?;
         let was_extended = extended.borrow().is_some();
         let lasted = if was_extended { lasted } else { lasted.min(self.plan.load_time()) };
+        let rest = async {
+            let used = match ended {
+                Some(used) => used,
+                None => working.await,
+            };
 
-        // A node that is still dying of a fault would miss the last restart and the final reads.
-        tokio::select! {
-            () = self.cluster.processes.grace_periods_over() => {}
-            () = async { _ = stopped.wait_for(|stop| *stop != Stop::No).await } => {}
-        }
-        let goes_on = matches!(*stop.borrow(), Stop::No | Stop::Violated);
-        if unhealed.is_empty() && goes_on {
-            unhealed = self.restart_all(&mut schedule, lasted).await;
-        }
+            // A node that is still dying of a fault would miss the last restart and the final reads.
+            if *stop.borrow() == Stop::No {
+                self.cluster.processes.grace_periods_over().await;
+            }
+            let goes_on = matches!(*stop.borrow(), Stop::No | Stop::Violated);
+            if unhealed.is_empty() && goes_on {
+                unhealed = self.restart_all(&mut schedule, lasted).await;
+            }
+            used
+        };
+        let used = self.phases.run("Healing", "waiting for the last requests and restarts", rest).await;
+
         reach.report(&self.sink, *stop.borrow() == Stop::No);
         self.lasted(lasted, schedule)?;
         if let Some(first) = unhealed.first() {
             bail!("not everything could be healed: {first}");
         }
-        used
+        used?
+    }
+
+    /// Waits for the task of the faults, which ends by healing them.
+    async fn healed<T>(&self, mut faults: JoinHandle<anyhow::Result<T>>) -> anyhow::Result<T> {
+        const TEXT: &str = "waiting for all faults to end";
+
+        // What commands of the user have changed would outlast the run. All other faults end with its processes.
+        let ended = if self.plan.has_faults(|kind| matches!(kind, Kind::Command | Kind::Custom)) {
+            Ok(self.phases.run_to_end("Healing", TEXT, &mut faults).await)
+        } else {
+            self.phases.run("Healing", TEXT, &mut faults).await
+        };
+        faults.abort();
+        ended?.context("the nemesis panicked")?
     }
 
     /// Injects the faults of the schedule, and more if the load is extended. Returns those that were due, and the errors of healing.
@@ -360,43 +407,77 @@ impl Run<'_> {
         store::write_json(&self.paths.run(), &record)
     }
 
-    /// Waits for recovery after healing, and reads everything.
-    async fn final_phase(&self, load: &Arc<Load>, used: u64, halted: Halted) -> anyhow::Result<()> {
-        let (cluster, clock) = (&self.cluster, self.recorder.clock);
-        if let Some(functions) = cluster.asked() {
+    /// Waits until the system serves again after healing, and records whether it does.
+    async fn recovery(&self, limit: Duration) -> bool {
+        let clock = self.recorder.clock;
+        if let Some(functions) = self.cluster.asked() {
             self.recorder.run_event(RunEvent::Asked { time: clock.now(), functions }).await;
         }
-        // A server that starts slowly also recovers slowly.
-        let limit = RECOVERY_LIMIT.max(cluster.target.start_timeout() / 2);
-        let event = match cluster.recovery(limit).await {
-            Some(after) => RunEvent::Recovered { time: clock.now(), after: after.into() },
-            None => RunEvent::NotRecovered { time: clock.now(), limit: limit.into() },
+
+        let recovery = self.cluster.recovery(limit).await;
+        let event = match &recovery {
+            Ok(after) => RunEvent::Recovered { time: clock.now(), after: (*after).into() },
+            Err(error) => {
+                self.sink.caveat(Caveat::Remark { detail: format!("After the load, {error}.") });
+                RunEvent::NotRecovered { time: clock.now(), limit: limit.into() }
+            }
         };
         self.recorder.run_event(event).await;
-        let (history, properties) = (self.paths.history_plain(), load.workload.properties());
+        recovery.is_ok()
+    }
+
+    /// Waits for recovery after healing, and reads everything.
+    async fn final_phase(
+        &self,
+        load: &Arc<Load>,
+        used: u64,
+        refusals: Vec<String>,
+        halted: Halted,
+    ) -> anyhow::Result<()> {
+        let cluster = &self.cluster;
+        let nodes = self.plan.node_ids();
+        let history = self.paths.history_plain();
+        let properties = load.workload.properties();
+
+        // A server that starts slowly also recovers slowly.
+        let limit = RECOVERY_LIMIT.max(cluster.target.start_timeout() / 2);
+        let has_recovered =
+            self.phases.run("Waiting", "for the cluster to serve again", self.recovery(limit)).await?;
         if properties.is_eventual {
-            self.progress.now("Waiting", "until every node has everything");
             let services = cluster.links.has_used_services();
-            convergence::wait(load, &self.plan.node_ids(), &history, services, halted.clone()).await?;
+            let converged = convergence::wait(load, &nodes, &history, services, halted.clone());
+            self.phases.run("Waiting", "until every node has everything", converged).await??;
         }
+
         self.recorder.phase("final-reads").await;
-        self.progress.now("Reading", "final reads through every node");
         let templates = Arc::new(load.workload.final_templates(used));
         // A process that has ended would let every attempt fail.
-        let nodes = (0..).zip(self.plan.node_ids()).filter(|(_, node)| cluster.processes.is_running(node));
-        let sessions = nodes.map(|(i, node)| Session::open(load.clone(), load.workers + i, node, true));
+        let running = (0..).zip(nodes).filter(|(_, node)| cluster.processes.is_running(node));
+        let sessions =
+            running.map(|(i, node)| Session::open(load.clone(), load.workers + i, node, true)).collect();
         // In Maelstrom's protocol a message of a log may become visible late.
         let has_late_messages = cluster.links.are_routed() && properties.native == Some(Feature::Logs);
-        if properties.is_emptied || has_late_messages {
-            let limit = if properties.is_emptied { limit } else { convergence::WITHOUT_READS };
-            return empty_queues(load, sessions.collect(), &history, limit, halted, templates).await;
-        }
-        let read = |mut session: Session| {
-            let (templates, halted) = (templates.clone(), halted.clone());
-            async move { Ok(session.one_by_one(&templates, &halted, true).await) }
+        let reads = async {
+            if properties.is_emptied || has_late_messages {
+                let limit = if properties.is_emptied { limit } else { convergence::WITHOUT_READS };
+                return empty_queues(load, sessions, &history, limit, halted, templates).await;
+            }
+            FinalReads { templates, refusals, has_recovered, halted }.perform(sessions).await
         };
-        // The coverage reports a node without final reads.
-        join(sessions.map(read).collect(), "a final reader panicked").await.map(drop)
+
+        // A longer load leaves more to read.
+        let deadline = FINAL_READS_LIMIT + limit + self.plan.load_time();
+        let ended =
+            self.phases.run("Reading", "final reads through every node", timeout(deadline, reads)).await;
+        if !matches!(ended, Ok(Ok(_))) || *self.stop.borrow() == Stop::Broken {
+            self.sink.caveat(Caveat::FinalReadsCutShort);
+        }
+        ended?.unwrap_or_else(|_| {
+            let what = format!("The final reads did not end within {} s", deadline.as_secs());
+            let detail = format!("{what}. Look for a slow node in the report, or use a lower --rate.");
+            self.sink.caveat(Caveat::Untested { detail });
+            Ok(())
+        })
     }
 
     /// Records what the nodes have applied. A voting member that is behind gets time to catch up.
@@ -409,9 +490,6 @@ impl Run<'_> {
         self.record_replicas(&replicas).await;
         self.record_replicas(&cluster.replicas_at_common_index(&replicas).await).await;
         let behind: Vec<_> = replicas.into_iter().filter(|(_, replica)| replica.applied < wanted).collect();
-        if let Some((node, _)) = behind.first() {
-            self.progress.now("Waiting", &format!("for {node}, which is behind the leader"));
-        }
         self.record_replicas(&cluster.stuck(behind, stalls).await).await;
     }
 

@@ -10,7 +10,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
+use checker::coverage::is_same_refusal;
 use history::text::DECLINED;
 use history::{Event, Nanos, NodeId, Process};
 use nemesis::OpenOperations;
@@ -29,9 +30,12 @@ use workloads::{Client, Completion, Feature, Invocation, Template, Workload};
 
 use super::home::Home;
 use super::recorder::Recorder;
+use super::stall::Patience;
 
 /// The maximum attempts for an operation before or after the load. Each is recorded as a separate operation.
 const PATIENT_ATTEMPTS: u32 = 40;
+/// The time limit for these attempts, unless elections are slow. A silent node lets each of them time out.
+const PATIENT_LIMIT: Duration = Duration::from_secs(15);
 /// The most operations for one result that a system returns in parts.
 const MOST_PARTS: u32 = 1000;
 /// The shortest pause between two attempts.
@@ -76,11 +80,17 @@ impl Load {
     /// Runs one worker until the end of the load, or until `stop`; returns how many templates it used or skipped.
     pub(crate) async fn work(self: Arc<Self>, worker: u32, mut stop: Halted) -> anyhow::Result<u64> {
         let follow_hints = self.workload.follows_hints(worker, self.workers);
-        let mut home =
-            Home::new(&self.client_nodes, self.seed, worker, follow_hints, self.election_timeout, self.start);
+        let keeps_session = self.workload.keeps_session(worker, self.workers);
+        let own_node = std::slice::from_ref(&self.client_nodes[worker as usize % self.client_nodes.len()]);
+        let nodes = if keeps_session { own_node } else { &self.client_nodes };
+        let mut home = Home::new(nodes, self.seed, worker, follow_hints, self.election_timeout, self.start);
         let mut session = Session::open(self.clone(), worker, home.node().clone(), follow_hints);
         let mut alarm = Alarm::new().context("cannot create a timer")?;
         let (sequence, mut used) = (self.workload.properties().sequence.unwrap_or(1), 0);
+
+        // The busy keys change during an outage. Only one that the session has seen before shows that its node went back.
+        let mut last_seen = None;
+        let mut repeated = None;
         for turn in 0.. {
             let intended = self.intended(worker, turn);
             if intended >= self.end || !self.wait_until(intended, &mut alarm, &mut stop).await? {
@@ -92,7 +102,8 @@ impl Load {
             }
             let i = caught_up(used, self.foremost.fetch_max(used, Ordering::Relaxed), sequence);
             used = i + 1;
-            let template = self.workload.template(self.seed, worker, self.workers, i);
+            let template =
+                repeated.take().unwrap_or_else(|| self.workload.template(self.seed, worker, self.workers, i));
             let invocation = session.observed.resolve(&template).filter(|_| self.is_wanted(&template));
             let Some(invocation) = invocation.filter(|invocation| !session.is_needless(invocation)) else {
                 if self.rate == 0.0 {
@@ -103,6 +114,11 @@ impl Load {
             let is_local = matches!(invocation, Invocation::Log(Action::Assign(_) | Action::Crash));
             let completion = session.perform(invocation, intended, false).await;
             let now = self.recorder.clock.now();
+            match &completion {
+                Completion::Ok(value) if keeps_session && !value.is_null() => last_seen = Some(template),
+                Completion::Ok(_) => {}
+                Completion::Fail(_) | Completion::Info(_) => repeated.clone_from(&last_seen),
+            }
             if is_local {
                 continue;
             }
@@ -136,12 +152,23 @@ impl Load {
         }
     }
 
-    /// Performs the operations before the load through one node. It is an error if one is not acknowledged.
-    pub(crate) async fn open(self: Arc<Self>, home: NodeId) -> anyhow::Result<()> {
-        let (templates, process) = (self.workload.opening_templates(), self.process_stride - 1);
-        let mut session = Session::open(self, process, home, true);
-        let is_answered = session.one_by_one(&templates, &watch::channel(false).1, false).await;
-        ensure!(is_answered, "the workload could not start: its first operations were not answered");
+    /// Performs the operations before the load, each through the first node that serves it. It is an error if one is
+    /// not acknowledged.
+    pub(crate) async fn open(self: Arc<Self>, nodes: &[NodeId], refusals: &[String]) -> anyhow::Result<()> {
+        let (_halt, halted) = watch::channel(false);
+        let is_follower = |error: &str| refusals.iter().any(|refusal| is_same_refusal(refusal, error));
+        let mut session = Session::open(self.clone(), self.process_stride - 1, nodes[0].clone(), true);
+
+        // If followers serve, another node would not do better.
+        let mut others = nodes.iter().skip(1).filter(|_| !refusals.is_empty());
+        for template in self.workload.opening_templates() {
+            while !session.one_by_one(std::slice::from_ref(&template), &halted, false, is_follower).await {
+                let next = others
+                    .next()
+                    .context("the workload could not start: its first operations were not answered")?;
+                session.go_to(next.clone());
+            }
+        }
         Ok(())
     }
 
@@ -213,28 +240,37 @@ impl Session {
         completion
     }
 
-    /// Performs operations in order, each until it is answered or the attempts are used up; returns whether all were answered.
-    pub(super) async fn one_by_one(&mut self, templates: &[Template], stop: &Halted, is_final: bool) -> bool {
+    /// Performs operations in order, each until it succeeds, its attempts or its time are used up, or the caller
+    /// `gives_up` at an error. Returns whether all succeeded; the rest is skipped after one that did not.
+    pub(super) async fn one_by_one(
+        &mut self,
+        templates: &[Template],
+        stop: &Halted,
+        is_final: bool,
+        gives_up: impl Fn(&str) -> bool,
+    ) -> bool {
         let load = self.load.clone();
-        let pause = PATIENT_PAUSE.max(load.election_timeout * PATIENT_TIMEOUTS / PATIENT_ATTEMPTS);
+        let elections = load.election_timeout * PATIENT_TIMEOUTS;
+        let pause = PATIENT_PAUSE.max(elections / PATIENT_ATTEMPTS);
+        let limit = PATIENT_LIMIT.max(elections);
+
         for template in templates.iter().filter(|template| load.is_wanted(template)) {
-            let (mut answered, mut attempts, mut parts) = (false, 0, 0);
-            while attempts < PATIENT_ATTEMPTS && parts < MOST_PARTS {
-                let intended = load.recorder.clock.now();
+            let mut patience = Patience::new(limit);
+            let mut attempts = 0;
+            let mut parts = 0;
+            while parts < MOST_PARTS && !*stop.borrow() {
                 let Some(invocation) = self.observed.resolve(template) else { break };
-                answered = *stop.borrow() || self.perform(invocation, intended, is_final).await.is_ok();
-                if answered && (*stop.borrow() || !self.observed.may_have_more()) {
-                    break;
-                } else if answered {
-                    parts += 1;
-                } else {
-                    attempts += 1;
-                    tokio::time::sleep(pause).await;
+                match self.perform(invocation, load.recorder.clock.now(), is_final).await {
+                    Completion::Ok(_) if !self.observed.may_have_more() => break,
+                    Completion::Ok(_) => parts += 1,
+                    Completion::Fail(why) | Completion::Info(why) => {
+                        attempts += 1;
+                        if attempts == PATIENT_ATTEMPTS || patience.is_over() || gives_up(&why) {
+                            return false;
+                        }
+                        tokio::time::sleep(pause).await;
+                    }
                 }
-            }
-            // The rest is skipped for a node that does not answer.
-            if !answered {
-                return false;
             }
         }
         true

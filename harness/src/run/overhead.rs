@@ -194,7 +194,7 @@ mod tests {
         load.connect = Box::new(move |_, _| if is_back() { Box::new(Ready) } else { refusing() });
         let (counts, templates) = (load.recorder.counts.clone(), Register.final_templates(1));
         let mut session = Session::open(Arc::new(load), 1, NodeId::numbered(1), true);
-        assert!(session.one_by_one(&templates, &watch::channel(false).1, true).await);
+        assert!(session.one_by_one(&templates, &watch::channel(false).1, true, |_| false).await);
         drop(session);
         ending.wait().await.unwrap();
         assert_eq!(counts.ok.load(Ordering::Relaxed), templates.len() as u64);
@@ -216,7 +216,11 @@ mod tests {
         let answers = parking_lot::Mutex::new(all.into_iter());
         load.connect = Box::new(move |_, _| Box::new(Answering(answers.lock().next().unwrap())));
         let mut session = Session::open(Arc::new(load), 1, NodeId::numbered(1), true);
-        assert!(session.one_by_one(&Register.final_templates(1)[..1], &watch::channel(false).1, true).await);
+        assert!(
+            session
+                .one_by_one(&Register.final_templates(1)[..1], &watch::channel(false).1, true, |_| false)
+                .await
+        );
         drop(session);
         ending.wait().await.unwrap();
         let (history, _) = history::read_history(&RunPaths::new(dir.path()).history()).unwrap();

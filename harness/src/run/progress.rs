@@ -63,6 +63,16 @@ impl Progress {
         }
     }
 
+    /// How often [`Self::update`] should be called.
+    pub(super) fn period(&self) -> Duration {
+        if self.is_live() { LIVE_PERIOD } else { PLAIN_PERIOD }
+    }
+
+    /// Shows the present activity, also in a log.
+    pub(super) fn update(&self, word: &str, text: &str) {
+        if self.is_live() { self.now(word, text) } else { self.line(word, text) }
+    }
+
     /// Updates the active faults.
     pub(crate) fn observe(&self, event: &RunEvent) {
         let RunEvent::Fault { fault, kind, phase, nodes, detail, .. } = event else { return };
@@ -83,15 +93,14 @@ impl Progress {
     /// Shows the load until it is aborted.
     pub(crate) async fn watch(self, recorder: Recorder, limit: Duration) {
         let start = recorder.clock.now();
-        let period = if self.live.is_some() { LIVE_PERIOD } else { PLAIN_PERIOD };
-        let mut ticks = tokio::time::interval(period);
+        let mut ticks = tokio::time::interval(self.period());
         ticks.tick().await;
         loop {
             ticks.tick().await;
             let elapsed = (recorder.clock.now() - start).as_secs_f64();
             let (limit, counted) = (limit.as_secs_f64(), counted(&recorder.counts));
             let text = format!("{elapsed:>5.1}/{limit} s  {counted}{}", self.active_faults());
-            if self.is_live() { self.now("Running", &text) } else { self.line("Running", &text) }
+            self.update("Running", &text);
         }
     }
 

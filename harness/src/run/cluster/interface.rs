@@ -125,7 +125,7 @@ impl Cluster for RunCluster {
     /// acknowledged.
     async fn settle(&self, nodes: &[NodeId], limit: Duration) -> Result<(), String> {
         let deadline = Instant::now() + limit;
-        self.recovery(limit).await.ok_or("requests were not answered")?;
+        self.recovery(limit).await.map_err(|error| format!("requests were not answered: {error}"))?;
         if !self.reports_progress() {
             return Ok(());
         }
@@ -153,7 +153,7 @@ impl Cluster for RunCluster {
 
     async fn status(&self, node: &NodeId) -> Option<NodeStatus> {
         let address = *self.direct.get(node)?;
-        let leads = self.probe.leadership(address).await?.leads;
+        let leads = self.leadership_of(node).await?.leads;
         Some(NodeStatus { leads, uncommitted: self.probe.uncommitted(address).await })
     }
 

@@ -1,0 +1,77 @@
+//! What the phases before and after the load have in common: they show their progress, and end at an interrupt.
+
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::{Instant, interval, sleep_until};
+
+use super::progress::Progress;
+
+/// How long a run goes on after an interrupt of its load. A healthy cluster is healed and read in this time, so that the
+/// interrupted run still finds lost writes.
+const GRACE: Duration = Duration::from_secs(5);
+
+/// The error of a phase that an interrupt has ended.
+#[derive(Debug, thiserror::Error)]
+#[error("interrupted")]
+pub(super) struct Interrupted;
+
+pub(super) struct Phases {
+    progress: Progress,
+    interrupted: watch::Receiver<bool>,
+    end_of_grace: OnceLock<Instant>,
+}
+
+impl Phases {
+    pub(super) fn new(progress: Progress, interrupted: watch::Receiver<bool>) -> Self {
+        Self { progress, interrupted, end_of_grace: OnceLock::new() }
+    }
+
+    pub(super) fn is_interrupted(&self) -> bool {
+        *self.interrupted.borrow()
+    }
+
+    /// Gives the following phases a short time, although there was an interrupt.
+    pub(super) fn start_grace(&self) {
+        self.end_of_grace.get_or_init(|| Instant::now() + GRACE);
+    }
+
+    /// Runs a phase, which has a deadline of its own. An interrupt drops it.
+    pub(super) async fn run<T>(
+        &self,
+        word: &str,
+        text: &str,
+        phase: impl Future<Output = T>,
+    ) -> Result<T, Interrupted> {
+        tokio::select! {
+            biased;
+            () = self.cut_off() => Err(Interrupted),
+            result = self.run_to_end(word, text, Box::pin(phase)) => Ok(result),
+        }
+    }
+
+    /// Runs a phase that must not be dropped.
+    pub(super) async fn run_to_end<T>(&self, word: &str, text: &str, phase: impl Future<Output = T>) -> T {
+        let mut phase = Box::pin(phase);
+        let mut ticks = interval(self.progress.period());
+        let start = ticks.tick().await;
+
+        self.progress.now(word, text);
+        loop {
+            tokio::select! {
+                result = &mut phase => return result,
+                _ = ticks.tick() => self.progress.update(word, &format!("{text} ({} s)", start.elapsed().as_secs())),
+            }
+        }
+    }
+
+    async fn cut_off(&self) {
+        if self.interrupted.clone().wait_for(|is_interrupted| *is_interrupted).await.is_err() {
+            return std::future::pending().await;
+        }
+        if let Some(end) = self.end_of_grace.get() {
+            sleep_until(*end).await;
+        }
+    }
+}
