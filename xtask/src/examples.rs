@@ -1,4 +1,4 @@
-//! Linters and type checkers for what is written in Python and Go: the examples, and the client programs of tests.
+//! Linters and type checkers for what is written in Python and Go: the examples, and the clients and servers of tests.
 
 use std::path::Path;
 use std::process::Command;
@@ -7,7 +7,7 @@ use anyhow::{Context, ensure};
 
 use crate::{bounded, entries, execute};
 
-const PYTHON: [&str; 2] = ["examples", "tests/clients"];
+const PYTHON: [&str; 3] = ["examples", "tests/clients", "tests/zoo"];
 /// One folder per system. Their files have the same names, so each is checked alone.
 const SYSTEMS: &str = "targets/systems";
 
@@ -24,7 +24,7 @@ pub(crate) fn check_python(root: &Path) -> anyhow::Result<()> {
         execute(command.args(options).args(paths).current_dir(root))
     };
     tool("pip", &["install", "--quiet", "--disable-pip-version-check", "-r"], &[".ci/requirements.txt"])?;
-    let all = [PYTHON[0], PYTHON[1], SYSTEMS];
+    let all = [&PYTHON[..], &[SYSTEMS]].concat();
     tool("ruff", &["check", "--no-cache"], &all)?;
     tool("ruff", &["format", "--no-cache", "--diff"], &all)?;
     let strict = ["--strict", "--cache-dir=target/mypy"];

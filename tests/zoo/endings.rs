@@ -1,0 +1,64 @@
+//! Runs end although nodes are silent. Without deadlines and interrupts they would take far longer than tests wait.
+
+use std::io::{BufRead, BufReader};
+
+use rustix::process::Signal;
+
+use crate::common::{Running, assert_has, signal, wait_for};
+use crate::machine::{Machine, Rights};
+
+const RUN: &str = "run store.toml --time-limit 3s --extend 60s --rate 200 --seed 1";
+
+#[test]
+fn final_reads_of_a_silent_node_have_a_deadline_and_show_progress() {
+    let machine = Machine::new(Rights::Own, "--bug=hung-follower", "faults = []\nrequest_timeout = '2s'");
+    let text = machine.run(&[3], RUN);
+    assert_has(&text, &["Reading final reads through every node (", "has served no request since"]);
+
+    let history = machine.dir.history();
+    let attempts = history.operations.iter().filter(|read| read.is_final && read.error.is_some());
+    assert!(attempts.count() < 40, "each of two nodes is asked for 15 s, and not 40 times");
+}
+
+/// Interrupts a run when it shows that it waits for something.
+fn interrupt_at(machine: &Machine, line: &str, progress: &str) {
+    let mut run = Running(machine.dir.command(line).spawn().unwrap());
+    let mut lines = BufReader::new(run.0.stderr.take().unwrap()).lines();
+    assert!(lines.any(|line| line.unwrap().contains(progress)));
+
+    signal(&run.0, Signal::TERM);
+    assert_eq!(
+        wait_for("the end", || run.0.try_wait().unwrap()).code(),
+        Some(3),
+        "{}",
+        machine.dir.verdict().reason
+    );
+    assert_has(&machine.dir.verdict().reason, &["The run was interrupted"]);
+    assert!(machine.dir.latest().report().exists());
+}
+
+#[test]
+fn interrupt_ends_the_wait_for_a_request() {
+    let machine = Machine::new(Rights::Own, "--bug=hung-follower", "faults = []\nrequest_timeout = '1h'");
+    interrupt_at(&machine, "run store.toml --time-limit 1h --rate 200", "Running");
+    interrupt_at(&machine, RUN, "waiting for the last requests");
+}
+
+#[test]
+fn interrupt_ends_the_final_reads() {
+    let machine = Machine::new(Rights::Own, "--bug=hung-follower", "faults = []\nrequest_timeout = '4s'");
+    interrupt_at(&machine, RUN, "final reads");
+    assert_has(&machine.dir.read("store/latest/run.json"), &["final-reads-cut-short"]);
+}
+
+#[test]
+fn interrupt_ends_the_wait_for_a_restart() {
+    let machine = Machine::new(Rights::Own, "", "faults = ['kill']\nstart_timeout = '1h'");
+    let hang = "    node = Node(options)\n    time.sleep(3600 * node.was_restarted)\n";
+    machine.dir.write("store.py", &machine.dir.read("store.py").replace("    node = Node(options)\n", hang));
+    interrupt_at(
+        &machine,
+        "run store.toml --time-limit 3s --extend 0 --rate 200 --seed 1",
+        "all faults to end",
+    );
+}

@@ -1,0 +1,112 @@
+//! A folder with a description of `store.py`, in which commands run with the rights of some machine.
+
+use std::fs;
+use std::os::unix::fs::{PermissionsExt, chown};
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+use serde_json::Value;
+
+use crate::common::{Folder, SHAKEDOWN, ended, has};
+
+/// An account that owns nothing.
+const ACCOUNT: u32 = 65_534;
+
+/// A short load, which lasts longer on a busy machine.
+pub(crate) const RUN: &str = "run store.toml --time-limit 5s --extend 90s --rate 250 --seed 1";
+/// With this key, partitions work without namespaces.
+pub(crate) const PROXIES: &str = "peer_ports = [8002]";
+
+const CLIENT: &str = r#"
+[client.http]
+read  = { send = "GET /{key}", absent = 404 }
+write = { send = "GET /{key}={value}", fail = [307, 503] }
+"#;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Rights {
+    /// Those of the tests: root in continuous integration.
+    Own,
+    User,
+    /// An ordinary user without namespaces and mounts.
+    Container,
+}
+
+impl Rights {
+    /// Whether this machine grants them.
+    pub(crate) fn are_available(self) -> bool {
+        let mechanisms = ["network namespaces", "user namespaces", "disks (FUSE)"];
+        has("clock") && (self == Self::Container || mechanisms.into_iter().all(has))
+    }
+}
+
+pub(crate) struct Machine {
+    pub(crate) dir: Folder,
+    /// Has a copy of shakedown, because the folders above a checkout are often closed to other accounts.
+    programs: Folder,
+    rights: Rights,
+}
+
+impl Machine {
+    /// `switches` are arguments of the store, and `keys` are added to its description.
+    pub(crate) fn new(rights: Rights, switches: &str, keys: &str) -> Self {
+        let switches: String = switches.split_whitespace().map(|switch| format!(", '{switch}'")).collect();
+        let client = if keys.contains("[client.") { "" } else { CLIENT };
+        let description = format!(
+            "name = 'zoo'
+             command = ['python3', 'store.py', '{{index}}', '{{ip}}', '{{peers}}', '--data={{data}}'{switches}]
+             port = 8001
+             peers.each = '{{peer.ip}}'
+             election_timeout = '300ms'
+             {keys}{client}"
+        );
+
+        let dir = Folder::in_memory();
+        dir.write("store.toml", &description);
+        dir.write("store.py", include_str!("store.py"));
+        dir.write("container.py", include_str!("container.py"));
+
+        let programs = Folder::new();
+        fs::set_permissions(programs.path(), fs::Permissions::from_mode(0o755)).unwrap();
+        // A process that another test starts meanwhile would inherit a descriptor for writing, and the copy could
+        // not be executed.
+        assert!(Command::new("cp").arg(SHAKEDOWN).arg(programs.path()).status().unwrap().success());
+        Self { dir, programs, rights }
+    }
+
+    /// Runs shakedown, which must end with one of these codes. Returns what it printed.
+    #[track_caller]
+    pub(crate) fn run(&self, codes: &[i32], line: &str) -> String {
+        let mut command = Command::new("env");
+        if self.rights == Rights::Container {
+            command.args(["python3", "container.py"]);
+        }
+        command
+            .arg(self.programs.join("shakedown"))
+            .args(line.split_whitespace())
+            .current_dir(self.dir.path());
+
+        if self.rights != Rights::Own && rustix::process::geteuid().is_root() {
+            chown(self.dir.path(), Some(ACCOUNT), Some(ACCOUNT)).unwrap();
+            command.uid(ACCOUNT).gid(ACCOUNT);
+            command.env_clear().env("PATH", "/usr/bin:/bin").env("HOME", self.dir.path());
+        }
+
+        println!("{:?} $ {line}", self.rights);
+        let output = command.output().unwrap();
+        ended(output.status.code().filter(|code| codes.contains(code)).unwrap_or(codes[0]), &output)
+    }
+
+    /// The missing faults in `verdict.json` of the newest run. Its reason must name them too.
+    #[track_caller]
+    pub(crate) fn missing_faults(&self) -> Vec<String> {
+        let verdict: Value = serde_json::from_str(&self.dir.read("store/latest/verdict.json")).unwrap();
+        let missing = verdict["missing_faults"].as_array().into_iter().flatten();
+        let names: Vec<String> =
+            missing.map(|missing| missing["fault"].as_str().unwrap().to_owned()).collect();
+
+        let reason = self.dir.verdict().reason;
+        assert!(names.iter().all(|name| reason.contains(&format!("`{name}`"))), "{reason}");
+        names
+    }
+}

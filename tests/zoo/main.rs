@@ -1,0 +1,10 @@
+//! Verdicts on servers unlike our own, with the rights that users have. All servers are `store.py`.
+
+#[path = "../common/mod.rs"]
+mod common;
+
+mod endings;
+mod machine;
+mod missing_faults;
+mod servers;
+mod untested;

@@ -1,0 +1,106 @@
+//! What becomes of a fault that a container cannot apply depends on who chose it.
+
+use crate::common::{assert_has, has_server};
+use crate::machine::{Machine, PROXIES, RUN, Rights};
+
+fn container(keys: &str) -> Machine {
+    Machine::new(Rights::Container, "", keys)
+}
+
+#[test]
+fn typed_fault_is_refused_before_anything_starts() {
+    let machine = container("");
+    machine.dir.write("outage.scenario", "pick follower as F\npower F\nstart F\n");
+    for (code, line) in [
+        (2, "run store.toml --nemesis kill,partition"),
+        (5, "run store.toml --nemesis kill,power"),
+        (5, "run raft --nemesis kill,power@acked"),
+        (5, "run raft --nemesis scenario:./outage.scenario --dry-run"),
+        (2, "campaign --target raft,./store.toml --nemesis kill,partition"),
+        (5, "campaign --target raft --nemesis kill,power"),
+    ] {
+        assert_has(&machine.run(&[code], line), &["this machine", "shakedown doctor", "--accept-missing"]);
+    }
+    assert!(!machine.dir.join("store").exists() && !machine.dir.join("campaigns").exists());
+
+    assert_has(&machine.run(&[0], "campaign plan --nemesis power"), &["the plan cannot run here"]);
+}
+
+#[test]
+fn default_fault_that_is_left_out_is_named_in_every_file() {
+    let machine = container("");
+    machine.run(&[0], "run --nodes 3 --workload register --time-limit 5s --extend 90s");
+    assert_eq!(machine.missing_faults(), ["power@acked"]);
+
+    let reason = machine.dir.verdict().reason;
+    let first_sentence = reason.split(". ").next().unwrap();
+    for text in [
+        first_sentence,
+        &machine.dir.read("store/latest/junit.xml"),
+        &machine.dir.read("store/latest/report.html"),
+    ] {
+        assert_has(text, &["but without", "power@acked", "allow /dev/fuse"]);
+    }
+}
+
+#[test]
+fn cluster_without_network_faults_is_unknown_also_when_it_is_checked_or_run_again() {
+    let machine = container("");
+    for line in [RUN, "check store/latest", "rerun store/latest"] {
+        assert_has(
+            &machine.run(&[3], line),
+            &["without `partition`", "peer_ports", "--accept-missing partition"],
+        );
+    }
+    assert_eq!(machine.dir.info().nemesis, ["kill", "pause"]);
+}
+
+#[test]
+fn doctor_judges_the_plan_of_the_run() {
+    let with_power = format!("{PROXIES}\nfaults = ['partition', 'power']");
+    let in_options = "options = ['--nemesis', 'kill,power', '--disk', 'strict']";
+    for (keys, arguments, code, fragment) in [
+        ("", "", 5, "at best unknown"),
+        ("", "partition", 5, "the run is refused"),
+        ("", "-- --nemesis all", 5, "no   latency"),
+        ("", "-- --accept-missing partition", 0, "no   partition"),
+        ("", "partition -- --accept-missing partition --quorum never", 0, "no   partition"),
+        ("", "-- --accept-missing partiton", 5, "did you mean"),
+        (PROXIES, "", 0, "yes  partition"),
+        (PROXIES, "-- --nemesis all --time-limit 5m", 0, "no   power "),
+        (&with_power, "", 5, "at best unknown"),
+        (&with_power, "-- --nemesis all", 5, "at best unknown"),
+        (in_options, "", 5, "at best unknown"),
+        ("faults = []", "", 0, "without faults"),
+    ] {
+        assert_has(&container(keys).run(&[code], &format!("doctor store.toml {arguments}")), &[fragment]);
+    }
+}
+
+#[test]
+fn shipped_system_can_be_valid_unless_no_fault_is_left() {
+    if has_server("redis-server", "redis-server") {
+        let machine = container("");
+        assert_has(&machine.run(&[0], "doctor redis"), &["yes  kill", "no   power"]);
+        assert_has(&machine.run(&[5], "doctor redis -- --setting everysec"), &["at best unknown"]);
+    }
+}
+
+#[test]
+fn campaign_begins_with_the_faults_that_it_lacks() {
+    let options = "options = ['--rate', '250', '--extend', '90s']";
+    let machine = container(&format!("faults = ['kill', 'partition']\n{options}"));
+    for (out, arguments, code) in [("accepted", "--accept-missing partition", 0), ("all", "--nemesis all", 3)]
+    {
+        let text = machine
+            .run(&[code], &format!("campaign --target ./store.toml --time-limit 3s --out {out} {arguments}"));
+        assert_has(&text, &["1 passed", "Tested without `partition`"]);
+
+        let read = |file: &str| machine.dir.read(&format!("{out}/{file}"));
+        let top_of_summary: String = read("summary.md").lines().take(3).collect();
+        let top_of_page = read("index.html").split("</header>").next().unwrap().to_owned();
+        for text in [top_of_summary, top_of_page, read("junit.xml"), read("summary.json")] {
+            assert_has(&text, &["partition", "allow user namespaces"]);
+        }
+    }
+}

@@ -1,0 +1,19 @@
+//! Histories that satisfy a weak claim only because they say nothing.
+
+use crate::common::assert_has;
+use crate::machine::{Machine, RUN, Rights};
+
+#[test]
+fn sessions_outlive_the_restart_of_their_node() {
+    let machine = Machine::new(Rights::Own, "", "faults = ['kill']");
+    let run = format!("{RUN} --workload sessions");
+    machine.run(&[0], &run);
+    machine.run(&[0], &format!("{run} --node-arg=--bug=slow-replay --expect violation:monotonic-reads"));
+}
+
+#[test]
+fn store_that_never_returns_a_value_is_not_valid() {
+    let machine = Machine::new(Rights::Own, "--bug=stores-nothing", "faults = []\nclaim = 'monotonic-reads'");
+    let text = machine.run(&[3], "run store.toml --time-limit 2s --extend 0 --rate 200");
+    assert_has(&text, &["returned a written value"]);
+}
