@@ -193,7 +193,7 @@ fn responses_of_followers_are_shown_and_leader_changes_are_followed() {
 fn ambiguous_responses_are_quoted_and_prove_no_violation() {
     let dir = Folder::in_memory();
     dir.write("system.toml", &leader_only("1", AMBIGUOUS));
-    dir.run_any(&[0, 3], "run system.toml --nemesis none --time-limit 1s --rate 100");
+    dir.run(0, "run system.toml --nemesis none --time-limit 1s --rate 100");
 
     assert_has(&dir.verdict().reason, &["to `read` matched both", "`307 not the leader; found: false`"]);
 }
