@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 
 fn main() -> io::Result<()> {
     println!("cargo:rerun-if-changed=systems");
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("systems");
+    // Not `env!`: a compiled build script is reused when the checkout is moved or copied.
+    let package = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets CARGO_MANIFEST_DIR");
+    let root = Path::new(&package).join("systems");
     let mut text = "[\n".to_owned();
     for folder in sorted(&root)? {
         let name = file_name(&folder);
