@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"io"
 	"os"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -17,6 +18,19 @@ type operation struct {
 	Key    *string  `json:"key"`
 	Value  any      `json:"value"`
 	Guards [][2]any `json:"guards"`
+}
+
+var prefixPattern = regexp.MustCompile("^shakedown-[0-9a-f]+-")
+
+// runPrefix returns what all keys of the run begin with on an existing cluster, and otherwise nothing.
+func (o operation) runPrefix() string {
+	key := ""
+	if o.Key != nil {
+		key = *o.Key
+	} else if steps, _ := o.Value.([]any); len(steps) > 0 {
+		key, _ = steps[0].([]any)[1].(string)
+	}
+	return prefixPattern.FindString(key)
 }
 
 // answer says how an operation ended: "ok", "fail" if it certainly had no effect, or "info" if that is unknown.

@@ -51,7 +51,7 @@ func (s *session) perform(o operation, timeout time.Duration) answer {
 	socket := s.socket
 	defer time.AfterFunc(timeout, func() { socket.Close() }).Stop()
 
-	if err := s.begin(ctx, s.confirmsReads || !o.onlyReads()); err != nil {
+	if err := s.begin(ctx, s.confirmsReads || !o.onlyReads(), o.runPrefix()); err != nil {
 		return failed("fail", err)
 	}
 	value, err := transaction{ctx, s.conn}.perform(o)
@@ -69,7 +69,7 @@ func (s *session) perform(o operation, timeout time.Duration) answer {
 
 // begin starts a transaction. A confirmed one changes a row, so that its commit needs a majority. Otherwise a former leader could
 // commit it alone if it changes nothing else: a read, a compare-and-set that does not match, or a write of the present value.
-func (s *session) begin(ctx context.Context, isConfirmed bool) error {
+func (s *session) begin(ctx context.Context, isConfirmed bool, prefix string) error {
 	if !isConfirmed {
 		_, err := s.conn.ExecContext(ctx, "begin")
 		return err
@@ -86,7 +86,8 @@ func (s *session) begin(ctx context.Context, isConfirmed bool) error {
 		}
 		time.Sleep(time.Duration(rand.Int63n(int64(lockPause))))
 	}
-	_, err := s.conn.ExecContext(ctx, "update commits set count = count + 1")
+	const count = "insert into objects values (?, 0) on conflict do update set value = value + 1"
+	_, err := s.conn.ExecContext(ctx, count, prefix+"commits")
 	return err
 }
 

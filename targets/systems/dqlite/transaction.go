@@ -10,9 +10,7 @@ import (
 // The value of an object is JSON: a number or a list.
 const schema = `
 create table objects (key text primary key, value text) without rowid;
-create table members (element integer primary key);
-create table commits (count integer);
-insert into commits values (0)`
+create table members (element integer primary key)`
 
 // transaction has the operations of the tests in SQL. Its caller begins and commits it.
 type transaction struct {

@@ -12,7 +12,7 @@ from threading import Event, Timer
 from typing import Any
 
 from hazelcast import HazelcastClient
-from shakedown_client import Disconnected, Operation, serve, without_effect
+from shakedown_client import Disconnected, Operation, run_prefix, serve, without_effect
 
 ADDRESS, STRUCTURE = sys.argv[1:]
 SET = "set"
@@ -23,8 +23,8 @@ RETRY_LIMIT_S = 1e-9
 class Entry:
     """A key of a map, with the methods of an atomic reference."""
 
-    def __init__(self, client: HazelcastClient, key: str) -> None:
-        self.map = client.get_map("shakedown").blocking()
+    def __init__(self, client: HazelcastClient, name: str, key: str) -> None:
+        self.map = client.get_map(name).blocking()
         self.key = key
 
     def get(self) -> object:
@@ -68,7 +68,7 @@ class Hazelcast:
         if key not in self.registers:
             with without_effect(operation):
                 if STRUCTURE == "map":
-                    self.registers[key] = Entry(self.client, key)
+                    self.registers[key] = Entry(self.client, f"{run_prefix(operation)}shakedown", key)
                 else:
                     self.registers[key] = self.client.cp_subsystem.get_atomic_reference(key).blocking()
         return self.registers[key]

@@ -11,14 +11,21 @@ import sys
 import time
 from typing import Any
 
-from kafka.errors import NoError, NotEnoughReplicasError, TopicAlreadyExistsError, for_code
+from kafka.errors import (
+    NoError,
+    NotEnoughReplicasError,
+    NotLeaderForPartitionError,
+    TopicAlreadyExistsError,
+    UnknownTopicOrPartitionError,
+    for_code,
+)
 from kafka.protocol.admin import CreateTopicsRequest
 from kafka.protocol.consumer import FetchRequest, ListOffsetsRequest
 from kafka.protocol.metadata import MetadataRequest
 from kafka.protocol.parser import KafkaProtocol
 from kafka.protocol.producer import ProduceRequest
 from kafka.record import MemoryRecords, MemoryRecordsBuilder
-from shakedown_client import Disconnected, NotDone, Operation, serve
+from shakedown_client import Disconnected, NotDone, Operation, run_prefix, serve
 
 HOME, PORT = sys.argv[1].split(":")
 # The address at which a client reaches each node, by the one that the node advertises.
@@ -27,6 +34,8 @@ ACKS = -1 if sys.argv[3] == "all" else int(sys.argv[3])
 # Topics are created in blocks, long before they are used, because that takes all nodes.
 BLOCK = 32
 created: set[int] = set()
+# The topics that a leader has answered for.
+served: set[str] = set()
 
 
 class Node:
@@ -96,7 +105,8 @@ class Kafka:
         self.deadline = time.monotonic() + self.timeout_s
         topic = operation["key"]
         try:
-            self.create(topic)
+            self.create(topic, run_prefix(operation))
+            self.await_first_leader(topic)
             leader = self.node(self.leaders([topic], views=1)[topic])
         except Exception as error:
             raise Disconnected(f"no leader: {error!r}") from error
@@ -124,15 +134,27 @@ class Kafka:
             messages += self.read(leader, {topic: offset for topic, offset in positions.items() if leaders[topic] == leader})
         return messages
 
-    def create(self, topic: str) -> None:
+    def create(self, topic: str, prefix: str) -> None:
         """Creates the block of a topic, and the next one, unless another program has."""
-        number = int(topic[1:]) if topic[1:].isdigit() else 0
+        digits = topic.removeprefix(f"{prefix}p")
+        number = int(digits) if digits.isdigit() else 0
         for block in {number // BLOCK, number // BLOCK + 1} - created:
-            names = ["shakedown", *(f"p{block * BLOCK + i}" for i in range(BLOCK))]
+            names = [f"{prefix}shakedown", *(f"{prefix}p{block * BLOCK + i}" for i in range(BLOCK))]
             # A node that is cut off knows the topics, but cannot create any.
             known = self.metadata(HOME, names[-1:]).topics[0].error_code
             if for_code(known) is NoError or self.create_topics(names):
                 created.add(block)
+
+    def await_first_leader(self, topic: str) -> None:
+        """The leader of a new topic needs a moment to create its log. A send meanwhile would have an unknown outcome."""
+        while topic not in served:
+            try:
+                self.ends(self.leaders([topic], views=1)[topic], [topic])
+                served.add(topic)
+            except (NotLeaderForPartitionError, UnknownTopicOrPartitionError):
+                if remaining(self.deadline) < self.timeout_s / 4:
+                    raise
+                time.sleep(self.timeout_s / 20)
 
     def create_topics(self, names: list[str]) -> bool:
         # -1 is what the configuration of the server says.

@@ -12,7 +12,7 @@ import pymongo
 from bson import ObjectId
 from pymongo import MongoClient
 from pymongo.errors import DuplicateKeyError, NotPrimaryError, ServerSelectionTimeoutError
-from shakedown_client import Disconnected, NotDone, Operation, serve, without_effect
+from shakedown_client import Disconnected, NotDone, Operation, run_prefix, serve, without_effect
 
 NODE, PORT, ADDRESSES, WRITE_CONCERN, READ_CONCERN = sys.argv[1:]
 REACHED = dict(pair.split("=") for pair in ADDRESSES.split(",") if pair)
@@ -41,8 +41,8 @@ class Session:
         except Exception:
             self.close()
             raise
-        self.writes = self.primary.test.objects
-        self.reads = (self.node if READ_CONCERN == "local" else self.primary).test.objects
+        self.writes = self.primary.test
+        self.reads = (self.node if READ_CONCERN == "local" else self.primary).test
 
     def connect(self, address: str) -> MongoClient[Document]:
         """A driver that sends every operation once, to this address only."""
@@ -64,9 +64,14 @@ class Session:
         self.primary.close()
 
 
+def collection(operation: Operation) -> str:
+    """The first write creates it."""
+    return f"{run_prefix(operation)}objects"
+
+
 def read(session: Session, operation: Operation) -> object:
     key = operation.get("key", MEMBERS)
-    document = session.reads.find_one({"_id": key}) or {}
+    document = session.reads[collection(operation)].find_one({"_id": key}) or {}
     return document.get("elements", []) if key == MEMBERS else document.get("value")
 
 
@@ -79,12 +84,12 @@ def new(value: int) -> Document:
 
 
 def write(session: Session, operation: Operation) -> None:
-    session.writes.update_one({"_id": operation["key"]}, new(operation["value"]), upsert=True)
+    session.writes[collection(operation)].update_one({"_id": operation["key"]}, new(operation["value"]), upsert=True)
 
 
 def cas(session: Session, operation: Operation) -> bool:
     key, (expected, value) = operation["key"], operation["value"]
-    if session.writes.update_one({"_id": key, "value": expected}, new(value)).matched_count:
+    if session.writes[collection(operation)].update_one({"_id": key, "value": expected}, new(value)).matched_count:
         return True
     with without_effect(operation):
         # The same holds for an update that matches nothing. A linearizable read shows the present value.
@@ -94,7 +99,7 @@ def cas(session: Session, operation: Operation) -> bool:
 
 
 def add(session: Session, operation: Operation) -> None:
-    session.writes.update_one({"_id": MEMBERS}, {"$push": {"elements": operation["value"]}}, upsert=True)
+    session.writes[collection(operation)].update_one({"_id": MEMBERS}, {"$push": {"elements": operation["value"]}}, upsert=True)
 
 
 def leader(session: Session, _: Operation) -> bool:

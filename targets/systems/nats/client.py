@@ -9,12 +9,12 @@ from typing import Any
 
 import nats
 from nats.js.errors import APIError, NoStreamResponseError, NotFoundError
-from shakedown_client import NotDone, Operation, serve, without_effect
+from shakedown_client import NotDone, Operation, run_prefix, serve, without_effect
 
 ADDRESS, READS, REFUSALS = sys.argv[1:]
 STREAM = "shakedown"
+SUBJECTS = ["register.*", "set.*", "check"]
 CONFIGURATION = {
-    "subjects": ["register.*", "set.*", "check"],
     "num_replicas": 3,
     "max_msgs_per_subject": 1,
     "allow_direct": True,
@@ -31,6 +31,8 @@ class Connection:
 
     def __init__(self, timeout_s: float) -> None:
         self.timeout_s = timeout_s
+        # What the names of the stream and its subjects begin with. With a prefix there is no set.
+        self.prefix = ""
         # The driver would keep what is published without a connection, and send it later.
         options = {"allow_reconnect": False, "max_reconnect_attempts": 1, "reconnect_time_wait": 0, "error_cb": ignore}
         self.nats = self.wait(nats.connect(f"nats://{ADDRESS}", connect_timeout=timeout_s, **options))
@@ -41,8 +43,9 @@ class Connection:
 
     def create_stream(self) -> None:
         """Creates the stream if there is none, as applications do. Otherwise this changes nothing."""
+        names = [self.prefix + subject for subject in SUBJECTS]
         try:
-            self.wait(self.stream.add_stream(name=STREAM, **CONFIGURATION))
+            self.wait(self.stream.add_stream(name=self.prefix + STREAM, subjects=names, **CONFIGURATION))
         except Exception as error:
             print("cannot create the stream:", repr(error), file=sys.stderr)
 
@@ -54,10 +57,15 @@ async def ignore(_: Exception) -> None:
     """Errors of a connection are also those of its operations."""
 
 
+def register(connection: Connection, operation: Operation) -> str:
+    """The subject of a key."""
+    return f"{connection.prefix}register.{operation['key'].removeprefix(connection.prefix)}"
+
+
 async def last(connection: Connection, subject: str) -> tuple[int, str | None]:
     """The number of the last message of a subject, and its value."""
     try:
-        message = await connection.stream.get_last_msg(STREAM, subject, direct=READS == "direct")
+        message = await connection.stream.get_last_msg(connection.prefix + STREAM, subject, direct=READS == "direct")
     except NotFoundError:
         return 0, None
     return message.seq, message.data.decode()
@@ -72,10 +80,10 @@ async def publish_if_last(connection: Connection, subject: str, value: bytes, se
 async def read(connection: Connection, operation: Operation) -> object:
     if operation.get("key") is None:
         return await elements(connection)
-    subject = f"register.{operation['key']}"
+    subject = register(connection, operation)
     sequence, value = await last(connection, subject)
     if READS == "confirmed":
-        await publish_if_last(connection, "check", b"", sequence, subject)
+        await publish_if_last(connection, connection.prefix + "check", b"", sequence, subject)
     return value
 
 
@@ -106,15 +114,15 @@ async def subjects(connection: Connection, offset: int) -> dict[str, Any]:
 
 
 async def write(connection: Connection, operation: Operation) -> None:
-    await connection.stream.publish(f"register.{operation['key']}", operation["value"].encode())
+    await connection.stream.publish(register(connection, operation), operation["value"].encode())
 
 
 async def cas(connection: Connection, operation: Operation) -> bool:
-    subject, (expected, new) = f"register.{operation['key']}", operation["value"]
+    subject, (expected, new) = register(connection, operation), operation["value"]
     with without_effect(operation):
         sequence, value = await last(connection, subject)
         if value != expected:
-            await publish_if_last(connection, "check", b"", sequence, subject)
+            await publish_if_last(connection, connection.prefix + "check", b"", sequence, subject)
             return False
     await publish_if_last(connection, subject, new.encode(), sequence, subject)
     return True
@@ -122,7 +130,7 @@ async def cas(connection: Connection, operation: Operation) -> bool:
 
 async def sell(connection: Connection, operation: Operation) -> int:
     """Counts a sale, and returns its number."""
-    subject = f"register.{operation['key']}"
+    subject = register(connection, operation)
     with without_effect(operation):
         sequence, value = await last(connection, subject)
     number = int(value or 0) + 1
@@ -140,6 +148,7 @@ def certain(
     """Tells the errors after which nothing was published."""
 
     def call(connection: Connection, operation: Operation) -> object:
+        connection.prefix = run_prefix(operation)
         try:
             return connection.wait(function(connection, operation))
         except NoStreamResponseError as error:

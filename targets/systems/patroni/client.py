@@ -11,7 +11,7 @@ from functools import partial
 from http.client import HTTPConnection
 
 from postgres_commands import FUNCTIONS, Session, perform
-from shakedown_client import Operation, only_reads, serve, without_effect
+from shakedown_client import Operation, only_reads, run_prefix, serve, without_effect
 
 NODE, ADDRESSES = sys.argv[1:]
 # The address at which a client reaches each node, by the one that the node advertises.
@@ -38,7 +38,7 @@ def confirmed(function: Callable[[Session, Operation], object], session: Session
     result = function(session, operation)
     if only_reads(operation) or result is False:
         with without_effect(operation):
-            session.execute("select pg_logical_emit_message(true, '', '')")
+            session.execute("select pg_logical_emit_message(true, %s, '')", run_prefix(operation))
     return result
 
 

@@ -7,6 +7,7 @@ import logging
 import sys
 import threading
 import time
+from contextlib import suppress
 from typing import Any
 
 from kazoo.client import KazooClient
@@ -14,7 +15,7 @@ from kazoo.exceptions import BadVersionError, NodeExistsError, NoNodeError
 from kazoo.interfaces import IAsyncResult
 from kazoo.protocol.states import ZnodeStat
 from kazoo.retry import KazooRetry
-from shakedown_client import NotDone, Operation, serve, without_effect
+from shakedown_client import NotDone, Operation, run_prefix, serve, without_effect
 
 ADDRESS, READS = sys.argv[1:]
 
@@ -46,7 +47,7 @@ class ZooKeeper:
 
     def read(self, operation: Operation) -> str | None:
         self.start()
-        return self.get(path_of(operation), READS == "confirmed")[0]
+        return self.get(operation, READS == "confirmed")[0]
 
     def write(self, operation: Operation) -> None:
         self.start()
@@ -60,7 +61,7 @@ class ZooKeeper:
         self.start()
         path, (expected, new) = path_of(operation), operation["value"]
         with without_effect(operation):
-            value, status = self.get(path, is_confirmed=True)
+            value, status = self.get(operation, is_confirmed=True)
         if value != expected:
             return False
         if status is None:
@@ -72,15 +73,23 @@ class ZooKeeper:
             raise NotDone("another client wrote between the read and the write") from error
         return True
 
-    def get(self, path: str, is_confirmed: bool) -> tuple[str | None, ZnodeStat | None]:
+    def get(self, operation: Operation, is_confirmed: bool) -> tuple[str | None, ZnodeStat | None]:
         if is_confirmed:
-            # A majority has this write when the answer comes, and this node has all earlier ones. `sync` asks no majority.
-            self.result(self.session.set_async("/", b""))
+            self.confirm(f"/{run_prefix(operation)}confirmation")
         try:
-            value, status = self.result(self.session.get_async(path))
+            value, status = self.result(self.session.get_async(path_of(operation)))
         except NoNodeError:
             return None, None
         return value.decode(), status
+
+    def confirm(self, path: str) -> None:
+        """A majority has this write when the answer comes, and this node has all earlier ones. `sync` asks no majority."""
+        try:
+            self.result(self.session.set_async(path, b""))
+        except NoNodeError:
+            with suppress(NodeExistsError):
+                self.result(self.session.create_async(path, b""))
+            self.result(self.session.set_async(path, b""))
 
     def create(self, path: str, value: bytes) -> None:
         try:
