@@ -7,7 +7,7 @@ use std::process::Command;
 
 use anyhow::{Context, bail, ensure};
 use targets::search::find_in_path;
-use targets::system::{Missing, System};
+use targets::system::{ADVICE, Missing, System, uses_installer};
 use targets::{Executable, Target};
 
 use crate::exit::{self, usage};
@@ -16,8 +16,6 @@ use crate::print;
 
 /// The programs that install packages for all users.
 const OF_ROOT: [&str; 7] = ["apt-get", "apt", "dnf", "yum", "zypper", "pacman", "apk"];
-/// The beginnings of lines about a server that no command installs.
-const ADVICE: [&str; 2] = ["get it from its maker", "install it, or correct"];
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -35,7 +33,7 @@ history::named_enum! {
     enum LineAction {
         Run = "to run:",
         AsRoot = "as root:",
-        /// It needs a program that a line of root installs.
+        /// It needs what the line before it provides, which is left to the user.
         Later = "then:",
         /// It is no command.
         ByHand = "to do:",
@@ -46,17 +44,17 @@ fn ways(lines: &str, is_root: bool, has: impl Fn(&str) -> bool) -> Vec<(LineActi
     let mut ways: Vec<(LineAction, &str)> = Vec::new();
     for line in lines.lines() {
         let program = line.split_whitespace().next().unwrap_or_default();
-        let follows_root = ways.last().is_some_and(|(way, _)| *way == LineAction::AsRoot);
-        let way = if ADVICE.iter().any(|advice| line.starts_with(advice)) {
+        let follows_user = matches!(ways.last(), Some((LineAction::AsRoot | LineAction::ByHand, _)));
+        let way = if line.starts_with(ADVICE) {
             LineAction::ByHand
         } else if !is_root && OF_ROOT.contains(&program) {
             LineAction::AsRoot
-        } else if follows_root && !has(program) {
+        } else if follows_user && (!has(program) || uses_installer(line)) {
             LineAction::Later
         } else {
             LineAction::Run
         };
-        ways.push((way, line));
+        ways.push((way, line.trim_start_matches(ADVICE)));
     }
     ways
 }
@@ -108,7 +106,7 @@ pub(super) fn missing(target: &dyn Target) -> Option<Missing> {
         Executable::This | Executable::Given(_) | Executable::Running => return None,
         Executable::Named { program, place } => {
             let name = program.display().to_string();
-            (name.clone(), binary::located(&name), format!("{} {place}", ADVICE[1]))
+            (name.clone(), binary::located(&name), format!("{ADVICE}install it, or correct {place}"))
         }
         Executable::InPath { name, package, versions } => {
             let found = binary::find_installed(name, versions);
@@ -132,7 +130,7 @@ mod tests {
 
     #[test]
     fn only_root_runs_lines_that_need_its_rights() {
-        let lines = "apt-get install -y maven\nmvn -q -f pom.xml\ncd /\nget it from its maker, …";
+        let lines = "apt-get install -y maven\nmvn -q -f pom.xml\ncd /\n# get it from its maker, …";
         let found =
             |is_root| Vec::from_iter(ways(lines, is_root, |_| false).iter().map(|(way, _)| way.name()));
         assert_eq!(found(true), ["to run:", "to run:", "to run:", "to do:"]);

@@ -6,8 +6,7 @@ use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
-use targets::search::find_in_path;
-use targets::system::{Missing, installer, over, packages};
+use targets::system::{Missing, install_lines, over, packages};
 
 use super::install::{install, missing};
 use super::run;
@@ -116,9 +115,8 @@ impl Server {
         let path = folder.join(&self.path);
         let line = self.line(release, &folder);
         let missing = || {
-            let first = installer(&line, |program| find_in_path(program).is_some());
-            let lines = first.map_or(line.clone(), |first| format!("{first}\n{line}"));
-            (!path.exists()).then(|| Missing { what: format!("not found: {}", path.display()), lines })
+            let what = format!("not found: {}", path.display());
+            (!path.exists()).then(|| Missing { what, lines: install_lines(&line).join("\n") })
         };
         Ok(install(&name, &missing, is_wanted)?.then_some(path))
     }

@@ -5,13 +5,14 @@ use std::process::{Command, Stdio};
 
 use super::System;
 use super::file::{Description, TextError, Words};
+use super::installers::{ADVICE, install_lines};
 use super::template::{self, Values};
 use crate::program::Offer;
 use crate::search::{find_in_path, xdg_home};
 use crate::template::variable;
 
-/// Programs that install servers, and Debian's packages of them.
-const INSTALLERS: [(&str, &str); 4] = [("mvn", "maven"), ("npm", "npm"), ("make", "make"), ("go", "golang")];
+/// Where packages put servers. On Debian only root has these folders in its search path.
+const SYSTEM_FOLDERS: [&str; 2] = ["/usr/local/sbin", "/usr/sbin"];
 
 /// What a system needs and this machine does not have.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -19,7 +20,7 @@ const INSTALLERS: [(&str, &str); 4] = [("mvn", "maven"), ("npm", "npm"), ("make"
 pub struct Missing {
     /// What is missing.
     pub what: String,
-    /// What to type to install it, one command a line.
+    /// What to type to install it, one command or piece of [advice](ADVICE) a line.
     pub lines: String,
 }
 
@@ -71,10 +72,8 @@ impl System {
         if self.lacks_server() {
             what.push(self.server().unwrap_or_default());
             let install = self.description.install.as_ref().map(|text| self.shown().fill(text.get_ref()));
-            let has = |program: &str| find_in_path(program).is_some();
-            lines.extend(install.as_ref().and_then(|line| installer(line, has)));
-            let by_hand = || "get it from its maker, and name it with --binary PATH".to_owned();
-            lines.push(install.unwrap_or_else(by_hand));
+            let by_hand = || format!("{ADVICE}get it from its maker, and name it with --binary PATH");
+            lines.extend(install_lines(&install.unwrap_or_else(by_hand)));
         }
         if self.lacks_packages() {
             let python = names(&self.description);
@@ -113,7 +112,7 @@ impl System {
     }
 
     /// The program, file or folder that the description names apart from its command. A program that is not in the search path may be in
-    /// `{packages}/NAME/bin`, where package managers for one folder put it.
+    /// `{packages}/NAME/bin`, where package managers for one folder put it, or in `/usr/sbin`.
     pub fn server(&self) -> Option<String> {
         let named = self.description.server.as_ref()?;
         if let Some(server) = &self.choice.server {
@@ -122,8 +121,10 @@ impl System {
         let name = self.basic().fill(named.get_ref());
         let server = self.located(&name);
         let is_elsewhere = name.contains('/') || find_in_path(&name).is_some();
-        let own = packages().join(self.description.name.get_ref()).join("bin").join(&name);
-        Some(if is_elsewhere || !own.exists() { server } else { own }.display().to_string())
+        let own = packages().join(self.description.name.get_ref()).join("bin");
+        let folders = [own].into_iter().chain(SYSTEM_FOLDERS.map(PathBuf::from));
+        let found = folders.map(|folder| folder.join(&name)).find(|path| !is_elsewhere && path.exists());
+        Some(found.unwrap_or(server).display().to_string())
     }
 
     /// Its path, if it exists.
@@ -155,13 +156,6 @@ impl System {
     }
 }
 
-/// The line that installs the program that an installation line uses, if it is missing.
-pub fn installer(line: &str, has: impl Fn(&str) -> bool) -> Option<String> {
-    let is_used = |name: &str| line.split_whitespace().any(|word| word == name);
-    let (name, package) = INSTALLERS.iter().find(|(name, _)| is_used(name))?;
-    (!has(name)).then(|| format!("apt-get install -y {package}"))
-}
-
 /// Whether Python can create virtual environments; Debian has that in a package of its own.
 fn creates_environments() -> bool {
     let mut python = Command::new("python3");
@@ -172,15 +166,6 @@ fn creates_environments() -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn program_that_installs_a_server_is_installed_first() {
-        let line = "mvn -q -f pom.xml dependency:copy-dependencies";
-        assert_eq!(installer(line, |_| false).as_deref(), Some("apt-get install -y maven"));
-        assert_eq!(installer(line, |program| program == "mvn"), None);
-        assert_eq!(installer("cd x && go build", |_| false).as_deref(), Some("apt-get install -y golang"));
-        assert_eq!(installer("./get-it.sh", |_| false), None);
-    }
 
     #[test]
     fn packages_are_recognized_by_name_and_version() {

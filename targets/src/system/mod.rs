@@ -9,6 +9,7 @@
 mod check;
 mod file;
 mod installed;
+mod installers;
 mod running;
 mod setting;
 mod status;
@@ -18,7 +19,8 @@ mod workload;
 
 pub use self::check::check_name;
 pub use self::file::StopSignal;
-pub use self::installed::{Missing, installer, packages};
+pub use self::installed::{Missing, packages};
+pub use self::installers::{ADVICE, install_lines, uses_installer};
 pub use self::setting::{Choice, over};
 
 use std::fs;

@@ -253,7 +253,7 @@ class MongoDB(unittest.TestCase):
 
         client = MagicMock()
         client.admin.command.return_value = {"isWritablePrimary": True}
-        client.test.objects = MagicMock(update_one=update_one, find_one=MagicMock(side_effect=timeout))
+        client.test.__getitem__.return_value = MagicMock(update_one=update_one, find_one=MagicMock(side_effect=timeout))
         names = ("DuplicateKeyError", "NotPrimaryError", "ServerSelectionTimeoutError")
         drivers = {
             "bson": SimpleNamespace(ObjectId=object),
@@ -329,6 +329,82 @@ class Cassandra(unittest.TestCase):
         }
         arguments = ["127.0.0.1", "9042", "SERIAL"]
         self.assertEqual(answer("cassandra", arguments, drivers, {"f": "write", "key": "k", "value": 5})["type"], "fail")
+
+
+class ExistingCluster(unittest.TestCase):
+    """Whatever a client creates or changes beside its keys has the prefix of the run, too."""
+
+    PREFIX = "shakedown-0123456789ab-"
+
+    def setUp(self) -> None:
+        self.driver = MagicMock()
+
+    def perform(self, system: str, arguments: list[str], modules: list[str], function: str, key: str = "k") -> None:
+        operation = {"f": function, "key": self.PREFIX + key, "value": "5"}
+        answer(system, arguments, dict.fromkeys(modules, self.driver), operation)
+
+    def assert_prefixed(self, names: list[str]) -> None:
+        self.assertTrue(names)
+        self.assertEqual([name for name in names if not name.startswith(self.PREFIX)], [])
+
+    def test_topics_of_kafka(self) -> None:
+        requests = [f"kafka.protocol.{name}" for name in ("admin", "consumer", "metadata", "parser", "producer")]
+        modules = ["socket", "kafka.errors", "kafka.record", *requests]
+        self.perform("kafka", ["127.0.0.1:9092", "", "all"], modules, "send", "p70")
+
+        topics = [call.kwargs["name"] for call in self.driver.CreateTopicsRequest.CreatableTopic.call_args_list]
+        self.assert_prefixed(topics)
+        self.assertIn(f"{self.PREFIX}p70", topics)
+
+    def test_confirmation_of_zookeeper(self) -> None:
+        self.driver.NoNodeError = error("NoNodeError")
+        session = self.driver.KazooClient.return_value
+        session.set_async.side_effect = [self.driver.NoNodeError, MagicMock()]
+        modules = [f"kazoo.{name}" for name in ("client", "exceptions", "interfaces", "protocol.states", "retry")]
+        self.perform("zookeeper", ["127.0.0.1:2181", "confirmed"], modules, "read")
+
+        for write in (session.set_async, session.create_async):
+            self.assert_prefixed([call.args[0].removeprefix("/") for call in write.call_args_list])
+
+    def test_stream_and_subjects_of_nats(self) -> None:
+        self.driver.NoStreamResponseError = error("NoStreamResponseError")
+        stream = AsyncMock(publish=AsyncMock(side_effect=self.driver.NoStreamResponseError))
+        stream.get_last_msg.return_value = SimpleNamespace(seq=5, data=b"1")
+        self.driver.connect = AsyncMock(return_value=MagicMock(jetstream=MagicMock(return_value=stream)))
+        for function in ("read", "write"):
+            self.perform("nats", ["127.0.0.1:4222", "confirmed", "doubted"], ["nats", "nats.js.errors"], function)
+
+        created = stream.add_stream.call_args.kwargs
+        self.assert_prefixed([created["name"], *created["subjects"], *stream.get_last_msg.call_args.args])
+        self.assert_prefixed([call.args[0] for call in stream.publish.call_args_list])
+
+    def test_map_of_hazelcast(self) -> None:
+        Hazelcast().answer({"f": "read", "key": f"{self.PREFIX}k"}, self.driver, "map")
+        self.assert_prefixed([self.driver.get_map.call_args.args[0]])
+
+    def test_collection_of_mongodb(self) -> None:
+        arguments = ["127.0.0.1", "27017", "", "majority", "linearizable"]
+        self.perform("mongodb", arguments, ["bson", "pymongo", "pymongo.errors"], "write")
+
+        database = self.driver.MongoClient.return_value.test
+        self.assert_prefixed([call.args[0] for call in database.__getitem__.call_args_list])
+
+    def test_queue_of_rabbitmq(self) -> None:
+        rabbitmq = RabbitMq()
+        rabbitmq.answer("publish", f"{self.PREFIX}q0")
+        self.assert_prefixed([call.args[0] for call in rabbitmq.channel.queue_declare.call_args_list])
+
+
+class CassandraJava(unittest.TestCase):
+    def test_java_without_a_security_manager_is_named(self) -> None:
+        for version, expected in (("21.0.4", "openjdk"), ("25", "does not run on Java 25")):
+            with tempfile.TemporaryDirectory() as folder:
+                java = Path(folder) / "java"
+                java.write_text(f"#!/bin/sh\necho 'openjdk version \"{version}\" 2025-09-16' >&2\n")
+                java.chmod(0o755)
+                environment = {"PATH": f"{folder}:/usr/bin:/bin"}
+                ended = subprocess.run([SYSTEMS / "cassandra/java.sh"], env=environment, capture_output=True, text=True)
+            self.assertIn(expected, ended.stderr)
 
 
 class CockroachDB(unittest.TestCase):
