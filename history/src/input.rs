@@ -14,6 +14,7 @@ use std::thread;
 use flate2::bufread::GzDecoder;
 
 use crate::file::ReadError;
+use crate::memory::MemoryGuard;
 use crate::stop::Stop;
 
 /// How much of a compressed or growing file is read at a time, and how many such parts are read ahead.
@@ -51,7 +52,8 @@ const UNTAR: &str = "unpack it with `tar --extract --file`, and check the histor
 /// # Errors
 /// When it cannot be opened or read, or its encoding is not supported.
 pub fn open_input(path: &Path) -> Result<Box<dyn BufRead>, ReadError> {
-    open(path).map_err(|error| Stop::of_read(1, error).in_file(path))
+    let input = open(path).map_err(|error| Stop::of_read(1, error).in_file(path))?;
+    Ok(Box::new(MemoryGuard::new(input)))
 }
 
 fn open(path: &Path) -> io::Result<Box<dyn BufRead>> {

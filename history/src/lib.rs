@@ -28,6 +28,7 @@ mod input;
 mod interned;
 mod lines;
 mod lookup;
+mod memory;
 pub mod merge;
 pub mod message;
 mod named_enum;
