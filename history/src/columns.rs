@@ -107,6 +107,10 @@ impl Operations {
         (self.input[at], self.output[at]) = (input, output);
     }
 
+    pub(crate) fn replace_process(&mut self, at: usize, process: Process) {
+        self.process[at] = process.0;
+    }
+
     /// Replaces the function of the operation at a position.
     pub(crate) fn rename(&mut self, at: usize, function: &str) {
         self.function[at] = self.interned.names.intern(function);

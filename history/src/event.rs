@@ -34,6 +34,9 @@ pub struct Process(pub u32);
 impl Process {
     /// The process of assumed operations, which were not recorded.
     pub const ASSUMED: Self = Self(u32::MAX);
+
+    /// New processes of clients that go on after `info` begin here, so that they are easily recognized.
+    pub(crate) const FIRST_RENEWED: Self = Self(100);
 }
 
 crate::named_enum! {

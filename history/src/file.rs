@@ -56,7 +56,7 @@ pub enum ReadError {
 
 impl ReadError {
     /// Replaces the reason of an invalid line, if there is a `better` one for its file and its reason.
-    pub(crate) fn reworded(self, better: fn(&Path, &str) -> Option<String>) -> Self {
+    pub(crate) fn reworded(self, better: impl Fn(&Path, &str) -> Option<String>) -> Self {
         let Self::Line { path, line, reason } = self else { return self };
         Self::Line { reason: better(&path, &reason).unwrap_or(reason), path, line }
     }

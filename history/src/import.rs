@@ -46,6 +46,7 @@
 
 mod arguments;
 mod detect;
+mod direction;
 mod edn;
 mod etcd;
 mod export;

@@ -57,6 +57,17 @@ pub struct Pairing {
     /// The time of the first event.
     start: Option<Nanos>,
     accepts_lone_completions: bool,
+    /// Whether a process that goes on after `info` becomes a new one.
+    renews_processes: bool,
+    pub(crate) repairs: Repairs,
+}
+
+/// What was accepted although a well-formed history does not have it.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Repairs {
+    pub(crate) has_lone_completions: bool,
+    /// The first process that went on after `info`.
+    pub(crate) reused_process: Option<Process>,
 }
 
 impl Pairing {
@@ -64,6 +75,12 @@ impl Pairing {
     /// completion of its process, or at the start of the history. Its argument is the value of the completion.
     pub fn with_lone_completions() -> Self {
         Self { accepts_lone_completions: true, ..Self::default() }
+    }
+
+    /// Accepts invocations of a process after its `info`. [`Self::finish`] gives them a new process, because the
+    /// earlier operation may still take effect.
+    pub(crate) fn renewing_processes(self) -> Self {
+        Self { renews_processes: true, ..self }
     }
 
     /// Adds the next event. Returns the position of the operation that it completes, if any.
@@ -92,8 +109,28 @@ impl Pairing {
     }
 
     /// The history. Operations without a completion are `info`.
-    pub fn finish(self, header: Option<Header>) -> History {
+    pub fn finish(mut self, header: Option<Header>) -> History {
+        if self.repairs.reused_process.is_some() {
+            self.renew_processes();
+        }
         History { header, operations: self.operations }
+    }
+
+    /// Which numbers are free is known only at the end of the history.
+    fn renew_processes(&mut self) {
+        let numbers = (Process::FIRST_RENEWED.0..).map(Process);
+        let mut free = numbers.filter(|process| !self.processes.contains_key(process));
+
+        let mut current = FxHashMap::default();
+        for at in 0..self.operations.len() {
+            let recorded = self.operations.process(at);
+            let process = current.entry(recorded).or_insert(recorded);
+            self.operations.replace_process(at, *process);
+
+            if self.operations.outcome(at) == Outcome::Info {
+                *process = free.next().expect("invariant: there are fewer operations than numbers");
+            }
+        }
     }
 
     /// The operations so far.
@@ -131,6 +168,10 @@ impl Pairing {
         let process = event.at.process;
         match self.processes.entry(process).or_insert(ProcessState::Idle(event.at.time)) {
             ProcessState::Open(_) => return Err(PairError::OverlappingInvoke(process)),
+            retired @ ProcessState::Retired if self.renews_processes => {
+                self.repairs.reused_process.get_or_insert(process);
+                *retired = ProcessState::Open(self.operations.len());
+            }
             ProcessState::Retired => return Err(PairError::ReusedAfterInfo(process)),
             idle @ ProcessState::Idle(_) => *idle = ProcessState::Open(self.operations.len()),
         }
@@ -177,6 +218,7 @@ impl Pairing {
         let (input, output) = argument_and_result(f, event.value, outcome, self.operations.values())
             .ok_or_else(|| PairError::UnknownArgument(process, f.to_owned()))?;
         let at = self.operations.len();
+        self.repairs.has_lone_completions = true;
         let invoked = Moment { time: call.min(event.at.time), ..event.at };
         self.operations.push_invocation(&InternedEvent { at: invoked, value: input, ..*event });
         self.end(at, event, outcome, output);

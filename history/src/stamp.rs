@@ -91,7 +91,7 @@ fn seconds(seconds: f64) -> Option<u64> {
 }
 
 /// Converts a wall-clock time to nanoseconds since 1970.
-fn iso(text: &str) -> Option<u64> {
+pub(crate) fn iso(text: &str) -> Option<u64> {
     let moment = text.parse::<Timestamp>().ok().or_else(|| {
         let clock: DateTime = text.parse().ok()?;
         TimeZone::UTC.to_timestamp(clock).ok()

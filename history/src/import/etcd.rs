@@ -200,7 +200,8 @@ fn observed(request: &Request, response: &Response) -> Result<Value, String> {
     let results = answer.results.as_deref().unwrap_or_default();
     let done = transaction.steps(answer.failure);
     if results.len() != done.len() {
-        return Err(format!("{} results of a transaction of {} operations", results.len(), done.len()));
+        // Such results cannot be assigned to steps. The checker reports their number.
+        return Ok(json!([revision, !answer.failure, vec![Value::Null; results.len()]]));
     }
     let results = done.iter().zip(results).map(|(operation, result)| match operation.kind.as_str() {
         "range-operation" => result.as_json(operation.range.keys_only),

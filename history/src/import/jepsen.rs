@@ -61,7 +61,7 @@ impl Stream {
     }
 
     /// The next record; `None` if it is not of a client.
-    fn next(&mut self) -> Next<Option<Record>> {
+    pub(super) fn next(&mut self) -> Next<Option<Record>> {
         let next = match self {
             Self::Edn(forms) => forms.next_map()?.map(|(line, map)| (line, Fields::of(map).and_then(record))),
             Self::Json(objects) => {
@@ -78,7 +78,7 @@ impl Stream {
 /// Converts the records of a stream to events.
 #[derive(Default)]
 pub(super) struct Records {
-    workloads: Workloads,
+    pub(super) workloads: Workloads,
     is_porcupine: bool,
     /// The records that were read to detect independent keys.
     held: VecDeque<(u64, Record)>,
@@ -171,6 +171,8 @@ pub(super) struct Interpreter {
     pub(super) is_cut: bool,
     /// The line of such a value.
     pub(super) cut: Option<u64>,
+    /// Whether a completion that repeats its argument has that as its result, except for `cas`.
+    pub(super) keeps_echoes: bool,
     open: FxHashMap<Process, Open>,
     /// Whether the last successful `write` returned no version.
     has_plain_writes: bool,
@@ -216,6 +218,7 @@ impl Interpreter {
             self.open.insert(event.process, Open { key: event.key.clone(), argument });
         } else {
             let argument = self.open.remove(&event.process).and_then(|open| open.argument);
+            let argument = argument.filter(|_| !self.keeps_echoes || event.f == "cas");
             (event.kind, event.value) =
                 observation(&event.f, event.kind, event.value, argument.as_ref(), marks);
             if event.kind == EventKind::Ok && event.f == "write" {

@@ -88,7 +88,7 @@ pub struct Located {
 /// When the file cannot be read.
 pub fn locate(mut reader: EventReader, indices: &[u64]) -> Result<Vec<Located>, ReadError> {
     let wanted: FxHashSet<u64> = indices.iter().copied().collect();
-    let mut pairing = Pairing::with_lone_completions();
+    let mut pairing = Pairing::with_lone_completions().renewing_processes();
     let mut lines: Vec<(PathBuf, u64, Option<u64>)> = Vec::new();
     let mut open: FxHashMap<_, usize> = FxHashMap::default();
     while lines.len() < wanted.len() || !open.is_empty() {
@@ -107,7 +107,7 @@ pub fn locate(mut reader: EventReader, indices: &[u64]) -> Result<Vec<Located>, 
         }
         pairing.push(event).map_err(|error| reader.error(error.to_string()))?;
     }
-    let operations = pairing.finish(None).operations;
+    let operations = pairing.operations();
     let located =
         |(operation, (path, invocation, completion))| Located { operation, path, invocation, completion };
     Ok(operations.iter().zip(lines).map(located).collect())

@@ -117,8 +117,13 @@ impl ModelGuess {
 
     /// A message for a history that fits no model: its functions, and the closest model.
     pub fn advice(&self) -> String {
+        self.advice_for_file(&[])
+    }
+
+    /// Like [`Self::advice`], with the [file's own names](super::EventReader::names_of_add) for `add`.
+    pub fn advice_for_file(&self, names_of_add: &[String]) -> String {
         let functions: Vec<&str> = self.functions.iter().map(String::as_str).collect();
-        advice(&functions, |model| self.agrees(model))
+        advice(&functions, names_of_add, |model| self.agrees(model))
     }
 
     /// Adds the micro-operations of a transaction: `[["append", 1, 2], ["r", 1, [2]]]`.
@@ -191,7 +196,7 @@ impl ModelGuess {
 }
 
 /// A message with the functions of a history, the closest model that fits the observed values, and how to rename functions for it.
-fn advice(functions: &[&str], fits: impl Fn(&str) -> bool) -> String {
+fn advice(functions: &[&str], names_of_add: &[String], fits: impl Fn(&str) -> bool) -> String {
     let compared = MODELS.iter().filter(|(model, _)| fits(model)).map(|(model, names)| {
         let (mut missing, mut renamed) = (Vec::new(), Vec::new());
         for function in functions.iter().filter(|function| !names.contains(function)) {
@@ -204,7 +209,11 @@ fn advice(functions: &[&str], fits: impl Fn(&str) -> bool) -> String {
         (model, missing, renamed)
     });
     let closest = compared.min_by_key(|(_, missing, renamed)| (missing.len(), renamed.len()));
-    let listed = |names: &[&str]| Vec::from_iter(names.iter().map(|name| format!("`{name}`"))).join(", ");
+    let as_in_file = |name: &&str| match *name {
+        "add" if !names_of_add.is_empty() => format!("`{}`", names_of_add.join("`, `")),
+        name => format!("`{name}`"),
+    };
+    let listed = |names: &[&str]| Vec::from_iter(names.iter().map(as_in_file)).join(", ");
     let mut parts = vec![format!("its functions are {}", listed(functions))];
     if let Some((model, missing, renamed)) = closest.filter(|(_, missing, _)| missing != functions) {
         parts.push(format!("the closest model is `{model}`"));
@@ -278,9 +287,9 @@ mod tests {
             (&["publish", "consume"], "`queue`; rename `publish` to `enqueue` and `consume` to `dequeue`"),
             (&["lock", "unlock"], "`mutex`; rename `lock` to `acquire` and `unlock` to `release`"),
         ] {
-            let found = advice(functions, |model| model != "kv" && model != "stack");
+            let found = advice(functions, &[], |model| model != "kv" && model != "stack");
             assert!(found.ends_with(&format!("the closest model is {expected}")), "{found}");
         }
-        assert_eq!(advice(&["dance"], |_| true), "its functions are `dance`");
+        assert_eq!(advice(&["dance"], &[], |_| true), "its functions are `dance`");
     }
 }

@@ -1,12 +1,15 @@
 //! The reader for all formats.
 
+mod reversal;
+
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use super::detect::Start;
+use super::direction::Direction;
 use super::edn::Forms;
 use super::jepsen::log::LogLines;
-use super::jepsen::{OLDEST_MISSING, Records, Stream};
+use super::jepsen::{Records, Stream};
 use super::json::Objects;
 use super::lines::Times;
 use super::source::Source;
@@ -16,9 +19,10 @@ use crate::input::cause;
 use crate::interned::InternedEvent;
 use crate::lines::Lines;
 use crate::operation::{PairError, Pairing};
+use crate::pairing::Repairs;
 use crate::stop::Stop;
 use crate::timeline::{Found, Moment, Unit};
-use crate::{Event, Header, History, HistoryReader, Order, ReadError, Timeline, Truncation};
+use crate::{Event, Header, History, HistoryReader, Order, Process, ReadError, Timeline, Truncation};
 
 /// Options for reading a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -90,6 +94,9 @@ pub struct EventReader {
     choices: Choices,
     doubts: Doubts,
     times: Times,
+    repairs: Repairs,
+    may_be_newest_first: bool,
+    keeps_echoes: bool,
 }
 
 enum Inner {
@@ -98,22 +105,34 @@ enum Inner {
     Complete(CompleteOperations),
 }
 
+/// The records of a file of Jepsen's family of formats, in the order of its lines.
+fn open_stream(start: Start, format: Format, choices: Choices) -> Result<Stream, Stop> {
+    let has_rows = format == Format::ElleJson && start.has_rows();
+    let input = start.input.ok_or_else(is_a_directory)?;
+
+    Ok(match format {
+        Format::JepsenLog => Stream::Log(LogLines::new(Lines::new(input), choices.is_newest_first)),
+        Format::Edn | Format::PorcupineKv => Stream::Edn(Forms::new(Source::new(input))),
+        Format::Csv => Stream::Table(Table::of_csv(input, choices)?.into()),
+        _ if has_rows => Stream::Table(Table::of_objects(input, choices)?.into()),
+        _ => Stream::Json(Objects::new(Source::new(input))),
+    })
+}
+
+fn is_a_directory() -> Stop {
+    Stop::Io(ErrorKind::IsADirectory.into())
+}
+
 impl Inner {
     /// Opens a file of sessions, or one of Jepsen's family of formats.
     fn open(start: Start, format: Format, independent: Option<bool>, choices: Choices) -> Result<Self, Stop> {
-        let has_rows = format == Format::ElleJson && start.has_rows();
+        if matches!(format, Format::Plume | Format::Dbcop) {
+            let input = start.input.ok_or_else(is_a_directory)?;
+            return sessions::read(format, &start.text, input).map(Self::Complete);
+        }
+
         let unused = if format == Format::ElleJson { start.unused_fields() } else { Vec::new() };
-        let input = start.input.ok_or_else(|| Stop::Io(ErrorKind::IsADirectory.into()))?;
-        let stream = match format {
-            Format::Plume | Format::Dbcop => {
-                return sessions::read(format, &start.text, input).map(Self::Complete);
-            }
-            Format::JepsenLog => Stream::Log(LogLines::new(Lines::new(input))),
-            Format::Edn | Format::PorcupineKv => Stream::Edn(Forms::new(Source::new(input))),
-            Format::Csv => Stream::Table(Table::of_csv(input, choices)?.into()),
-            _ if has_rows => Stream::Table(Table::of_objects(input, choices)?.into()),
-            _ => Stream::Json(Objects::new(Source::new(input))),
-        };
+        let stream = open_stream(start, format, choices)?;
         let mut stream = if choices.is_newest_first { stream.reversed()? } else { stream };
         let mut records = Records::new(&mut stream, independent, format == Format::PorcupineKv)?;
         records.interpreter.is_cut = choices.is_cut;
@@ -193,7 +212,36 @@ impl EventReader {
         let (header, doubts) = (inner.header(format), Doubts::default());
         let timeline = Timeline::of_header(header.as_ref(), order.unwrap_or(Order::Lines));
         let times = Times::new((!inner.is_sorted()).then_some(timeline));
-        Ok(Self { files, origin: (0, 1), header, format, inner, options, order, choices, doubts, times })
+        Ok(Self {
+            files,
+            origin: (0, 1),
+            header,
+            format,
+            inner,
+            options,
+            order,
+            choices,
+            doubts,
+            times,
+            repairs: Repairs::default(),
+            may_be_newest_first: false,
+            keeps_echoes: false,
+        })
+    }
+
+    /// Whether the completion of a `write`, `add`, … that is equal to its argument is a result. It is none in the
+    /// built-in models, but can be one in another: the first `add 5` returns the total 5.
+    #[must_use]
+    pub fn keeping_echoes(mut self, keeps_echoes: bool) -> Self {
+        if let Inner::Records(records, _) = &mut self.inner {
+            records.interpreter.keeps_echoes = keeps_echoes;
+        }
+        Self { keeps_echoes, ..self }
+    }
+
+    fn reopen(&self, order: Order, choices: Choices) -> Result<Self, ReadError> {
+        let reader = Self::open_as(&self.files[0], self.options, Some(order), choices)?;
+        Ok(reader.keeping_echoes(self.keeps_echoes))
     }
 
     /// Reads a complete file to detect what determines the order of its events.
@@ -236,20 +284,35 @@ impl EventReader {
     pub fn read_history(&mut self) -> Result<History, ReadError> {
         let is_complete = self.times.events == 0;
         let history = self.pair();
-        if is_complete && self.order != Some(Order::Lines) && self.is_newest_first(history.is_err()) {
+        if matches!(history, Err(ReadError::Io { .. })) {
+            return history;
+        }
+
+        let is_reversible = is_complete && self.order != Some(Order::Lines) && !self.choices.is_newest_first;
+        if is_reversible && self.is_newest_first(history.is_err()) {
             let reversed = self.read_reversed();
             // Lines that are known to be ordered by times can also fall by chance.
             let may_be_chance =
                 self.order.is_some() && self.truncation().is_none() && self.files[0].is_file();
             return if may_be_chance && history.is_ok() { reversed.or(history) } else { reversed };
         }
+
+        if is_reversible && (history.is_err() || self.repairs.has_lone_completions) {
+            match self.direction() {
+                Some(Direction::NewestFirst) => return self.read_reversed(),
+                Some(Direction::Unclear) if history.is_err() => return self.read_reversed().or(history),
+                Some(Direction::Unclear) => self.may_be_newest_first = self.reversed().is_ok(),
+                Some(Direction::OldestFirst) | None => {}
+            }
+        }
+
         // Concatenated logs are often not well-formed either. This error explains the reason, so it is checked first.
         let order = self.found_order()?;
         if self.order.is_some() || order == Order::Lines || !is_complete {
             return history;
         }
         self.reject_pipe()?;
-        *self = Self::open_as(&self.files[0], self.options, Some(order), self.choices)?;
+        *self = self.reopen(order, self.choices)?;
         self.pair()
     }
 
@@ -262,43 +325,14 @@ impl EventReader {
         Ok(())
     }
 
-    /// Whether the times only fall. If reading `has_failed` before they could, the file is read again for its times alone: most
-    /// completions are invalid above their invocations.
-    fn is_newest_first(&self, has_failed: bool) -> bool {
-        let is_possible =
-            |reader: &Self| reader.times.timeline.as_ref().is_some_and(Timeline::may_be_newest_first);
-        let is_known = self.times.timeline.as_ref().is_some_and(Timeline::is_newest_first);
-        if is_known || !has_failed || !is_possible(self) || !self.files[0].is_file() {
-            return is_known;
-        }
-        let options = ReadOptions { independent: Some(false), ..self.options };
-        let Ok(mut again) = Self::open_with(&self.files[0], options) else { return false };
-        while is_possible(&again) && matches!(again.next_event(), Ok(Some(_))) {}
-        again.is_newest_first(false)
-    }
-
-    /// Reads a file whose newest lines are first. Log viewers do not keep the order of lines with equal times, so those are
-    /// concurrent.
-    fn read_reversed(&mut self) -> Result<History, ReadError> {
-        self.reject_pipe()?;
-        let choices = Choices { is_newest_first: true, ..self.choices };
-        let explain = |_: &Path, error: &str| {
-            let reason = "the times fall from line to line, as in an export with the newest lines first";
-            let is_truncated = error.ends_with(OLDEST_MISSING);
-            (!is_truncated).then(|| format!("{reason}, but read from the end {error}; sort the file by time"))
-        };
-        let reader = Self::open_as(&self.files[0], self.options, Some(Order::Times), choices);
-        let mut reader = reader.map_err(|error| error.reworded(explain))?;
-        let history = reader.pair().map_err(|error| error.reworded(explain))?;
-        *self = reader;
-        Ok(history)
-    }
-
     fn pair(&mut self) -> Result<History, ReadError> {
         let is_run = self.header().is_some_and(Header::is_run);
         // With the newest lines first, every completion stands above its invocation.
         let is_strict = is_run || self.choices.is_newest_first;
         let mut pairing = if is_strict { Pairing::default() } else { Pairing::with_lone_completions() };
+        if !is_run {
+            pairing = pairing.renewing_processes();
+        }
         if let Inner::Jsonl(reader) = &mut self.inner {
             let add = |pairing: &mut Pairing, mut event: InternedEvent| {
                 event.at.time = self.times.next(event.at);
@@ -310,6 +344,7 @@ impl EventReader {
                 pairing.push(event).map_err(|error| self.error(explain(error)))?;
             }
         }
+        self.repairs = pairing.repairs;
         let mut history = pairing.finish(self.header().cloned());
         if let Inner::Records(records, stream) = &self.inner {
             self.doubts.unsuccessful = records.unsuccessful;
@@ -377,6 +412,22 @@ impl EventReader {
     /// What the file leaves open, after [`Self::read_history`].
     pub fn doubts(&self) -> &Doubts {
         &self.doubts
+    }
+
+    /// Whether [`Self::read_history`] took the file for a part of a log, although it is also a history when
+    /// read from the end ([`Choices::is_newest_first`]).
+    pub fn may_be_newest_first(&self) -> bool {
+        self.may_be_newest_first
+    }
+
+    /// The first process that went on after `info`, and that [`Self::read_history`] continued as a new one.
+    pub fn reused_process(&self) -> Option<Process> {
+        self.repairs.reused_process
+    }
+
+    /// The functions of the file, such as `increment`, that were read as `add` without a result.
+    pub fn names_of_add(&self) -> &[String] {
+        if let Inner::Records(records, _) = &self.inner { &records.workloads.additions } else { &[] }
     }
 
     /// The names of the columns of a table, or of the fields of JSON objects, that are not used.

@@ -24,7 +24,7 @@ use super::source::Source;
 use super::{Choices, Unsuccessful, check_number, incomplete};
 use crate::canonical::{is_rounded, write_whole_numbers};
 use crate::stop::{INCOMPLETE_LINE, Next, Stop};
-use crate::{Event, EventKind, Nanos, NodeId};
+use crate::{Event, EventKind, Nanos, NodeId, Process};
 use cells::{Rounding, boolean, integer, is_missing};
 use columns::{Cell, Cells, Column, Columns};
 use csv::CsvRows;
@@ -315,9 +315,6 @@ fn cells_of_text(row: Vec<String>) -> Vec<Cell> {
     row.into_iter().map(Cell::Text).collect()
 }
 
-/// New processes of clients with numbers begin here, so that they are easily recognized.
-const FIRST_NEW: u32 = 100;
-
 /// Assigns process numbers to the clients of a table.
 ///
 /// Clients may have names. After an operation of unknown outcome a client continues as a new process, as in Jepsen, because the
@@ -361,7 +358,7 @@ impl Clients {
 
     /// Gives a client this number, or else a new one.
     fn assign(&mut self, client: &str, number: Option<u32>) -> u32 {
-        let least = if self.are_numbers == Some(true) { FIRST_NEW } else { 0 };
+        let least = if self.are_numbers == Some(true) { Process::FIRST_RENEWED.0 } else { 0 };
         let number = number.unwrap_or(self.next.max(least));
         self.next = self.next.max(number.saturating_add(1));
         self.used.insert(number);

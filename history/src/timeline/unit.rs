@@ -57,6 +57,7 @@ pub(crate) struct Span {
     step_changes: u64,
     step: u64,
     first: u64,
+    earliest: u64,
     latest: u64,
     /// The time of the previous event.
     pub(super) previous: u64,
@@ -69,6 +70,7 @@ impl Span {
     pub(crate) fn observe(&mut self, time: u64) {
         if self.events == 0 {
             self.first = time;
+            self.earliest = time;
         }
         let step = time.wrapping_sub(self.previous);
         self.ticks += u64::from(self.events == 0 || step != 0);
@@ -78,6 +80,10 @@ impl Span {
         self.step = step;
         self.events += 1;
         self.latest = self.latest.max(time);
+        // 0 stands for a missing time.
+        if time > 0 {
+            self.earliest = self.earliest.min(time);
+        }
         self.previous = time;
     }
 
@@ -96,7 +102,7 @@ impl Span {
     pub(crate) fn since_1970(&self) -> Option<Unit> {
         let unit = Unit::since_1970(self.first)?;
         let limit = if unit == Unit::Micros { UNITS_PER_EVENT.0 } else { UNITS_PER_EVENT.1 };
-        (self.latest - self.first < self.events.saturating_mul(limit)).then_some(unit)
+        (self.latest - self.earliest < self.events.saturating_mul(limit)).then_some(unit)
     }
 
     /// The unit, if the timestamps are those of a clock, and a recorder could not write so many events in that many nanoseconds.

@@ -384,7 +384,6 @@ fn unsupported_etcd_requests_are_errors_with_their_line() {
         (txn("", &operation("watch"), ""), "watch-operation"),
         (etcd("{\"Type\":\"snapshot\"}"), "\"snapshot\""),
         (txn("{\"Key\":\"a\",\"ExpectedRevision\":4,\"ExpectedValue\":\"x\"}", &put, ""), "ExpectedValue"),
-        (txn("", &format!("{put},{put}"), ""), "0 results of a transaction of 2 operations"),
     ] {
         let message = error_of(&text, Format::EtcdOperations);
         assert!(message.starts_with("2: ") && message.contains(named), "{named}: {message}");
@@ -415,7 +414,7 @@ fn invalid_lines_are_errors_with_file_and_line() {
 
 #[test]
 fn malformed_histories_are_errors_with_their_line() {
-    let text = ["invoke", "info", "invoke"].map(|kind| format!("{{:process 0, :type :{kind}, :f :write}}\n"));
+    let text = ["invoke", "info", "ok"].map(|kind| format!("{{:process 0, :type :{kind}, :f :write}}\n"));
     expect!["3: process 0 is used again after an operation of unknown outcome (`info`), which may still take effect; continue with a new process number"].assert_eq(&error_of(text.concat(), None));
 }
 

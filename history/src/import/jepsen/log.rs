@@ -1,7 +1,7 @@
 //! Reads the lines of a Jepsen log: `INFO  jepsen.util - 0 :invoke :write 3`.
 //!
 //! The columns are process, type, function, value and an optional error, separated by tabs or spaces. Everything before the
-//! logger (level, timestamp, thread) is ignored. Lines without an operation are skipped. A line that looks like an operation but
+//! logger (level, timestamp, thread) is ignored, unless the newest lines are first. Lines without an operation are skipped. A line that looks like an operation but
 //! cannot be parsed is an error, because a missing operation could turn a valid history into a violation.
 //!
 //! A failed test prints its history again without the logger, in another order and with the results of reads. So if the first
@@ -15,7 +15,7 @@ use crate::import::record::{Record, function_of, kind};
 use crate::import::shortened;
 use crate::lines::Lines;
 use crate::stop::{Next, Stop};
-use crate::{Event, EventKind, Process};
+use crate::{Event, EventKind, Nanos, Process, stamp};
 
 /// The loggers of operations; `jepsen.print` since Jepsen 0.3.12.
 const LOGGERS: [&str; 2] = ["jepsen.util", "jepsen.print"];
@@ -28,11 +28,13 @@ pub(in crate::import) struct LogLines {
     is_logged: Option<bool>,
     /// The line at which the history is repeated without a logger.
     repeated_from: Option<u64>,
+    /// Whether records get the timestamps of their lines. Otherwise only the lines order them.
+    reads_times: bool,
 }
 
 impl LogLines {
-    pub(in crate::import) fn new(lines: Lines) -> Self {
-        Self { lines, is_logged: None, repeated_from: None }
+    pub(in crate::import) fn new(lines: Lines, reads_times: bool) -> Self {
+        Self { lines, is_logged: None, repeated_from: None, reads_times }
     }
 
     /// The next line: the record of a client, or `None` if it is not one.
@@ -64,10 +66,25 @@ impl LogLines {
             return Err(Stop::Invalid(line, reason));
         }
         let mut record = Record { event, ..Record::default() };
+        if let Some(time) = self.reads_times.then(|| timestamp(&text[..text.len() - message.len()])).flatten()
+        {
+            record.event.time = time;
+            record.has_time = true;
+        }
         let is_open = matches!(record.event.value, Value::Number(_) | Value::String(_));
         record.marks.may_be_cut = is_open && !text.ends_with(['\n', '"']);
         Ok(Some((line, Some(record))))
     }
+}
+
+/// The date and time before a logger: `[2026-11-07 09:08:07,106]`, `2026-11-07 09:08:07,106{GMT}` or ISO 8601.
+fn timestamp(prefix: &str) -> Option<Nanos> {
+    let words: Vec<&str> = prefix.split([' ', '\t', '[', ']', '{']).collect();
+    let time = (0..words.len()).filter(|at| words[*at].contains(':')).find_map(|at| {
+        let with_date = || stamp::iso(&words[at.checked_sub(1)?..=at].join(" "));
+        stamp::iso(words[at]).or_else(with_date)
+    });
+    time.map(Nanos)
 }
 
 /// Whether a message has the columns of a client's operation.
@@ -199,7 +216,8 @@ mod tests {
             "INFO  jepsen.util - 0\t:invoke\t:cas\t[1",
             "INFO  jepsen.tuil - 0\t:invoke\t:write\t3",
         ] {
-            let mut log = LogLines::new(Lines::new(Box::new(std::io::Cursor::new(format!("\n\n{text}\n")))));
+            let mut log =
+                LogLines::new(Lines::new(Box::new(std::io::Cursor::new(format!("\n\n{text}\n")))), false);
             assert!(matches!(log.next(), Err(Stop::Invalid(3, _))), "{text}");
         }
     }

@@ -27,6 +27,9 @@ pub(in crate::import) const PORCUPINE: [&str; 3] = ["get", "put", "append"];
 /// The functions of counters, and their signs.
 const SIGNS: [(&str, i64); 5] = [("increment", 1), ("incr", 1), ("inc", 1), ("decrement", -1), ("dec", -1)];
 
+/// Functions that record a fault, although their process has a number like a client.
+const FAULTS: [&str; 3] = ["nemesis", "start-partition", "stop-partition"];
+
 /// Converts the events of a file, one by one.
 #[derive(Default)]
 pub(in crate::import) struct Workloads {
@@ -36,6 +39,8 @@ pub(in crate::import) struct Workloads {
     renamed: FxHashMap<Process, [String; 2]>,
     /// The processes whose open operation is a `put` that became a `delete`.
     deleting: FxHashSet<Process>,
+    /// The functions of the file that became `add`.
+    pub(in crate::import) additions: Vec<String>,
 }
 
 /// The kind of an operation, detected by function and value.
@@ -86,6 +91,10 @@ fn independent(value: &Value) -> Option<(&Value, &Value)> {
 impl Workloads {
     /// Converts an event; `false` if it has no equivalent.
     pub(in crate::import) fn translate(&mut self, event: &mut Event) -> bool {
+        if FAULTS.contains(&event.f.as_str()) {
+            return false;
+        }
+
         let renamed = self.renamed.remove(&event.process).filter(|_| event.kind != EventKind::Invoke);
         let Some(kind) = kind(&event.f, &event.value) else {
             // A completion without a value has the kind of its invocation.
@@ -105,6 +114,9 @@ impl Workloads {
                 (event.key, event.value) = (Some(key_text(event.value[0].take())), event.value[1].take());
             }
             Kind::Sign(sign) => {
+                if !self.additions.contains(&original) {
+                    self.additions.push(original.clone());
+                }
                 (event.f, event.value) = ("add".into(), signed(event.kind, &event.value, sign))
             }
             Kind::Assignment if event.f == "debug-topic-partitions" => return false,

@@ -210,10 +210,9 @@ impl Columns {
         self.columns.iter().flatten().find(|(known, _)| *known == column)?.1
     }
 
-    /// The unit of a column that names none. If all are such, [`crate::timeline`] detects it later.
+    /// The unit of a column that names none. For a table of events, [`crate::timeline`] detects it later.
     fn unnamed_unit(&self) -> u64 {
-        let is_mixed = self.unit(Column::End).or(self.unit(Column::Duration)).is_some();
-        let of_starts = self.starts.since_1970().filter(|_| is_mixed).map(Unit::nanos);
+        let of_starts = self.starts.since_1970().map(Unit::nanos);
         if self.has_seconds { SECOND } else { self.unit(Column::Start).or(of_starts).unwrap_or(1) }
     }
 

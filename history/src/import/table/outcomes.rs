@@ -10,17 +10,17 @@ use super::cells::{boolean, integer, is_missing};
 use super::columns::{Cells, Column};
 use crate::import::shortened;
 
-/// The outcome of an operation. If several columns have one, the greatest applies.
+/// The outcome of an operation. If several columns have one, the greatest applies, unless they contradict each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Said {
     /// It succeeded, or there is no sign of a failure.
     Ok,
     /// It did not succeed. Whether it may have taken effect is not said.
     Unsuccessful,
-    /// It may have taken effect, or may do so later.
-    Unknown,
     /// It certainly had no effect.
     Refused,
+    /// It may have taken effect, or may do so later. A refusal beside it can be that of one replica or attempt.
+    Unknown,
 }
 
 /// Words of an error that say that the request was refused.
@@ -37,7 +37,7 @@ const REFUSED: [&str; 9] = [
 ];
 
 /// Words of an error after which the request may have taken effect.
-const UNKNOWN: [&str; 10] = [
+const UNKNOWN: [&str; 12] = [
     "timeout",
     "timed out",
     "timed-out",
@@ -48,25 +48,16 @@ const UNKNOWN: [&str; 10] = [
     "eof",
     "closed",
     "unknown",
+    "indeterminate",
+    "ambiguous",
 ];
 
 /// Words for success and failure, as a column of outcomes has them.
-const OK: [&str; 13] = [
-    "ok",
-    "okay",
-    "success",
-    "successful",
-    "succeeded",
-    "done",
-    "committed",
-    "acknowledged",
-    "return",
-    "response",
-    "end",
-    "complete",
-    "completed",
-];
+const OK: [&str; 7] = ["ok", "okay", "success", "successful", "succeeded", "committed", "acknowledged"];
 const FAILURE: [&str; 8] = ["failed", "failure", "error", "exception", "unsuccessful", "ko", "nok", "err"];
+
+/// Words that mean success unless another column has an error.
+const ENDED: [&str; 6] = ["done", "return", "response", "end", "complete", "completed"];
 
 /// What the rows of a table show about the way in which it records outcomes.
 #[derive(Default)]
@@ -112,6 +103,8 @@ impl Outcomes {
             [Column::Output, Column::Status, Column::Success, Column::Code].into_iter().any(is_filled)
                 || cells.text(Column::Type) == "ok";
         let mut said = Said::Ok;
+        let mut states_success = false;
+        let mut states_fail = false;
         for (column, cell) in cells.of_outcomes() {
             let unknown = || format!("outcome `{}` is none of ok, fail, info", shortened(&cell));
             said = said.max(match is_missing(&cell) {
@@ -121,8 +114,18 @@ impl Outcomes {
                 true => Said::Ok,
                 false => self.of_cell(column, &cell).ok_or_else(unknown)?,
             });
+
+            if column != Column::Error && !is_missing(&cell) {
+                let word = cell.trim_start_matches(':').to_lowercase();
+                states_success |= self.of_cell(column, &cell) == Some(Said::Ok) && !ENDED.contains(&&*word);
+                states_fail |= word == "fail";
+            }
         }
-        Ok(said)
+
+        // `ok` beside a refusal, or `fail` beside a timeout: either column can be right, so both are checked.
+        let is_contradictory =
+            said == Said::Refused && states_success && !states_fail || said == Said::Unknown && states_fail;
+        Ok(if is_contradictory { Said::Unsuccessful } else { said })
     }
 
     fn of_cell(&self, column: Column, cell: &str) -> Option<Said> {
@@ -155,7 +158,7 @@ fn of_word(cell: &str) -> Option<Said> {
         // Jepsen's words have a precise meaning.
         "fail" => Some(Said::Refused),
         "info" => Some(Said::Unknown),
-        word if OK.contains(&word) || is_missing(cell) => Some(Said::Ok),
+        word if OK.contains(&word) || ENDED.contains(&word) || is_missing(cell) => Some(Said::Ok),
         word if FAILURE.contains(&word) => Some(Said::Unsuccessful),
         _ if is_digit => None,
         word => of_code(word)
@@ -173,6 +176,8 @@ fn of_boolean(cell: &str) -> Option<Said> {
 fn of_code(cell: &str) -> Option<Said> {
     let code: u16 = integer(cell)?;
     match code {
+        // "Accepted": the request is queued, and may take effect later or never.
+        202 => Some(Said::Unknown),
         200..300 => Some(Said::Ok),
         // Clients record 0 if there was no response.
         0 | 408 | 499 => Some(Said::Unknown),
@@ -186,15 +191,34 @@ fn of_code(cell: &str) -> Option<Said> {
 fn of_error(cell: &str) -> Said {
     let error = cell.trim().to_lowercase();
     let has = |words: &[&str]| words.iter().any(|word| error.contains(word));
-    let has_code =
-        |codes: &[&str]| error.split(|c: char| !c.is_ascii_alphanumeric()).any(|word| codes.contains(&word));
+
+    let words = error.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+    let words: Vec<&str> = words.collect();
+    let status = named_status(&words);
+    // As in `502 Bad Gateway`. Such a number is enough for a doubt, but not for a refusal.
+    let leading = words.first().and_then(|word| word.parse().ok());
+    let is_open = |code: u16| matches!(code, 202 | 408 | 499..600);
+
     match () {
         () if is_missing(cell) || boolean(cell) == Some(false) || OK.contains(&&*error) => Said::Ok,
-        () if ["-", "none", "no error"].contains(&&*error) => Said::Ok,
-        () if has(&UNKNOWN) => Said::Unknown,
-        () if has(&REFUSED) || has_code(&["409", "412"]) => Said::Refused,
+        () if ["-", "none", "no error"].contains(&&*error) || ENDED.contains(&&*error) => Said::Ok,
+        () if has(&UNKNOWN) || status.or(leading).is_some_and(is_open) => Said::Unknown,
+        () if has(&REFUSED) || matches!(status, Some(409 | 412)) => Said::Refused,
         () => Said::Unsuccessful,
     }
+}
+
+/// The HTTP status among the words of an error. A number that is not introduced as one can be a key or a size.
+fn named_status(words: &[&str]) -> Option<u16> {
+    if let [only] = words {
+        return only.parse().ok();
+    }
+    (0..words.len()).find_map(|at| match words[at..] {
+        ["http", "1", _, number, ..]
+        | ["http", "2" | "error", number, ..]
+        | ["http" | "status" | "statuscode" | "code", number, ..] => number.parse().ok(),
+        _ => None,
+    })
 }
 
 #[cfg(test)]
@@ -207,6 +231,9 @@ mod tests {
             (&["", "None", "<nil>", "null", "0", "ok", "OK", "NaN", "no error"][..], Said::Ok),
             (&["not leader", "HTTP 412", "409 Conflict", "dial tcp: connection refused"], Said::Refused),
             (&["timeout", "context deadline exceeded", "connection reset by peer"], Said::Unknown),
+            (&["412", "HTTP/1.1 412", "status_code=409", "HTTP Error 409"], Said::Refused),
+            (&["502 Bad Gateway: connection refused", "rejected, HTTP 503", "202 Accepted"], Said::Unknown),
+            (&["cannot sync key 412", "409 bytes were not synced", "10.0.0.1:412"], Said::Unsuccessful),
             (&["boom", "1", "java.io.IOException", "true"], Said::Unsuccessful),
         ] {
             for cell in cells {
@@ -221,7 +248,7 @@ mod tests {
             (&["ok", "SUCCESS", ":ok", "True", "yes", "200", "204.0", ""][..], Some(Said::Ok)),
             (&["False", "no", "failed", "error"], Some(Said::Unsuccessful)),
             (&["fail", ":fail", "404", "412", "rejected", "not leader"], Some(Said::Refused)),
-            (&["info", "unknown", "timeout", "503", "408"], Some(Said::Unknown)),
+            (&["info", "unknown", "timeout", "503", "408", "202"], Some(Said::Unknown)),
             (&["perhaps", "17", "0", "1"], None),
         ] {
             for cell in cells {
