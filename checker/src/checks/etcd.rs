@@ -27,7 +27,7 @@
 //! * `stale`: a range returned a value that had been replaced or deleted by its revision;
 //! * `lost`: a range lacks a key that existed at its revision;
 //! * `unexpected`: a range returned something that was not in the store at that revision, or a key was put with a
-//!   lease that did not exist;
+//!   lease that did not exist, or a transaction has more or fewer results than steps;
 //! * `wrong-compare`, `wrong-delete`, `wrong-count`: the result of conditions, the number of deleted keys or the
 //!   number of keys in a range contradicts the keys.
 //!
@@ -44,7 +44,7 @@ use crate::text::{Text, count, shorten};
 use crate::verdict::NOT_CHECKED;
 use crate::{Budget, CheckError, Finding};
 
-use request::{Answer, Condition, Expected, Found, Lease, Request, Revision};
+use request::{Answer, Condition, Expected, Found, Lease, Miscounted, Request, Requests, Revision};
 use search::{DeadEnd, Outcome, Search, Start};
 use store::{Mismatch, Problem};
 use timeline::{Conflict, Timeline};
@@ -69,10 +69,22 @@ type Item = [u8; 160];
 /// # Errors
 /// When an operation has another function or shape than those above.
 pub fn etcd(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
-    let (requests, is_compacted) = request::read(&history.operations)?;
+    let Requests { requests, is_compacted, miscounted } = request::read(&history.operations)?;
     Ok(inspect("etcd", history, budget, |inspection| {
         if is_compacted {
             inspection.remark = Some(format!("compaction {NOT_CHECKED}"));
+        }
+        for Miscounted { at, steps, results } in miscounted {
+            inspection.report("unexpected", at, |text| {
+                let sentence = format!(
+                    "a transaction of {} returned {} at {}, but the branch that it took has {}",
+                    text.who(at),
+                    count(results, "result"),
+                    text.ended(at),
+                    count(steps, "step")
+                );
+                Proof::by(&[at], sentence)
+            });
         }
         judge(requests, inspection)
     }))

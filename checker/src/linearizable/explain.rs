@@ -2,6 +2,7 @@
 //! shows it. The details are the longest legal prefix, and why no operation can follow it.
 
 use history::{Nanos, Operation, Operations, Outcome, ValueId};
+use rustc_hash::FxHashSet;
 
 use super::calls::by_start;
 use super::numbers::{Numbered, NumberedCall};
@@ -58,7 +59,7 @@ impl Explanation<'_> {
         let reason = reason.or_else(|| self.before(last?)).unwrap_or_else(|| self.ended());
         let stale = || self.is_stale().then_some("stale read");
         let title = title.or(contrast.title).or_else(stale);
-        let sentence = format!("{} {reason}.", self.damage(key, &contrast));
+        let sentence = format!("{} {reason}.", self.damage(key, &contrast, around));
         let indices = listed.iter().map(|call| index(call.position)).collect();
         let anomaly = Anomaly::new(KIND, None, &sentence, indices);
         Anomaly {
@@ -74,16 +75,44 @@ impl Explanation<'_> {
     }
 
     /// `counter c17 read 115, but must have been at least 123.`
-    fn damage(&self, key: Option<&str>, contrast: &Contrast) -> String {
+    fn damage(&self, key: Option<&str>, contrast: &Contrast, around: &Surroundings) -> String {
         let subject = match (self.object.noun(), key) {
             ("register", Some(key)) => format!("key {key}"),
             (noun, Some(key)) => format!("{noun} {key}"),
             (noun, None) => format!("the {noun}"),
         };
         match &contrast.instead {
+            Some(_) if contrast.range.is_none() && self.omits_change(around) => {
+                let fault = if self.is_stale() { "was out of date" } else { "is impossible" };
+                format!("{subject} {}, which {fault}.", contrast.result)
+            }
             Some(instead) => format!("{subject} {}, but {instead}.", contrast.result),
             None => format!("{subject} {}, which contradicts the other results.", contrast.result),
         }
+    }
+
+    /// Whether the object had other states than those `around` the failing operation, which follow from the
+    /// core alone. The core leaves out changes that the proof does not need.
+    fn omits_change(&self, around: &Surroundings) -> bool {
+        let is_earlier_change = |call: &NumberedCall| {
+            self.object.effect(call.op) != Effect::Pure && call.ended_before(self.failing.start)
+        };
+        let kept: FxHashSet<u32> = self.core.calls.iter().map(|call| call.position).collect();
+        let calls = self.of_key().filter_map(|at| self.object.call(self.operations, at).ok().flatten());
+        let mut omitted = calls.filter(|call| is_earlier_change(call) && !kept.contains(&call.position));
+        let overwrites = |call: &NumberedCall| self.object.effect(call.op) == Effect::Overwrite;
+
+        // A queue seems empty without its other elements, however early they were added. The sentence about a
+        // set names only the elements of the proof.
+        let seems_empty = self.seen.is_some()
+            && self.object.noun() != "set"
+            && around.states == [self.object.initial()]
+            && !self.core.calls.iter().any(overwrites);
+
+        let last = around.last.map(|last| &self.core.calls[last]);
+        omitted.any(|call| {
+            seems_empty || overwrites(&call) && last.is_none_or(|last| last.ended_before(call.start))
+        })
     }
 
     /// What the operations prove together.

@@ -152,9 +152,34 @@ impl Answer<'_> {
     }
 }
 
-/// All requests that may have taken effect, and whether keys were compacted.
-pub(super) fn read(operations: &Operations) -> Result<(Vec<Request<'_>>, bool), CheckError> {
-    let (mut requests, mut is_compacted) = (Vec::new(), false);
+#[derive(Default)]
+pub(super) struct Requests<'a> {
+    /// All that may have taken effect.
+    pub(super) requests: Vec<Request<'a>>,
+    pub(super) is_compacted: bool,
+    pub(super) miscounted: Vec<Miscounted>,
+}
+
+/// A transaction with more or fewer results than the branch that its response names has steps.
+pub(super) struct Miscounted {
+    pub(super) at: usize,
+    pub(super) steps: usize,
+    pub(super) results: usize,
+}
+
+impl Miscounted {
+    fn find(at: usize, values: &Values, action: &Action<'_>, output: ValueId) -> Option<Self> {
+        let Action::Txn(_, branches) = action else { return None };
+        let &[_, matched, results] = values.list(output)? else { return None };
+
+        let steps = branches[usize::from(!values.bool(matched)?)].len();
+        let results = values.list(results)?.len();
+        (steps != results).then_some(Self { at, steps, results })
+    }
+}
+
+pub(super) fn read(operations: &Operations) -> Result<Requests<'_>, CheckError> {
+    let mut all = Requests::default();
     for at in 0..operations.len() {
         let row = Row::read(operations, at)?;
         let expected = match row.function() {
@@ -163,19 +188,27 @@ pub(super) fn read(operations: &Operations) -> Result<(Vec<Request<'_>>, bool), 
             "lease-grant" => "a number of seconds",
             "lease-revoke" => "a lease",
             "compact" => {
-                is_compacted = true;
+                all.is_compacted = true;
                 continue;
             }
             _ => return Err(row.unknown("etcd", FUNCTIONS)),
         };
         let mut action = row.takes(action(row.values, row.function(), row.input), expected)?;
+        if let Some(miscounted) = Miscounted::find(at, row.values, &action, row.output).filter(|_| row.is_ok)
+        {
+            // Its response says nothing reliable, so the other requests are checked as if it were lost.
+            all.miscounted.push(miscounted);
+            all.requests.push(Request { at, action, answer: None });
+            continue;
+        }
+
         let answer = row.is_ok.then(|| row.observes(answer(row.values, &mut action, row.output), ANSWER));
         let is_read = matches!(action, Action::Range(..) | Action::Grant(..));
         if row.is_ok || row.outcome == Outcome::Info && !is_read {
-            requests.push(Request { at, action, answer: answer.transpose()? });
+            all.requests.push(Request { at, action, answer: answer.transpose()? });
         }
     }
-    Ok((requests, is_compacted))
+    Ok(all)
 }
 
 const FUNCTIONS: &str = "`range`, `txn`, `lease-grant`, `lease-revoke` and `compact`";
@@ -216,7 +249,7 @@ fn answer<'a>(values: &'a Values, action: &mut Action<'a>, output: ValueId) -> O
                 Step::Delete(_) => values.integer(*result).map(Reply::Deleted),
             };
             let replies = steps.iter().zip(results).map(reply).collect::<Option<_>>()?;
-            (revision, matched, Some(replies).filter(|_| steps.len() == results.len())?)
+            (revision, matched, replies)
         }
         _ => return None,
     };
