@@ -5,11 +5,13 @@ mod common;
 
 mod bad_input;
 mod check_files;
+mod check_limits;
 mod completions;
 mod ctl;
 
 mod follow;
 mod generate;
+mod install;
 mod interrupt;
 mod new_machine;
 mod pages;

@@ -3,6 +3,7 @@
 //! Only a program that exits with 0 and has read every line can pass a history. Everything that is not understood is an error of the
 //! program, with what it wrote.
 
+use std::collections::{BTreeMap, HashSet};
 use std::time::Instant;
 
 use checker::{Anomaly, Budget, CheckError, Finding};
@@ -15,6 +16,8 @@ use crate::judge::user_program::Program;
 
 /// The lines of a history that are written at a time.
 const LINES_AT_ONCE: usize = 1024;
+/// A program is stopped when its violations are longer than this in all.
+const OUTPUT_LIMIT_BYTES: usize = 16 << 20;
 
 #[derive(Deserialize)]
 #[serde(untagged)]
@@ -28,6 +31,8 @@ enum Line {
 #[serde(deny_unknown_fields)]
 struct End {
     checked: usize,
+    /// To how many cases its rule applied, if it counts them.
+    examined: Option<u64>,
 }
 
 #[derive(Deserialize)]
@@ -51,14 +56,13 @@ pub(crate) fn judge(
     budget: &Budget,
 ) -> Result<Finding, CheckError> {
     let start = Instant::now();
-    let anomalies = violations(program, &history.operations, budget)
+    let mut finding = ask(program, name, &history.operations, budget)
         .map_err(|reason| CheckError::Program(format!("the check `{program}` {reason}")))?;
-    let mut finding = Finding::new(name, history.operations.len() as u64, anomalies, None);
     finding.result.duration_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
     Ok(finding)
 }
 
-fn violations(program: &Program, operations: &Operations, budget: &Budget) -> Result<Vec<Anomaly>, String> {
+fn ask(program: &Program, name: &str, operations: &Operations, budget: &Budget) -> Result<Finding, String> {
     let deadline = Instant::now() + budget.time;
     let events = in_order(operations);
     let mut running = program.start()?;
@@ -68,7 +72,10 @@ fn violations(program: &Program, operations: &Operations, budget: &Budget) -> Re
         running.write(lines.collect::<String>().as_bytes());
     }
     running.close_input();
-    let (mut anomalies, mut checked) = (Vec::new(), None);
+
+    let mut anomalies = Vec::new();
+    let mut end = None;
+    let mut output_bytes = 0;
     let late = |reason| match Instant::now() < deadline {
         true => reason,
         false => format!("took longer than {} s", budget.time.as_secs()),
@@ -76,11 +83,11 @@ fn violations(program: &Program, operations: &Operations, budget: &Budget) -> Re
     while let Some(written) =
         running.line(deadline.saturating_duration_since(Instant::now())).map_err(late)?
     {
-        if checked.is_some() {
+        if end.is_some() {
             return Err(format!("wrote {} after its last line", quoted(&written)));
         }
         match serde_json::from_slice(&written) {
-            Ok(Line::End(End { checked: lines })) => checked = Some(lines),
+            Ok(Line::End(last)) => end = Some(last),
             Ok(Line::Violation(violation)) => anomalies.push(violation.anomaly(operations, &events)?),
             Err(_) => {
                 let expected = r#"{"violation":"NAME","why":"SENTENCE","operations":[0,1]}"#;
@@ -88,14 +95,38 @@ fn violations(program: &Program, operations: &Operations, budget: &Budget) -> Re
                 return Err(format!("wrote {written} instead of `{expected}` or `{{\"checked\":N}}`"));
             }
         }
+
+        output_bytes += written.len();
+        if output_bytes > OUTPUT_LIMIT_BYTES {
+            let note = format!("stopped after {} MiB of output", OUTPUT_LIMIT_BYTES >> 20);
+            return Ok(Finding::new(name, operations.len() as u64, anomalies, Some(note)));
+        }
     }
+
     // Many programs exit with 1 when they have found something.
     let is_success = running.status().is_some_and(|status| status.success() || !anomalies.is_empty());
-    match checked {
-        Some(lines) if is_success && lines == events.len() => Ok(anomalies),
-        Some(lines) if is_success => Err(format!("has read {lines} of {} lines", events.len())),
+    match end {
+        Some(End { checked, examined }) if is_success && checked == events.len() => {
+            let doubt = match examined {
+                Some(0) => Some(format!("`{program}` found nothing to examine in the history")),
+                _ => unanswered_final_function(operations).map(|f| format!("no final `{f}` succeeded")),
+            };
+            Ok(Finding::new(name, examined.unwrap_or(operations.len() as u64), anomalies, doubt))
+        }
+        Some(End { checked, .. }) if is_success => {
+            Err(format!("has read {checked} of {} lines", events.len()))
+        }
         _ => Err(format!("{} without `{{\"checked\":N}}` and the exit status 0", running.ended())),
     }
+}
+
+/// A function whose final operations all failed. A check that compares with the final state then has none.
+fn unanswered_final_function(operations: &Operations) -> Option<String> {
+    let mut answered = BTreeMap::<String, bool>::new();
+    for at in (0..operations.len()).filter(|at| operations.is_final(*at)) {
+        *answered.entry(operations.get(at).f).or_default() |= operations.outcome(at) == Outcome::Ok;
+    }
+    answered.into_iter().find(|(_, is_answered)| !is_answered).map(|(function, _)| function)
 }
 
 /// An event: its time, whether it is a completion, and the position of its operation.
@@ -140,13 +171,20 @@ fn line(operations: &Operations, (time, is_completion, at): Place, index: usize)
 impl Violation {
     fn anomaly(self, operations: &Operations, events: &[Place]) -> Result<Anomaly, String> {
         let Self { violation: kind, why, operations: named, key } = self;
+        let kind = if kind.trim().is_empty() { "unnamed".to_owned() } else { kind };
+        let why = match why.trim() {
+            "" => format!("The check reports the violation `{kind}`, with an empty `why`."),
+            _ => why,
+        };
+
         let mut proof = Vec::new();
+        let mut known = HashSet::new();
         for index in named {
             let (_, _, at) = events
                 .get(index)
                 .ok_or_else(|| format!("names the event {index} of a history with {} lines", events.len()))?;
             let index = operations.index(*at);
-            if !proof.contains(&index) {
+            if known.insert(index) {
                 proof.push(index);
             }
         }
@@ -184,6 +222,8 @@ mod tests {
 {"index":3,"time":40,"type":"ok","process":0,"node":"n1","f":"reserve","key":"k1","value":true}
 {"index":4,"time":50,"type":"invoke","process":2,"f":"owner","key":"k1","final":true}
 {"index":5,"time":60,"type":"info","process":2,"f":"owner","key":"k1","final":true,"error":"timeout"}
+{"index":6,"time":70,"type":"invoke","process":3,"f":"owner","key":"k1","final":true}
+{"index":7,"time":80,"type":"ok","process":3,"f":"owner","key":"k1","value":8,"final":true}
 "#;
 
     fn history() -> History {
@@ -220,7 +260,7 @@ mod tests {
         let program = r#"
 import json, sys
 lines = [json.loads(line) for line in sys.stdin]
-sold = [line["index"] for line in lines if line["type"] == "ok"]
+sold = [line["index"] for line in lines if line.get("value") is True]
 print(json.dumps({"violation": "sold-twice", "why": "Seat k1 was sold twice.", "operations": sold}))
 print(json.dumps({"checked": len(lines)}))
 "#;
@@ -234,10 +274,49 @@ print(json.dumps({"checked": len(lines)}))
     }
 
     #[test]
+    fn endless_violations_are_cut_off() {
+        let program =
+            "import json\nwhile True: print(json.dumps(dict(violation='x', why='y' * 2**20, operations=[])))";
+        let finding = judged(program, LONG).unwrap();
+
+        assert_eq!(finding.anomalies.len(), 16);
+        assert_eq!(finding.result.note.as_deref(), Some("stopped after 16 MiB of output"));
+    }
+
+    #[test]
+    fn violation_without_a_reason_gets_a_sentence() {
+        let program = r#"print('{"violation":"lost","why":" ","operations":[]}\n{"checked":8}')"#;
+        let finding = judged(program, LONG).unwrap();
+
+        expect!["The check reports the violation `lost`, with an empty `why`."]
+            .assert_eq(&finding.anomalies[0].explanation);
+    }
+
+    #[test]
+    fn check_that_examined_nothing_does_not_pass() {
+        for (examined, expected) in [(0, CheckOutcome::Unknown), (1, CheckOutcome::Valid)] {
+            let program = format!(r#"print('{{"checked":8,"examined":{examined}}}')"#);
+            assert_eq!(judged(&program, LONG).unwrap().result.outcome, expected);
+        }
+    }
+
+    #[test]
+    fn check_without_a_final_state_does_not_pass() {
+        let mut history = history();
+        history.operations.retain(|row| !row.is_final || row.outcome != Outcome::Ok);
+        let words = ["echo", r#"{"checked":6}"#].map(str::to_owned).into();
+        let program = Program { words, folder: ".".into() };
+
+        let result = judge(&program, "seats", &history, &Budget::default()).unwrap().result;
+        assert_eq!(result.outcome, CheckOutcome::Unknown);
+        assert_eq!(result.note.as_deref(), Some("no final `owner` succeeded"));
+    }
+
+    #[test]
     fn only_a_program_that_has_read_everything_passes_a_history() {
         let read = "import json, sys\nn = len(list(sys.stdin))\n";
         let valid = judged(&format!("{read}print(json.dumps({{'checked': n}}))"), LONG).unwrap();
-        assert_eq!((valid.result.outcome, valid.result.examined), (CheckOutcome::Valid, 3));
+        assert_eq!((valid.result.outcome, valid.result.examined), (CheckOutcome::Valid, 4));
         let mistakes = [
             "print(json.dumps({'checked': n - 1}))",
             "print(json.dumps({'checked': n})); sys.exit(3)",

@@ -10,9 +10,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use checker::{Budget, CheckError, CheckOutcome, Claim, CustomModel, Finding, Invocation, linearizable_as};
-use history::History;
 use history::canonical::{is_rounded, write_whole_numbers};
 use history::text::quoted;
+use history::{History, Operation};
 use parking_lot::{Condvar, Mutex};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -25,6 +25,8 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 /// One question in so many is asked again.
 const SAMPLED: usize = 100;
 
+const ECHOES: &str = "completions that repeat their argument were read as having no result";
+
 /// Checks a history with a model.
 ///
 /// # Errors
@@ -36,6 +38,22 @@ pub(crate) fn judge(program: &Program, history: &History, budget: &Budget) -> Re
         Err(reason) => return Ok(Finding::new(Claim::Linearizable.name(), 0, Vec::new(), note(reason))),
     };
     let mut finding = linearizable_as(&model, history, budget)?;
+
+    // Each search can show that a function has results after all, so fewer and fewer are left out.
+    let mut without_echoes = None;
+    while finding.result.outcome == CheckOutcome::Violation {
+        let next = model.without_echoes(history);
+        if next == without_echoes {
+            break;
+        }
+        without_echoes = next;
+        finding = linearizable_as(&model, without_echoes.as_ref().unwrap_or(history), budget)?;
+    }
+    if without_echoes.is_some() {
+        finding.result.note.get_or_insert_with(|| ECHOES.to_owned());
+    }
+
+    let history = without_echoes.as_ref().unwrap_or(history);
     let doubt = match model.failure.get() {
         Some(reason) => Some(reason.clone()),
         None => model.repeat(program, history, budget, &finding)?,
@@ -61,6 +79,8 @@ struct ModelProgram {
     /// When questions were answered.
     answered: Condvar,
     failure: OnceLock<String>,
+    /// The functions for which it has named a result other than `null`.
+    returning: Mutex<BTreeSet<String>>,
 }
 
 /// Where threads leave their questions. One of them asks for all, because each exchange with the process takes time.
@@ -85,7 +105,33 @@ impl ModelProgram {
             queue: Mutex::new(queue),
             answered: Condvar::new(),
             failure: OnceLock::new(),
+            returning: Mutex::default(),
         })
+    }
+
+    /// The history without results that only repeat the argument, as Jepsen records them; `None` if it has none.
+    ///
+    /// A result can be equal to the argument by chance. So a function keeps its results if one of them differs,
+    /// or if it has one in the model.
+    fn without_echoes(&self, history: &History) -> Option<History> {
+        let mut returning = BTreeSet::new();
+        let mut echoing = BTreeSet::new();
+        for row in history.operations.iter().filter(|row| !row.output.is_null()) {
+            let functions = if row.output == row.input { &mut echoing } else { &mut returning };
+            functions.insert(row.f);
+        }
+
+        returning.extend(self.returning.lock().iter().cloned());
+        if echoing.is_subset(&returning) {
+            return None;
+        }
+
+        let without_echo = |row: Operation| match returning.contains(&row.f) {
+            true => row,
+            false => Operation { output: Value::Null, ..row },
+        };
+        let operations = history.operations.iter().map(without_echo).collect();
+        Some(History { header: history.header.clone(), operations })
     }
 
     /// Asks questions. After a failure there are no results.
@@ -167,7 +213,7 @@ impl CustomModel for ModelProgram {
     }
 
     fn step(&self, state: &State, call: &Invocation<'_>) -> Answer {
-        self.ask(vec![question(state, call)]).pop().unwrap_or_default()
+        self.steps(&[(Arc::clone(state), call.clone())]).pop().unwrap_or_default()
     }
 
     fn is_remote(&self) -> bool {
@@ -175,7 +221,15 @@ impl CustomModel for ModelProgram {
     }
 
     fn steps(&self, questions: &[(State, Invocation<'_>)]) -> Vec<Answer> {
-        self.ask(questions.iter().map(|(state, call)| question(state, call)).collect())
+        let answers = self.ask(questions.iter().map(|(state, call)| question(state, call)).collect());
+
+        let mut returning = self.returning.lock();
+        for ((_, call), answer) in questions.iter().zip(&answers) {
+            if !returning.contains(call.function) && answer.iter().any(|(result, _)| !result.is_null()) {
+                returning.insert(call.function.to_owned());
+            }
+        }
+        answers
     }
 
     /// A text is shown without quotes, so that a model can choose states that read well.
@@ -303,8 +357,8 @@ impl Process {
 mod tests {
     use checker::simulation::{SimulatedModel, Simulation, simulate};
     use checker::{Spec, linearizable};
+    use history::Outcome;
     use history::operation::Pairing;
-    use history::{Operation, Outcome};
 
     use super::*;
 

@@ -2,7 +2,8 @@
 
 use std::collections::VecDeque;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, ErrorKind, Write};
+use std::io::{self, BufRead, BufReader, ErrorKind, Seek, Write};
+use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
@@ -11,9 +12,14 @@ use std::{mem, thread};
 use history::text::{last_message, quoted};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::{Errno, ioctl_fionbio};
+use rustix::process::{Pid, Signal, kill_process_group};
 
 /// The maximum length of a line, in bytes.
 const LINE_LIMIT: usize = 16 << 20;
+/// Standard error is emptied at this size. Only its last line is needed.
+const LOG_LIMIT_BYTES: u64 = 16 << 20;
+/// The longest time between two looks at that size.
+const LOG_PERIOD: Duration = Duration::from_millis(50);
 /// As much as a pipe holds.
 const PIPE_BYTES: usize = 64 << 10;
 /// How long a program may take to exit after it has closed its standard output.
@@ -40,7 +46,9 @@ impl Program {
             true => std::path::absolute(self.folder.join(name)).map_err(cannot)?,
             false => name.into(),
         };
+        let group = ProcessGroup::start().map_err(|error| format!("cannot be started: /bin/sh: {error}"))?;
         let mut child = Command::new(program)
+            .process_group(group.id().as_raw_nonzero().get())
             .args(arguments)
             .current_dir(&self.folder)
             .stdin(Stdio::piped())
@@ -54,6 +62,7 @@ impl Program {
         let stdout = child.stdout.take().ok_or("has no standard output")?;
         Ok(Running {
             child,
+            _group: group,
             input: Some(stdin),
             unsent: VecDeque::new(),
             is_complete: false,
@@ -64,9 +73,43 @@ impl Program {
     }
 }
 
-/// A running program. It is killed when this is dropped.
+/// A process group that is killed when this is dropped, or when shakedown ends in any way.
+///
+/// Ctrl-C does not reach another group. So its leader is a shell that waits for the end of a pipe from
+/// shakedown, and then kills the group.
+struct ProcessGroup {
+    leader: Child,
+}
+
+impl ProcessGroup {
+    fn start() -> io::Result<Self> {
+        let leader = Command::new("/bin/sh")
+            .args(["-c", "read -r line; kill -s KILL 0"])
+            .process_group(0)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()?;
+        Ok(Self { leader })
+    }
+
+    fn id(&self) -> Pid {
+        Pid::from_child(&self.leader)
+    }
+}
+
+impl Drop for ProcessGroup {
+    fn drop(&mut self) {
+        // The id cannot belong to another group before the leader is reaped.
+        let _killed = kill_process_group(self.id(), Signal::KILL);
+        let _status = self.leader.wait();
+    }
+}
+
+/// A running program. It is killed with its children when this is dropped.
 pub(crate) struct Running {
     child: Child,
+    _group: ProcessGroup,
     /// `None` when its standard input is closed.
     input: Option<ChildStdin>,
     /// What its standard input has no room for yet.
@@ -139,7 +182,13 @@ impl Running {
 
     /// Waits until it has written something or reads on. `false` at the end of its output.
     fn exchange(&mut self, limit: Duration) -> io::Result<bool> {
-        let limit = Timespec::try_from(limit).map_err(io::Error::other)?;
+        if self.log.stream_position()? > LOG_LIMIT_BYTES {
+            // The program shares the position in the file.
+            self.log.rewind()?;
+            self.log.set_len(0)?;
+        }
+
+        let limit = Timespec::try_from(limit.min(LOG_PERIOD)).map_err(io::Error::other)?;
         let mut ends = vec![PollFd::new(self.output.get_ref(), PollFlags::IN)];
         let waiting = self.input.as_ref().filter(|_| !self.unsent.is_empty());
         ends.extend(waiting.map(|input| PollFd::new(input, PollFlags::OUT)));
@@ -173,7 +222,10 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // It may have ended.
+        // It may have ended, or lead a group of its own, as `timeout` does.
+        if let Ok(None) = self.child.try_wait() {
+            let _killed = kill_process_group(Pid::from_child(&self.child), Signal::KILL);
+        }
         let _killed = self.child.kill();
         let _status = self.child.wait();
     }
