@@ -1,9 +1,12 @@
 //! From the files of a run to its verdict. `run`, `check` and `rerun` share this code, so that they agree.
 
 mod alternatives;
+mod assumed_state;
 pub(crate) mod check_program;
 pub(crate) mod check_progress;
+mod clock_error;
 mod criterion;
+mod failover;
 pub(crate) mod follow;
 mod input;
 pub(crate) mod model_program;
@@ -29,6 +32,7 @@ use serde::Serialize;
 use workloads::outcome::unreadable_reads;
 use workloads::{Run, Workload};
 
+use self::assumed_state::AssumedValue;
 use self::criterion::{Criterion, workload};
 use self::input::truncation_remark;
 use crate::plan::{Limits, own_workload};
@@ -47,6 +51,8 @@ pub(crate) struct CheckReport {
     pub(crate) verdict: Verdict,
     /// Whether another interpretation of the history would change the verdict.
     pub(crate) depends: Option<AlternativeVerdict>,
+    /// The initial values that were guessed.
+    pub(crate) assumed_initial: Vec<AssumedValue>,
     pub(crate) remarks: Vec<String>,
     /// How it was checked, for a single history without a run.
     pub(crate) how_checked: Option<HowChecked>,
@@ -97,6 +103,7 @@ impl CheckReport {
             verdict: &self.verdict,
             missing_faults: self.run.as_ref().and_then(|run| missing_faults(run).ok()).unwrap_or_default(),
             depends: self.depends.as_ref(),
+            assumed_initial: &self.assumed_initial,
             proof: how_checked.map(HowChecked::proof),
         })
     }
@@ -110,6 +117,8 @@ struct JsonReport<'a> {
     missing_faults: Vec<MissingFault>,
     #[serde(skip_serializing_if = "Option::is_none")]
     depends: Option<&'a AlternativeVerdict>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    assumed_initial: &'a [AssumedValue],
     #[serde(skip_serializing_if = "Option::is_none")]
     proof: Option<Proof>,
 }
@@ -155,7 +164,8 @@ pub(crate) fn run_as(
     let evidence: Option<EvidenceRecord> = record.get("evidence")?;
     // Functions of the workload that the target did not offer.
     let unused_functions: Vec<String> = record.get("unused_functions")?.unwrap_or_default();
-    let caveats = record.all_caveats()?;
+    let needs_failover = record.get("needs_failover")? == Some(true);
+    let mut caveats = record.all_caveats()?;
     let info = record.info;
     let (mut history, truncation) = read_history(&paths.history())?;
     if caveats.contains(&Caveat::FinalReadsCutShort) {
@@ -167,6 +177,9 @@ pub(crate) fn run_as(
     let (mut events, events_truncation) = read_run_events(&paths.nemesis())?;
     remarks.extend(truncation_remark(&paths.nemesis(), events_truncation.as_ref()));
     events.extend_from_slice(more);
+    if needs_failover {
+        caveats.extend(failover::missing(&events));
+    }
     logs::explain_crashes(paths, &mut events);
     let claim = claim.map_or_else(|| recorded_claim(&info, &*workload), |claim| Ok(Some(claim)))?;
     let load_seconds = info.time_limit_ms as f64 / 1000.0;
@@ -186,8 +199,14 @@ pub(crate) fn run_as(
     }
     let verdict = decide_with_caveats(&info, &history, &events, findings, &required, &caveats);
     let verdict = gaps.qualify(verdict);
-    let checked =
-        CheckReport { run: Some(paths.clone()), verdict, depends: None, remarks, how_checked: None };
+    let checked = CheckReport {
+        run: Some(paths.clone()),
+        verdict,
+        depends: None,
+        assumed_initial: Vec::new(),
+        remarks,
+        how_checked: None,
+    };
     Ok((checked, (history, truncation)))
 }
 

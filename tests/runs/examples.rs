@@ -31,6 +31,20 @@ fn run(dir: &Folder, outcome: RunOutcome, system: &str, nemesis: &str) -> Verdic
 }
 
 #[test]
+fn fixed_primary_does_not_test_a_promise_about_failovers() {
+    let dir = Folder::in_memory();
+    dir.bash(0, &format!("cp '{ROOT}'/examples/python-kv/{{mykv.py,sync.toml}} ."));
+    dir.write("sync.toml", &format!("needs_failover = true\n{}", dir.read("sync.toml")));
+
+    dir.run(
+        3,
+        &format!("run ./sync.toml --seed {SEED} --time-limit {LOAD_WITH_FAULTS} --extend 0 --nemesis pause"),
+    );
+    let verdict = dir.verdict();
+    assert!(verdict.reason.contains("No failover happened: only n1"), "{}", verdict.reason);
+}
+
+#[test]
 fn asynchronous_copies_give_stale_reads_and_lose_writes() {
     let dir = Folder::in_memory();
     run(&dir, Violation, "$ROOT/examples/python-kv/async.toml", "none");

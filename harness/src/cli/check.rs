@@ -180,6 +180,9 @@ fn line(file: &Path, checked: &CheckReport, claim: Option<Claim>, took: Duration
         if let Some(depends) = &checked.depends {
             object["verdict"]["depends"] = json!(depends);
         }
+        if !checked.assumed_initial.is_empty() {
+            object["verdict"]["assumed_initial"] = json!(checked.assumed_initial);
+        }
         return object.to_string();
     }
     let claim = claim.map_or_else(String::new, |claim| format!("{claim:<20}  "));

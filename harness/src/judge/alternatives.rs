@@ -14,7 +14,8 @@ use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 
 use checker::{
-    Budget, Check, Claim, Counts, Finding, RunOutcome, Spec, Verdict, decide_counted, session_guarantees,
+    Budget, Check, CheckOutcome, Claim, Counts, Finding, RunOutcome, Spec, Verdict, decide_counted,
+    session_guarantees,
 };
 use history::import::{
     EventReader, Format, InitialState, assume_initial_state, has_unexplained_state, rename_inserts,
@@ -27,10 +28,11 @@ use serde::Serialize;
 use serde_json::Value;
 use workloads::Run;
 
-use super::criterion::{Criterion, Model, Own, detect, has_final_reads, named_workload, workload};
+use super::assumed_state::{self, AssumedValue};
+use super::criterion::{Criterion, Model, Own, detect, has_final_reads, named_workload, of_named_workload};
 use super::input::{Input, header_claim, initial_remark, refuse_claim_about_time};
 use super::questions::Question;
-use super::{CheckReport, HowChecked, Reading, questions};
+use super::{CheckReport, HowChecked, Reading, clock_error, questions};
 
 /// The meaning of a successful `read` of `nil` in Jepsen's histories of registers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -53,7 +55,15 @@ pub(crate) struct AlternativeVerdict {
 
 /// Checks a history, or several as one, in every way in which the files can be read.
 pub(super) fn judge(paths: &[PathBuf], reading: &Reading, budget: &Budget) -> anyhow::Result<CheckReport> {
-    let (mut checked, questions) = judge_as(paths, reading, budget)?;
+    let (mut checked, mut questions) = judge_as(paths, reading, budget)?;
+
+    // Formats of other tools drop a result that is equal to its argument. A user's model may expect it.
+    let is_program = matches!(reading.model, Some(Model::Own(Own::Program(_))));
+    let is_foreign_file = |path: &PathBuf| path.is_file() && Format::detect(path).ok() != Some(Format::Jsonl);
+    if is_program && checked.verdict.outcome == RunOutcome::Violation && paths.iter().all(is_foreign_file) {
+        (checked, questions) = judge_as(paths, &Reading { keeps_echoes: true, ..reading.clone() }, budget)?;
+    }
+
     let is_readable_again = paths.iter().all(|path| !path.exists() || path.is_file());
     for question in questions.into_iter().filter(|_| is_readable_again) {
         if question.settled_by != Some(checked.verdict.outcome) {
@@ -61,6 +71,7 @@ pub(super) fn judge(paths: &[PathBuf], reading: &Reading, budget: &Budget) -> an
             checked = question.settle(checked, other);
         }
     }
+    assumed_state::qualify(&mut checked);
     Ok(checked)
 }
 
@@ -84,8 +95,8 @@ fn judge_as(
     }
     let criterion = match (reading.model, &reading.workload) {
         (Some(model), _) => Criterion::named(model, claim)?,
-        (None, Some(name)) => Criterion::of_workload(workload(name)?, claim)?,
-        (None, None) => detect(path, &input.history, claim)?,
+        (None, Some(name)) => of_named_workload(name, &input.history, claim)?,
+        (None, None) => detect(path, &input, claim)?,
     };
     let criterion = match criterion {
         Criterion::Workload(workload) if let (Some(spec), Some(_)) = (workload.model(), &reading.initial) => {
@@ -94,7 +105,14 @@ fn judge_as(
         criterion => criterion,
     };
     let counts = Counts::of(&input.history);
-    Ok((Alternatives { paths, reading, budget, criterion, counts }.judge(input)?, questions))
+    let lacks_unit = input.lacks_unit;
+
+    let mut checked = Alternatives { paths, reading, budget, criterion, counts }.judge(input)?;
+    if lacks_unit && checked.verdict.outcome == RunOutcome::Valid {
+        let reason = clock_error::UNKNOWN_UNIT.to_owned();
+        questions::make_unknown(&mut checked.verdict, reason, "the unit of the times is unknown");
+    }
+    Ok((checked, questions))
 }
 
 struct Alternatives<'a> {
@@ -170,8 +188,13 @@ impl Alternatives<'_> {
         } else if let Some(empty) = self.model().and_then(empty) {
             fill_nil(&mut input.history.operations, &empty);
         }
-        let initial = self.begin(input);
-        let findings = self.findings(input)?;
+        if let Some(model) = self.model() {
+            input.assumed = self.begin(input, model.name());
+        }
+        let (findings, initial) = match self.valid_without_guess(input) {
+            Some(findings) => (findings, Vec::new()),
+            None => (self.findings(input)?, input.assumed.clone()),
+        };
         let mut verdict = decide_counted(input.history.header.as_ref(), self.counts, findings);
         self.criterion.name().clone_into(&mut verdict.workload);
         if verdict.outcome == RunOutcome::Violation && initial.is_empty() {
@@ -180,22 +203,38 @@ impl Alternatives<'_> {
         let mut remarks = input.remarks(self.reading);
         remarks.extend(initial_remark(&initial));
         let operations = &input.history.operations;
-        if self.reading.initial.is_some()
+        let is_empty = |state: &Value| state.is_null() || state.as_array().is_some_and(Vec::is_empty);
+        if self.reading.initial.as_ref().is_some_and(|state| !is_empty(state))
             && (0..operations.len()).all(|at| operations.process(at) != Process::ASSUMED)
         {
             remarks.push("--initial has no effect; the history is taken to begin empty".to_owned());
         }
         let how_checked = self.how_checked(input, &verdict);
-        Ok(CheckReport { run: None, verdict, depends: None, remarks, how_checked })
+        let assumed_initial = AssumedValue::all(initial);
+        Ok(CheckReport { run: None, verdict, depends: None, assumed_initial, remarks, how_checked })
+    }
+
+    /// The findings if the guessed initial state is not needed. The guess rests on real time, but a weaker
+    /// claim lets a read return what is written later.
+    fn valid_without_guess(&self, input: &Input) -> Option<Vec<Finding>> {
+        let is_needed = matches!(self.criterion, Criterion::Model(_, claim) if claim.needs_times());
+        if input.assumed.is_empty() || is_needed {
+            return None;
+        }
+
+        let operations = input.history.operations.iter().filter(|row| !row.is_assumed()).collect();
+        let history = History { header: input.history.header.clone(), operations };
+        let alone = Run { history: &history, events: &[], promised: None };
+        let findings = self.criterion.check(&alone, self.budget).ok()?;
+        findings.iter().all(|finding| finding.result.outcome == CheckOutcome::Valid).then_some(findings)
     }
 
     /// Writes the initial state: the one that `--initial` names, or for a file of another tool what the first reads show. Returns what
     /// was assumed.
-    fn begin(&self, input: &mut Input) -> InitialState {
+    fn begin(&self, input: &mut Input, model: &str) -> InitialState {
         // Objects of our own histories, and of those for isolation checkers, are known to begin empty.
         let begins_empty = |format| matches!(format, Format::Jsonl | Format::Plume | Format::Dbcop);
         let is_foreign = input.readers.iter().any(|reader| !begins_empty(reader.format()));
-        let Some(model) = self.model().map(Spec::name) else { return Vec::new() };
         if let Some(initial) = &self.reading.initial {
             let state = known_state(&input.history.operations, initial);
             write_initial_state(&mut input.history, model, &state);

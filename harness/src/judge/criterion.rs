@@ -10,6 +10,7 @@ use history::import::ModelGuess;
 use history::{Header, History};
 use workloads::{Run, Workload};
 
+use super::input::Input;
 use super::user_program::Program;
 use super::{Reading, model_program};
 
@@ -116,8 +117,26 @@ pub(super) fn workload(name: &str) -> anyhow::Result<Box<dyn Workload>> {
     crate::spelling::workload(name).map_err(anyhow::Error::msg)
 }
 
+/// What `--workload` means for a history.
+pub(super) fn of_named_workload(
+    name: &str,
+    history: &History,
+    claim: Option<Claim>,
+) -> anyhow::Result<Criterion> {
+    let operations = &history.operations;
+    let txn = operations.names().find("txn");
+    let has_transactions = (0..operations.len()).any(|at| Some(operations.function(at)) == txn);
+
+    // Jepsen's workload of this name records transactions on registers, and ours inserts into a set.
+    if name == "long-fork" && has_transactions {
+        return Criterion::of_model(Spec::RwRegister, claim);
+    }
+    Criterion::of_workload(workload(name)?, claim)
+}
+
 /// The workload or model of the header, or the model that fits the functions of the operations.
-pub(super) fn detect(path: &Path, history: &History, claim: Option<Claim>) -> anyhow::Result<Criterion> {
+pub(super) fn detect(path: &Path, input: &Input, claim: Option<Claim>) -> anyhow::Result<Criterion> {
+    let history = &input.history;
     if let Some(name) = named_workload(history.header.as_ref()) {
         let is_workload = workloads::find(name).is_some();
         return match Model::find(name) {
@@ -145,7 +164,7 @@ pub(super) fn detect(path: &Path, history: &History, claim: Option<Claim>) -> an
         Some(model) => Criterion::named(crate::spelling::model(model).map_err(anyhow::Error::msg)?, claim),
         None if guess.candidates().is_empty() => bail!(
             "{path}: no model fits this history: {}; `shakedown list models` lists what can be checked",
-            guess.advice()
+            guess.advice_for_file(input.readers[0].names_of_add())
         ),
         None => {
             bail!("{path}: this may be {}; say which with --model", names(&guess.candidates()).join(" or "))

@@ -142,7 +142,14 @@ impl Follow<'_> {
             return self.check_at_the_end(&format!("{keys} could not be checked incrementally ({why})"));
         }
         let remarks = truncation_remark(self.path, followed.truncation.as_ref());
-        Ok(CheckReport { run: None, verdict, depends: None, remarks, how_checked: None })
+        Ok(CheckReport {
+            run: None,
+            verdict,
+            depends: None,
+            assumed_initial: Vec::new(),
+            remarks,
+            how_checked: None,
+        })
     }
 
     fn check_at_the_end(&self, why: &str) -> anyhow::Result<CheckReport> {

@@ -4,13 +4,15 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
 use checker::Claim;
-use history::import::{EventReader, Format, ReadOptions, adopt_completions, locate, unify_numbers};
+use history::import::{
+    EventReader, Format, InitialState, ReadOptions, adopt_completions, locate, unify_numbers,
+};
 use history::text::count;
 use history::timeline::{Found, Unit};
 use history::{Header, History, Merger, Nanos, Order, Truncation};
 use serde_json::Value;
 
-use super::Reading;
+use super::{Reading, clock_error};
 
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
@@ -22,23 +24,30 @@ pub(super) struct Input {
     shifts: Vec<u32>,
     /// A text that was taken for the number that it shows.
     number: Option<Value>,
+    /// The guessed initial state that was added to the history.
+    pub(super) assumed: InitialState,
+    /// Whether `--clock-error` was applied to times of an unknown unit.
+    pub(super) lacks_unit: bool,
 }
 
 impl Input {
+    fn new(history: History, readers: Vec<EventReader>, shifts: Vec<u32>) -> Self {
+        Self { history, readers, shifts, number: None, assumed: Vec::new(), lacks_unit: false }
+    }
+
     /// Reads one history, or several as one. The order of events is `order`, or is detected.
     pub(super) fn read(paths: &[PathBuf], reading: &Reading, order: Option<Order>) -> anyhow::Result<Self> {
         let mut input = match paths {
             [path] if reading.clock_error.is_none() => {
                 let (reader, mut history) = read(path, reading, order)?;
                 reader.replace_missing_times(&mut history);
-                let (readers, shifts) = (vec![reader], vec![0]);
-                Self { history, readers, shifts, number: None }
+                Self::new(history, vec![reader], vec![0])
             }
             _ => Self::merge(paths, reading)?,
         };
         input.unify_numbers();
         if let Some(error) = reading.clock_error.map(Nanos::from) {
-            input.history.operations.widen(error);
+            input.lacks_unit = !clock_error::widen(&mut input.history.operations, error);
         }
         Ok(input)
     }
@@ -90,7 +99,7 @@ impl Input {
         if readers.iter().any(|reader| reader.format() != Format::Jsonl) {
             adopt_completions(&mut history.operations);
         }
-        Ok(Self { history, readers, shifts, number: None })
+        Ok(Self::new(history, readers, shifts))
     }
 
     /// The line on which the operation with this index begins, if the file can be read again.
@@ -124,6 +133,16 @@ impl Input {
                     "the newest lines are first, so it was read from the end; operations with equal times are concurrent",
                 );
             }
+            if let Some(process) = reader.reused_process() {
+                remark(&format!(
+                    "process {process} is used again after an operation of unknown outcome (`info`); each such \
+                     process continues as a new one"
+                ));
+            }
+            if !reader.names_of_add().is_empty() {
+                let names = reader.names_of_add().join("`, `");
+                remark(&format!("read as `add`, whose results are not checked: `{names}`"));
+            }
             if !reader.unused_columns().is_empty() {
                 remark(&format!("not used: `{}`", reader.unused_columns().join("`, `")));
             }
@@ -152,7 +171,7 @@ fn read(path: &Path, reading: &Reading, order: Option<Order>) -> anyhow::Result<
             let path = path.display();
             bail!("{path} is not a run directory (it has no run.json), and not a history: {error}")
         }
-        opened => opened?,
+        opened => opened?.keeping_echoes(reading.keeps_echoes),
     };
     let mut history = reader.read_history()?;
     if let Some(unit) = reader.unit() {

@@ -1,7 +1,7 @@
 //! What a file leaves open. Every possible reading is checked; if the verdicts differ, the result is `unknown` and names the option that
 //! settles it.
 
-use checker::{CheckOutcome, RunOutcome};
+use checker::{CheckOutcome, RunOutcome, Verdict};
 use history::Order;
 use history::import::{CasResult, Unsuccessful};
 use history::timeline::Found;
@@ -36,6 +36,17 @@ pub(super) fn of(input: &Input, reading: &Reading) -> Vec<Question> {
                     ("if the clock was set back".into(), "--order lines"),
                 ],
                 other: Reading { order: Some(Order::Lines), ..reading.clone() },
+                settled_by: None,
+            });
+        }
+        if reader.may_be_newest_first() && input.readers.len() == 1 {
+            questions.push(Question {
+                what: "the direction of the lines".to_owned(),
+                cases: [
+                    ("if the file is a part of a longer log".into(), "--order lines"),
+                    ("if the newest lines are first".into(), "reverse the lines"),
+                ],
+                other: Reading { is_newest_first: true, ..reading.clone() },
                 settled_by: None,
             });
         }
@@ -110,15 +121,20 @@ impl Question {
         let why = violation.map_or_else(String::new, |checked| format!(" {}", checked.verdict.reason));
         let reason = format!("this depends on {}: {}, {}.{why}", self.what, case(0), case(1));
         let (outcome, of_other) = (other.verdict.outcome, other.verdict.reason.clone());
-        // Anomalies of one reading alone are not certain.
-        let verdict = &mut checked.verdict;
-        verdict.anomalies.clear();
-        for check in verdict.checks.iter_mut().filter(|check| check.outcome != CheckOutcome::Unknown) {
-            check.outcome = CheckOutcome::Unknown;
-            check.note = Some("the file can be read in two ways".to_owned());
-        }
-        (verdict.outcome, verdict.reason) = (RunOutcome::Unknown, reason);
+        make_unknown(&mut checked.verdict, reason, "the file can be read in two ways");
         checked.depends = Some(AlternativeVerdict { option: self.cases[1].1, outcome, reason: of_other });
         checked
     }
+}
+
+/// Withdraws a verdict that holds for only one reading, with its anomalies. The checks get the `note`.
+pub(super) fn make_unknown(verdict: &mut Verdict, reason: String, note: &str) {
+    verdict.anomalies.clear();
+    for check in verdict.checks.iter_mut().filter(|check| check.outcome != CheckOutcome::Unknown) {
+        check.outcome = CheckOutcome::Unknown;
+        check.note = Some(note.to_owned());
+    }
+
+    verdict.outcome = RunOutcome::Unknown;
+    verdict.reason = reason;
 }

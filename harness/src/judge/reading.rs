@@ -68,6 +68,12 @@ pub(crate) struct Reading {
     /// Whether the last value of a file without a line break is incomplete.
     #[arg(skip)]
     pub(super) is_cut: bool,
+    /// Whether the file is read from its end.
+    #[arg(skip)]
+    pub(super) is_newest_first: bool,
+    /// See [`history::import::EventReader::keeping_echoes`].
+    #[arg(skip)]
+    pub(super) keeps_echoes: bool,
 }
 
 const ORDERS: [(&str, Order); 2] = [("lines", Order::Lines), ("times", Order::Times)];
@@ -96,6 +102,7 @@ impl Reading {
         let mut choices = Choices::default();
         (choices.unsuccessful, choices.cas_result, choices.is_cut) =
             (self.unsuccessful, self.cas_result, self.is_cut);
+        choices.is_newest_first = self.is_newest_first;
         choices
     }
 

@@ -78,6 +78,7 @@ fn record(plan: &Plan, facts: Value, files: Option<SystemFiles>) -> anyhow::Resu
         "values": system.map(System::values),
         // What all keys of the run begin with, in a cluster that ran already.
         "key_prefix": system.and_then(System::key_prefix),
+        "needs_failover": system.is_some_and(System::needs_failover) && plan.node_ids().len() > 1,
         // Functions of the workload that the target does not offer.
         "unused_functions": plan.workload.unused(&plan.target.strict_features()),
         "evidence": EvidenceRecord::of(plan),

@@ -88,6 +88,9 @@ pub(super) struct Description {
     pub(super) promise_source: Option<Source>,
     /// The faults of a run that names none.
     pub(super) faults: Option<Vec<String>>,
+    /// Whether a run with faults tests the promise only if another node becomes the leader.
+    #[serde(default)]
+    pub(super) needs_failover: bool,
     #[serde(default)]
     pub(super) refuses_root: bool,
     #[serde(default)]

@@ -151,6 +151,11 @@ impl System {
         offered(&command).map_err(|error| TextError::at(first.span(), cleaned(error)))
     }
 
+    /// Whether a run with faults is at best `unknown` without a leader change.
+    pub fn needs_failover(&self) -> bool {
+        self.description.needs_failover
+    }
+
     /// The path of a program that may be given relative to the file.
     pub(super) fn located(&self, program: &str) -> PathBuf {
         // Collecting the components leaves out the dot of `./start.sh`.

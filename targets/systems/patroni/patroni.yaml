@@ -11,10 +11,10 @@ etcd3:
 
 bootstrap:
   dcs:
-    # A primary that fails is replaced after `ttl` seconds. From Patroni 3.2 on these are at least 20, 2 and 3.
-    ttl: 5
-    loop_wait: 1
-    retry_timeout: 2
+    # A primary that fails is replaced after `ttl` seconds. Patroni 3.2 and later raise a lower value to 20.
+    ttl: 20
+    loop_wait: 2
+    retry_timeout: 5
     synchronous_mode: {value.synchronous}
     postgresql:
       # A former primary can have changes that the new one lacks, and becomes a copy of that. pg_rewind would remove only these changes, but
