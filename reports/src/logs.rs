@@ -6,6 +6,7 @@
 
 use std::fs::{self, File};
 use std::path::Path;
+use std::sync::OnceLock;
 
 use history::sorting::{distinct, sort_by_key};
 use history::text::end_of;
@@ -19,6 +20,8 @@ use crate::text::{clip, unquoted};
 
 /// How much is read from the end of each log.
 const SCAN_BYTES: u64 = 8 << 20;
+/// How much of that is parsed at once.
+const SECTION_BYTES: usize = 32 << 10;
 /// How many of the last lines are shown.
 pub(crate) const TAIL_LINES: usize = 40;
 /// The maximum length of a shown line, in characters.
@@ -39,8 +42,58 @@ pub(crate) struct Log {
     pub(crate) file: &'static str,
     /// The last lines.
     pub(crate) tail: Vec<String>,
-    /// The lines from the first one with a timestamp, in the order of the file.
-    pub(crate) timed: Vec<TimedLine>,
+    text: String,
+    wall_origin_ms: u64,
+    /// Most reports need no times, and the others only those of a few lines.
+    sections: OnceLock<Vec<Section>>,
+}
+
+/// A part of a log that begins with a timestamp.
+struct Section {
+    /// Its position in the text.
+    start: usize,
+    time: i128,
+    lines: OnceLock<Vec<TimedLine>>,
+}
+
+impl Log {
+    fn sections(&self) -> Vec<Section> {
+        let mut sections = Vec::new();
+        let mut start = 0;
+        let line_after = |at: usize| {
+            let at = self.text.ceil_char_boundary(at);
+            self.text[at..].find('\n').map_or(self.text.len(), |length| at + length + 1)
+        };
+
+        while start < self.text.len() {
+            let end = line_after(start);
+            if let Some(line) = timed_lines(&[self.text[start..end].trim_end()], self.wall_origin_ms).pop() {
+                sections.push(Section { start, time: line.time, lines: OnceLock::new() });
+                start = line_after(start + SECTION_BYTES);
+            } else {
+                start = end;
+            }
+        }
+        sections
+    }
+
+    /// The lines of the sections whose period is wanted, in the order of the file.
+    fn timed(&self, is_wanted: impl Fn(i128, i128) -> bool) -> Vec<&TimedLine> {
+        let sections = self.sections.get_or_init(|| self.sections());
+        let mut lines = Vec::new();
+
+        for (i, section) in sections.iter().enumerate() {
+            // The period is unknown at the end, and where the clock was set back.
+            let next = sections.get(i + 1);
+            if next.is_some_and(|next| section.time <= next.time && !is_wanted(section.time, next.time)) {
+                continue;
+            }
+            let text = &self.text[section.start..next.map_or(self.text.len(), |next| next.start)];
+            let parse = || timed_lines(&Vec::from_iter(filled_lines(text)), self.wall_origin_ms);
+            lines.extend(section.lines.get_or_init(parse));
+        }
+        lines
+    }
 }
 
 /// A log line with its time on the axis of the run.
@@ -61,7 +114,7 @@ pub(crate) fn read_all(dir: &RunPaths, wall_origin_ms: u64, problems: &mut Vec<S
         for file in ["stdout.log", "stderr.log"] {
             let path = dir.nodes().join(&node).join(file);
             match File::open(&path).and_then(|file| end_of(&file, SCAN_BYTES)) {
-                Ok(text) => logs.push(parse(&node, file, &text, wall_origin_ms)),
+                Ok(text) => logs.push(parse(&node, file, text, wall_origin_ms)),
                 Err(_) if !path.exists() => {}
                 Err(error) => problems.push(format!("nodes/{node}/{file} cannot be read: {error}")),
             }
@@ -76,11 +129,16 @@ pub(crate) fn names(dir: &Path) -> Vec<String> {
     distinct(entries.flatten().filter_map(|entry| entry.file_name().into_string().ok()))
 }
 
-fn parse(node: &str, file: &'static str, text: &str, wall_origin_ms: u64) -> Log {
-    let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
-    let tail =
-        lines.iter().skip(lines.len().saturating_sub(TAIL_LINES)).map(|line| clip(line, LINE_CHARACTERS));
-    Log { node: node.to_owned(), file, tail: tail.collect(), timed: timed_lines(&lines, wall_origin_ms) }
+fn parse(node: &str, file: &'static str, text: String, wall_origin_ms: u64) -> Log {
+    let last = filled_lines(&text).rev().take(TAIL_LINES);
+    let mut tail: Vec<String> = last.map(|line| clip(line, LINE_CHARACTERS)).collect();
+    tail.reverse();
+
+    Log { node: node.to_owned(), file, tail, text, wall_origin_ms, sections: OnceLock::new() }
+}
+
+fn filled_lines(text: &str) -> impl DoubleEndedIterator<Item = &str> {
+    text.lines().filter(|line| !line.trim().is_empty())
 }
 
 fn timed_lines(lines: &[&str], wall_origin_ms: u64) -> Vec<TimedLine> {
@@ -106,6 +164,10 @@ fn wall_ms(time: Timestamp) -> f64 {
 
 /// Time, level and text of a line that starts with date and time.
 fn dated_line(line: &str) -> Option<(f64, String, String)> {
+    // The error of the parser is slow. A date has ten characters, and a digit of the time follows it.
+    if !matches!(line.as_bytes(), [b'0'..=b'9', _, _, _, _, _, _, _, _, _, _, b'0'..=b'9' | b':', ..]) {
+        return None;
+    }
     let (end, _) = line.match_indices(' ').nth(1)?;
     let time: DateTime = line[..end].parse().ok()?;
     let time = TimeZone::UTC.to_timestamp(time).ok()?;
@@ -163,7 +225,10 @@ pub(crate) fn near(
 ) -> (Vec<NearLine<'_>>, usize) {
     let [from, to] = times.map(|time| i128::from(time.0));
     let distance = |(_, line): &NearLine<'_>| line.time.abs_diff(from).min(line.time.abs_diff(to));
-    let all = logs.iter().flat_map(|log| log.timed.iter().map(|line| (log.node.as_str(), line)));
+    let reach = i128::from(radius.0);
+    let is_near = |first, last| [from, to].iter().any(|time| first <= time + reach && time - reach <= last);
+    let all =
+        logs.iter().flat_map(|log| log.timed(is_near).into_iter().map(|line| (log.node.as_str(), line)));
     let mut lines: Vec<_> = all.filter(|line| distance(line) <= u128::from(radius.0)).collect();
     sort_by_key(&mut lines, distance);
     let omitted = lines.len().saturating_sub(limit);
@@ -187,7 +252,7 @@ thread 'main' panicked
 1970-01-01 00:00:04,25 ERROR mykv error: no segment
 1970-01-01 00:00:05 UTC [7] FATAL:  no memory
 "#;
-        let log = parse("n1", "stderr.log", text, 1000);
+        let log = parse("n1", "stderr.log", text.into(), 1000);
         assert_eq!(log.tail.len(), 8);
         let line = |ms: i128, level: &str, text: &str| TimedLine {
             time: ms * 1_000_000,
@@ -203,13 +268,25 @@ thread 'main' panicked
             line(3250, "error", "mykv error: no segment"),
             line(4000, "fatal", "UTC [7] FATAL:  no memory"),
         ];
-        assert_eq!(log.timed, expected);
+        assert_eq!(log.timed(|_, _| true), expected.each_ref());
+    }
+
+    #[test]
+    fn only_the_part_of_a_large_log_near_the_time_is_parsed() {
+        let text = (0..50_000).map(|ms| format!("{{\"ts_ms\":{ms}}}\né\n")).collect();
+        let logs = [parse("n1", "stderr.log", text, 0)];
+        let (lines, omitted) = near(&logs, [Nanos::from_millis(20_000); 2], Nanos::from_millis(1000), 10);
+        assert_eq!(lines.len() + omitted, 2 * 2001);
+
+        let sections = logs[0].sections.get().unwrap();
+        let parsed = sections.iter().filter(|section| section.lines.get().is_some()).count();
+        assert!(parsed <= 4 && sections.len() > 20, "{parsed} of {}", sections.len());
     }
 
     #[test]
     fn nearest_lines_are_returned_and_the_others_counted() {
         let text = "{\"ts_ms\":1}\n{\"ts_ms\":2}\n{\"ts_ms\":9}\n";
-        let logs = [parse("n1", "stderr.log", text, 0)];
+        let logs = [parse("n1", "stderr.log", text.into(), 0)];
         let (lines, omitted) = near(&logs, [Nanos::from_millis(2); 2], Nanos::from_millis(2), 1);
         assert_eq!(lines.len(), 1);
         assert_eq!(lines[0].1.time, 2_000_000);
