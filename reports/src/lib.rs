@@ -99,8 +99,10 @@ fn generated(name: &str, text: Result<String, impl std::error::Error>) -> Result
     text.map_err(|error| ReportError(format!("cannot generate {name}: {error}")))
 }
 
+/// An incomplete file is removed.
 fn write(path: PathBuf, text: &str) -> Result<(), ReportError> {
-    fs::write(&path, text).map_err(|error| ReportError(format!("cannot write {}: {error}", path.display())))
+    let written = fs::write(&path, text).inspect_err(|_| _ = fs::remove_file(&path));
+    written.map_err(|error| ReportError(format!("cannot write {}: {error}", path.display())))
 }
 
 /// Plots are part of `report.html` too, so a file that cannot be written is only a problem that the report names.

@@ -59,7 +59,9 @@ pub fn summary_with(
         out += &prefixed("\n", &Errors::of_run(dir).lines(width));
     }
     out += &checks_and_faults(verdict, width);
-    out.extend(dir.map(|dir| format!("\nreport  {}\n", dir.report().display())));
+    // A full disk leaves no report.
+    let report = dir.map(RunPaths::report).filter(|report| report.is_file());
+    out.extend(report.map(|report| format!("\nreport  {}\n", report.display())));
     if !verdict.repro.is_empty() {
         out += &format!("repeat  {}\n", verdict.repro);
     }
