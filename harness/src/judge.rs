@@ -164,6 +164,7 @@ pub(crate) fn run_as(
     let evidence: Option<EvidenceRecord> = record.get("evidence")?;
     // Functions of the workload that the target did not offer.
     let unused_functions: Vec<String> = record.get("unused_functions")?.unwrap_or_default();
+    let log_search_ms = record.get(logs::SEARCH_TIME)?.unwrap_or_default();
     let needs_failover = record.get("needs_failover")? == Some(true);
     let mut caveats = record.all_caveats()?;
     let info = record.info;
@@ -197,7 +198,10 @@ pub(crate) fn run_as(
     if let Ok(findings) = &mut findings {
         findings.extend(traced.into_iter().chain(unreadable_reads(&history.operations)));
     }
-    let verdict = decide_with_caveats(&info, &history, &events, findings, &required, &caveats);
+    let mut verdict = decide_with_caveats(&info, &history, &events, findings, &required, &caveats);
+    if let Some(check) = verdict.checks.iter_mut().find(|check| check.name == "forbidden-log") {
+        check.duration_ms = log_search_ms;
+    }
     let verdict = gaps.qualify(verdict);
     let checked = CheckReport {
         run: Some(paths.clone()),

@@ -66,12 +66,22 @@ pub(crate) struct Record {
     pub(crate) info: RunInfo,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) caveats: Vec<Caveat>,
+    /// Whether one of them is a lack of disk space on the test machine. A campaign repeats such a run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) lacked_space: bool,
     /// The entries that only some of them read.
     #[serde(flatten)]
     pub(crate) more: Map<String, Value>,
 }
 
 impl Record {
+    /// Changes the stored record of a run.
+    pub(crate) fn update(paths: &RunPaths, change: impl FnOnce(&mut Self)) -> anyhow::Result<()> {
+        let mut record = read_json(&paths.run())?;
+        change(&mut record);
+        write_json(&paths.run(), &record)
+    }
+
     /// An entry that may be missing.
     pub(crate) fn get<T: DeserializeOwned>(&self, key: &str) -> anyhow::Result<Option<T>> {
         self.more.get(key).map(T::deserialize).transpose().with_context(|| format!("run.json: {key}"))

@@ -167,7 +167,7 @@ pub trait Cluster: Send + Sync + 'static {
 /// channel.
 #[derive(Debug, Clone)]
 pub struct EventSink {
-    clock: Clock,
+    pub(crate) clock: Clock,
     events: mpsc::Sender<RunEvent>,
     caveats: Arc<Mutex<Vec<Caveat>>>,
 }

@@ -49,6 +49,7 @@ pub use links::audit::Bypass;
 pub use links::endpoint::{Endpoint, Link};
 pub use nemesis::{Nemesis, UnknownNemesis};
 pub use network::links;
+pub use process::logs::{FindLogs, KeptLog};
 pub use process::registry::Registry;
 pub use process::server::ServerLocation;
 pub use process::{ProcessError, Processes, output, procfs};

@@ -75,7 +75,7 @@ pub(crate) fn has_server(name: &str, package: &str) -> bool {
 }
 
 /// Reports a missing server or mechanism, which is a failure on continuous integration.
-fn is_available(found: bool, missing: &str) -> bool {
+pub(crate) fn is_available(found: bool, missing: &str) -> bool {
     if !found {
         let is_required = std::env::var_os("SHAKEDOWN_REQUIRE_TARGETS").is_some_and(|value| value == "1");
         assert!(!is_required, "{missing}, and SHAKEDOWN_REQUIRE_TARGETS=1");

@@ -9,6 +9,8 @@ mod clock;
 mod events;
 mod examples;
 mod liar;
+mod logs;
+mod machine;
 mod maelstrom;
 mod main_job;
 mod own_workload;

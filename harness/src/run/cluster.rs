@@ -37,7 +37,7 @@ use workloads::{Client, Request};
 use self::leader::Claims;
 use self::network::{AddressBlock, ListenAddresses, Network};
 use self::ready::{ReadyLogs, own_requests};
-use super::logs;
+use super::logs::{self, RunLogs};
 use crate::files;
 use crate::plan::binary::{Binaries, interpreter};
 use crate::plan::{NODE_LIMIT, Net, Options, Plan, guardian};
@@ -61,6 +61,7 @@ pub(crate) struct RunCluster {
     /// The addresses for the harness, which bypass the links.
     direct: BTreeMap<NodeId, SocketAddr>,
     probe: Arc<dyn StatusProbe>,
+    pub(crate) logs: RunLogs,
     ready_logs: ReadyLogs,
     /// The programs that perform the operations of clients, if the target has them.
     pub(crate) programs: Option<ClientPrograms>,
@@ -139,6 +140,7 @@ impl RunCluster {
             target,
             processes,
             links,
+            logs: RunLogs::new(paths, plan.target.shared()),
             ready_logs: ReadyLogs::default(),
             programs,
             leader_programs,
@@ -198,6 +200,7 @@ impl RunCluster {
             }
         }
         for node in &self.nodes {
+            self.logs.keep(&self.processes, node).await?;
             self.processes.launch(node).await.with_context(|| format!("cannot start node {node}"))?;
         }
         Ok(())

@@ -1,17 +1,15 @@
 //! The phases of a run: start, load and faults, heal, recovery, final reads, end.
 
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use history::text::DISK_IS_FULL;
 use history::{Caveat, Clock, Header, Nanos, NodeId, RunEvent, RunPaths, ScheduledFault};
 use nemesis::{EventSink, Kind, runner};
 use targets::system::System;
 use targets::{ClientFinding, ClientOptions, Executable, Replica};
 use tokio::sync::{mpsc, watch};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, block_in_place};
 use tokio::time::{Instant, timeout};
 use workloads::Feature;
 
@@ -21,6 +19,7 @@ use super::convergence::{self, empty_queues};
 use super::final_reads::{FinalReads, follower_refusals};
 use super::load::{Halted, Load, Session, join};
 use super::load_extension::Extension;
+use super::machine::Machine;
 use super::phase::{Interrupted, Phases};
 use super::progress::{Progress, Stop};
 use super::recorder::Recorder;
@@ -35,8 +34,6 @@ use crate::store::{self, OpenRun, Record, redact};
 const RECOVERY_LIMIT: Duration = Duration::from_secs(15);
 /// The time for all final reads, in addition to the limit of the recovery and the duration of the load.
 const FINAL_READS_LIMIT: Duration = Duration::from_secs(60);
-/// The minimum free disk space. With less, nodes would soon fail because of the test machine.
-const LEAST_FREE_BYTES: u64 = 16 << 20;
 const SINK_EVENTS: usize = 1024;
 /// In one run of so many, faults last as planned although no client is served: some bugs need a long outage.
 const LONG_OUTAGE_EVERY: u64 = 10;
@@ -59,7 +56,8 @@ pub(crate) async fn execute(
         Err(error) => return broken(error),
     };
     let (events, forwarded) = mpsc::channel(SINK_EVENTS);
-    let forward = tokio::spawn(forward(forwarded, recorder.clone(), progress.clone()));
+    let machine = Machine::watch(&open.paths.dir, clock);
+    let forward = tokio::spawn(forward(forwarded, recorder.clone(), progress.clone(), machine.clone()));
     let sink = EventSink::new(clock, events);
     let stop = watch::Sender::new(Stop::No);
     tokio::spawn(end_when_interrupted(interrupted.clone(), stop.clone()));
@@ -69,30 +67,49 @@ pub(crate) async fn execute(
         let cluster = RunCluster::start(plan, binaries, paths, &sink).await?;
         let sink = sink.clone();
         let phases = Phases::new(progress.clone(), interrupted.clone());
-        Run { plan, paths, record, recorder, sink, progress, phases, cluster, stop }.until_shutdown().await
+        Run { plan, paths, record, recorder, sink, progress, phases, machine: &machine, cluster, stop }
+            .until_shutdown()
+            .await
     };
     if let Err(error) = all_phases.await {
         recorder.infrastructure(with_causes(&error)).await;
     }
-    if let Err(error) = store_caveats(&open.paths, sink.caveats()) {
-        recorder.infrastructure(with_causes(&error)).await;
-    }
+    let caveats = sink.caveats();
     recorder.phase("end").await;
     drop(sink);
     drop(recorder);
     // The last sender was dropped with the tasks of the cluster.
     let _panicked = forward.await;
-    ending.wait().await.map_or_else(broken, |()| Vec::new())
+
+    let recorded = ending.wait().await;
+    let mut unrecorded = store_caveats(&open.paths, &machine, caveats, clock);
+    unrecorded.extend(recorded.map_or_else(broken, |()| Vec::new()));
+    unrecorded
 }
 
-/// Adds the caveats that turned up during the run to those of its plan.
-fn store_caveats(paths: &RunPaths, caveats: Vec<Caveat>) -> anyhow::Result<()> {
+/// Adds the caveats that turned up during the run to those of its plan. If that fails, as on a full disk,
+/// returns events that tell the verdict instead.
+fn store_caveats(paths: &RunPaths, machine: &Machine, others: Vec<Caveat>, clock: Clock) -> Vec<RunEvent> {
+    machine.measure();
+    let disk_failures = machine.disk_failures();
+    let lacked_space = !disk_failures.is_empty();
+    let caveats = [disk_failures, machine.memory_failures(), others].concat();
     if caveats.is_empty() {
-        return Ok(());
+        return Vec::new();
     }
-    let mut record: Record = store::read_json(&paths.run())?;
-    record.caveats.extend(caveats);
-    store::write_json(&paths.run(), &record)
+
+    let stored = Record::update(paths, |record| {
+        record.caveats.extend_from_slice(&caveats);
+        record.lacked_space = lacked_space;
+    });
+    let Err(error) = stored else { return Vec::new() };
+
+    let failures = caveats.into_iter().filter_map(|caveat| match caveat {
+        Caveat::MachineFailure { time, detail, .. } => Some((time, detail)),
+        _ => None,
+    });
+    let failures = failures.chain([(clock.now(), with_causes(&error))]);
+    failures.map(|(time, detail)| RunEvent::Infrastructure { time, detail }).collect()
 }
 
 pub(super) fn header(record: &Record, clock: Clock) -> Header {
@@ -114,9 +131,15 @@ pub(super) fn header(record: &Record, clock: Clock) -> Header {
     }
 }
 
-async fn forward(mut events: mpsc::Receiver<RunEvent>, recorder: Recorder, progress: Progress) {
+async fn forward(
+    mut events: mpsc::Receiver<RunEvent>,
+    recorder: Recorder,
+    progress: Progress,
+    machine: Arc<Machine>,
+) {
     while let Some(event) = events.recv().await {
         progress.observe(&event);
+        machine.observe(&event);
         recorder.run_event(event).await;
     }
 }
@@ -130,6 +153,7 @@ struct Run<'a> {
     sink: EventSink,
     progress: &'a Progress,
     phases: Phases,
+    machine: &'a Arc<Machine>,
     cluster: Arc<RunCluster>,
     stop: watch::Sender<Stop>,
 }
@@ -152,8 +176,8 @@ impl Run<'_> {
         }
 
         let shut = self.cluster.processes.shutdown().await.context("cannot stop every node");
-        self.collect_logs().await;
-        result.and(shut)
+        let searched = self.collect_logs().await;
+        result.and(shut).and(searched)
     }
 
     async fn all_phases(&self, stalls: &StallDetector) -> anyhow::Result<()> {
@@ -167,10 +191,10 @@ impl Run<'_> {
         let refusals =
             self.phases.run("Starting", "waiting for the cluster to serve", self.prepare()).await??;
 
-        let dir = self.paths.dir.clone();
+        let machine = self.machine.clone();
         let (halt, halted) = watch::channel(false);
         let breakage =
-            tokio::spawn(watch_breakage(self.recorder.clone(), cluster.clone(), dir, stop.clone(), halt));
+            tokio::spawn(watch_breakage(self.recorder.clone(), cluster.clone(), machine, stop.clone(), halt));
         let leader = tokio::spawn(cluster.clone().watch_leader(self.sink.clone()));
         let reach = Reach::observe(cluster, self.plan);
         let load = self.load();
@@ -422,6 +446,7 @@ impl Run<'_> {
                 RunEvent::NotRecovered { time: clock.now(), limit: limit.into() }
             }
         };
+        self.machine.observe(&event);
         self.recorder.run_event(event).await;
         recovery.is_ok()
     }
@@ -500,16 +525,26 @@ impl Run<'_> {
         }
     }
 
-    async fn collect_logs(&self) {
-        let (cluster, target) = (&self.cluster, &*self.plan.target);
-        if target.executable() == Executable::Running {
-            return;
+    async fn collect_logs(&self) -> anyhow::Result<()> {
+        let Self { cluster, recorder, .. } = self;
+        if self.plan.target.executable() == Executable::Running {
+            return Ok(());
         }
-        let (paths, nodes) = (self.paths, self.plan.node_ids());
-        let tolerated = |log: &Path| cluster.processes.tolerated_log_parts(log);
-        for event in logs::search(paths, &nodes, target, tolerated, self.recorder.clock.now()) {
-            self.recorder.run_event(event).await;
+
+        self.progress.now("Searching", "the logs of the nodes");
+        let began = Instant::now();
+        let found = block_in_place(|| cluster.logs.search(&cluster.processes, recorder.clock.now()))?;
+        let duration_ms = began.elapsed().as_millis() as u64;
+
+        self.machine.set_no_space(found.no_space);
+        found.caveats.into_iter().for_each(|caveat| self.sink.caveat(caveat));
+        for event in found.events {
+            self.machine.observe(&event);
+            recorder.run_event(event).await;
         }
+        Record::update(self.paths, |record| {
+            _ = record.more.insert(logs::SEARCH_TIME.into(), duration_ms.into())
+        })
     }
 }
 
@@ -529,20 +564,12 @@ async fn end_when_interrupted(mut interrupted: watch::Receiver<bool>, stop: watc
 async fn watch_breakage(
     recorder: Recorder,
     cluster: Arc<RunCluster>,
-    dir: PathBuf,
+    machine: Arc<Machine>,
     stop: watch::Sender<Stop>,
     halt: watch::Sender<bool>,
 ) {
     const PERIOD: Duration = Duration::from_millis(50);
-    while !cluster.processes.guardian_died() && !recorder.has_failed() {
-        let free = rustix::fs::statvfs(&dir).map_or(u64::MAX, |disk| disk.f_bavail * disk.f_frsize);
-        if free < LEAST_FREE_BYTES {
-            let (least, dir) = (LEAST_FREE_BYTES >> 20, dir.display());
-            let words = format!("less than {least} {DISK_IS_FULL} {dir}");
-            let advice = "free some space or choose another store with --out";
-            recorder.infrastructure(format!("{words}; {advice}")).await;
-            break;
-        }
+    while !cluster.processes.guardian_died() && !recorder.has_failed() && !machine.is_disk_full() {
         tokio::time::sleep(PERIOD).await;
     }
     stop.send_replace(Stop::Broken);

@@ -3,6 +3,8 @@
 //! It is rarely the last one: stack frames follow it, or a text about the usage of the program. Recognized are the exceptions and
 //! panics of common languages, the first error before a usage text, and fatal log lines.
 
+use aho_corasick::AhoCorasick;
+
 /// How the texts of fatal log lines begin or are marked, in lower case.
 const FATAL: [&str; 6] = ["fatal", "panic", "critical", "emerg", "segmentation fault", "assertion"];
 /// Words of a message about wrong options, in lower case.
@@ -63,8 +65,8 @@ impl Message {
 /// The number of the line, from 1, and its text.
 pub(super) fn cause(lines: &[String]) -> Option<(usize, String)> {
     exception(lines).or_else(|| wrong_option(lines)).or_else(|| {
-        let fatal = |line: &String| FATAL.iter().any(|word| line.to_lowercase().contains(word));
-        let at = lines.iter().rposition(fatal)?;
+        let fatal = AhoCorasick::builder().ascii_case_insensitive(true).build(FATAL).ok()?;
+        let at = lines.iter().rposition(|line| fatal.is_match(line))?;
         Some((at + 1, lines[at].trim().to_owned()))
     })
 }

@@ -1,33 +1,38 @@
 //! The logs of the nodes: their output, and the files that they write themselves.
 //!
-//! They are searched for lines that the target must never write, such as panics. Servers colour their lines even in files, and often
-//! in the middle of a message, so texts are compared without the escape sequences of terminals.
+//! [`search`] finds the lines that the target must never write. This file quotes logs in messages.
 //!
 //! A log may have tens of megabytes. It is read in [`block_in_place`], or the links and clients on that thread would stand still.
 
-use std::collections::BTreeSet;
+mod escapes;
+mod sanitizer;
+mod scan;
+mod search;
+
+use std::collections::{BTreeSet, VecDeque};
 use std::fs::File;
-use std::io::{BufRead, BufReader, Read};
+use std::io::BufReader;
 use std::ops::Range;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use anstream::adapter::strip_str;
 use checker::run_health;
 use history::text::shortened;
-use history::{Nanos, NodeId, RunEvent, RunPaths};
+use history::{NodeId, RunEvent, RunPaths};
+use memchr::memchr_iter;
 use nemesis::output;
-use targets::Target;
 use targets::system::System;
 use tokio::task::block_in_place;
 
-use super::log_cause::{self, Message};
+pub(crate) use self::escapes::plain;
+pub(crate) use self::search::RunLogs;
+use super::log_cause;
 use crate::files;
-use crate::store::redact;
 
-/// The maximum number of findings per log.
-const FINDINGS_LIMIT: usize = 10;
-/// The part of a line that is searched, in bytes.
-const LINE_LIMIT_BYTES: u64 = 1 << 20;
+/// The entry of `run.json` with the duration of the search.
+pub(crate) const SEARCH_TIME: &str = "log_search_ms";
+/// How many blocks at the end of a process's output are searched for the cause of its exit: about 1 MiB.
+const END_BLOCKS: usize = 4;
 /// The part of a line that is shown, in characters.
 const SHOWN_CHARS: usize = 300;
 /// The lines that are shown of the beginning, and of the end, of a log.
@@ -38,120 +43,45 @@ fn output(paths: &RunPaths, node: &NodeId) -> [PathBuf; 2] {
     ["stdout.log", "stderr.log"].map(|file| paths.node(node).join(file))
 }
 
+/// The files that a node writes itself, each with its pattern.
+fn own(paths: &RunPaths, node: &NodeId, system: Option<&System>) -> Vec<(String, PathBuf)> {
+    let Some(system) = system else { return Vec::new() };
+    let directory = paths.node(node);
+    let [data, disk] = files::DATA_FOLDERS.map(|folder| directory.join(folder));
+
+    // A simulated disk has its files in `disk`. Its mount point looks empty here, or is on another device.
+    let device = |folder: &Path| folder.metadata().ok().map(|metadata| metadata.dev());
+    let is_mount_point = || device(&data) != device(&disk) || files::entries(&data).is_empty();
+    if !disk.is_dir() || !is_mount_point() {
+        return system.own_logs(node, &directory, &data);
+    }
+
+    // An open file below the mount point would prevent the unmount.
+    let mut logs = system.own_logs(node, &directory, &disk);
+    logs.retain(|(_, log)| log.canonicalize().is_ok_and(|file| !file.starts_with(&data)));
+    logs
+}
+
 /// The logs of a node that exist, each once.
 pub(crate) fn of_node(paths: &RunPaths, node: &NodeId, system: Option<&System>) -> Vec<PathBuf> {
-    let directory = paths.node(node);
-    // Only the nodes see a simulated disk that is mounted at `data`. Its files are in `disk`.
-    let own = files::DATA_FOLDERS.into_iter().flat_map(|data| {
-        system.map(|system| system.own_logs(node, &directory, &directory.join(data))).unwrap_or_default()
-    });
+    let own = own(paths, node, system).into_iter().map(|(_, log)| log);
     let mut known = BTreeSet::new();
     let all = output(paths, node).into_iter().chain(own);
     all.filter(|log| log.canonicalize().is_ok_and(|file| known.insert(file))).collect()
 }
 
-/// The text of a log without the escape sequences of terminals.
-pub(crate) fn plain(bytes: &[u8]) -> String {
-    strip_str(&String::from_utf8_lossy(bytes)).to_string()
-}
-
-/// All forbidden lines as run events, and the number of searched lines.
-///
-/// `tolerated` returns the byte ranges of a node's output that are ignored, because a fault explains them. Of the files that a node
-/// writes itself such ranges are not known, so those of a node with tolerated failures are not searched.
-pub(crate) fn search(
-    paths: &RunPaths,
-    nodes: &[NodeId],
-    target: &dyn Target,
-    tolerated: impl Fn(&Path) -> Vec<Range<u64>>,
-    now: Nanos,
-) -> Vec<RunEvent> {
-    let rules = Rules::of(target);
-    let mut events = Vec::new();
-    let mut lines = 0;
-    for node in nodes {
-        let output = output(paths, node);
-        let has_tolerated = output.iter().any(|log| !tolerated(log).is_empty());
-        let logs = of_node(paths, node, target.system());
-        for path in logs.iter().filter(|log| output.contains(log) || !has_tolerated) {
-            let (searched, found) = block_in_place(|| search_file(path, &rules, &tolerated(path)));
-            lines += searched;
-            let file = path.strip_prefix(&paths.dir).unwrap_or(path).display().to_string();
-            events.extend(found.into_iter().take(FINDINGS_LIMIT).map(|(line, text)| {
-                let (node, file) = (node.clone(), file.clone());
-                RunEvent::ForbiddenLog { time: now, node, file, line, text }
-            }));
-        }
-    }
-    events.push(RunEvent::LogsSearched { time: now, lines });
-    events
-}
-
-/// Which lines are reported: those with a forbidden text and without an allowed one.
-struct Rules<'a> {
-    forbidden: Vec<String>,
-    allowed: Vec<String>,
-    secrets: Vec<&'a str>,
-}
-
-impl<'a> Rules<'a> {
-    fn of(target: &'a dyn Target) -> Self {
-        let plain = |texts: Vec<&str>| texts.into_iter().map(|text| plain(text.as_bytes())).collect();
-        let allowed = target.system().map(System::allowed_log).unwrap_or_default();
-        let secrets = target.system().map(System::secrets).unwrap_or_default();
-        Self { forbidden: plain(target.forbidden_log()), allowed: plain(allowed), secrets }
-    }
-
-    fn forbid(&self, line: &str) -> bool {
-        self.forbidden.iter().any(|text| line.contains(text)) && !self.allows(line)
-    }
-
-    fn allows(&self, line: &str) -> bool {
-        self.allowed.iter().any(|text| line.contains(text))
-    }
-}
-
-/// The number of lines of a log, and the forbidden ones with their numbers.
-fn search_file(path: &Path, rules: &Rules<'_>, tolerated: &[Range<u64>]) -> (u64, Vec<(u64, String)>) {
-    let (mut lines, mut found) = (0, Vec::new());
-    let Ok(file) = File::open(path) else { return (lines, found) };
-    let mut input = BufReader::new(file);
-    let (mut bytes, mut offset) = (Vec::new(), 0);
-    // A forbidden line that begins a crash report, until the line with its message.
-    let mut report: Option<(Message, String)> = None;
-    while (&mut input).take(LINE_LIMIT_BYTES).read_until(b'\n', &mut bytes).is_ok_and(|read| read > 0) {
-        lines += 1;
-        let text = plain(&bytes);
-        let is_tolerated = tolerated.iter().any(|part| part.contains(&offset));
-        // A secret that is cut would not be found afterwards.
-        let plain_text = || redact::text(text.trim_end(), &rules.secrets);
-        if let Some((place, first)) = report.take_if(|(place, _)| place.is(&text)) {
-            found.pop();
-            found
-                .extend((!rules.allows(&text)).then(|| (lines, shown(&place.joined(&first, &plain_text())))));
-        } else if report.is_none() && !is_tolerated && rules.forbid(&text) {
-            found.push((lines, shown(plain_text().trim())));
-            report = Message::after(&text).map(|place| (place, plain_text()));
-        }
-        offset += bytes.len() as u64;
-        bytes.clear();
-    }
-    (lines, found)
-}
-
 /// Adds what the logs say about crashes that no forbidden line explains. A program that ends itself often says why in its last
 /// line.
 pub(crate) fn explain_crashes(paths: &RunPaths, events: &mut Vec<RunEvent>) {
-    let time = events.last().map(RunEvent::time).unwrap_or_default();
     let nodes: Vec<NodeId> = run_health::unexplained_crashes(events).into_iter().cloned().collect();
     let explain = |node: NodeId| {
         let exits =
             events.iter().filter(|event| matches!(event, RunEvent::Exited { node: of, .. } if *of == node));
         let crashes = exits.enumerate().filter_map(|(process, exit)| match exit {
-            RunEvent::Exited { status, licensed: false, .. } => Some((process, status)),
+            RunEvent::Exited { time, status, licensed: false, .. } => Some((process, *time, status)),
             _ => None,
         });
-        let (process, status) = crashes.last()?;
+        let (process, time, status) = crashes.last()?;
         let find = |find| first_found(paths, &node, None, Some(process), find);
         let last = || find(last_line).filter(|_| status.starts_with("exit "));
         let (file, line, text) = find(log_cause::cause).or_else(last)?;
@@ -177,11 +107,10 @@ fn first_found(
     find: fn(&[String]) -> Option<(usize, String)>,
 ) -> Option<(String, u64, String)> {
     let in_log = |log: PathBuf| {
-        let (mut lines, part) = (lines(&log), output::of_process(&log, process));
-        lines.truncate(part.end);
-        let (number, text) = find(lines.get(part.start..)?)?;
+        let (skipped, lines) = last_lines(&log, output::of_process(&log, process));
+        let (number, text) = find(&lines)?;
         let file = log.strip_prefix(&paths.dir).unwrap_or(&log).display().to_string();
-        Some((file, (part.start + number) as u64, text))
+        Some((file, (skipped + number) as u64, text))
     };
     block_in_place(|| by_time(paths, node, system).into_iter().rev().find_map(in_log))
 }
@@ -215,8 +144,9 @@ pub(crate) fn end(paths: &RunPaths, node: &NodeId, system: Option<&System>) -> S
         let without_digits = Some(line.replace(|letter: char| letter.is_ascii_digit(), ""));
         std::mem::replace(&mut later, without_digits.clone()) != without_digits
     };
-    let mut lines: Vec<String> =
-        block_in_place(|| lines(&last).into_iter().rev().filter(is_new).take(SHOWN_LINES).collect());
+    let mut lines: Vec<String> = block_in_place(|| {
+        last_lines(&last, 0..usize::MAX).1.into_iter().rev().filter(is_new).take(SHOWN_LINES).collect()
+    });
     lines.reverse();
     let end = if lines.is_empty() { "(empty)".to_owned() } else { lines.join("\n") };
     format!("{} ends with: {end}", last.strip_prefix(&paths.dir).unwrap_or(&last).display())
@@ -241,6 +171,32 @@ fn lines(log: &Path) -> Vec<String> {
     plain(&std::fs::read(log).unwrap_or_default()).lines().map(shown).collect()
 }
 
+/// The last of some lines of a log as they are shown, after the number of all lines before them.
+fn last_lines(log: &Path, wanted: Range<usize>) -> (usize, Vec<String>) {
+    let Ok(mut input) = File::open(log).map(BufReader::new) else { return (0, Vec::new()) };
+
+    // Each block with the number of lines before it.
+    let mut blocks: VecDeque<(usize, Vec<u8>)> = VecDeque::new();
+    let mut counted = 0;
+    let mut block = Vec::new();
+    while counted < wanted.end
+        && let Ok(1..) = scan::read_lines(&mut input, scan::BLOCK_BYTES, &mut block)
+    {
+        let before = counted;
+        counted += memchr_iter(b'\n', &block).count();
+        blocks.push_back((before, block));
+
+        let oldest = if blocks.len() > END_BLOCKS { blocks.pop_front() } else { None };
+        block = oldest.unwrap_or_default().1;
+        block.clear();
+    }
+
+    let before = blocks.front().map_or(0, |(before, _)| *before);
+    let skipped = before.max(wanted.start);
+    let text = plain(&Vec::from_iter(blocks.into_iter().map(|(_, block)| block)).concat());
+    (skipped, text.lines().take(wanted.end - before).skip(skipped - before).map(shown).collect())
+}
+
 /// The beginning of a line.
 pub(crate) fn shown(line: &str) -> String {
     shortened(line.trim_end(), SHOWN_CHARS)
@@ -248,23 +204,9 @@ pub(crate) fn shown(line: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use proptest::collection::vec;
-    use proptest::prelude::*;
-    use proptest::sample::select;
+    use history::Nanos;
 
     use super::*;
-    use crate::plan::arguments::tests::description;
-
-    /// Colours, a cleared line, and a link.
-    const ESCAPES: &[&str] = &[
-        "",
-        "\x1b[0m",
-        "\x1b[1;31m",
-        "\x1b[38;5;208m",
-        "\x1b[38:2::1:2:3m",
-        "\x1b[K",
-        "\x1b]8;;http://a\x1b\\",
-    ];
 
     fn run_with_node() -> (tempfile::TempDir, RunPaths, NodeId) {
         let (dir, node) = (tempfile::tempdir().unwrap(), NodeId::numbered(2));
@@ -354,70 +296,16 @@ mod tests {
         assert!(last_words(&paths, &node, None).ends_with("bad option"));
     }
 
-    /// A node whose server panics in colours, with these keys in its description.
-    fn searched(keys: &str, tolerated: impl Fn(&Path) -> Vec<Range<u64>>) -> Vec<(String, u64, String)> {
-        let (dir, paths, node) = run_with_node();
-        let write = |file: &str, text: &str| files::write(&paths.node(&node).join(file), text).unwrap();
-        write("stderr.log", "fine\n\x1b[1;31mthread 'main'\x1b[0m panicked \x1b[2mat\x1b[0m x\n");
-        write("log/server.log", "panicked at start, retrying\nfine\npanicked at y\n");
-        std::os::unix::fs::symlink("server.log", paths.node(&node).join("log/current.log")).unwrap();
-        let keys = format!("command = ['kv']\nport = 80\nforbidden_log = ['panicked at']\n{keys}");
-        let system = System::read(&description(dir.path(), &keys), None).unwrap();
-        let events = search(&paths, std::slice::from_ref(&node), &system, tolerated, Nanos(1));
-        let (last, found) = events.split_last().unwrap();
-        assert!(matches!(last, RunEvent::LogsSearched { lines: 2 | 5, .. }), "{last:?}");
-        let line = |event: &RunEvent| match event {
-            RunEvent::ForbiddenLog { file, line, text, .. } => (file.clone(), *line, text.clone()),
-            other => panic!("{other:?}"),
-        };
-        found.iter().map(line).collect()
-    }
-
     #[test]
-    fn coloured_line_is_found_with_its_number() {
-        let coloured = ("nodes/n2/stderr.log".to_owned(), 2, "thread 'main' panicked at x".to_owned());
-        assert_eq!(searched("", |_| Vec::new()), [coloured]);
-        assert!(searched("", |_| vec![5..6, 99..100]).is_empty());
-    }
-
-    proptest! {
-        #[test]
-        fn escape_sequences_do_not_hide_a_text(parts in vec((select(ESCAPES), "[a-z é:\\t\\[]{0,4}"), 1..8)) {
-            let text: String = parts.iter().map(|(_, part)| part.as_str()).collect();
-            let coloured: String = parts.iter().map(|(escape, part)| format!("{escape}{part}")).collect();
-            prop_assert_eq!(plain(coloured.as_bytes()), text);
+    fn cause_in_the_middle_of_a_large_log_has_its_line_number() {
+        let (_dir, paths, node) = run_with_node();
+        let log = paths.node(&node).join("stderr.log");
+        let output = format!("{:200}\n", "fine").repeat(10_000) + "FATAL: no segment\nbye\n";
+        for processes in 1..=3 {
+            std::fs::write(&log, output.repeat(processes)).unwrap();
+            output::mark_exit(&log).unwrap();
         }
-    }
-
-    #[test]
-    fn own_logs_are_searched_once_and_without_allowed_lines() {
-        let keys = "logs = ['{dir}/log/*.log']\nallowed_log = ['retrying', \"thread 'main'\"]";
-        let found = searched(keys, |_| Vec::new());
-        let [(file, 3, text)] = &found[..] else { panic!("{found:?}") };
-        assert!(file.starts_with("nodes/n2/log/") && text == "panicked at y", "{found:?}");
-        let tolerated = |log: &Path| if log.ends_with("stdout.log") { vec![0..1, 8..9] } else { Vec::new() };
-        assert!(searched(keys, tolerated).is_empty());
-    }
-
-    /// Searches a log with this text for one forbidden text.
-    fn found_in(text: &str, forbidden: &str, tolerated: &[Range<u64>]) -> (u64, Vec<(u64, String)>) {
-        let log = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&log, text).unwrap();
-        let (forbidden, allowed) = (vec![forbidden.into()], vec!["AllowedError".into()]);
-        search_file(log.path(), &Rules { forbidden, allowed, secrets: Vec::new() }, tolerated)
-    }
-
-    #[test]
-    fn message_of_a_traceback_can_be_allowed() {
-        let traceback = |error| format!("Traceback (most recent call last):\n  File x\n{error}: slow\n");
-        let text = traceback("AllowedError") + &traceback("KeyError");
-        assert_eq!(found_in(&text, "Traceback", &[]), (6, vec![(6, "KeyError: slow".into())]));
-    }
-
-    #[test]
-    fn only_lines_that_begin_in_a_tolerated_part_are_ignored() {
-        let found = found_in(&"bad\n".repeat(4), "bad", &[1..8, 12..13]);
-        assert_eq!(found, (4, vec![(1, "bad".into()), (3, "bad".into())]));
+        assert_eq!(explanation(&paths, &node, 1, "signal 6"), Some((20_003, "FATAL: no segment".to_owned())));
     }
 
     #[test]

@@ -13,6 +13,7 @@ mod load;
 mod load_extension;
 mod log_cause;
 pub(crate) mod logs;
+pub(crate) mod machine;
 pub(crate) mod overhead;
 mod phase;
 pub(crate) mod progress;

@@ -159,6 +159,12 @@ impl Guardian {
         Ok((device, mounter))
     }
 
+    /// Opens a pipe. Returns its read end, and a path that commands can have as their output.
+    pub(crate) async fn pipe(&self) -> Result<(OwnedFd, std::path::PathBuf), GuardianError> {
+        let (write_end, [read_end]) = self.ask(Request::Pipe).await?;
+        Ok((read_end, write_end))
+    }
+
     /// Unmounts a file system.
     ///
     /// # Errors

@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Write};
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::{AsFd, IntoRawFd, OwnedFd};
 use std::os::unix::fs::FileExt;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
@@ -181,6 +181,7 @@ impl Server {
         Ok(match request {
             Request::Open { path } => (json!(self.open(&path)?), Vec::new()),
             Request::Spawn { node, command } => self.spawn(node, &command)?,
+            Request::Pipe => open_pipe()?,
             Request::Signal { node, signal } => (json!(self.signal(&node, signal)?), Vec::new()),
             Request::Mount { target, by_helper } => {
                 let (device, mounter) = self.mounts.mount(&target, by_helper)?;
@@ -367,6 +368,13 @@ fn exit_status(status: WaitStatus) -> ExitStatus {
         (Some(signal), _) => ExitStatus::Signal(signal),
         (None, code) => ExitStatus::Code(code.unwrap_or_default()),
     }
+}
+
+/// The write end stays open until the guardian exits, so that one pipe serves all processes of a node.
+fn open_pipe() -> Result<Answer, String> {
+    let (read_end, write_end) = io::pipe().context("cannot open a pipe")?;
+    let path = format!("/proc/self/fd/{}", write_end.into_raw_fd());
+    Ok((json!(path), vec![read_end.into()]))
 }
 
 /// Kills all descendants of the calling process, which must be a child subreaper without other children, until none is

@@ -158,6 +158,8 @@ pub(super) enum Request {
         node: NodeId,
         command: SpawnCommand,
     },
+    /// Opens a pipe for the rest of the run, and sends its read end: the path of its write end.
+    Pipe,
     /// Signals the process tree of a node: the number of processes.
     Signal {
         node: NodeId,

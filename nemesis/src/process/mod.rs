@@ -10,6 +10,7 @@
 pub(crate) mod grace;
 pub(crate) mod kill;
 pub(crate) mod limit;
+pub(crate) mod logs;
 pub mod output;
 pub(crate) mod pause;
 pub mod procfs;
@@ -28,7 +29,7 @@ use std::process::Command;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use history::NodeId;
+use history::{Clock, NodeId};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::sync::{OwnedMutexGuard, mpsc, watch};
 
@@ -61,6 +62,8 @@ pub enum ProcessError {
     NoMember(NodeId),
     #[error("{0}: cannot empty its data directory: {1}")]
     Data(NodeId, #[source] io::Error),
+    #[error("{0}: cannot keep its logs: {1}")]
+    Logs(NodeId, #[source] io::Error),
     #[error("{0} is not running")]
     NotRunning(NodeId),
     #[error("{0} ({1}) has not ended within {limit} s of the signal", limit = EXIT_LIMIT.as_secs())]
@@ -73,6 +76,7 @@ pub enum ProcessError {
 pub struct Processes {
     guardian: Guardian,
     registry: Registry,
+    run_clock: Clock,
     state: watch::Sender<State>,
     /// Gets the pipes of every started node that has them.
     pipes: OnceLock<mpsc::UnboundedSender<(NodeId, Pipes)>>,
@@ -90,7 +94,8 @@ impl Processes {
         raise_descriptor_limit();
         let registry = Registry::below(guardian.pid());
         let state = watch::Sender::new(State::default());
-        let processes = Arc::new(Self { guardian, registry, state, pipes: OnceLock::new() });
+        let run_clock = sink.clock;
+        let processes = Arc::new(Self { guardian, registry, run_clock, state, pipes: OnceLock::new() });
         tokio::spawn(follow(events, sink, processes.state.clone(), processes.registry.clone()));
         Ok(processes)
     }
@@ -241,9 +246,12 @@ impl Processes {
     /// # Errors
     /// When it is already running or cannot be executed.
     pub async fn launch(&self, node: &NodeId) -> Result<Identity, ProcessError> {
-        let command = self.get(node, |state| state.command.clone())?;
+        let mut command = self.get(node, |state| state.command.clone())?;
         self.end_grace(node);
         self.modify(node, NodeState::set_starting);
+        if let Some(logs) = self.logs_of(node) {
+            logs.before_start(&mut command);
+        }
         if let Some(disk) = self.disk(node) {
             disk.mount(&self.guardian).await.map_err(|error| ProcessError::Disk(node.clone(), error))?;
         }

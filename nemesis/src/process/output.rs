@@ -9,15 +9,23 @@ use std::ops::Range;
 use std::path::Path;
 
 const EXTENSION: &str = "exits";
+const BLOCK_BYTES: usize = 64 << 10;
 
 /// Notes that a process that wrote to a log has ended.
 pub fn mark_exit(log: &Path) -> io::Result<()> {
     let (mut lines, bytes) = lengths(log).pop().unwrap_or_default();
-    let mut input = BufReader::new(File::open(log)?);
+    let mut input = BufReader::with_capacity(BLOCK_BYTES, File::open(log)?);
     input.seek(SeekFrom::Start(bytes))?;
-    while input.skip_until(b'\n')? > 0 {
-        lines += 1;
+
+    let mut is_in_line = false;
+    while let block @ [.., last] = input.fill_buf()? {
+        lines += memchr::memchr_iter(b'\n', block).count();
+        is_in_line = *last != b'\n';
+        let length = block.len();
+        input.consume(length);
     }
+    lines += usize::from(is_in_line);
+
     let mut exits = File::options().append(true).create(true).open(log.with_extension(EXTENSION))?;
     writeln!(exits, "{lines} {}", input.stream_position()?)
 }

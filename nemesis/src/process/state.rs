@@ -6,10 +6,11 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use history::{Caveat, NodeId, RunEvent};
+use history::{Caveat, Nanos, NodeId, RunEvent};
 use tokio::sync::{Mutex, mpsc, watch};
 
 use super::grace::Grace;
+use super::logs::NodeLogs;
 use super::procfs::Identity;
 use super::tolerated::Downgrade;
 use super::{Processes, output};
@@ -18,10 +19,14 @@ use crate::disk::{Disk, UNSUPPORTED_CALLS, unsupported};
 use crate::guardian::{ExitStatus, GuardianEvent, NodeSignal, SpawnCommand};
 use crate::{EventSink, Registry};
 
+/// Log lines within this time before an exit are about its cause.
+const LAST_MESSAGE: Nanos = Nanos::from_millis(1000);
+
 #[derive(Debug, Default)]
 pub(super) struct NodeState {
     pub(super) command: SpawnCommand,
     pub(super) disk: Option<Arc<Disk>>,
+    pub(super) kept_logs: Option<Arc<NodeLogs>>,
     pub(super) running: Option<Identity>,
     /// Whether it ran before the run began, so that it has no process here.
     pub(super) is_external: bool,
@@ -130,6 +135,10 @@ pub(super) async fn follow(
             }
             GuardianEvent::Exited(node, identity, status) => {
                 registry.set_main(&node, None);
+                let kept_logs = state.borrow().nodes[&node].kept_logs.clone();
+                if let Some(logs) = kept_logs {
+                    logs.after_exit();
+                }
                 for log in state.borrow().nodes[&node].logs() {
                     // Without the mark, the whole log counts as the output of the process.
                     _ = output::mark_exit(log);
@@ -140,6 +149,7 @@ pub(super) async fn follow(
                 if !licensed && state.borrow().nodes[&node].reports_unsupported_call() {
                     let detail =
                         format!("{node} exited with \"Operation not supported\": {UNSUPPORTED_CALLS}");
+                    let time = time.saturating_sub(LAST_MESSAGE);
                     sink.caveat(Caveat::MachineFailure { time, node: Some(node.clone()), detail });
                 }
                 sink.record(RunEvent::Exited { time, node: node.clone(), pid, status: text, licensed }).await;

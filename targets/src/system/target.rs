@@ -69,13 +69,27 @@ impl System {
         }
     }
 
-    /// The log files that a node writes beside its output, as far as they exist.
-    pub fn own_logs(&self, node: &NodeId, directory: &Path, data: &Path) -> Vec<PathBuf> {
+    /// The patterns of the log files that a node writes beside its output.
+    pub fn log_patterns(&self) -> Vec<String> {
+        self.description.logs.iter().map(|pattern| Values::default().fill(pattern.get_ref())).collect()
+    }
+
+    /// These files as far as they exist, each with its pattern. `data` is where the node's data is stored.
+    pub fn own_logs(&self, node: &NodeId, directory: &Path, data: &Path) -> Vec<(String, PathBuf)> {
         let mut values = self.common().of(node).with("dir", directory.display()).with("data", data.display());
         values.texts.values_mut().for_each(|value| *value = glob::Pattern::escape(value));
-        let patterns = values.words(&self.description.logs);
-        let paths = patterns.iter().flat_map(|log| glob::glob(log)).flatten().flatten();
-        paths.filter(|path| path.is_file()).collect()
+
+        // `{dir}/data/` is another name of `{data}/`.
+        let below_directory = format!("{}/data/", values.texts["dir"]);
+        let stored = format!("{}/", values.texts["data"]);
+
+        let mut logs = Vec::new();
+        for (pattern, template) in self.log_patterns().into_iter().zip(&self.description.logs) {
+            let filled = values.fill(template.get_ref()).replacen(&below_directory, &stored, 1);
+            let paths = glob::glob(&filled).into_iter().flatten().flatten();
+            logs.extend(paths.filter(|path| path.is_file()).map(|path| (pattern.clone(), path)));
+        }
+        logs
     }
 
     /// Texts of harmless lines in logs, which may contain a forbidden text.

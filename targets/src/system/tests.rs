@@ -218,7 +218,8 @@ fn own_logs_are_found_in_directories_with_any_name() {
         fs::create_dir_all(file.parent().unwrap()).unwrap();
         fs::write(file, "").unwrap();
     }
-    let mut found = system.own_logs(&NodeId::numbered(2), &node, &data);
+    let found = system.own_logs(&NodeId::numbered(2), &node, &data);
+    let mut found: Vec<_> = found.into_iter().map(|(_, file)| file).collect();
     found.sort();
     assert_eq!(found, ["data/n2-1.txt", "log/old/server.log", "out.log"].map(|file| node.join(file)));
 }

@@ -1,0 +1,134 @@
+//! Keeps the logs of a run's nodes, and searches them at its end for lines that the target must never write.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use history::{Caveat, Nanos, NodeId, RunEvent, RunPaths};
+use nemesis::{ProcessError, Processes};
+use parking_lot::Mutex;
+use targets::Target;
+use targets::system::System;
+
+use super::scan::{Line, Rules};
+use super::{own, plain, shown};
+use crate::store::redact;
+
+/// The folder of a run with the lines that are not in the nodes' own files any more.
+const KEPT_LOGS: &str = "kept-logs";
+/// The maximum number of findings per node.
+const FINDINGS_LIMIT: usize = 30;
+
+#[derive(Clone)]
+pub(crate) struct RunLogs {
+    paths: RunPaths,
+    target: Arc<dyn Target>,
+    /// The patterns of `logs` that have not matched a file of any node so far.
+    unmatched: Arc<Mutex<Vec<String>>>,
+}
+
+#[derive(Default)]
+pub(crate) struct SearchResult {
+    /// The forbidden lines, and the number of all lines.
+    pub(crate) events: Vec<RunEvent>,
+    /// What could not be searched.
+    pub(crate) caveats: Vec<Caveat>,
+    /// When nodes said that their disk is full.
+    pub(crate) no_space: Vec<(Nanos, NodeId)>,
+}
+
+impl RunLogs {
+    pub(crate) fn new(paths: &RunPaths, target: Arc<dyn Target>) -> Self {
+        let unmatched = target.system().map(System::log_patterns).unwrap_or_default();
+        Self { paths: paths.clone(), target, unmatched: Arc::new(Mutex::new(unmatched)) }
+    }
+
+    /// Call it before the first start of a node.
+    pub(crate) async fn keep(&self, processes: &Processes, node: &NodeId) -> Result<(), ProcessError> {
+        let logs = self.clone();
+        let name = node.clone();
+        let folder = self.paths.dir.join(KEPT_LOGS).join(&node.0);
+        processes.keep_logs(node, Box::new(move || logs.files(&name)), folder).await
+    }
+
+    fn files(&self, node: &NodeId) -> Vec<PathBuf> {
+        let mut files = Vec::new();
+        for (pattern, file) in own(&self.paths, node, self.target.system()) {
+            self.unmatched.lock().retain(|unmatched| *unmatched != pattern);
+            files.push(file);
+        }
+        files
+    }
+
+    /// Searches everything that the nodes have logged. They must have exited.
+    pub(crate) fn search(&self, processes: &Processes, now: Nanos) -> anyhow::Result<SearchResult> {
+        let allowed = self.target.system().map(System::allowed_log).unwrap_or_default();
+        let rules = Rules::new(&self.target.forbidden_log(), &allowed)?;
+
+        let mut result = SearchResult::default();
+        let mut lines = 0;
+        for node in processes.nodes() {
+            lines += self.search_node(processes, &node, &rules, now, &mut result);
+        }
+        result.events.push(RunEvent::LogsSearched { time: now, lines });
+        let _not_empty = std::fs::remove_dir(self.paths.dir.join(KEPT_LOGS));
+
+        for pattern in self.unmatched.lock().iter() {
+            let detail = format!(
+                "`{pattern}` in `logs` matched no file of any node, so that log was not searched. \
+                 Correct the pattern, or remove it."
+            );
+            result.caveats.push(Caveat::Untested { detail });
+        }
+        Ok(result)
+    }
+
+    /// Returns the number of lines.
+    fn search_node(
+        &self,
+        processes: &Processes,
+        node: &NodeId,
+        rules: &Rules,
+        now: Nanos,
+        result: &mut SearchResult,
+    ) -> u64 {
+        let mut lines = 0;
+        let mut reported = BTreeSet::new();
+
+        for log in processes.finish_logs(node) {
+            let file = self.name(&log.path);
+            if let Some((time, error)) = &log.loss {
+                let detail = format!("cannot write {file}: {error}; choose another store with --out");
+                result.caveats.push(Caveat::MachineFailure { time: *time, node: Some(node.clone()), detail });
+            }
+
+            let found = rules.search(&log, now).unwrap_or_else(|error| {
+                let detail = format!("{file} was not searched: {error}. A node must not remove this file.");
+                result.caveats.push(Caveat::Untested { detail });
+                Default::default()
+            });
+            lines += found.lines;
+            result.no_space.extend(found.no_space.into_iter().map(|time| (time, node.clone())));
+
+            for Line { time, number: line, text } in found.forbidden {
+                // A backup of a log has the same lines.
+                if reported.len() < FINDINGS_LIMIT && reported.insert((line, text.clone())) {
+                    let node = node.clone();
+                    let text = self.quoted(&text);
+                    result.events.push(RunEvent::ForbiddenLog { time, node, file: file.clone(), line, text });
+                }
+            }
+        }
+        lines
+    }
+
+    fn name(&self, log: &Path) -> String {
+        log.strip_prefix(&self.paths.dir).unwrap_or(log).display().to_string()
+    }
+
+    /// Secrets are removed first, because one that is cut would not be found.
+    fn quoted(&self, line: &str) -> String {
+        let secrets = self.target.system().map(System::secrets).unwrap_or_default();
+        shown(&redact::text(&plain(line.as_bytes()), &secrets))
+    }
+}
