@@ -10,6 +10,7 @@ use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
 
+use aho_corasick::{AhoCorasick, AhoCorasickKind, MatchKind};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD_NO_PAD;
 use history::sorting::distinct;
@@ -21,6 +22,11 @@ use crate::{files, print};
 
 /// What stands in place of a secret.
 const REMOVED: &[u8] = b"[removed]";
+
+/// How much of a file is searched at once, with the rest of its last line.
+const BLOCK_BYTES: u64 = 256 << 10;
+/// So many characters of a secret select the places that are compared with it.
+const PREFIX_CHARS: usize = 8;
 
 /// Characters with a name in XML.
 const ENTITIES: [(&str, char); 5] = [("amp", '&'), ("lt", '<'), ("gt", '>'), ("quot", '"'), ("apos", '\'')];
@@ -107,9 +113,11 @@ fn clean_file(path: &Path, is_own: bool, patterns: &Patterns) -> io::Result<()> 
 /// Writes a copy without secrets, and returns true, if the file has any.
 fn write_clean(path: &Path, new: &Path, is_json: bool, patterns: &Patterns) -> io::Result<bool> {
     let mut input = BufReader::new(File::open(path)?);
-    let (mut line, mut clean_bytes, mut copy) = (Vec::new(), 0, None);
-    while input.read_until(b'\n', &mut line)? > 0 {
-        let cleaned = patterns.clean(&line, is_json);
+    let (mut lines, mut clean_bytes, mut copy) = (Vec::new(), 0, None);
+    // In JSON, a damaged line must not change what counts as a string in the next one.
+    let block_bytes = if is_json { 0 } else { BLOCK_BYTES };
+    while (&mut input).take(block_bytes).read_to_end(&mut lines)? + input.read_until(b'\n', &mut lines)? > 0 {
+        let cleaned = patterns.clean(&lines, is_json);
         if cleaned.is_some() && copy.is_none() {
             let mut output = BufWriter::new(File::create(new)?);
             output.get_ref().set_permissions(fs::metadata(path)?.permissions())?;
@@ -117,10 +125,10 @@ fn write_clean(path: &Path, new: &Path, is_json: bool, patterns: &Patterns) -> i
             copy = Some(output);
         }
         match &mut copy {
-            Some(output) => output.write_all(cleaned.as_ref().unwrap_or(&line))?,
-            None => clean_bytes += line.len() as u64,
+            Some(output) => output.write_all(cleaned.as_ref().unwrap_or(&lines))?,
+            None => clean_bytes += lines.len() as u64,
         }
-        line.clear();
+        lines.clear();
     }
     copy.map_or(Ok(false), |mut output| output.flush().map(|()| true))
 }
@@ -129,6 +137,8 @@ struct Patterns {
     all: Vec<Vec<char>>,
     /// The bytes with which one of them can begin.
     first: [bool; 256],
+    /// Finds the places at which one can begin, so that large logs are not compared byte by byte.
+    prefixes: AhoCorasick,
 }
 
 impl Patterns {
@@ -145,7 +155,12 @@ impl Patterns {
         if !all.is_empty() {
             b"%\\&+".iter().for_each(|escape| first[usize::from(*escape)] = true);
         }
-        Self { all, first }
+        let prefixes = AhoCorasick::builder()
+            .match_kind(MatchKind::LeftmostFirst)
+            .kind(Some(AhoCorasickKind::DFA))
+            .build(distinct(all.iter().flat_map(|pattern| prefixes(pattern))))
+            .expect("invariant: the environment is too small to exceed the limits of the automaton");
+        Self { all, first, prefixes }
     }
 
     /// The text without secrets, if it has any. In JSON only strings can have them, so that numbers stay numbers.
@@ -153,6 +168,10 @@ impl Patterns {
         let (mut at, mut copied, mut cleaned) = (0, 0, Vec::new());
         let mut can_have_secrets = !is_json;
         while at < text.len() {
+            if !is_json {
+                let Some(next) = self.prefixes.find(&text[at..]) else { break };
+                at += next.start();
+            }
             if can_have_secrets && let Some(length) = self.length_at(&text[at..], is_json) {
                 cleaned.extend_from_slice(&text[copied..at]);
                 cleaned.extend_from_slice(REMOVED);
@@ -181,6 +200,33 @@ impl Patterns {
         let candidates = self.all.iter().filter(|pattern| is_escape || first_byte(pattern) == byte);
         candidates.filter_map(|pattern| length(pattern, text, is_json)).max()
     }
+}
+
+/// Everything that [`length`] accepts for a pattern begins with one of these: its first characters, up to
+/// the start of an escape sequence or the mark of a cut.
+fn prefixes(pattern: &[char]) -> Vec<String> {
+    let first = pattern[0];
+    let mut all = vec!["%25".to_owned(), "&#".to_owned(), r"\\".to_owned()];
+    all.extend([format!("%{:x}", first_byte(pattern) >> 4), format!("%{:X}", first_byte(pattern) >> 4)]);
+    all.extend(['u', 'x'].map(|letter| format!(r"\{letter}")));
+    if !first.is_alphanumeric() {
+        all.extend(["&", "+", r"\"].map(str::to_owned));
+    }
+
+    let mut plain = String::new();
+    for letter in pattern.iter().take(PREFIX_CHARS) {
+        if !plain.is_empty() {
+            all.extend(['%', '&', '+', '\\', '…'].map(|mark| format!("{plain}{mark}")));
+        }
+        plain.push(*letter);
+
+        // The escaped forms of a quote begin with the quote.
+        if ['"', '\''].contains(letter) {
+            break;
+        }
+    }
+    all.push(plain);
+    all
 }
 
 /// Whether a part of a line is within one JSON string, and ends with a whole character.
