@@ -94,6 +94,8 @@ enum Benchmark {
     Transactions(transactions::Arguments),
     /// How many operations a run can send through client programs
     Clients,
+    /// What a large log adds to a run, compared with `md5sum`
+    Logs(bench::logs::Arguments),
     /// How many operations a run can record, and what that adds to their latency
     Recorder(recorder::Arguments),
 }
