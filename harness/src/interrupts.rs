@@ -2,10 +2,16 @@
 //! at once. The guardian then kills everything that the run has started. A closed terminal (`SIGHUP`) also ends the run in an
 //! orderly way, because only that heals the faults of a cluster that runs already.
 
+use std::time::{Duration, Instant};
+
 use anyhow::Context;
 use nemesis::procfs;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
+
+/// Signals within this time are one interrupt. GNU `timeout` signals its child and then the process group, and
+/// a job scheduler may signal both a campaign and its runs.
+const SAME_INTERRUPT: Duration = Duration::from_millis(500);
 
 /// Becomes true with the first interrupt, and calls `notify`. Keep the receiver until the end of the command: without it
 /// interrupts are ignored.
@@ -20,15 +26,15 @@ pub(crate) fn listen(notify: impl Fn() + Send + 'static) -> anyhow::Result<watch
     };
     let (asked, is_asked) = watch::channel(false);
     let until_dropped = async move {
-        let mut interrupts = 0;
+        let mut first: Option<Instant> = None;
         loop {
-            tokio::select! {
-                _ = interrupt.recv() => interrupts += 1,
-                _ = terminate.recv() => interrupts += 1,
-                Some(()) = async { hangup.as_mut()?.recv().await } => {}
+            let is_interrupt = tokio::select! {
+                _ = interrupt.recv() => true,
+                _ = terminate.recv() => true,
+                Some(()) = async { hangup.as_mut()?.recv().await } => false,
                 () = asked.closed() => return,
-            }
-            if interrupts > 1 {
+            };
+            if is_interrupt && is_second(&mut first, Instant::now()) {
                 std::process::exit(i32::from(crate::exit::INTERRUPTED));
             }
             if !asked.send_replace(true) {
@@ -43,7 +49,25 @@ pub(crate) fn listen(notify: impl Fn() + Send + 'static) -> anyhow::Result<watch
     Ok(is_asked)
 }
 
+/// Whether a signal is a second interrupt. Notes the time of the first one.
+fn is_second(first: &mut Option<Instant>, now: Instant) -> bool {
+    now - *first.get_or_insert(now) > SAME_INTERRUPT
+}
+
 /// Whether the program was started by `nohup`. `SIGHUP` is the lowest bit of the mask (proc(5)).
 fn ignores_hangups() -> bool {
     procfs::status(procfs::own_pid()).is_some_and(|status| status.sigign & 1 == 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn signals_soon_after_the_first_are_the_same_interrupt() {
+        let start = Instant::now();
+        let mut first = None;
+        let seconds = [0, 1, 400, 600].map(|ms| is_second(&mut first, start + Duration::from_millis(ms)));
+        assert_eq!(seconds, [false, false, false, true]);
+    }
 }

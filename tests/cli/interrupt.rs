@@ -89,5 +89,11 @@ fn second_interrupt_ends_a_run_during_its_check() {
     signal(&run.0, Signal::INT);
     let mut lines = BufReader::new(run.0.stderr.take().unwrap()).lines();
     assert!(lines.any(|line| line.unwrap().contains("interrupt again to stop at once")));
-    assert_eq!(interrupted(run), Some(130));
+
+    // Signals soon after the first one do not count.
+    let status = wait_for("the end", || {
+        signal(&run.0, Signal::INT);
+        run.0.try_wait().unwrap()
+    });
+    assert_eq!(status.code(), Some(130));
 }
