@@ -5,10 +5,13 @@ use std::fmt::Display;
 use std::path::Path;
 
 use anyhow::bail;
+use jiff::civil::Date;
 use nemesis::Kind;
 use reports::campaign::Known;
+use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 use toml::Value;
+use toml::value::Datetime;
 
 use crate::exit::usage;
 use crate::files;
@@ -21,7 +24,7 @@ pub(crate) struct Campaign {
     pub(crate) seeds: Option<u32>,
     /// For blocks without their own.
     pub(crate) time_limit: Option<String>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "known")]
     pub(crate) known: Vec<Known>,
     #[serde(default)]
     pub(crate) cells: Vec<Block>,
@@ -64,6 +67,34 @@ fn names<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Vec<
         Names::One(one) => vec![one],
         Names::Many(many) => many,
     })
+}
+
+/// Reads known failures, whose date is a string or a TOML date.
+fn known<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Known>, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(remote = "Known", deny_unknown_fields)]
+    struct Fields {
+        issue: String,
+        cell: String,
+        kind: String,
+        #[serde(deserialize_with = "date")]
+        until: Date,
+        #[serde(default)]
+        absent: u32,
+    }
+    #[derive(Deserialize)]
+    struct Entry(#[serde(with = "Fields")] Known);
+
+    Ok(Vec::deserialize(from)?.into_iter().map(|Entry(known)| known).collect())
+}
+
+fn date<'de, D: Deserializer<'de>>(from: D) -> Result<Date, D::Error> {
+    let text = match Value::deserialize(from)? {
+        Value::String(text) => text,
+        Value::Datetime(Datetime { date: Some(date), .. }) => date.to_string(),
+        _ => return Err(D::Error::custom("expected a date such as 2027-03-01")),
+    };
+    text.parse().map_err(D::Error::custom)
 }
 
 impl Campaign {
@@ -128,6 +159,20 @@ mod tests {
         assert_eq!(faults("kill:won+power@acked:3+pause@hub"), ["kill:won", "power@acked:3", "pause@hub"]);
         assert_eq!(faults("none"), ["none"]);
         assert_eq!(faults("kil+pause"), ["kil", "pause"]);
+    }
+
+    #[test]
+    fn date_of_a_known_failure_needs_no_quotes() {
+        let until = |date: &str| {
+            let text = format!("[[known]]\nissue = 'a'\ncell = 'b'\nkind = 'crash'\nuntil = {date}");
+            toml::from_str::<Campaign>(&text).map(|campaign| campaign.known[0].until.to_string())
+        };
+        for date in ["'2027-03-01'", "2027-03-01", "2027-03-01T12:00:00Z", "2027-03-01 12:00:00"] {
+            assert_eq!(until(date).unwrap(), "2027-03-01");
+        }
+        for other in ["12:00:00", "20270301"] {
+            assert_eq!(until(other).unwrap_err().message(), "expected a date such as 2027-03-01");
+        }
     }
 
     #[test]
