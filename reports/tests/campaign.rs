@@ -140,21 +140,6 @@ fn page_needs_no_other_files_and_escapes_what_it_shows() {
 }
 
 #[test]
-fn failures_do_not_refer_to_operations_that_only_their_report_lists() {
-    let (header, planned, mut results) = campaign(1);
-    for result in &mut results {
-        (result.code, result.outcome) = (1, RunOutcome::Violation);
-        result.reason =
-            "The read returned 1. No order of the 3 operations below explains all results.".into();
-    }
-    let files = render(&Summary::of(&header, &planned, results), "").unwrap();
-    expect![[r#"
-        <p>The read returned 1.</p>
-        - **etcd: register, kill, 3 nodes** violation, 1 of 1 run: The read returned 1."#]]
-    .assert_eq(&lines_with(&(files.html + &files.markdown), &["The read"]));
-}
-
-#[test]
 fn names_of_violations_are_explained_on_the_page() {
     let (header, planned, results) = campaign(1);
     let page = render(&Summary::of(&header, &planned, [lost_write(&results[0])]), "").unwrap().html;

@@ -9,8 +9,6 @@ use super::summary::{by_cell, group_by};
 use super::{Build, Cell, Gone, Row, RunResult, Status, Summary};
 use crate::text::{clip, joined, plural};
 
-/// How the last sentence about a violation begins. It refers to operations that only the report of the run lists.
-const LISTED: &str = ". No order of the ";
 const NEW: &str = "new";
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -156,10 +154,7 @@ pub(crate) fn sentence(row: &Row) -> String {
         Some(result) if row.status == Status::Failed && result.outcome != RunOutcome::Violation => {
             format!("Expected {}, but no violation was found.", row.planned.expect)
         }
-        Some(result) => match result.reason.rsplit_once(LISTED) {
-            Some((before, _)) => format!("{before}."),
-            None => result.reason.clone(),
-        },
+        Some(result) => result.reason.clone(),
     }
 }
 
