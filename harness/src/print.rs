@@ -41,12 +41,12 @@ pub(crate) fn width(of: impl AsFd) -> Option<usize> {
     Some(usize::from(size.ws_col)).filter(|width| *width >= LEAST_WIDTH)
 }
 
-/// A status word and its text, wrapped to a width, without a trailing line feed.
+/// A status word and its text, wrapped to a width, without a trailing line feed. Control characters are escaped.
 pub(crate) fn status(word: &str, text: &str, width: Option<usize>) -> String {
     let (mut first, next) = (format!("{word:>WORD_WIDTH$} "), " ".repeat(WORD_WIDTH + 1));
     let mut lines = String::new();
     for line in text.lines() {
-        lines += &reports::wrapped(&first, &next, line, width);
+        lines += &reports::wrapped(&first, &next, &reports::printable(line), width);
         first.clone_from(&next);
     }
     lines.trim_end().to_owned()

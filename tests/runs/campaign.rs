@@ -7,6 +7,7 @@ use std::process::Stdio;
 use reports::campaign::{RunResult, Status, Summary};
 
 use crate::common::{Folder, Running, assert_has, said, wait_for};
+use crate::logs::server_after;
 
 /// Two cells: one that is correct, and one that violates.
 const CAMPAIGN: &str = r#"
@@ -163,4 +164,26 @@ fn expected_violation_that_does_not_come_is_not_called_a_violation() {
     dir.write("campaign.toml", &campaign);
     let text = dir.run(1, "campaign --config campaign.toml");
     assert_has(&text, &["Missed liar/counter", "expected violation, but found none"]);
+}
+
+#[test]
+fn date_in_place_of_the_number_of_seeds_is_refused() {
+    let text = Folder::new().run(2, "campaign plan --nemesis none --seeds 20261229");
+    assert_has(&text, &["would have 20261229 runs", "--seed sets"]);
+}
+
+#[test]
+fn socket_fits_into_the_data_directory_and_lines_about_runs_are_escaped() {
+    let script = r#"python3 -c 'import socket, sys; socket.socket(socket.AF_UNIX).bind(sys.argv[1])' "$1/admin.sock" &&
+        echo "bound in $1"; exit 1"#;
+    let dir = server_after(script, "");
+    let cell = r#"cells = [{ target = "kv.toml", nemesis = "none", label = "a\u001b[2J\n::error::b" }]"#;
+    dir.write("campaign.toml", cell);
+
+    let text = dir.run(5, &format!("campaign --config campaign.toml --out {}", "long".repeat(20)));
+    assert_has(&text, &[r"Failed a\u{1b}[2J\n::error::b/"]);
+
+    let (_, data) = text.split_once("bound in ").expect(&text);
+    let (link, _) = data.split_once("/nodes/").unwrap();
+    assert!(fs::symlink_metadata(link).is_err(), "{link} is left over");
 }

@@ -44,3 +44,21 @@ fn full_disk_does_not_hide_an_earlier_violation() {
     let Some(text) = with_disk(&dir, "size=40m", 1, RUN) else { return };
     assert_has(&text, &["ERROR checksum"]);
 }
+
+#[test]
+fn campaign_stops_at_a_full_disk_and_continues_with_space() {
+    // The working directory is small/night/runs/CELL/RUN/nodes/n1.
+    let script = "small=../../../../../..; mkdir $small/once && fallocate -l 30M $small/other";
+    let dir = server_after(script, "");
+    let cell =
+        "{ target = 'kv.toml', nemesis = 'none', time-limit = '1s', options = { extend = 0, rate = 2 } }";
+    dir.write("campaign.toml", &format!("cells = [{cell}]"));
+
+    let campaign =
+        "$0 campaign --config campaign.toml --seeds 2 --date 2027-01-01 --jobs 1 --out small/night";
+    let Some(text) = with_disk(&dir, "size=40m", 3, &format!("{campaign}; rm small/other; {campaign}"))
+    else {
+        return;
+    };
+    assert_has(&text, &["Stopped only ", "2 not run", "2 unknown"]);
+}

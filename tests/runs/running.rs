@@ -2,16 +2,17 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Command, Output};
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 use checker::RunOutcome;
+use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::common::{Folder, ROOT, SHAKEDOWN, assert_has, ended, wait_for};
+use crate::common::{Folder, ROOT, Running, SHAKEDOWN, assert_has, ended, signal, wait_for};
 
 /// The ports of the nodes for clients.
 const PORTS: [u16; 3] = [8001, 8002, 8003];
@@ -163,4 +164,33 @@ fn client_that_uses_the_keys_of_other_runs_is_found() {
         format!(r#"client = ["python3", "{ROOT}/tests/clients/faulty.py", "shared", "{{ip}}:{{port}}"]"#);
     cluster.folder.write("staging.toml", &format!("name = 'staging'\nnodes = [{nodes}]\n{client}\n"));
     assert_has(&ended(1, &cluster.shakedown("try staging.toml")), &["uses the data of other runs"]);
+}
+
+#[test]
+fn runs_on_the_same_cluster_take_turns() {
+    let cluster = Cluster::start();
+    let dir = &cluster.folder;
+    let start = |line: &str, word: &str| {
+        let mut process = Running(dir.command(line).spawn().unwrap());
+        let mut lines = BufReader::new(process.0.stderr.take().unwrap()).lines();
+        assert!(lines.any(|line| line.unwrap().contains(word)), "`{line}` did not print {word}");
+        process
+    };
+    let first = start("run staging.toml --nemesis none --rate 2 --time-limit 10m", "Starting");
+
+    let mut trial = start("try staging.toml", "Waiting for another run");
+    signal(&trial.0, Signal::INT);
+    assert_eq!(trial.0.wait().unwrap().code(), Some(130));
+
+    let cell = "target = 'staging.toml'\nnemesis = 'none'\noptions = { extend = 0, rate = 20 }";
+    dir.write("campaign.toml", &format!("seeds = 2\ntime-limit = '1s'\n[[cells]]\n{cell}"));
+    let mut campaign =
+        start("campaign --config campaign.toml --jobs 2 --out night", "Waiting for another run");
+    drop(first);
+    campaign.0.wait().unwrap();
+
+    let started = |line| serde_json::from_str::<Value>(line).unwrap()["started_ms"].as_u64().unwrap();
+    let results = dir.read("night/results.jsonl");
+    let starts: Vec<u64> = results.lines().map(started).collect();
+    assert!(starts[0] + 1000 <= starts[1], "the second run began during the load of the first: {results}");
 }

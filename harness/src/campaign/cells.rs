@@ -24,6 +24,9 @@ const TARGET: &str = "raft";
 /// Whether a cell can run does not depend on its seed.
 const SEED: &str = "--seed=1";
 
+/// The most runs of a campaign. With the default load they take one processor more than a month.
+const MOST_RUNS: u128 = 100_000;
+
 /// A cell that can run.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct PlannedCell {
@@ -74,6 +77,14 @@ impl Cells {
         if let Some(twice) = cells.all.iter().find(|cell| !names.insert(&cell.cell.name)) {
             let name = &twice.cell.name;
             return Err(usage(format!("the cell {name} is there twice; give one of its blocks a `label`")));
+        }
+
+        let runs: u128 = cells.all.iter().map(|cell| u128::from(cell.seeds) * u128::from(cell.weight)).sum();
+        if runs > MOST_RUNS {
+            return Err(usage(format!(
+                "the campaign would have {runs} runs, and at most {MOST_RUNS} are possible; \
+                 `seeds` is the number of runs per cell, and --seed sets the random seed"
+            )));
         }
         Ok(cells)
     }

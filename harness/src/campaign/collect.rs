@@ -126,6 +126,22 @@ pub(crate) fn broken(campaign: &Path, planned: &PlannedRun, elapsed: Duration, h
     }
 }
 
+/// The result of a run whose exit code says that it found a violation, and whose directory is incomplete.
+pub(crate) fn unstored_violation(campaign: &Path, planned: &PlannedRun, elapsed: Duration) -> RunResult {
+    let store = directory::store(planned);
+    let reason = format!(
+        "The run found a violation, but could not store its report. `shakedown report` completes the run in {store}."
+    );
+    let rest = broken(campaign, planned, elapsed, "ended");
+    RunResult { outcome: RunOutcome::Violation, code: exit::VIOLATION, reason, ..rest }
+}
+
+/// Whether the run in a store has recorded that the disk had too little space.
+pub(crate) fn lacked_space(store: &Path) -> bool {
+    let mut records = files::folders(store).flat_map(|run| read_json::<Record>(&RunPaths::new(run).run()));
+    records.any(|record| record.lacked_space)
+}
+
 /// Removes what an interrupted run has left.
 pub(crate) fn clear(store: &Path) {
     for entry in files::entries(store) {

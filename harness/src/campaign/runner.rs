@@ -3,7 +3,7 @@
 //! The runs end with this process, however it ends: the kernel kills them (`PR_SET_PDEATHSIG`), and their guardians kill the
 //! nodes. The signal is sent when the *thread* that started a process ends, so each thread waits for its run.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -12,16 +12,21 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use checker::RunOutcome;
-use parking_lot::Mutex;
+use checker::{Expect, RunOutcome};
+use history::text::count;
+use parking_lot::{Condvar, Mutex};
 use reports::campaign::{CampaignLink, PlannedRun, RunResult, Status};
 use rustix::process::{Pid, Signal, kill_process};
+use targets::Target;
 use tokio::sync::watch;
 
 use super::collect;
 use super::directory::Directory;
 use super::plan::OVERHEAD_MS;
 use super::shard::Shard;
+use crate::plan::{Named, is_path};
+use crate::run::cluster_lock::ClusterAddresses;
+use crate::run::machine::FreeSpace;
 use crate::run::progress::Progress;
 use crate::{exit, files, interrupts};
 
@@ -57,6 +62,11 @@ pub(crate) fn run(directory: &Directory, settings: Settings, observer: Observer<
     if pending.is_empty() {
         return Ok(false);
     }
+    let clusters = clusters(&pending);
+    if settings.jobs > 1 && clusters.values().any(|cluster| !cluster.is_empty()) {
+        progress.line("note:", "runs on the same existing cluster take turns");
+    }
+
     let shown = progress.clone();
     let interrupted = interrupts::listen(move || {
         shown.line("Interrupted", "ending the present runs; interrupt again to stop at once");
@@ -67,10 +77,14 @@ pub(crate) fn run(directory: &Directory, settings: Settings, observer: Observer<
         deadline: settings.budget.map(|budget| Instant::now() + budget),
         interrupted,
         gate: RwLock::new(()),
+        clusters,
+        run_ended: Condvar::new(),
         state: Mutex::new(State {
             done: mine.len() - pending.len(),
             all: mine.len(),
             pending,
+            running: Vec::new(),
+            full_disk: None,
             overhead: Duration::from_millis(OVERHEAD_MS),
             counts: [0; Status::ALL.len()],
             last_line: Instant::now(),
@@ -86,12 +100,33 @@ pub(crate) fn run(directory: &Directory, settings: Settings, observer: Observer<
     work.progress.clear();
     let was_interrupted = *work.interrupted.borrow();
     let state = work.state.into_inner();
-    if !state.pending.is_empty() && !was_interrupted && state.failed.is_none() {
+    if let Some(free) = state.full_disk {
+        let left = count(state.all - state.done, "run");
+        let next = format!("The same command continues with the {left} without a result");
+        work.progress.line("Stopped", &format!("{}. {next}", free.message(&directory.path)));
+    } else if !state.pending.is_empty() && !was_interrupted && state.failed.is_none() {
         let left = state.pending.len();
         work.progress
             .line("Budget", &format!("{left} runs were not started, because they would not end in time"));
     }
     state.failed.map_or(Ok(was_interrupted), Err)
+}
+
+/// The target of a run, as it is typed.
+fn target(run: &PlannedRun) -> &str {
+    run.arguments.first().map_or("", String::as_str)
+}
+
+/// The addresses of each target. A description with a mistake has none, and its runs report the mistake.
+fn clusters<'a>(runs: &VecDeque<&'a PlannedRun>) -> BTreeMap<&'a str, ClusterAddresses> {
+    let mut clusters = BTreeMap::new();
+    for name in runs.iter().map(|run| target(run)) {
+        clusters.entry(name).or_insert_with(|| {
+            let described = is_path(name).then(|| name.parse::<Named<dyn Target>>().ok()).flatten();
+            described.map(|target| ClusterAddresses::of(&*target)).unwrap_or_default()
+        });
+    }
+    clusters
 }
 
 /// What the threads share.
@@ -102,12 +137,18 @@ struct Work<'a> {
     interrupted: watch::Receiver<bool>,
     /// Held for writing by a run that needs the machine for itself.
     gate: RwLock<()>,
+    /// By target.
+    clusters: BTreeMap<&'a str, ClusterAddresses>,
+    run_ended: Condvar,
     state: Mutex<State<'a>>,
     progress: Progress,
 }
 
 struct State<'a> {
     pending: VecDeque<&'a PlannedRun>,
+    running: Vec<&'a PlannedRun>,
+    /// What was left when the disk was found full.
+    full_disk: Option<FreeSpace>,
     done: usize,
     all: usize,
     /// What runs took besides their load.
@@ -129,17 +170,36 @@ impl<'a> Work<'a> {
             if let Err(error) = self.perform(run) {
                 self.state.lock().failed.get_or_insert(error);
             }
+
+            self.state.lock().running.retain(|other| other.run != run.run);
+            self.run_ended.notify_all();
         }
     }
 
-    /// The next run that ends in time.
+    /// The next run that ends in time. Waits while all such runs need a cluster that is in use.
     fn next(&self) -> Option<&'a PlannedRun> {
         let mut state = self.state.lock();
-        if *self.interrupted.borrow() || state.failed.is_some() {
-            return None;
+        while !*self.interrupted.borrow() && state.failed.is_none() && state.full_disk.is_none() {
+            let is_in_time = |run: &&PlannedRun| self.spare(run, state.overhead).is_some();
+            let is_blocked = |run: &PlannedRun| {
+                state.running.iter().any(|other| self.cluster(other).overlaps(self.cluster(run)))
+            };
+
+            if let Some(position) = state.pending.iter().position(|run| is_in_time(run) && !is_blocked(run)) {
+                let run = state.pending.remove(position)?;
+                state.running.push(run);
+                return Some(run);
+            }
+            if !state.pending.iter().any(is_in_time) {
+                break;
+            }
+            self.run_ended.wait(&mut state);
         }
-        let position = state.pending.iter().position(|run| self.spare(run, state.overhead).is_some())?;
-        state.pending.remove(position)
+        None
+    }
+
+    fn cluster(&self, run: &PlannedRun) -> &ClusterAddresses {
+        &self.clusters[target(run)]
     }
 
     /// How much time is left after the end of a run that starts at present.
@@ -155,16 +215,28 @@ impl<'a> Work<'a> {
         if let Some(result) = ended {
             return self.add(run, &result);
         }
+
+        // The run takes the lock itself. Waiting for it here shows the wait, and keeps it out of the run's time.
         let overhead = self.state.lock().overhead;
-        let Some(spare) = self.spare(run, overhead) else {
-            // The run waited for others.
+        let spare = || self.spare(run, overhead).filter(|_| !*self.interrupted.borrow());
+        drop(self.cluster(run).lock(&self.progress, &|| spare().is_none())?);
+
+        collect::clear(&self.directory.store(run));
+        let Some(spare) = spare().filter(|_| self.has_space()) else {
             self.state.lock().pending.push_front(run);
             return Ok(());
         };
         let began = Instant::now();
-        let (status, was_stopped) = self.wait(self.start(run, spare)?)?;
+        let (status, was_stopped) = self.wait(run, self.start(run, spare)?)?;
         let elapsed = began.elapsed();
-        let result = match collect::result(&self.directory.path, run, Some(elapsed)) {
+
+        let result = collect::result(&self.directory.path, run, Some(elapsed));
+        let result = result.or_else(|| self.unstored_violation(run, status, elapsed));
+        if !result.as_ref().is_some_and(is_decided) && self.lacked_space(run, result.is_some()) {
+            return Ok(());
+        }
+
+        let result = match result {
             Some(result) if was_stopped && is_decided(&result) => return self.add(run, &result),
             _ if was_stopped => {
                 collect::clear(&self.directory.store(run));
@@ -181,9 +253,47 @@ impl<'a> Work<'a> {
         (self.observer)(run, &result)
     }
 
+    /// A run that has found a violation and could not store its report must not be forgotten or repeated.
+    fn unstored_violation(
+        &self,
+        run: &PlannedRun,
+        status: ExitStatus,
+        elapsed: Duration,
+    ) -> Option<RunResult> {
+        let expects_valid = matches!(run.expect.parse(), Ok(Expect::Valid));
+        let is_violation = expects_valid && status.code() == Some(exit::VIOLATION.into());
+        is_violation.then(|| collect::unstored_violation(&self.directory.path, run, elapsed))
+    }
+
+    /// Whether another run can start. If not, the campaign stops.
+    fn has_space(&self) -> bool {
+        let free = FreeSpace::of(&self.directory.path);
+        if free.is_full() {
+            self.state.lock().full_disk = Some(free);
+        }
+        !free.is_full()
+    }
+
+    /// Whether a run has failed for lack of disk space. It gets no result, so that the same command repeats it.
+    fn lacked_space(&self, run: &PlannedRun, has_result: bool) -> bool {
+        let store = self.directory.store(run);
+        let free = FreeSpace::of(&self.directory.path);
+        let lacked_space = collect::lacked_space(&store) || free.is_full() && !has_result;
+        if !lacked_space {
+            return false;
+        }
+
+        // If the run itself has filled the disk, the others can go on without its files.
+        if free.is_full() {
+            collect::clear(&store);
+        }
+        let reason = "the disk had too little space; free some, and the same command repeats the run";
+        self.progress.line(word(Status::NotRun), &run_line(run, reason));
+        true
+    }
+
     fn start(&self, run: &PlannedRun, spare: Duration) -> anyhow::Result<Child> {
         let store = self.directory.store(run);
-        collect::clear(&store);
         files::create_folder(&store)?;
         let output = File::create(store.join("output.log")).context("cannot create the log of a run")?;
         let mut command = Command::new(files::this_executable()?);
@@ -211,7 +321,7 @@ impl<'a> Work<'a> {
 
     /// Waits for the end of a run, and interrupts it if the time is over or the user wants it. The second value says whether it
     /// was interrupted.
-    fn wait(&self, mut child: Child) -> anyhow::Result<(ExitStatus, bool)> {
+    fn wait(&self, run: &PlannedRun, mut child: Child) -> anyhow::Result<(ExitStatus, bool)> {
         let mut stopped: Option<Instant> = None;
         loop {
             if let Some(status) = child.try_wait().context("cannot wait for a run")? {
@@ -223,7 +333,10 @@ impl<'a> Work<'a> {
                     let _ended = kill_process(Pid::from_child(&child), Signal::INT);
                     stopped = Some(Instant::now());
                 }
-                Some(since) if since.elapsed() > GRACE => child.kill().context("cannot end a run")?,
+                // A kill would leave the faults of an existing cluster active. Their commands have time limits.
+                Some(since) if since.elapsed() > GRACE && self.cluster(run).is_empty() => {
+                    child.kill().context("cannot end a run")?
+                }
                 _ => {}
             }
             thread::sleep(POLL);
@@ -238,13 +351,11 @@ impl<'a> Work<'a> {
         state.counts[status as usize] += 1;
         let counted = state.counted();
         if status == Status::Failed && result.outcome != RunOutcome::Violation {
-            let text =
-                format!("{} seed {}: expected {}, but found none", run.cell.name, run.seed, run.expect);
+            let text = run_line(run, &format!("expected {}, but found none", run.expect));
             self.progress.line("Missed", &text);
         } else if status != Status::Passed {
             let kinds = if result.kinds.is_empty() { &result.reason } else { &result.kinds.join(", ") };
-            let text = format!("{} seed {}: {kinds}", run.cell.name, run.seed);
-            self.progress.line(word(status), &text);
+            self.progress.line(word(status), &run_line(run, kinds));
         } else if !self.progress.is_live() && state.last_line.elapsed() >= QUIET {
             state.last_line = Instant::now();
             self.progress.line("Campaign", &counted);
@@ -271,6 +382,11 @@ impl State<'_> {
 /// Whether the result counts even if the run was interrupted. An expected violation may still have come.
 fn is_decided(result: &RunResult) -> bool {
     result.outcome == RunOutcome::Violation || result.code == exit::VALID
+}
+
+/// One line about a run. Servers and checks choose parts of it, and must not begin lines of their own.
+fn run_line(run: &PlannedRun, text: &str) -> String {
+    format!("{} seed {}: {text}", run.cell.name, run.seed).replace('\n', "\\n")
 }
 
 fn word(status: Status) -> &'static str {

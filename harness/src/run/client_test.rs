@@ -29,6 +29,8 @@ use self::object::Object;
 use self::output::Output;
 use self::serving::Clients;
 use super::cluster::RunCluster;
+use super::cluster_lock;
+use super::progress::Progress;
 use crate::plan::binary::Binaries;
 use crate::plan::{Plan, SHARED_SET, quoted, typed};
 use crate::store::{OpenRun, redact};
@@ -47,6 +49,7 @@ pub(crate) fn run(plan: Plan) -> anyhow::Result<u8> {
     let system = plan.target.system().context("only systems of a file have a client to test")?;
     let interrupted = interrupts::listen(|| {})?;
     let binaries = Binaries::find(plan)?;
+    let _cluster_lock = cluster_lock::acquire(&*plan.target, &Progress::new(), &interrupted)?;
     let directory = tempfile::Builder::new().prefix("shakedown-try-").tempdir();
     let directory = directory.context("cannot create a directory for the nodes")?;
     let runtime = super::runtime(system.offer.is_concurrent)?;

@@ -29,7 +29,8 @@ use targets::maelstrom::services::services;
 use targets::program::ClientPrograms;
 use targets::system::{StopSignal, System};
 use targets::{
-    ClientOptions, Executable, Launch, Membership, Operator, Peering, StatusProbe, Target, maelstrom,
+    ClientOptions, Executable, Launch, Membership, NodeCommand, Operator, Peering, StatusProbe, Target,
+    maelstrom,
 };
 use tokio::sync::watch;
 use workloads::{Client, Request};
@@ -38,6 +39,7 @@ use self::leader::Claims;
 use self::network::{AddressBlock, ListenAddresses, Network};
 use self::ready::{ReadyLogs, own_requests};
 use super::logs::{self, RunLogs};
+use super::short_path::ShortPath;
 use crate::files;
 use crate::plan::binary::{Binaries, interpreter};
 use crate::plan::{NODE_LIMIT, Net, Options, Plan, guardian};
@@ -84,6 +86,7 @@ pub(crate) struct RunCluster {
     /// The clocks that faults change.
     clocks: Vec<Area>,
     paths: RunPaths,
+    short_path: ShortPath,
     /// Kept, so that no other run uses them.
     addresses: AddressBlock,
 }
@@ -156,6 +159,8 @@ impl RunCluster {
             attempts: AtomicU64::new(0),
             clocks: plan.nemesis.iter().filter_map(|nemesis| nemesis.kind().clock()).collect(),
             paths: paths.clone(),
+            // The built-in targets have no sockets in their directories.
+            short_path: if system.is_some() { ShortPath::to(paths) } else { ShortPath::unchanged(paths) },
             addresses,
         };
         cluster.launch_all(plan, executable).await?;
@@ -171,7 +176,7 @@ impl RunCluster {
         let promises = plan.options.disk.as_deref().copied().unwrap_or_default();
         for (node, launch) in &self.launches {
             let directory = self.paths.node(node);
-            let command = self.target.command(launch);
+            let command = self.command(launch);
             command.files.iter().try_for_each(|(name, text)| files::write(&directory.join(name), text))?;
             let command = SpawnCommand {
                 environment: self.environment(command.env),
@@ -206,6 +211,11 @@ impl RunCluster {
         Ok(())
     }
 
+    fn command(&self, launch: &Launch) -> NodeCommand {
+        let data = self.short_path.paths.node(&launch.node).join("data");
+        self.target.command(&Launch { data, ..launch.clone() })
+    }
+
     /// All arguments of a node, starting with the program name.
     fn arguments(&self, arguments: Vec<String>) -> Vec<String> {
         self.program.iter().cloned().chain(arguments).chain(self.extra_args.clone()).collect()
@@ -215,7 +225,8 @@ impl RunCluster {
     fn environment(&self, more: BTreeMap<String, String>) -> Vec<(String, String)> {
         let path = std::env::var("PATH").unwrap_or_else(|_| "/usr/local/bin:/usr/bin:/bin".into());
         let dir = self.paths.dir.display().to_string();
-        let usual = [("PATH", &*path), ("HOME", &dir), ("LANG", "C.UTF-8"), ("TZ", "UTC")];
+        let home = self.short_path.paths.dir.display().to_string();
+        let usual = [("PATH", &*path), ("HOME", &home), ("LANG", "C.UTF-8"), ("TZ", "UTC")];
         // Programs use the first of two variables with the same name, or the last.
         let mut all = targets::map_of(usual.map(|(name, value)| (name.to_owned(), value.to_owned())));
         all.extend(more.into_iter().chain([(RUN_VARIABLE.to_owned(), dir)]));

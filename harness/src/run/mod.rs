@@ -4,6 +4,7 @@
 
 pub(crate) mod client_test;
 mod cluster;
+pub(crate) mod cluster_lock;
 mod convergence;
 mod execute;
 mod fail_fast;
@@ -19,6 +20,7 @@ mod phase;
 pub(crate) mod progress;
 pub(crate) mod record;
 mod recorder;
+mod short_path;
 mod stall;
 
 use std::io;
@@ -59,6 +61,7 @@ pub(crate) fn perform(plan: Plan, store: &Path, progress: Progress) -> anyhow::R
     for group in MissingFault::grouped(&plan.left_out) {
         progress.line("Left out", &group);
     }
+    let cluster_lock = cluster_lock::acquire(&*plan.target, &progress, &interrupted)?;
     let runtime = runtime(plan.target.system().is_some_and(|system| system.offer.is_concurrent))?;
     let (open, record) = runtime.block_on(record::begin(&plan, &binaries, store))?;
     progress
@@ -69,6 +72,7 @@ pub(crate) fn perform(plan: Plan, store: &Path, progress: Progress) -> anyhow::R
     let unrecorded =
         runtime.block_on(execute::execute(&plan, &binaries, &open, &record, &progress, &interrupted));
     drop(runtime);
+    drop(cluster_lock);
     progress.now("Judging", "");
     let outcome = conclude(&plan, open, &record.info, &unrecorded, &progress, &interrupted);
     progress.clear();

@@ -114,7 +114,7 @@ impl Cluster for RunCluster {
 
     fn arguments_to_join(&self, node: &NodeId, members: &BTreeSet<NodeId>) -> Vec<String> {
         let launch = Launch { joins: Some(members.clone()), ..self.launches[node].clone() };
-        self.arguments(self.target.command(&launch).args)
+        self.arguments(self.command(&launch).args)
     }
 
     fn data(&self, node: &NodeId) -> PathBuf {

@@ -194,7 +194,7 @@ impl RunCluster {
         let log = self.paths.dir.join("init.log");
         let arguments = [&program.words, &words[1..]].concat();
         let command = SpawnCommand {
-            environment: self.environment(self.target.command(&self.launches[&self.nodes[0]]).env),
+            environment: self.environment(self.command(&self.launches[&self.nodes[0]]).env),
             directory: self.paths.dir.clone(),
             stdout: log.clone(),
             stderr: log.clone(),
