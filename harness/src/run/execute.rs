@@ -19,7 +19,7 @@ use super::convergence::{self, empty_queues};
 use super::final_reads::{FinalReads, follower_refusals};
 use super::load::{Halted, Load, Session, join};
 use super::load_extension::Extension;
-use super::machine::Machine;
+use super::machine::{Machine, reserve_space};
 use super::phase::{Interrupted, Phases};
 use super::progress::{Progress, Stop};
 use super::recorder::Recorder;
@@ -56,6 +56,7 @@ pub(crate) async fn execute(
         Err(error) => return broken(error),
     };
     let (events, forwarded) = mpsc::channel(SINK_EVENTS);
+    let reserve = reserve_space(&open.paths.dir);
     let machine = Machine::watch(&open.paths.dir, clock);
     let forward = tokio::spawn(forward(forwarded, recorder.clone(), progress.clone(), machine.clone()));
     let sink = EventSink::new(clock, events);
@@ -75,15 +76,21 @@ pub(crate) async fn execute(
         recorder.infrastructure(with_causes(&error)).await;
     }
     let caveats = sink.caveats();
-    recorder.phase("end").await;
     drop(sink);
-    drop(recorder);
     // The last sender was dropped with the tasks of the cluster.
-    let _panicked = forward.await;
+    let log_events = forward.await.unwrap_or_default();
+    recorder.phase("end").await;
+    drop(recorder);
 
     let recorded = ending.wait().await;
+    drop(reserve);
     let mut unrecorded = store_caveats(&open.paths, &machine, caveats, clock);
-    unrecorded.extend(recorded.map_or_else(broken, |()| Vec::new()));
+    if let Err(error) = recorded {
+        // Forbidden lines are found last, and may be older than the failure of the recorder.
+        let (stored, _) = history::read_run_events(&open.paths.nemesis()).unwrap_or_default();
+        unrecorded.extend(log_events.into_iter().filter(|event| !stored.contains(event)));
+        unrecorded.extend(broken(error));
+    }
     unrecorded
 }
 
@@ -131,17 +138,23 @@ pub(super) fn header(record: &Record, clock: Clock) -> Header {
     }
 }
 
+/// Returns the events about forbidden lines.
 async fn forward(
     mut events: mpsc::Receiver<RunEvent>,
     recorder: Recorder,
     progress: Progress,
     machine: Arc<Machine>,
-) {
+) -> Vec<RunEvent> {
+    let mut log_events = Vec::new();
     while let Some(event) = events.recv().await {
         progress.observe(&event);
         machine.observe(&event);
+        if matches!(event, RunEvent::ForbiddenLog { .. }) {
+            log_events.push(event.clone());
+        }
         recorder.run_event(event).await;
     }
+    log_events
 }
 
 /// A run whose cluster was started.
@@ -539,8 +552,7 @@ impl Run<'_> {
         self.machine.set_no_space(found.no_space);
         found.caveats.into_iter().for_each(|caveat| self.sink.caveat(caveat));
         for event in found.events {
-            self.machine.observe(&event);
-            recorder.run_event(event).await;
+            self.sink.record(event).await;
         }
         Record::update(self.paths, |record| {
             _ = record.more.insert(logs::SEARCH_TIME.into(), duration_ms.into())

@@ -18,6 +18,8 @@ const PERIOD: Duration = Duration::from_millis(50);
 const FULL: FreeSpace = FreeSpace { bytes: 16 << 20, inodes: 16 };
 /// With less the disk is nearly full. Servers reserve whole segments, and a refused one leaves the space free.
 const NEARLY_FULL: FreeSpace = FreeSpace { bytes: 1 << 30, inodes: 1024 };
+/// Enough for `run.json` and `verdict.json`.
+const RESERVED_BYTES: u64 = 512 << 10;
 /// The longest time between a measurement and the message or exit that it explains.
 const DELAY: Nanos = Nanos::from_millis(2000);
 /// Lines within this time before "No space left" are part of the same message.
@@ -59,6 +61,13 @@ impl FreeSpace {
         let advice = "free some space or choose another store with --out";
         format!("only {inodes}{} {DISK_IS_FULL} {}; {advice}", self.bytes >> 20, folder.display())
     }
+}
+
+/// Holds an inode and some space until it is dropped, so that the evidence of a full disk can be stored.
+pub(super) fn reserve_space(run: &Path) -> std::io::Result<fs::File> {
+    let file = tempfile::tempfile_in(run)?;
+    rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, RESERVED_BYTES)?;
+    Ok(file)
 }
 
 /// Measures the machine during a run.
