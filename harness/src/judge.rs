@@ -192,7 +192,7 @@ pub(crate) fn run_as(
     let promised = info.availability.as_deref().map(str::parse::<Limits>).transpose();
     let promised = promised.map_err(|error| anyhow::anyhow!("run.json: availability: {error}"))?;
     let run = Run { history: &history, events: &events, promised: promised.map(|limits| limits.0) };
-    let gaps = evidence.map(|evidence| evidence.gaps(&*workload, &history)).unwrap_or_default();
+    let gaps = evidence.map(|evidence| evidence.gaps(&*workload, &run, claim)).unwrap_or_default();
     let caveats = [caveats, gaps.caveats.clone()].concat();
     let mut findings = Criterion::of_workload(workload, claim)?.check(&run, budget);
     if let Ok(findings) = &mut findings {

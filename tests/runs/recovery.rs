@@ -116,7 +116,8 @@ fn crash_ends_the_load_of_a_run_with_fail_fast() {
 fn stale_read_that_the_claim_allows_does_not_end_the_load() {
     let claim = "claim = \"monotonic-reads\"\nnodes   = 3";
     let dir = store(&[("*self.node.read(self.path)", "404, b\"\"")], &[("nodes   = 3", claim)]);
-    let text = dir.run(0, &format!("{RUN} --time-limit 5s --fail-fast"));
+    let text = dir.run(3, &format!("{RUN} --time-limit 5s --fail-fast"));
+    assert_has(&text, &["No `read` returned a written value"]);
     assert!(!has_failed_fast(&dir), "{text}");
 }
 

@@ -5,7 +5,7 @@
 //! workload is only valid if *all* of them could be compared at the same log index. Lists are left out, so that systems without
 //! lists can be tested too.
 
-use crate::evidence::CAS_MATCHED;
+use crate::evidence::{CAS_MATCHED, TRANSACTION_READ, VALUE_READ};
 use crate::parts::Parts;
 use crate::register::Register;
 use crate::rw_register::RwRegister;
@@ -20,7 +20,7 @@ pub(crate) fn agreement() -> Parts {
             needs: &[Feature::Registers, Feature::CompareAndSet, Feature::Set, Feature::Transactions],
             default_rate: 500.0,
             functions: &[("write", 50), ("cas", 50), ("add", 50), ("w", 50)],
-            evidence: &[CAS_MATCHED],
+            evidence: &[CAS_MATCHED, VALUE_READ, TRANSACTION_READ],
             readers: &["read", "r"],
             writers: &["write", "cas", "add", "w"],
             overlaps: 50,

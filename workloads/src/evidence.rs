@@ -28,6 +28,20 @@ pub struct Evidence {
     required_from: Option<usize>,
 }
 
+pub(crate) const VALUE_READ: Evidence = Evidence {
+    function: "read",
+    is_in: |all| any(all, |read| has_content(&read.output)),
+    missing: "returned a written value, so writes were not tested",
+    required_from: Some(1),
+};
+
+pub(crate) const TRANSACTION_READ: Evidence = Evidence {
+    function: "txn",
+    is_in: |all| any(all, |transaction| reads_from_another(&transaction.output)),
+    missing: "read a value that another one had written, so isolation was not tested",
+    required_from: Some(1),
+};
+
 pub(crate) const CAS_MATCHED: Evidence = Evidence {
     function: "cas",
     is_in: |all| any(all, |cas| cas.output == true),
@@ -123,6 +137,15 @@ fn any(mut all: impl Iterator<Item = Operation>, shows: impl FnMut(Operation) ->
 
 fn delivers_during_load(all: &mut dyn Iterator<Item = Operation>) -> bool {
     any(all, |operation| !operation.is_final && has_content(&operation.output))
+}
+
+/// Whether the steps of a transaction, each `[function, key, value]`, find a value in a key before they write it.
+fn reads_from_another(steps: &Value) -> bool {
+    let steps = steps.as_array().map_or(&[][..], Vec::as_slice);
+    steps.iter().enumerate().any(|(at, step)| {
+        let is_own = steps[..at].iter().any(|earlier| earlier[0] != "r" && earlier[1] == step[1]);
+        step[0] == "r" && has_content(&step[2]) && !is_own
+    })
 }
 
 fn has_content(result: &Value) -> bool {
@@ -268,6 +291,12 @@ mod tests {
     #[test]
     fn results_that_test_nothing_are_named() {
         let table = [
+            ("register", "read", json!(null)),
+            ("sessions", "read", json!(null)),
+            ("set", "read", json!([])),
+            ("long-fork", "read", json!([])),
+            ("list-append", "txn", json!([["r", "l1", []]])),
+            ("rw-register", "txn", json!([["r", "x1", null], ["w", "x1", 1], ["r", "x1", 1]])),
             ("register", "cas", json!(false)),
             ("mixed", "cas", json!(false)),
             ("bank", "transfer", json!(false)),

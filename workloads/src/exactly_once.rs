@@ -6,6 +6,7 @@
 
 use checker::{Claim, Isolation, Spec};
 
+use crate::evidence::TRANSACTION_READ;
 use crate::generator::{mix, unique};
 use crate::keys::{Distribution, Keys};
 use crate::list_append::read_together;
@@ -28,6 +29,7 @@ pub(crate) const EXACTLY_ONCE: Simple = Simple {
         claim: Some(Claim::Isolation(Isolation::StrictSerializable)),
         spec: Some(Spec::ListAppend),
         functions: &[("r", 50), ("append", 50)],
+        evidence: &[TRANSACTION_READ],
         readers: &["r"],
         writers: &["append"],
         overlaps: 50,

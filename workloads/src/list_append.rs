@@ -6,6 +6,7 @@
 
 use checker::{Claim, Isolation, Spec};
 
+use crate::evidence::TRANSACTION_READ;
 use crate::generator::unique;
 use crate::keys::{Distribution, Keys, TransactionKeys};
 use crate::workload::only_reads;
@@ -33,6 +34,7 @@ pub(crate) const LIST_APPEND: Simple = Simple {
         spec: Some(Spec::ListAppend),
         has_local_writers: true,
         functions: &[("r", 50), ("append", 50)],
+        evidence: &[TRANSACTION_READ],
         readers: &["r"],
         writers: &["append"],
         overlaps: 50,

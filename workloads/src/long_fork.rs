@@ -8,6 +8,7 @@
 use checker::{causal_reverse, long_fork};
 use serde_json::{Value, json};
 
+use crate::evidence::VALUE_READ;
 use crate::{Decision, Properties, Rng, Simple, Step, Template, Update};
 
 /// The elements of a group, the same number from each of its rounds.
@@ -25,6 +26,7 @@ pub(crate) const LONG_FORK: Simple = Simple {
         default_rate: 500.0,
         checks: &[long_fork, causal_reverse],
         functions: &[("insert", 50), ("read", 50)],
+        evidence: &[VALUE_READ],
         readers: &["read"],
         writers: &["insert"],
         overlaps: 20,

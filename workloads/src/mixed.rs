@@ -3,7 +3,7 @@
 //! Clients perform the operations of other workloads in turns, as far as the target offers what they need, and each kind is
 //! checked as in its own workload.
 
-use crate::evidence::CAS_MATCHED;
+use crate::evidence::{CAS_MATCHED, TRANSACTION_READ, VALUE_READ};
 use crate::exactly_once::EXACTLY_ONCE;
 use crate::list_append::LIST_APPEND;
 use crate::parts::Parts;
@@ -28,7 +28,7 @@ pub(crate) fn mixed() -> Parts {
             ],
             default_rate: 800.0,
             functions: &[("read", 25), ("write", 25), ("cas", 25), ("add", 25), ("r", 25)],
-            evidence: &[CAS_MATCHED],
+            evidence: &[CAS_MATCHED, VALUE_READ, TRANSACTION_READ],
             readers: &["read", "r"],
             writers: &["write", "cas", "delete", "add", "append"],
             overlaps: 100,

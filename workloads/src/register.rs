@@ -10,7 +10,7 @@
 
 use checker::{Claim, Spec};
 
-use crate::evidence::CAS_MATCHED;
+use crate::evidence::{CAS_MATCHED, VALUE_READ};
 use crate::generator::{mix, unique};
 use crate::keys::{Distribution, Keys};
 use crate::workload::only_reads;
@@ -46,7 +46,7 @@ impl Workload for Register {
             spec: Some(Spec::Register),
             has_local_writers: true,
             functions: &[("read", 50), ("write", 50), ("cas", 50)],
-            evidence: &[CAS_MATCHED],
+            evidence: &[CAS_MATCHED, VALUE_READ],
             readers: &["read", "cas"],
             writers: &["write", "cas", "delete"],
             overlaps: 100,

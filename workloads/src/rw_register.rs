@@ -9,6 +9,7 @@
 
 use checker::{Claim, Isolation, Spec};
 
+use crate::evidence::TRANSACTION_READ;
 use crate::generator::{mix, unique};
 use crate::keys::{Distribution, Keys, TransactionKeys};
 use crate::list_append::read_together;
@@ -51,6 +52,7 @@ impl Workload for RwRegister {
             spec: Some(Spec::RwRegister),
             has_local_writers: true,
             functions: &[("r", 50), ("w", 50)],
+            evidence: &[TRANSACTION_READ],
             readers: &["r"],
             writers: &["w"],
             overlaps: 50,

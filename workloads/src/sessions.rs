@@ -8,6 +8,7 @@
 use checker::{Budget, CheckError, Claim, Finding, Spec, session_guarantees};
 use history::History;
 
+use crate::evidence::VALUE_READ;
 use crate::generator::{mix, unique};
 use crate::keys::{Distribution, Keys};
 use crate::workload::only_reads;
@@ -30,6 +31,7 @@ impl Workload for Sessions {
             claim: Some(Claim::Sessions),
             spec: Some(Spec::Register),
             functions: &[("read", 50), ("write", 50)],
+            evidence: &[VALUE_READ],
             readers: &["read"],
             writers: &["write"],
             overlaps: 50,

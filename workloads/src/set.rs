@@ -5,6 +5,7 @@
 
 use checker::{Claim, Spec, set_full};
 
+use crate::evidence::VALUE_READ;
 use crate::generator::unique;
 use crate::{Feature, Properties, Request, Rng, Simple, Template};
 
@@ -24,6 +25,7 @@ pub(crate) const SET: Simple = Simple {
         spec: Some(Spec::Set),
         checks: &[set_full],
         functions: &[("add", 100), ("read", 20)],
+        evidence: &[VALUE_READ],
         readers: &["read"],
         writers: &["add"],
         overlaps: 100,

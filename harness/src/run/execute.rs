@@ -371,7 +371,8 @@ impl Run<'_> {
         };
         let used = self.phases.run("Healing", "waiting for the last requests and restarts", rest).await;
 
-        reach.report(&self.sink, *stop.borrow() == Stop::No);
+        // An interrupted run can be valid, so its faults must have reached the server too.
+        reach.report(&self.sink, matches!(*stop.borrow(), Stop::No | Stop::Interrupted));
         self.lasted(lasted, schedule)?;
         if let Some(first) = unhealed.first() {
             bail!("not everything could be healed: {first}");
