@@ -169,7 +169,7 @@ pub(crate) fn run_as(
     let mut caveats = record.all_caveats()?;
     let info = record.info;
     let (mut history, truncation) = read_history(&paths.history())?;
-    if caveats.contains(&Caveat::FinalReadsCutShort) {
+    if caveats.contains(&Caveat::FinalReadsInconclusive) {
         // They count as ordinary operations: a queue that is half drained has not lost the other half.
         let ordinary = history.operations.iter().map(|operation| Operation { is_final: false, ..operation });
         history.operations = ordinary.collect();

@@ -37,8 +37,8 @@ pub enum Caveat {
         /// The time in which the system notices a failed leader.
         election_timeout: Nanos,
     },
-    /// An interrupt or a deadline ended the final reads, so what they lack need not be lost.
-    FinalReadsCutShort,
+    /// What the final reads lack need not be lost: an interrupt or a deadline ended them, or shakedown dropped messages.
+    FinalReadsInconclusive,
     /// shakedown or the test machine made nodes fail. The outcome is `infrastructure`, unless there is an independent violation.
     MachineFailure {
         /// From this time on, crashes and failed restarts of the nodes are not violations.

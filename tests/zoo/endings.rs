@@ -48,7 +48,7 @@ fn interrupt_ends_the_wait_for_a_request() {
 fn interrupt_ends_the_final_reads() {
     let machine = Machine::new(Rights::Own, "--bug=hung-follower", "faults = []\nrequest_timeout = '4s'");
     interrupt_at(&machine, RUN, "final reads");
-    assert_has(&machine.dir.read("store/latest/run.json"), &["final-reads-cut-short"]);
+    assert_has(&machine.dir.read("store/latest/run.json"), &["final-reads-inconclusive"]);
 }
 
 #[test]

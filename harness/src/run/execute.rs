@@ -509,7 +509,7 @@ impl Run<'_> {
         let ended =
             self.phases.run("Reading", "final reads through every node", timeout(deadline, reads)).await;
         if !matches!(ended, Ok(Ok(_))) || *self.stop.borrow() == Stop::Broken {
-            self.sink.caveat(Caveat::FinalReadsCutShort);
+            self.sink.caveat(Caveat::FinalReadsInconclusive);
         }
         ended?.unwrap_or_else(|_| {
             let what = format!("The final reads did not end within {} s", deadline.as_secs());

@@ -56,7 +56,7 @@ impl MessageMemory {
             MESSAGES_LIMIT_BYTES >> 20,
             quoted(line)
         );
-        self.sink.caveat(Caveat::LossHint { detail: detail.clone() });
+        self.sink.caveat(Caveat::FinalReadsInconclusive);
         self.sink.caveat(Caveat::MachineFailure { time: self.sink.now(), node: None, detail });
     }
 }
@@ -73,7 +73,7 @@ mod tests {
 
         let mut waiting: Vec<_> = (0..1000).filter_map(|_| memory.reserve(&line)).collect();
         assert_eq!(waiting.len(), MESSAGES_LIMIT_BYTES >> 20);
-        assert!(matches!(sink.caveats()[..], [Caveat::LossHint { .. }, Caveat::MachineFailure { .. }]));
+        assert!(matches!(sink.caveats()[..], [Caveat::FinalReadsInconclusive, Caveat::MachineFailure { .. }]));
 
         waiting.pop();
         assert!(memory.reserve(&line).is_some());
