@@ -1,6 +1,6 @@
 //! Each kind of server is valid when it is correct, and never when it is faulty, whatever rights shakedown has.
 
-use crate::common::assert_has;
+use crate::common::{Folder, assert_has, has_server};
 use crate::machine::{Machine, PROXIES, RUN, Rights};
 
 /// Runs the correct server, which must be valid with all of its faults, and then the one with a bug. Returns the
@@ -106,4 +106,30 @@ fn followers_may_refuse_final_reads_although_no_client_used_them() {
     let machine = Machine::new(Rights::Own, "--followers=refuse", "faults = []");
     let text = machine.run(&[0], "run store.toml --time-limit 1s --extend 60s --rate 200 --clients n1");
     assert_has(&text, &[", without faults."]);
+}
+
+#[test]
+fn replicas_that_serve_reads_may_refuse_to_drain_a_queue() {
+    if !has_server("redis-server", "redis-server") {
+        return;
+    }
+    let start = r#"#!/bin/sh
+        [ "$1" = n1 ] || replica="--replicaof $3 8001"
+        exec redis-server --bind "$2" --port 8001 --protected-mode no --save "" $replica"#;
+    let description = r#"
+        name = "replicated"
+        command = ["sh", "start.sh", "{name}", "{ip}", "{peers...}"]
+        port = 8001
+        peers.each = "{peer.ip}"
+        election_timeout = "300ms"
+        [client.redis]
+        read = "GET {key}"
+        write = "SET {key} {value}"
+        enqueue = "RPUSH {key} {value}"
+        dequeue = "LPOP {key}""#;
+
+    let dir = Folder::in_memory();
+    dir.write("start.sh", start);
+    dir.write("redis.toml", description);
+    dir.run(0, "run redis.toml --workload queue --nemesis none --time-limit 2s --rate 200");
 }

@@ -47,7 +47,7 @@ use crate::run::stall::Patience;
 
 const WRITE_PAUSE: Duration = Duration::from_millis(20);
 /// The key for writes of the harness, which no workload uses.
-const OWN_KEY: &str = "shakedown";
+pub(super) const OWN_KEY: &str = "shakedown";
 /// The environment variable that identifies all processes of a run.
 const RUN_VARIABLE: &str = "SHAKEDOWN_RUN_DIR";
 /// The interpreter of the launchers of targets.

@@ -13,9 +13,9 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use workloads::outcome::is_silence;
 use workloads::template::Observed;
-use workloads::{Completion, Invocation, Template};
+use workloads::{Completion, Invocation, Request, Template};
 
-use super::cluster::RunCluster;
+use super::cluster::{OWN_KEY, RunCluster};
 use super::load::{Halted, Load, Session, join};
 
 /// How long followers must refuse, in election timeouts. One that forwards requests refuses them too, until it has heard
@@ -26,8 +26,18 @@ const ROUND_PAUSE: Duration = Duration::from_millis(20);
 
 /// The errors with which followers refuse reads while there is no fault; none if they serve.
 pub(super) async fn follower_refusals(load: &Arc<Load>, cluster: &RunCluster) -> Vec<String> {
-    let Some(request) = cluster.own_read() else { return Vec::new() };
-    let read = Invocation::Request(request.clone());
+    let first = load.workload.final_templates(1).into_iter().next();
+    let first = first.and_then(|template| Observed::default().resolve(&template));
+    let first = first.map(|invocation| invocation.for_target(&load.offers));
+
+    let read = Invocation::Request(match (&first, cluster.own_read()) {
+        // Draining a queue changes it, so even followers that serve reads may refuse that.
+        (Some(Invocation::Request(Request::Dequeue { .. })), _) => {
+            Request::Dequeue { key: format!("{OWN_KEY}-queue") }
+        }
+        (_, Some(request)) => request.clone(),
+        (_, None) => return Vec::new(),
+    });
     let end = Instant::now() + LONGEST_OBSERVATION.min(OBSERVED_TIMEOUTS * load.election_timeout);
 
     let mut refusals = Vec::new();
@@ -45,10 +55,8 @@ pub(super) async fn follower_refusals(load: &Arc<Load>, cluster: &RunCluster) ->
     }
 
     // An error may name the key or the function, so followers are also asked what they will be asked at the end.
-    let first = load.workload.final_templates(1).into_iter().next();
-    let first = first.and_then(|template| Observed::default().resolve(&template));
     if let Some(read) = first.filter(|read| read.is_read() && !refusals.is_empty()) {
-        let round = Round::of(load, cluster, &read.for_target(&load.offers)).await;
+        let round = Round::of(load, cluster, &read).await;
         if round.served == 1 {
             refusals.extend(round.refusals);
         }

@@ -73,7 +73,10 @@ mod tests {
 
         let mut waiting: Vec<_> = (0..1000).filter_map(|_| memory.reserve(&line)).collect();
         assert_eq!(waiting.len(), MESSAGES_LIMIT_BYTES >> 20);
-        assert!(matches!(sink.caveats()[..], [Caveat::FinalReadsInconclusive, Caveat::MachineFailure { .. }]));
+        assert!(matches!(
+            sink.caveats()[..],
+            [Caveat::FinalReadsInconclusive, Caveat::MachineFailure { .. }]
+        ));
 
         waiting.pop();
         assert!(memory.reserve(&line).is_some());
