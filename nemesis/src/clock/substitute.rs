@@ -38,10 +38,16 @@ const PAGE: u64 = PAGE_BYTES as u64;
 /// # Errors
 /// The failed step, and its error.
 pub(crate) fn substitute(pid: Pid, clock: &Path, page: ReportPage) -> Result<(), String> {
-    let mut process = Stopped::after_exec(pid).map_err(|e| format!("cannot be followed: {e}"))?;
-    let substituted = substitute_stopped(pid, &mut process, clock, page);
-    process.resume().map_err(|e| format!("cannot be continued: {e}"))?;
-    substituted
+    let traced = Stopped::after_exec(pid).and_then(|mut process| {
+        let substituted = substitute_stopped(pid, &mut process, clock, page);
+        process.resume().map(|()| substituted)
+    });
+    match traced {
+        Ok(substituted) => substituted,
+        // It was killed meanwhile, and needs no clock.
+        Err(error) if error.raw_os_error() == Some(libc::ESRCH) => Ok(()),
+        Err(error) => Err(format!("cannot be traced: {error}")),
+    }
 }
 
 fn substitute_stopped(pid: Pid, process: &mut Stopped, clock: &Path, page: ReportPage) -> Result<(), String> {

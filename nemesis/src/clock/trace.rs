@@ -66,10 +66,10 @@ pub(crate) fn pass(pid: Pid, stop: Stop) -> io::Result<()> {
     }
 }
 
-/// Waits for the next stop of a process that was continued by one step.
+/// Waits for the next stop of a process that was continued by one step; `ESRCH` if it ends instead.
 pub(crate) fn next_stop(pid: Pid) -> io::Result<Stop> {
     let waited = rustix::io::retry_on_intr(|| waitpid(Some(pid), WaitOptions::empty()))?;
-    waited.and_then(|(_, status)| Stop::of(status)).ok_or_else(|| io::Error::other("it ended"))
+    waited.and_then(|(_, status)| Stop::of(status)).ok_or_else(|| rustix::io::Errno::SRCH.into())
 }
 
 pub(super) fn resume(how: c_int, pid: Pid, signal: c_int) -> io::Result<()> {
