@@ -3,6 +3,7 @@
 use std::fs;
 
 use super::*;
+use crate::disk::inodes::ROOT;
 use crate::disk::{Corruption, Failure, Files, Form, Pace, cut_files};
 use crate::links::FaultId;
 use crate::rng::SeededRng;

@@ -1,0 +1,364 @@
+//! Translates the requests of FUSE into operations of the file system, and their results into replies.
+
+use std::cell::Cell;
+use std::ffi::OsStr;
+use std::io;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, SystemTime};
+
+use fuser::{
+    BsdFileFlags, FileAttr, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, InitFlags, KernelConfig,
+    LockOwner, OpenFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry,
+    ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request, TimeOrNow, WriteFlags,
+};
+use rustix::fs::{AtFlags, Gid, Mode, OFlags, RenameFlags, Timestamps, Uid};
+use rustix::io::Errno;
+
+use super::DiskFilesystem;
+use crate::disk::image::read_up_to;
+use crate::disk::inodes::{Inode, ROOT, kind, timestamp};
+use crate::disk::usage::Access;
+use crate::disk::xattr;
+
+/// How long the kernel may cache names and attributes. They only change through the kernel.
+const REMEMBERED: Duration = Duration::from_secs(3600);
+const WRITE_BYTES: u32 = 1 << 20;
+
+macro_rules! answer {
+    ($disk:ident, $reply:ident, $result:expr, $value:ident => $answer:expr) => {
+        match $result {
+            Ok($value) => $answer,
+            Err(error) => $reply.error($disk.refusal(error)),
+        }
+    };
+}
+
+impl DiskFilesystem {
+    fn done(&self, reply: ReplyEmpty, result: io::Result<()>) {
+        answer!(self, reply, result, _done => reply.ok());
+    }
+
+    fn entry(&self, reply: ReplyEntry, found: io::Result<FileAttr>) {
+        answer!(self, reply, found, attr => reply.entry(&REMEMBERED, &attr, Generation(0)));
+    }
+
+    /// The error for the node. A lack of descriptors is recorded, because it is not the node's.
+    pub(super) fn refusal(&self, error: io::Error) -> fuser::Errno {
+        if matches!(Errno::from_io_error(&error), Some(Errno::MFILE | Errno::NFILE)) {
+            self.inodes.usage.record_lack_of_descriptors();
+        }
+        error.into()
+    }
+}
+
+impl Filesystem for DiskFilesystem {
+    fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
+        // The kernel uses the nearest possible size; a smaller one does no harm.
+        let _ = config.set_max_write(WRITE_BYTES);
+        // Without this the kernel asks for the attribute `security.capability` before every write.
+        let _ = config.add_capabilities(InitFlags::FUSE_HANDLE_KILLPRIV_V2);
+        Ok(())
+    }
+
+    fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
+        self.entry(reply, self.look_up(parent, name));
+    }
+
+    fn forget(&self, _: &Request, ino: INodeNo, times: u64) {
+        self.inodes.forget(ino.0, times);
+    }
+
+    fn getattr(&self, _: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
+        answer!(self, reply, self.attributes_of(ino), attr => reply.attr(&REMEMBERED, &attr));
+    }
+
+    fn setattr(
+        &self,
+        _: &Request,
+        ino: INodeNo,
+        mode: Option<u32>,
+        uid: Option<u32>,
+        gid: Option<u32>,
+        size: Option<u64>,
+        atime: Option<TimeOrNow>,
+        mtime: Option<TimeOrNow>,
+        _: Option<SystemTime>,
+        _: Option<FileHandle>,
+        _: Option<SystemTime>,
+        _: Option<SystemTime>,
+        _: Option<SystemTime>,
+        _: Option<BsdFileFlags>,
+        reply: ReplyAttr,
+    ) {
+        let change = || -> io::Result<FileAttr> {
+            let inode = self.inodes.get(ino.0)?;
+            if let Some(length) = size {
+                self.resize(&inode, length)?;
+            }
+            if uid.is_some() || gid.is_some() {
+                let (uid, gid) = (uid.map(Uid::from_raw), gid.map(Gid::from_raw));
+                rustix::fs::chownat(&*inode, "", uid, gid, AtFlags::EMPTY_PATH)?;
+            }
+            if let Some(mode) = mode {
+                std::fs::set_permissions(inode.path(), std::fs::Permissions::from_mode(mode))?;
+            }
+            if atime.is_some() || mtime.is_some() {
+                let times = Timestamps { last_access: timestamp(atime), last_modification: timestamp(mtime) };
+                rustix::fs::utimensat(rustix::fs::CWD, inode.path(), &times, AtFlags::empty())?;
+            }
+            self.attributes_of(ino)
+        };
+        answer!(self, reply, change(), attr => reply.attr(&REMEMBERED, &attr));
+    }
+
+    fn readlink(&self, _: &Request, ino: INodeNo, reply: ReplyData) {
+        let read =
+            self.inodes.get(ino.0).and_then(|inode| Ok(rustix::fs::readlinkat(&*inode, "", Vec::new())?));
+        answer!(self, reply, read, target => reply.data(target.as_bytes()));
+    }
+
+    fn mknod(
+        &self,
+        request: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: u32,
+        _: u32,
+        rdev: u32,
+        reply: ReplyEntry,
+    ) {
+        let (kind, mode) = (rustix::fs::FileType::from_raw_mode(mode), Mode::from_raw_mode(mode));
+        let make = |directory: &Inode| rustix::fs::mknodat(directory, name, kind, mode, rdev.into());
+        self.entry(reply, self.make(request, (parent, name), true, &make));
+    }
+
+    fn mkdir(&self, request: &Request, parent: INodeNo, name: &OsStr, mode: u32, _: u32, reply: ReplyEntry) {
+        let make = |directory: &Inode| rustix::fs::mkdirat(directory, name, Mode::from_raw_mode(mode));
+        self.entry(reply, self.make(request, (parent, name), true, &make));
+    }
+
+    fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        self.done(reply, self.remove(parent, name, AtFlags::empty()));
+    }
+
+    fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        self.done(reply, self.remove(parent, name, AtFlags::REMOVEDIR));
+    }
+
+    fn symlink(&self, request: &Request, parent: INodeNo, name: &OsStr, target: &Path, reply: ReplyEntry) {
+        let make = |directory: &Inode| rustix::fs::symlinkat(target, directory, name);
+        self.entry(reply, self.make(request, (parent, name), true, &make));
+    }
+
+    fn rename(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        newparent: INodeNo,
+        newname: &OsStr,
+        flags: fuser::RenameFlags,
+        reply: ReplyEmpty,
+    ) {
+        let flags = RenameFlags::from_bits_retain(flags.bits());
+        let rename = || self.rename_file(self.place(parent, name)?, self.place(newparent, newname)?, flags);
+        self.done(reply, rename());
+    }
+
+    fn link(&self, request: &Request, ino: INodeNo, newparent: INodeNo, newname: &OsStr, reply: ReplyEntry) {
+        let make = |directory: &Inode| {
+            let inode = self.inodes.get(ino.0).map_err(|_| Errno::STALE)?;
+            rustix::fs::linkat(rustix::fs::CWD, inode.path(), directory, newname, AtFlags::SYMLINK_FOLLOW)
+        };
+        self.entry(reply, self.make(request, (newparent, newname), false, &make));
+    }
+
+    fn open(&self, _: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+        let opened = self.inodes.get(ino.0).and_then(|inode| inode.file().map(|_| ()));
+        answer!(self, reply, opened, _done => reply.opened(FileHandle(0), FopenFlags::FOPEN_KEEP_CACHE));
+    }
+
+    fn create(
+        &self,
+        request: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: u32,
+        _: u32,
+        flags: i32,
+        reply: ReplyCreate,
+    ) {
+        let exclusive = if flags & libc::O_EXCL == 0 { OFlags::empty() } else { OFlags::EXCL };
+        let flags = OFlags::RDWR | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC | exclusive;
+        let file = Cell::new(None);
+        let create = |at: &Inode| rustix::fs::openat(at, name, flags, Mode::from_raw_mode(mode));
+        let made = self.make(request, (parent, name), true, &|at| create(at).map(|new| file.set(Some(new))));
+        if let (Ok(attr), Some(file)) = (&made, file.take())
+            && let Ok(inode) = self.inodes.get(attr.ino.0)
+        {
+            inode.created_by(file);
+        }
+        answer!(self, reply, made, attr => {
+            reply.created(&REMEMBERED, &attr, Generation(0), FileHandle(0), FopenFlags::FOPEN_KEEP_CACHE);
+        });
+    }
+
+    fn read(
+        &self,
+        _: &Request,
+        ino: INodeNo,
+        _: FileHandle,
+        offset: u64,
+        size: u32,
+        _: OpenFlags,
+        _: Option<LockOwner>,
+        reply: ReplyData,
+    ) {
+        let mut bytes = vec![0; size as usize];
+        let read = self.inodes.get(ino.0).and_then(|inode| {
+            self.inodes.record(ino.0, &inode, Access::Read);
+            read_up_to(inode.file()?, &mut bytes, offset)
+        });
+        answer!(self, reply, read, count => {
+            self.failures.misread(ino.0, offset, &mut bytes[..count]);
+            reply.data(&bytes[..count]);
+        });
+    }
+
+    fn write(
+        &self,
+        _: &Request,
+        ino: INodeNo,
+        _: FileHandle,
+        offset: u64,
+        data: &[u8],
+        flags: WriteFlags,
+        _: OpenFlags,
+        _: Option<LockOwner>,
+        reply: ReplyWrite,
+    ) {
+        // No process waits for writes of a mapped page.
+        let may_be_short = !flags.contains(WriteFlags::FUSE_WRITE_CACHE);
+        let written = self.write_file(ino, offset, data, may_be_short);
+        answer!(self, reply, written, count => {
+            reply.written(u32::try_from(count).expect("invariant: no more than was asked for"));
+        });
+    }
+
+    fn flush(&self, _: &Request, ino: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
+        // Killed processes close their files too, but then nothing is written.
+        if let Ok(inode) = self.inodes.get(ino.0)
+            && self.failures.has_power()
+            && self.inodes.journal.is_none()
+        {
+            inode.image().closed();
+        }
+        reply.ok();
+    }
+
+    fn fsync(&self, _: &Request, ino: INodeNo, _: FileHandle, datasync: bool, reply: ReplyEmpty) {
+        self.save(ino, datasync, reply);
+    }
+
+    fn fsyncdir(&self, _: &Request, ino: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
+        match &self.inodes.journal {
+            // The names are the data of a directory: ext4, XFS and Btrfs save them in an `fdatasync`, too.
+            Some(_) => self.save(ino, false, reply),
+            // Names are saved at once.
+            None => reply.ok(),
+        }
+    }
+
+    fn opendir(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+        reply.opened(FileHandle(self.next_listing.fetch_add(1, Ordering::Relaxed)), FopenFlags::empty());
+    }
+
+    fn readdir(&self, _: &Request, ino: INodeNo, fh: FileHandle, offset: u64, mut reply: ReplyDirectory) {
+        let mut listings = self.listings.lock();
+        let entries = listings.entry(fh.0).or_default();
+        if offset == 0 || entries.is_empty() {
+            match self.list(ino) {
+                Ok(listed) => *entries = listed,
+                Err(error) => return reply.error(self.refusal(error)),
+            }
+        }
+        let begin = usize::try_from(offset).unwrap_or(usize::MAX).min(entries.len());
+        for (entry, next) in entries[begin..].iter().zip(offset + 1..) {
+            let name = OsStr::from_bytes(entry.file_name().to_bytes());
+            if reply.add(INodeNo(entry.ino()), next, kind(entry.file_type()), name) {
+                break;
+            }
+        }
+        reply.ok();
+    }
+
+    fn releasedir(&self, _: &Request, _: INodeNo, fh: FileHandle, _: OpenFlags, reply: ReplyEmpty) {
+        self.listings.lock().remove(&fh.0);
+        reply.ok();
+    }
+
+    fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
+        let stat = self.inodes.get(ROOT).and_then(|root| Ok(rustix::fs::statvfs(root.path())?));
+        answer!(self, reply, stat, stat => {
+            let small = |number: u64| u32::try_from(number).unwrap_or(u32::MAX);
+            let full = self.failures.is_full();
+            let free = |number: u64| if full { 0 } else { number };
+            reply.statfs(
+                stat.f_blocks,
+                free(stat.f_bfree),
+                free(stat.f_bavail),
+                stat.f_files,
+                stat.f_ffree,
+                small(stat.f_bsize),
+                small(stat.f_namemax),
+                small(stat.f_frsize),
+            );
+        });
+    }
+
+    fn getxattr(&self, _: &Request, ino: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
+        let value = self.inodes.get(ino.0).and_then(|inode| xattr::get(&inode, name));
+        answer!(self, reply, value, value => xattr::send(reply, size, &value));
+    }
+
+    fn listxattr(&self, _: &Request, ino: INodeNo, size: u32, reply: ReplyXattr) {
+        let names = self.inodes.get(ino.0).and_then(|inode| xattr::list(&inode));
+        answer!(self, reply, names, names => xattr::send(reply, size, &names));
+    }
+
+    fn setxattr(
+        &self,
+        _: &Request,
+        ino: INodeNo,
+        name: &OsStr,
+        value: &[u8],
+        flags: i32,
+        _: u32,
+        reply: ReplyEmpty,
+    ) {
+        self.done(reply, self.inodes.get(ino.0).and_then(|inode| xattr::set(&inode, name, value, flags)));
+    }
+
+    fn removexattr(&self, _: &Request, ino: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        self.done(reply, self.inodes.get(ino.0).and_then(|inode| xattr::remove(&inode, name)));
+    }
+
+    fn fallocate(
+        &self,
+        _: &Request,
+        ino: INodeNo,
+        _: FileHandle,
+        offset: u64,
+        length: u64,
+        mode: i32,
+        reply: ReplyEmpty,
+    ) {
+        self.done(
+            reply,
+            self.inodes.get(ino.0).and_then(|inode| self.allocate(&inode, offset, length, mode)),
+        );
+    }
+}
