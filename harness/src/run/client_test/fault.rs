@@ -92,7 +92,7 @@ impl<'a> Testbed<'a> {
 
     /// The link between the tested client and its present node.
     fn link(&self) -> ClientLink {
-        let requests = Link::new(Endpoint::Clients, &self.clients.home());
+        let requests = Link::new(Endpoint::Clients, self.clients.home());
         ClientLink { links: self.clients.cluster.links.clone(), requests }
     }
 
