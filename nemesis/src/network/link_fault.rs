@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use crate::fault::{Activity, Fault, FaultError, Request, Resolved, Scope};
+use crate::fault::{Activity, Fault, FaultError, HEAL_LIMIT, Request, Resolved, Scope};
 use crate::faults::description::{Description, Need, resolve};
 use crate::links::{LinkStats, Rule};
 use crate::network::affected_links::AffectedLinks;
@@ -184,7 +184,8 @@ fn draw(kind: Kind, election_timeout: Duration, rng: &mut SeededRng) -> Rule {
 
 /// A delay in whole milliseconds, and a jitter of at most the same length.
 pub(crate) fn draw_latency(election_timeout: Duration, rng: &mut SeededRng) -> Rule {
-    let delay = rng.time(election_timeout, DELAY_UNITS);
+    // The probe that verifies the heal queues behind what is still delayed.
+    let delay = rng.time(election_timeout, DELAY_UNITS).min(HEAL_LIMIT / 3);
     Rule::late(whole_millis(delay), whole_millis(delay.mul_f64(rng.fraction())))
 }
 
@@ -195,6 +196,14 @@ fn whole_millis(duration: Duration) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn delayed_bytes_arrive_before_the_heal_is_given_up() {
+        for seed in 0..100 {
+            let rule = draw_latency(Duration::from_secs(20), &mut SeededRng::new(seed));
+            assert!(rule.latest() < HEAL_LIMIT, "{rule}");
+        }
+    }
 
     #[test]
     fn delay_and_jitter_stay_below_twice_the_unit() {
