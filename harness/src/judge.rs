@@ -19,6 +19,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
+use checker::events::phase;
 use checker::raft_trace::{Trace, raft_trace};
 use checker::{Budget, Claim, Verdict, decide_with_caveats};
 use history::import::{Choices, EventReader, ReadOptions};
@@ -168,20 +169,23 @@ pub(crate) fn run_as(
     let needs_failover = record.get("needs_failover")? == Some(true);
     let mut caveats = record.all_caveats()?;
     let info = record.info;
+
     let (mut history, truncation) = read_history(&paths.history())?;
-    if caveats.contains(&Caveat::FinalReadsInconclusive) {
-        // They count as ordinary operations: a queue that is half drained has not lost the other half.
-        let ordinary = history.operations.iter().map(|operation| Operation { is_final: false, ..operation });
-        history.operations = ordinary.collect();
-    }
     let mut remarks = truncation_remark(&paths.history(), truncation.as_ref());
     let (mut events, events_truncation) = read_run_events(&paths.nemesis())?;
     remarks.extend(truncation_remark(&paths.nemesis(), events_truncation.as_ref()));
     events.extend_from_slice(more);
+    logs::explain_crashes(paths, &mut events);
+
+    if caveats.contains(&Caveat::FinalReadsInconclusive) || ends_in_final_reads(&events) {
+        // They count as ordinary operations: a queue that is half drained has not lost the other half.
+        let ordinary = history.operations.iter().map(|operation| Operation { is_final: false, ..operation });
+        history.operations = ordinary.collect();
+    }
     if needs_failover {
         caveats.extend(failover::missing(&events));
     }
-    logs::explain_crashes(paths, &mut events);
+
     let claim = claim.map_or_else(|| recorded_claim(&info, &*workload), |claim| Ok(Some(claim)))?;
     let load_seconds = info.time_limit_ms as f64 / 1000.0;
     let mut required = workload.requirements(load_seconds);
@@ -198,11 +202,12 @@ pub(crate) fn run_as(
     if let Ok(findings) = &mut findings {
         findings.extend(traced.into_iter().chain(unreadable_reads(&history.operations)));
     }
+
     let mut verdict = decide_with_caveats(&info, &history, &events, findings, &required, &caveats);
     if let Some(check) = verdict.checks.iter_mut().find(|check| check.name == "forbidden-log") {
         check.duration_ms = log_search_ms;
     }
-    let verdict = gaps.qualify(verdict);
+    let verdict = gaps.qualify(verdict, &caveats);
     let checked = CheckReport {
         run: Some(paths.clone()),
         verdict,
@@ -212,6 +217,15 @@ pub(crate) fn run_as(
         how_checked: None,
     };
     Ok((checked, (history, truncation)))
+}
+
+/// Whether a run was killed during its final reads, so that it could not record its caveats.
+fn ends_in_final_reads(events: &[RunEvent]) -> bool {
+    let comes_later =
+        |event: &RunEvent| matches!(event, RunEvent::Replica { .. } | RunEvent::LogsSearched { .. });
+    phase(events, "final-reads").is_some()
+        && phase(events, "end").is_none()
+        && !events.iter().any(comes_later)
 }
 
 /// The claim of the run, unless its workload checks that anyway. Runs of a workload with a guarantee of its own may have recorded

@@ -1,10 +1,11 @@
 //! Runs end although nodes are silent. Without deadlines and interrupts they would take far longer than tests wait.
 
-use std::io::{BufRead, BufReader};
+use std::fs;
+use std::io::{BufRead, BufReader, read_to_string};
 
 use rustix::process::Signal;
 
-use crate::common::{Running, assert_has, signal, wait_for};
+use crate::common::{Folder, Running, assert_has, signal, wait_for};
 use crate::machine::{Machine, Rights};
 
 const RUN: &str = "run store.toml --time-limit 3s --extend 60s --rate 200 --seed 1";
@@ -61,4 +62,32 @@ fn interrupt_ends_the_wait_for_a_restart() {
         "run store.toml --time-limit 3s --extend 0 --rate 200 --seed 1",
         "all faults to end",
     );
+}
+
+#[test]
+fn incomplete_final_reads_prove_neither_a_loss_nor_its_absence() {
+    let dir = Folder::in_memory();
+    for workload in ["set", "queue", "message-queue", "log", "watch"] {
+        dir.run(
+            0,
+            &format!("run --nodes 1 --concurrency 6 --nemesis none --time-limit 1s --workload {workload}"),
+        );
+        let run = dir.latest();
+
+        // What a run leaves that is killed after its first final operations.
+        let events = fs::read_to_string(run.nemesis()).unwrap();
+        fs::write(run.nemesis(), lines_up_to(&events, "final-reads", 1)).unwrap();
+        let history = read_to_string(history::open_input(&run.history()).unwrap()).unwrap();
+        fs::remove_file(run.history()).unwrap();
+        for final_events in [0, 4] {
+            fs::write(run.history_plain(), lines_up_to(&history, r#""final":true"#, final_events)).unwrap();
+            assert_has(&dir.run(3, "check store/latest"), &["not every final read"]);
+        }
+    }
+}
+
+/// The lines before the first one with a mark, and so many more.
+fn lines_up_to(text: &str, mark: &str, more: usize) -> String {
+    let before = text.lines().position(|line| line.contains(mark)).unwrap();
+    text.split_inclusive('\n').take(before + more).collect()
 }

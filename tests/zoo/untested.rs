@@ -17,3 +17,11 @@ fn store_that_never_returns_a_value_is_not_valid() {
     let text = machine.run(&[3], "run store.toml --time-limit 2s --extend 0 --rate 200");
     assert_has(&text, &["returned a written value"]);
 }
+
+#[test]
+fn fault_whose_event_never_comes_is_named() {
+    if Rights::Own.are_available() {
+        let machine = Machine::new(Rights::Own, "", "faults = ['pause', 'kill@names']");
+        assert_has(&machine.run(&[0], RUN), &["`kill@names` never took effect"]);
+    }
+}

@@ -57,10 +57,19 @@ impl EvidenceRecord {
 
 impl Gaps {
     /// Adds the remarks to a `valid` verdict. They would distract from the cause of any other.
-    pub(super) fn qualify(&self, mut verdict: Verdict) -> Verdict {
-        if verdict.outcome == RunOutcome::Valid {
-            self.remarks.iter().for_each(|remark| verdict.reason += &format!(" {remark}"));
+    pub(super) fn qualify(&self, mut verdict: Verdict, caveats: &[Caveat]) -> Verdict {
+        if verdict.outcome != RunOutcome::Valid {
+            return verdict;
         }
+
+        // The coverage does not require a fault whose event may never come.
+        let is_named =
+            |kind: &str| caveats.iter().filter_map(Caveat::missing_fault).any(|one| one.fault == kind);
+        for tally in verdict.faults.iter().filter(|tally| tally.effective == 0 && !is_named(&tally.kind)) {
+            verdict.reason +=
+                &format!(" `{}` never took effect at its event, and was not tested.", tally.kind);
+        }
+        self.remarks.iter().for_each(|remark| verdict.reason += &format!(" {remark}"));
         verdict
     }
 }
