@@ -19,18 +19,18 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
-use checker::events::phase;
 use checker::raft_trace::{Trace, raft_trace};
-use checker::{Budget, Claim, Verdict, decide_with_caveats};
+use checker::{Budget, Claim, Finding, Verdict, decide_with_caveats};
 use history::import::{Choices, EventReader, ReadOptions};
 use history::{
-    Caveat, FaultPhase, History, MissingFault, NodeId, Operation, RunEvent, RunInfo, RunPaths, Truncation,
+    FaultPhase, History, MissingFault, NodeId, Operation, RunEvent, RunInfo, RunPaths, Truncation,
     open_input, read_history, read_run_events,
 };
 use nemesis::Kind;
 use reports::{HistoryInfo, Proof, StoredVerdict};
 use serde::Serialize;
 use workloads::outcome::unreadable_reads;
+use workloads::own::Definition;
 use workloads::{Run, Workload};
 
 use self::assumed_state::AssumedValue;
@@ -162,6 +162,7 @@ pub(crate) fn run_as(
             "`{name}` has a model or check of its own: it cannot be checked for `{claim}`; leave --consistency out"
         );
     }
+    let own: Option<Definition> = record.get("own_workload")?;
     let evidence: Option<EvidenceRecord> = record.get("evidence")?;
     // Functions of the workload that the target did not offer.
     let unused_functions: Vec<String> = record.get("unused_functions")?.unwrap_or_default();
@@ -177,7 +178,8 @@ pub(crate) fn run_as(
     events.extend_from_slice(more);
     logs::explain_crashes(paths, &mut events);
 
-    if caveats.contains(&Caveat::FinalReadsInconclusive) || ends_in_final_reads(&events) {
+    let lacks_final_state = untested::lacks_final_state(&caveats, &events);
+    if lacks_final_state {
         // They count as ordinary operations: a queue that is half drained has not lost the other half.
         let ordinary = history.operations.iter().map(|operation| Operation { is_final: false, ..operation });
         history.operations = ordinary.collect();
@@ -198,7 +200,13 @@ pub(crate) fn run_as(
     let run = Run { history: &history, events: &events, promised: promised.map(|limits| limits.0) };
     let gaps = evidence.map(|evidence| evidence.gaps(&*workload, &run, claim)).unwrap_or_default();
     let caveats = [caveats, gaps.caveats.clone()].concat();
-    let mut findings = Criterion::of_workload(workload, claim)?.check(&run, budget);
+
+    let mut findings = if lacks_final_state && own.is_some_and(|own| own.relies_on_final_operations()) {
+        let doubt = "it was not started, because the final operations are incomplete".to_owned();
+        Ok(vec![Finding::new(workload.name(), 0, Vec::new(), Some(doubt))])
+    } else {
+        Criterion::of_workload(workload, claim)?.check(&run, budget)
+    };
     if let Ok(findings) = &mut findings {
         findings.extend(traced.into_iter().chain(unreadable_reads(&history.operations)));
     }
@@ -217,15 +225,6 @@ pub(crate) fn run_as(
         how_checked: None,
     };
     Ok((checked, (history, truncation)))
-}
-
-/// Whether a run was killed during its final reads, so that it could not record its caveats.
-fn ends_in_final_reads(events: &[RunEvent]) -> bool {
-    let comes_later =
-        |event: &RunEvent| matches!(event, RunEvent::Replica { .. } | RunEvent::LogsSearched { .. });
-    phase(events, "final-reads").is_some()
-        && phase(events, "end").is_none()
-        && !events.iter().any(comes_later)
 }
 
 /// The claim of the run, unless its workload checks that anyway. Runs of a workload with a guarantee of its own may have recorded

@@ -86,6 +86,24 @@ fn incomplete_final_reads_prove_neither_a_loss_nor_its_absence() {
     }
 }
 
+#[test]
+fn check_of_the_user_does_not_judge_a_run_without_its_final_operations() {
+    let keys = r#"faults = []
+        request_timeout = '1h'
+        [workload.kept]
+        about = 'the last read finds a value'
+        check = ['sh', 'check.sh']
+        keys = 1
+        operations = [{ f = 'write', value = '{unique}' }, { f = 'read', final = true }]"#;
+    let check = r#"echo '{"violation": "lost", "why": "No final read has it.", "operations": [0]}'
+        echo "{\"checked\": $(wc -l)}""#;
+
+    let machine = Machine::new(Rights::Own, "--bug=hung-follower", keys);
+    machine.dir.write("check.sh", check);
+    interrupt_at(&machine, RUN, "waiting for the last requests");
+    assert_has(&machine.dir.read("store/latest/verdict.json"), &["final operations are incomplete"]);
+}
+
 /// The lines before the first one with a mark, and so many more.
 fn lines_up_to(text: &str, mark: &str, more: usize) -> String {
     let before = text.lines().position(|line| line.contains(mark)).unwrap();

@@ -160,6 +160,11 @@ impl Definition {
         Ok(())
     }
 
+    /// Whether a program may take the absence of a final result for a violation. A model judges only what it sees.
+    pub fn relies_on_final_operations(&self) -> bool {
+        matches!(self.judged_by, JudgedBy::Check(_)) && self.operations.iter().any(|one| one.is_final)
+    }
+
     /// The names of its functions, each once.
     pub fn functions(&self) -> Vec<&'static str> {
         distinct(self.operations.iter().map(Operation::function))

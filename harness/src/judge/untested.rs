@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use checker::events::phase;
 use checker::{Claim, RunOutcome, Verdict};
 use history::{Caveat, FaultPhase, Operations, Outcome, RunEvent};
 use serde::{Deserialize, Serialize};
@@ -72,6 +73,19 @@ impl Gaps {
         self.remarks.iter().for_each(|remark| verdict.reason += &format!(" {remark}"));
         verdict
     }
+}
+
+/// Whether it is not the system's fault that the final reads are missing or incomplete.
+pub(super) fn lacks_final_state(caveats: &[Caveat], events: &[RunEvent]) -> bool {
+    if phase(events, "final-reads").is_none() {
+        return events.iter().any(|event| matches!(event, RunEvent::Interrupted { .. }));
+    }
+
+    // A run that was killed during them could not record its caveats.
+    let comes_later =
+        |event: &RunEvent| matches!(event, RunEvent::Replica { .. } | RunEvent::LogsSearched { .. });
+    let was_killed = phase(events, "end").is_none() && !events.iter().any(comes_later);
+    was_killed || caveats.contains(&Caveat::FinalReadsInconclusive)
 }
 
 /// Session guarantees compare only the operations of one process, and a process ends at an unknown outcome. If none was
