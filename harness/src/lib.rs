@@ -7,6 +7,7 @@
 #[macro_use]
 mod print;
 
+mod any_of;
 mod campaign;
 mod cli;
 mod digest;

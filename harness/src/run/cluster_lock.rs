@@ -96,7 +96,8 @@ impl ClusterAddresses {
             let waited = began.elapsed();
             ensure!(
                 waited < limit,
-                "another run still uses {address} after {minutes} min; `ss -xap | grep @shakedown` shows its process"
+                "another run still uses {address} after {minutes} min; \
+                 `ss -xap | grep @shakedown` shows its process"
             );
             if waited >= next_notice {
                 let left = minutes - waited.as_secs() / 60;

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 const PERIOD: Duration = Duration::from_millis(50);
 /// With less the disk is full, and the run ends.
 const FULL: FreeSpace = FreeSpace { bytes: 16 << 20, inodes: 16 };
-/// With less the disk is nearly full. Servers reserve whole segments, and a refused one leaves the space free.
+/// With less the disk is nearly full. Servers reserve whole segments; a refused one leaves the space free.
 const NEARLY_FULL: FreeSpace = FreeSpace { bytes: 1 << 30, inodes: 1024 };
 /// Enough for `run.json` and `verdict.json`.
 const RESERVED_BYTES: u64 = 512 << 10;

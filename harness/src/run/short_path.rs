@@ -1,6 +1,6 @@
 //! A short path to the directory of a run, for its nodes.
 //!
-//! Servers create Unix sockets in their directories, and the path of a socket has at most 107 bytes (unix(7)).
+//! Servers create Unix sockets in their directories, and a socket's path has at most 107 bytes (unix(7)).
 //! A symbolic link needs neither privileges nor namespaces.
 
 use std::os::unix::fs::symlink;

@@ -10,7 +10,6 @@ use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
 
-use aho_corasick::{AhoCorasick, AhoCorasickKind, MatchKind};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD_NO_PAD;
 use history::sorting::distinct;
@@ -18,6 +17,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use targets::system::LEAST_SECRET_CHARS;
 
+use crate::any_of::AnyOf;
 use crate::{files, print};
 
 /// What stands in place of a secret.
@@ -138,7 +138,7 @@ struct Patterns {
     /// The bytes with which one of them can begin.
     first: [bool; 256],
     /// Finds the places at which one can begin, so that large logs are not compared byte by byte.
-    prefixes: AhoCorasick,
+    prefixes: AnyOf,
 }
 
 impl Patterns {
@@ -155,10 +155,7 @@ impl Patterns {
         if !all.is_empty() {
             b"%\\&+".iter().for_each(|escape| first[usize::from(*escape)] = true);
         }
-        let prefixes = AhoCorasick::builder()
-            .match_kind(MatchKind::LeftmostFirst)
-            .kind(Some(AhoCorasickKind::DFA))
-            .build(distinct(all.iter().flat_map(|pattern| prefixes(pattern))))
+        let prefixes = AnyOf::new(&distinct(all.iter().flat_map(|pattern| prefixes(pattern))))
             .expect("invariant: the environment is too small to exceed the limits of the automaton");
         Self { all, first, prefixes }
     }
@@ -170,7 +167,7 @@ impl Patterns {
         while at < text.len() {
             if !is_json {
                 let Some(next) = self.prefixes.find(&text[at..]) else { break };
-                at += next.start();
+                at += next;
             }
             if can_have_secrets && let Some(length) = self.length_at(&text[at..], is_json) {
                 cleaned.extend_from_slice(&text[copied..at]);

@@ -20,8 +20,8 @@ const TABLE: &str = "CPU time";
 
 const PLAIN: &str =
     "2026-01-01 12:00:00.125 TRACE raft: sent entries to=n2 term=7 index=1234 status=\"ok\"\n";
-const COLOURED: &str = "\x1b[2m2026-01-01 12:00:00.125\x1b[0m \x1b[35mTRACE\x1b[0m \x1b[2mraft:\x1b[0m sent entries \
-                        \x1b[3mto\x1b[0m=n2 \x1b[3mterm\x1b[0m=7 \x1b[3mindex\x1b[0m=1234\n";
+const COLOURED: &str = "\x1b[2m2026-01-01 12:00:00.125\x1b[0m \x1b[35mTRACE\x1b[0m \x1b[2mraft:\x1b[0m \
+                        sent entries \x1b[3mto\x1b[0m=n2 \x1b[3mterm\x1b[0m=7 \x1b[3mindex\x1b[0m=1234\n";
 const FORBIDDEN: &str = "forbidden_log = ['ERROR', 'FATAL', 'panic:', 'Traceback', 'assertion', 'corrupt', \
                          'checksum', 'out of range']";
 const PRINT: &str = "cat \"$3\"";
@@ -51,10 +51,11 @@ const CASES: [Case; 7] = [
     Case { name: "coloured", line: COLOURED, ..USUAL },
     Case { name: "every line allowed", keys: "forbidden_log = ['raft']\nallowed_log = ['entries']", ..USUAL },
     Case { name: "with a secret", keys: "env = { TOKEN = '{env.BENCH_TOKEN}' }", ..USUAL },
-    Case { name: "a file in `logs`", keys: "logs = ['{dir}/own']", script: "cat \"$3\" >own", ..USUAL },
+    Case { name: "a file of the server", keys: "logs = ['{dir}/own']", script: "cat \"$3\" >own", ..USUAL },
     Case {
         name: "after a crash",
-        script: "cat \"$3\"; { until grep -q first-ack ../../nemesis.jsonl; do sleep 0.1; done; kill -9 $$; } &",
+        script: "cat \"$3\"; \
+                 { until grep -q first-ack ../../nemesis.jsonl; do sleep 0.1; done; kill -9 $$; } &",
         exit_codes: &[1],
         ..USUAL
     },

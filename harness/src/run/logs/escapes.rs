@@ -90,7 +90,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn escape_sequences_do_not_hide_a_text(parts in vec((select(ESCAPES), "[a-z é:\\t\\[]{0,4}"), 1..8)) {
+        fn sequences_do_not_hide_a_text(parts in vec((select(ESCAPES), "[a-z é:\\t\\[]{0,4}"), 1..8)) {
             let text: String = parts.iter().map(|(_, part)| part.as_str()).collect();
             let coloured: String = parts.iter().map(|(escape, part)| format!("{escape}{part}")).collect();
             prop_assert_eq!(without_escapes(coloured.as_bytes()), text.as_bytes());

@@ -6,13 +6,13 @@
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 
-use aho_corasick::{AhoCorasick, AhoCorasickKind, MatchKind};
 use history::Nanos;
 use memchr::{memchr, memchr_iter, memrchr};
 use nemesis::KeptLog;
 
 use super::escapes::{plain, without_escapes};
 use super::sanitizer::{self, Report};
+use crate::any_of::AnyOf;
 use crate::run::log_cause::Message;
 
 /// The maximum number of findings per log.
@@ -44,20 +44,16 @@ pub(super) struct Found {
 
 /// Which lines are reported: those with a forbidden string and without an allowed one.
 pub(super) struct Rules {
-    forbidden: AhoCorasick,
-    allowed: AhoCorasick,
-    headers: AhoCorasick,
-    no_space: AhoCorasick,
+    forbidden: AnyOf,
+    allowed: AnyOf,
+    headers: AnyOf,
+    no_space: AnyOf,
 }
 
 impl Rules {
     pub(super) fn new(forbidden: &[&str], allowed: &[&str]) -> anyhow::Result<Self> {
         let any_of = |strings: &[&str]| {
-            // Only this kind of match uses vector instructions.
-            AhoCorasick::builder()
-                .match_kind(MatchKind::LeftmostFirst)
-                .kind(Some(AhoCorasickKind::DFA))
-                .build(strings.iter().map(|string| plain(string.as_bytes())))
+            AnyOf::new(&Vec::from_iter(strings.iter().map(|string| plain(string.as_bytes()))))
         };
         Ok(Self {
             forbidden: any_of(&[forbidden, &sanitizer::HEADERS].concat())?,
@@ -158,7 +154,7 @@ impl Scan<'_> {
 
         let wanted = if self.is_tolerated { &self.rules.headers } else { &self.rules.forbidden };
         let found = wanted.find(text)?;
-        Some(memrchr(b'\n', &text[..found.start()]).map_or(0, |end| end + 1))
+        Some(memrchr(b'\n', &text[..found]).map_or(0, |end| end + 1))
     }
 
     fn line(&mut self, bytes: &[u8]) {
@@ -229,7 +225,8 @@ mod tests {
     use super::*;
 
     const GO_RACE: &str = "==================\nWARNING: DATA RACE\nretrying\n\
-        Read at 0x0000005a3a10 by goroutine 7:\n  main.count()\n      /src/g.go:3 +0x30\n==================\n";
+        Read at 0x0000005a3a10 by goroutine 7:\n  main.count()\n      /src/g.go:3 +0x30\n\
+        ==================\n";
     const C_RACE: &str = "WARNING: ThreadSanitizer: data race (pid=7)\n    #0 main r.c:2\n\
         SUMMARY: ThreadSanitizer: data race r.c:2 in main\n";
     const SIGNAL: &str = "\x1b[1m\x1b[31m==7==ERROR: AddressSanitizer: SEGV on unknown address\n";

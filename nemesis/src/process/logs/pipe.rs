@@ -115,7 +115,7 @@ impl OutputPipe {
 }
 
 impl Output {
-    /// Writes the first bytes of the buffer. They are dropped after an error, so that the node is not blocked.
+    /// Writes the first bytes of the buffer. They are dropped after an error, so that the node goes on.
     fn append(&mut self, bytes: usize, clock: Clock) {
         let text = &self.buffer[..bytes];
         if let Err(error) = self.file.write_all(text) {
