@@ -123,17 +123,17 @@ const FUSE: Mechanism = Mechanism {
     name: "disks (FUSE)",
     used_for: "",
     needed_by: Some(Kind::needs_disks),
-    remedy: "needs /dev/fuse, readable and writable (containers must be given the device), and root, unprivileged user \
-             namespaces (kernel.apparmor_restrict_unprivileged_userns, kernel.unprivileged_userns_clone, \
-             user.max_user_namespaces), or fusermount3 (Debian: fuse3)",
+    remedy: "make /dev/fuse readable and writable, and install fusermount3 (Debian: fuse3) or allow user namespaces\n\
+             Docker: --device /dev/fuse --cap-add SYS_ADMIN --security-opt apparmor=unconfined",
 };
 const SWITCH: Mechanism = Mechanism {
     name: "network namespaces (switch)",
     used_for: "--net switch, and with it ",
     needed_by: Some(Kind::needs_switch),
     remedy: "needs the kernel module veth, and root or unprivileged user namespaces \
-             (kernel.apparmor_restrict_unprivileged_userns, kernel.unprivileged_userns_clone, \
-             user.max_user_namespaces, user.max_net_namespaces); give a container NET_ADMIN and SYS_ADMIN, or a seccomp profile that allows unshare",
+             (kernel.unprivileged_userns_clone, user.max_user_namespaces, user.max_net_namespaces)\n\
+             Ubuntu 24.04: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0\n\
+             Docker: --cap-add NET_ADMIN --cap-add SYS_ADMIN, or a seccomp profile that allows unshare",
 };
 const USER_NAMESPACES: Mechanism = Mechanism {
     name: "user namespaces",

@@ -191,8 +191,7 @@ impl Disk {
     }
 
     fn mount_error(&self, source: GuardianError) -> DiskError {
-        let remedy = "`shakedown doctor` tells what this machine allows";
-        DiskError(format!("cannot mount or unmount {}: {source}; {remedy}", self.mount_point.display()))
+        DiskError(format!("cannot mount or unmount {}: {source}", self.mount_point.display()))
     }
 }
 
