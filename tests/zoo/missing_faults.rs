@@ -53,6 +53,7 @@ fn cluster_without_network_faults_is_unknown_also_when_it_is_checked_or_run_agai
         );
     }
     assert_eq!(machine.dir.info().nemesis, ["kill", "pause"]);
+    assert_has(&machine.dir.verdict().repro, &["shakedown rerun "]);
 }
 
 #[test]

@@ -115,7 +115,10 @@ fn promise(plan: &Plan) -> Option<Promise> {
 /// The command that repeats the run in a directory: `run` if the seed gives the same schedule, else `rerun`.
 fn repro(plan: &Plan, run: &Path) -> String {
     let is_seeded = plan.clone().with_schedule().is_ok_and(|planned| planned.schedule == plan.schedule);
-    if is_seeded { plan.repro() } else { format!("shakedown rerun {}", quoted_path(run)) }
+
+    // `run` would name only the faults that are left, and so could be valid.
+    let lacks_faults = plan.left_out.iter().any(|missing| missing.required);
+    if is_seeded && !lacks_faults { plan.repro() } else { format!("shakedown rerun {}", quoted_path(run)) }
 }
 
 /// What the target prints about its version: nothing if it fails, and `None` if it does not end in time.
