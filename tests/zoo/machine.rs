@@ -51,7 +51,7 @@ impl Machine {
     /// `switches` are arguments of the store, and `keys` are added to its description.
     pub(crate) fn new(rights: Rights, switches: &str, keys: &str) -> Self {
         let switches: String = switches.split_whitespace().map(|switch| format!(", '{switch}'")).collect();
-        let client = if keys.contains("[client.") { "" } else { CLIENT };
+        let client = if keys.contains("client") { "" } else { CLIENT };
         let description = format!(
             "name = 'zoo'
              command = ['python3', 'store.py', '{{index}}', '{{ip}}', '{{peers}}', '--data={{data}}'{switches}]

@@ -133,3 +133,20 @@ fn replicas_that_serve_reads_may_refuse_to_drain_a_queue() {
     dir.write("redis.toml", description);
     dir.run(0, "run redis.toml --workload queue --nemesis none --time-limit 2s --rate 200");
 }
+
+#[test]
+fn scenario_asks_the_client_program_whether_a_node_leads() {
+    let client = include_str!("../../examples/client.py")
+        .replace(r#"f"/kv/{key}", body"#, r#"f"/{key}={body or ''}""#)
+        .replace("!= 204", "!= 200")
+        .replace(
+            r#""read": lambda"#,
+            r#""leader": lambda store, _: store.request("GET", "x")[0] != 503, "read": lambda"#,
+        );
+    let keys = format!("{PROXIES}\nclient = ['python3', 'client.py', '{{ip}}:{{port}}']");
+
+    let machine = Machine::new(Rights::Own, "--followers=refuse", &keys);
+    machine.dir.write("client.py", &client);
+    machine.dir.write("leads.scenario", "wait leader as L\npause L\nresume L\nwait L leads\nsleep 3 units\n");
+    machine.run(&[0], &format!("{RUN} --nemesis scenario:./leads.scenario"));
+}
