@@ -25,8 +25,9 @@ const REMOVED: &[u8] = b"[removed]";
 
 /// How much of a file is searched at once, with the rest of its last line.
 const BLOCK_BYTES: u64 = 256 << 10;
-/// So many characters of a secret select the places that are compared with it.
-const PREFIX_CHARS: usize = 8;
+/// So many characters of a secret select the places that are compared with it. Each one adds strings to
+/// the search, which is fast only for a few dozen.
+const PREFIX_CHARS: usize = 3;
 
 /// Characters with a name in XML.
 const ENTITIES: [(&str, char); 5] = [("amp", '&'), ("lt", '<'), ("gt", '>'), ("quot", '"'), ("apos", '\'')];
@@ -113,7 +114,10 @@ fn clean_file(path: &Path, is_own: bool, patterns: &Patterns) -> io::Result<()> 
 /// Writes a copy without secrets, and returns true, if the file has any.
 fn write_clean(path: &Path, new: &Path, is_json: bool, patterns: &Patterns) -> io::Result<bool> {
     let mut input = BufReader::new(File::open(path)?);
-    let (mut lines, mut clean_bytes, mut copy) = (Vec::new(), 0, None);
+    let mut lines = Vec::new();
+    let mut clean_bytes = 0;
+    let mut copy = None;
+
     // In JSON, a damaged line must not change what counts as a string in the next one.
     let block_bytes = if is_json { 0 } else { BLOCK_BYTES };
     while (&mut input).take(block_bytes).read_to_end(&mut lines)? + input.read_until(b'\n', &mut lines)? > 0 {
