@@ -118,6 +118,9 @@ pub(crate) struct Plan {
     /// End the load at the first violation.
     #[serde(skip)]
     pub(crate) fail_fast: bool,
+    /// End the whole run at the first anomaly of this kind, and leave out phases that cannot show one.
+    #[serde(skip)]
+    pub(crate) sought_kind: Option<String>,
     /// What its report says beside the results.
     #[serde(skip)]
     pub(crate) labels: Labels,

@@ -45,7 +45,7 @@ pub(crate) fn size(plan: &Plan) -> String {
         keys => count(keys, "key"),
     };
     let (faults, clients) = (count(plan.schedule.len(), "fault"), count(plan.concurrency as usize, "client"));
-    format!("{faults}, {} s, {clients}, {keys}", plan.time_limit().as_secs_f64())
+    format!("{faults}, {} s, {clients}, {keys}", plan.time_limit_ms as f64 / 1000.0)
 }
 
 /// The smallest plan with the violation, starting from one and what it showed.
@@ -178,6 +178,11 @@ pub(crate) mod tests {
         } else {
             Probe::Holds
         }
+    }
+
+    #[test]
+    fn load_time_is_shown_in_whole_milliseconds() {
+        assert_eq!(size(&ended_at(&plan(), 1801)), "1 fault, 1.801 s, 15 clients, all keys");
     }
 
     #[test]

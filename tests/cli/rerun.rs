@@ -32,17 +32,42 @@ fn upgrade_build_of_a_run_with_upgrades_is_replaced() {
 }
 
 #[test]
-fn search_says_when_it_found_nothing_smaller() {
+fn search_says_when_it_tried_nothing_smaller() {
     let dir = Folder::in_memory();
     let load = "--nodes 1 --nemesis none --time-limit 1s --extend 0";
     let lies = "--node-arg=--lie=lost-update --node-arg=--one-in=20";
     dir.run(1, &format!("run liar --workload counter {load} {lies}"));
-    // The first attempt, which repeats the run, takes longer than the second budget. The first one is over before it.
-    for (budget, code) in [("0", 3), ("1s", 1)] {
-        let text = dir.run(code, &format!("rerun store/latest --shrink --times 1 --budget {budget}"));
-        assert_has(&text, &["no smaller run with the violation was found"]);
-        assert!(!text.contains("smallest:"), "{text}");
-    }
+
+    let text = dir.run(3, "rerun store/latest --shrink --budget 0");
+    assert_has(&text, &["stopped at the time limit", "no smaller run was tried"]);
+
+    dir.save("server", EXITS);
+    let text = dir.run(3, "rerun store/latest --shrink --times 1 --binary ./server");
+    assert_has(&text, &["ended with an infrastructure error", "no smaller run was tried"]);
+}
+
+#[test]
+fn attempt_of_a_search_ends_at_the_sought_kind_and_at_no_other() {
+    let dir = Folder::in_memory();
+    let load = "--nodes 1 --nemesis none --time-limit 10m --fail-fast";
+    let lies = "--node-arg=--lie=lost-update --node-arg=--one-in=20";
+    dir.run(1, &format!("run liar --workload counter {load} {lies}"));
+    let events_of_first_attempt = |text: &str| {
+        let line = text.lines().find(|line| line.contains("try 0")).unwrap();
+        dir.read(&format!("{}/nemesis.jsonl", line.rsplit(' ').next().unwrap()))
+    };
+
+    let text = dir.run(1, "rerun store/latest --shrink --times 1 --budget 1s");
+    assert_has(&text, &["the search did not finish"]);
+    assert!(!events_of_first_attempt(&text).contains("final-reads"));
+
+    let replace = |file, old: &str, new| dir.write(file, &dir.read(file).replace(old, new));
+    let kind = format!(r#""kind": "{}""#, dir.verdict().anomalies[0].kind);
+    replace("store/latest/verdict.json", &kind, r#""kind": "crash""#);
+    replace("store/latest/run.json", r#"_ms": 600000"#, r#"_ms": 2000"#);
+    let text = dir.run(3, "rerun store/latest --shrink --times 1");
+    assert_has(&text, &["0 of 1 violated", "no smaller run was tried"]);
+    assert_has(&events_of_first_attempt(&text), &["final-reads"]);
 }
 
 /// A description whose server says how it was started, and exits.

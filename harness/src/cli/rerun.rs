@@ -3,24 +3,21 @@
 //! The interleaving may differ: a rerun reports how many of its attempts had the same outcome. `--shrink` searches for the
 //! smallest run that still shows the violation.
 
-use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+mod search;
+
+use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::ensure;
-use checker::{Expect, RunOutcome, Verdict};
+use checker::{Expect, Verdict};
 use history::{RunInfo, RunPaths, ScheduledFault, read_run_events};
 
-use crate::exit::{self, most_severe, usage};
+use crate::exit::{most_severe, usage};
 use crate::plan::arguments::duration;
-use crate::plan::{Plan, addresses, of_the_load, quoted_path};
-use crate::print;
+use crate::plan::{Plan, addresses, of_the_load};
+use crate::run;
 use crate::run::progress::Progress;
-use crate::run::{self, Outcome};
-use crate::shrink::{self, Probe, Seen};
 use crate::store::{Record, read_json};
-
-/// The attempts per smaller run.
-const SHRINK_TIMES: u32 = 3;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -72,7 +69,7 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let out = args.out.clone().or_else(|| dir.parent().map(PathBuf::from)).unwrap_or_else(|| "store".into());
     if args.shrink {
         // A smaller run covers less on purpose, so it is not extended.
-        return shrink(args, plan.without_extension(), &before, &out);
+        return search::main(args, plan.without_extension(), &before, &out);
     }
     let times = args.times.unwrap_or(1);
     let (mut codes, mut reproduced, mut failed) = (Vec::new(), 0, None);
@@ -109,104 +106,6 @@ fn resolved(paths: &RunPaths, info: &RunInfo) -> anyhow::Result<Vec<ScheduledFau
         return Err(usage(format!("{}: no fault was injected; leave --resolved out", file.display())));
     }
     Ok(faults)
-}
-
-/// Searches for the smallest run that shows the violation.
-fn shrink(args: &Args, plan: Plan, before: &Verdict, out: &Path) -> anyhow::Result<u8> {
-    if before.outcome != RunOutcome::Violation {
-        return Err(usage(format!("{}: --shrink needs a run with a violation", args.run_dir.display())));
-    }
-    let (times, at_least) = (args.times.unwrap_or(SHRINK_TIMES), args.at_least);
-    let why = format!("must be between 1 and {times}, the number of attempts");
-    ensure!((1..=times).contains(&at_least), usage(format!("--at-least {at_least}: {why}")));
-    let (store, deadline) = (out.join(format!("{}.shrunk", before.run_id)), Instant::now() + args.budget);
-    let mut probes = Probes { store, before, times, at_least, deadline, number: 0, smallest: None };
-    match probes.perform(&plan)? {
-        Probe::Violates(seen) => {
-            _ = shrink::shrink(plan.clone(), seen, |plan| probes.perform(plan).unwrap_or_else(give_up))
-        }
-        Probe::Holds => {
-            let what = format!("the violation did not appear again in {at_least} of {times} tries");
-            println!("{:>12} {what}; try more --times", "shrink:");
-            return Ok(exit::UNKNOWN);
-        }
-        Probe::Over => {}
-    }
-    let nothing_smaller = format!("{:>12} no smaller run with the violation was found", "shrink:");
-    let Some((smallest, outcome)) = probes.smallest else {
-        println!("{nothing_smaller}");
-        return Ok(exit::UNKNOWN);
-    };
-    println!();
-    let width = print::width(std::io::stdout());
-    print!("{}", reports::summary_within(&outcome.verdict, Some(&outcome.paths), width));
-    if smallest == plan {
-        println!("{nothing_smaller}");
-        return Ok(outcome.code);
-    }
-    println!("{:>12} {}", "smallest:", shrink::size(&smallest));
-    for fault in &smallest.schedule {
-        let (at, duration) = (fault.at.as_secs_f64(), fault.duration.as_secs_f64());
-        let what = reports::fault_words(&fault.kind, &fault.selector);
-        println!("{:>12} at {at:.3} s for {duration:.3} s: {} {what}", "", fault.kind);
-    }
-    println!("{:>12} shakedown rerun {} --times {times}", "repeat:", quoted_path(&outcome.paths.dir));
-    Ok(outcome.code)
-}
-
-/// Ends the search after an error. The smallest run so far is still reported.
-fn give_up(error: anyhow::Error) -> Probe {
-    println!("{:>12} {}", "shrink:", print::with_causes(&error));
-    Probe::Over
-}
-
-/// Runs plans several times each, and keeps the last one with the violation: each is smaller than the one before.
-struct Probes<'a> {
-    store: PathBuf,
-    before: &'a Verdict,
-    times: u32,
-    at_least: u32,
-    deadline: Instant,
-    number: u32,
-    smallest: Option<(Plan, Outcome)>,
-}
-
-impl Probes<'_> {
-    fn perform(&mut self, plan: &Plan) -> anyhow::Result<Probe> {
-        let mut tried = 0;
-        let mut violating: Vec<Outcome> = Vec::new();
-        let mut last = PathBuf::new();
-        let enough = self.at_least as usize;
-        // Stops as soon as the result is certain.
-        while violating.len() < enough && violating.len() + (self.times - tried) as usize >= enough {
-            if Instant::now() > self.deadline {
-                println!("{:>12} stopped at the time limit; see --budget", "shrink:");
-                return Ok(Probe::Over);
-            }
-            let outcome = run::perform(plan.clone(), &self.store, Progress::silent())?;
-            tried += 1;
-            if outcome.interrupted {
-                println!("{:>12} interrupted", "shrink:");
-                return Ok(Probe::Over);
-            }
-            last.clone_from(&outcome.paths.dir);
-            if same(self.before, &outcome.verdict) {
-                violating.push(outcome);
-            }
-        }
-        let (appeared, kept) = (violating.len(), violating.len() >= enough);
-        let result = format!("{appeared} of {tried} violated, {}", if kept { "kept" } else { "not kept" });
-        let (word, size) = (format!("try {}", self.number), shrink::size(plan));
-        println!("{word:>12} {size}: {result}; shakedown rerun {}", quoted_path(&last));
-        self.number += 1;
-        let Some(outcome) = violating.pop().filter(|_| kept) else { return Ok(Probe::Holds) };
-        let after = outcome.first_anomaly_seconds.map(Duration::from_secs_f64);
-        let kind = self.before.anomalies.first().map(|anomaly| &anomaly.kind);
-        let seen = outcome.verdict.anomalies.iter().find(|anomaly| Some(&anomaly.kind) == kind);
-        let key = seen.and_then(|anomaly| anomaly.key.clone());
-        self.smallest = Some((plan.clone(), outcome));
-        Ok(Probe::Violates(Seen { after, key }))
-    }
 }
 
 /// Whether the outcome is the same. For a violation: whether its first kind of anomaly occurs again, on any key.

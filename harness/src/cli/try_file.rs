@@ -54,6 +54,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
         upgrade_to: None,
         expect: Expect::Valid.into(),
         fail_fast: false,
+        sought_kind: None,
         labels: Labels::default(),
     };
     addresses::check(&plan, args.yes)?;

@@ -77,6 +77,9 @@ impl Gaps {
 
 /// Whether it is not the system's fault that the final reads are missing or incomplete.
 pub(super) fn lacks_final_state(caveats: &[Caveat], events: &[RunEvent]) -> bool {
+    if caveats.contains(&Caveat::FinalReadsInconclusive) {
+        return true;
+    }
     if phase(events, "final-reads").is_none() {
         return events.iter().any(|event| matches!(event, RunEvent::Interrupted { .. }));
     }
@@ -84,8 +87,7 @@ pub(super) fn lacks_final_state(caveats: &[Caveat], events: &[RunEvent]) -> bool
     // A run that was killed during them could not record its caveats.
     let comes_later =
         |event: &RunEvent| matches!(event, RunEvent::Replica { .. } | RunEvent::LogsSearched { .. });
-    let was_killed = phase(events, "end").is_none() && !events.iter().any(comes_later);
-    was_killed || caveats.contains(&Caveat::FinalReadsInconclusive)
+    phase(events, "end").is_none() && !events.iter().any(comes_later)
 }
 
 /// Session guarantees compare only the operations of one process, and a process ends at an unknown outcome. If none was

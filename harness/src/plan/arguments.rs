@@ -285,6 +285,7 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
         upgrade_to: args.upgrade_to,
         expect: args.expect,
         fail_fast: args.fail_fast,
+        sought_kind: None,
         labels: args.labels,
     })
 }

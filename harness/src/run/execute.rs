@@ -24,7 +24,7 @@ use super::phase::{Interrupted, Phases};
 use super::progress::{Progress, Stop};
 use super::recorder::Recorder;
 use super::stall::StallDetector;
-use super::{fail_fast, logs};
+use super::{fail_fast, logs, sought};
 use crate::plan::binary::Binaries;
 use crate::plan::{Missing, Plan};
 use crate::print::with_causes;
@@ -63,7 +63,7 @@ pub(crate) async fn execute(
         let (paths, recorder) = (&open.paths, &recorder);
         let cluster = RunCluster::start(plan, binaries, paths, &sink).await?;
         let sink = sink.clone();
-        let phases = Phases::new(progress.clone(), interrupted.clone());
+        let phases = Phases::new(progress.clone(), interrupted.clone(), stop.subscribe());
         Run { plan, paths, record, recorder, sink, progress, phases, machine: &machine, cluster, stop }
             .until_shutdown()
             .await
@@ -179,9 +179,17 @@ impl Run<'_> {
             self.recorder.run_event(RunEvent::Interrupted { time: self.recorder.clock.now() }).await;
         }
         if result.as_ref().is_err_and(anyhow::Error::is::<Interrupted>) {
-            let detail = "The interrupt came before the checks after the load were complete.".to_owned();
-            self.sink.caveat(Caveat::Untested { detail });
+            if self.phases.is_interrupted() {
+                let detail = "The interrupt came before the checks after the load were complete.".to_owned();
+                self.sink.caveat(Caveat::Untested { detail });
+            } else {
+                self.sink.caveat(Caveat::FinalReadsInconclusive);
+            }
             result = Ok(());
+        }
+        if let Some(kind) = &self.plan.sought_kind {
+            let detail = format!("This attempt of --shrink left out what was not needed to show `{kind}`.");
+            self.sink.caveat(Caveat::Untested { detail });
         }
 
         let shut = self.cluster.processes.shutdown().await.context("cannot stop every node");
@@ -206,6 +214,15 @@ impl Run<'_> {
             tokio::spawn(watch_breakage(self.recorder.clone(), cluster.clone(), machine, stop.clone(), halt));
         let leader = tokio::spawn(cluster.clone().watch_leader(self.sink.clone()));
         let reach = Reach::observe(cluster, self.plan);
+        let sought_kind = self.plan.sought_kind.as_deref();
+        let search = sought_kind.map(|kind| {
+            tokio::spawn(sought::watch(
+                kind.to_owned(),
+                self.paths.clone(),
+                self.recorder.clock,
+                stop.clone(),
+            ))
+        });
         let load = self.load();
         let tested = async {
             let used = self.load_and_faults(&load, &reach).await?;
@@ -213,15 +230,17 @@ impl Run<'_> {
                 return Ok(());
             }
             let read = self.final_phase(&load, used, refusals, halted).await;
-            self.phases
-                .run("Waiting", "for every replica to catch up", self.compare_replicas(stalls))
-                .await?;
+            if sought_kind.is_none_or(|kind| sought::REPLICA_KINDS.contains(&kind)) {
+                let compared = self.compare_replicas(stalls);
+                self.phases.run("Waiting", "for every replica to catch up", compared).await?;
+            }
             read
         };
         let result = tested.await;
 
         breakage.abort();
         leader.abort();
+        search.iter().for_each(JoinHandle::abort);
         if let Some([between_nodes, with_services]) = cluster.links.message_counts() {
             let event = RunEvent::Messages { time: self.recorder.clock.now(), between_nodes, with_services };
             self.recorder.run_event(event).await;
@@ -337,7 +356,7 @@ impl Run<'_> {
         halt.send_replace(true);
         let lasted = begin.elapsed();
         shown.abort();
-        if *stop.borrow() == Stop::Violated {
+        if matches!(*stop.borrow(), Stop::Violated | Stop::Reproduced) {
             self.progress.line("Violated", "found a violation; healing, then checking the whole run");
             let time = self.recorder.clock.now();
             self.recorder.run_event(RunEvent::FailedFast { time }).await;
@@ -346,7 +365,11 @@ impl Run<'_> {
         end_load.send_replace(true);
 
         // The last requests are tasks of their own, and go on meanwhile.
-        let (mut schedule, mut unhealed) = self.healed(faults).await?;
+        let healed = self.healed(faults).await;
+        if healed.is_err() && *stop.borrow() == Stop::Reproduced {
+            self.lasted(lasted.min(self.plan.load_time()), self.plan.schedule.clone())?;
+        }
+        let (mut schedule, mut unhealed) = healed?;
         let was_extended = extended.borrow().is_some();
         let lasted = if was_extended { lasted } else { lasted.min(self.plan.load_time()) };
         let rest = async {

@@ -21,6 +21,7 @@ pub(crate) mod progress;
 pub(crate) mod record;
 mod recorder;
 mod short_path;
+mod sought;
 mod stall;
 
 use std::io;
@@ -114,7 +115,9 @@ fn conclude(
     let (checked, recorded) = checked.with_context(kept)?;
     let verdict = redact::value(checked.verdict, &secrets);
     remarks.extend(checked.remarks);
-    let first_anomaly_seconds = first_anomaly(&recorded.0, &paths, &verdict);
+    let mut sought = verdict.clone();
+    sought.anomalies.retain(|anomaly| plan.sought_kind.as_ref().is_none_or(|kind| *kind == anomaly.kind));
+    let first_anomaly_seconds = first_anomaly(&recorded.0, &paths, &sought);
     let last_operation = last_operation(&recorded.0);
     // The report must not show what was removed from the file.
     let recorded = secrets.is_empty().then_some(recorded);

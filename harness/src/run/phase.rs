@@ -6,13 +6,13 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, interval, sleep_until};
 
-use super::progress::Progress;
+use super::progress::{Progress, Stop};
 
 /// How long a run goes on after an interrupt of its load. A healthy cluster is healed and read in this time, so that the
 /// interrupted run still finds lost writes.
 const GRACE: Duration = Duration::from_secs(5);
 
-/// The error of a phase that an interrupt has ended.
+/// The error of a phase that an interrupt or [`Stop::Reproduced`] has ended.
 #[derive(Debug, thiserror::Error)]
 #[error("interrupted")]
 pub(super) struct Interrupted;
@@ -20,12 +20,17 @@ pub(super) struct Interrupted;
 pub(super) struct Phases {
     progress: Progress,
     interrupted: watch::Receiver<bool>,
+    stop: watch::Receiver<Stop>,
     end_of_grace: OnceLock<Instant>,
 }
 
 impl Phases {
-    pub(super) fn new(progress: Progress, interrupted: watch::Receiver<bool>) -> Self {
-        Self { progress, interrupted, end_of_grace: OnceLock::new() }
+    pub(super) fn new(
+        progress: Progress,
+        interrupted: watch::Receiver<bool>,
+        stop: watch::Receiver<Stop>,
+    ) -> Self {
+        Self { progress, interrupted, stop, end_of_grace: OnceLock::new() }
     }
 
     pub(super) fn is_interrupted(&self) -> bool {
@@ -44,8 +49,10 @@ impl Phases {
         text: &str,
         phase: impl Future<Output = T>,
     ) -> Result<T, Interrupted> {
+        let mut stop = self.stop.clone();
         tokio::select! {
             biased;
+            Ok(_) = stop.wait_for(|stop| *stop == Stop::Reproduced) => Err(Interrupted),
             () = self.cut_off() => Err(Interrupted),
             result = self.run_to_end(word, text, Box::pin(phase)) => Ok(result),
         }

@@ -131,6 +131,8 @@ pub(crate) enum Stop {
     Interrupted,
     /// There is a violation, and --fail-fast was given.
     Violated,
+    /// An attempt of --shrink has shown what it seeks. This also ends all later phases.
+    Reproduced,
     /// The harness cannot continue: for example the disk is full, or the guardian has died.
     Broken,
 }
