@@ -9,6 +9,26 @@ use sha2::{Digest, Sha256};
 use super::{DIRECTED, Effort, Score, Scored};
 use crate::cli::selftest::{Variant, median};
 
+const INTRODUCTION: &str = "\
+# Detection rate
+
+This page shows how many [mutants](mutants.md) of the Raft server a run detects. Each mutant has a bug that
+real Raft servers have had.
+
+";
+
+const LEGEND: &str = "\
+* **detected** counts what is visible from outside, as with any system: wrong responses, nodes that exit or log
+  an error, unavailability, and replicas that differ.
+* **with traces** also counts what only this server's event traces show. In these runs a trace does not trigger
+  `--fail-fast`.
+* **held out** counts the third of the mutants, chosen by a hash of their name, that is not used to tune
+  schedules and workloads. B2, C1 and C3 are exceptions. A composition of the default faults was tuned on B2.
+  The readers of `mixed` and the scenario in `all` were chosen for C4, which is of the same kind as C1 and C3.
+* **random** is the default without `power@acked`, `idle` and `black-hole`.
+
+";
+
 impl Score {
     /// Whether a safe variant was reported.
     pub(super) fn has_false_alarm(&self, variants: &[Variant]) -> bool {
@@ -24,12 +44,7 @@ impl Score {
     }
 
     pub(super) fn page(&self, variants: &[Variant]) -> String {
-        let mut text = String::from(
-            "# Detection rate\n\nHow many of the [mutants](mutants.md) of the Raft server a test detects, by the effort that a user \
-             spends. Each mutant\nis a mistake that real Raft servers had. `detected` counts what is seen from outside, as with any \
-             system: wrong answers,\nnodes that exit or log an error, unavailability, and replicas that differ. `with traces` also counts what \
-             only the event\ntraces show that this server writes. Traces do not end a run under `--fail-fast` here.\n\n",
-        );
+        let mut text = String::from(INTRODUCTION);
         self.summary(&mut text, variants);
         self.mutants(&mut text, variants);
         self.situations(&mut text);
@@ -39,7 +54,7 @@ impl Score {
 
     fn summary(&self, text: &mut String, variants: &[Variant]) {
         text.push_str(
-            "| effort | options of `shakedown run` | seeds | detected (median) | with traces | left out | false alarms |\n\
+            "| effort | options of `shakedown run` | seeds | detected (median) | with traces | held out | false alarms |\n\
              |---|---|---|---|---|---|---|\n",
         );
         let faulty: Vec<&str> = faulty_mutants(variants).collect();
@@ -65,17 +80,7 @@ impl Score {
         }
         let all = faulty.iter().filter(|mutant| self.has_detected(Some(mutant)));
         *text += &format!(
-            "\nAll runs together detected {} of {} at least once. `left out`: a third of the mutants, chosen by a hash of their \
-             name, is\nnot looked at when schedules and workloads are improved. \
-             B2, C1 and C3 are exceptions:\na composition of the default was tried on B2, and the readers of `mixed` and the \
-             scenario in `all` were chosen for C4, which is of the\nsame kind as the other two.\n\n`random` is the default without `power@acked`, `idle` and `black-hole`. Triggers at other \
-             events, such as `kill@hub`\nand `partition@answer`, are not in the default: in a run each they showed no mutant \
-             that the default missed. Nor did shorter pauses of\nrefused clients, or a leader that is paused while it is cut \
-             off, show more in two runs each of seven mutants that are often missed.\nRuns with two to four kinds of faults, \
-             drawn anew each time, detected 16 mutants in one try, so the default has fixed kinds.\n`register` has no keys \
-             that are written only once: it shows B11 after about as many power failures as `set` (2.8 and 2.4, five runs \
-             each).\nA table that learns within a \
-             campaign is not built, because triggers have missed their goal of twice as many.\n\n",
+            "\n{LEGEND}All runs together detected {} of {} at least once.\n\n",
             all.count(),
             faulty.len()
         );
@@ -138,7 +143,7 @@ impl Score {
 
     fn situations(&self, text: &mut String) {
         text.push_str(
-            "\n## Situations\n\nA mistake shows only in a certain situation. This is how often a run without a mutant reached each, as the \
+            "\n## Situations\n\nA bug shows only in a certain situation. This is how often a run without a mutant reached each, as the \
              median\nover its seeds, counted in the traces of all nodes.\n\n| situation | default | mix |\n|---|---|---|\n",
         );
         for name in SITUATIONS {
@@ -161,11 +166,12 @@ impl Score {
              docs/detection.md --effort default,random,mix,directed --seeds 10\n```\n\nThis writes the page, and makes only the runs that \
              [bench/detection.json](../bench/detection.json) lacks, so that it can be interrupted.\nDirected runs are made for mutants that \
              the others missed.\n\n{} runs, of which {undecided} ended `unknown` and {broken} `infrastructure`; several runs at a time, the last ones on \
-             {} processors ({}); commits {}.\n",
+             {} cores ({}); \
+             {} different commits, which the JSON file names.\n",
             self.runs.len(),
             of_machine("processors"),
             of_machine("processor"),
-            commits.join(", ")
+            commits.len()
         );
     }
 }
