@@ -51,7 +51,6 @@ struct System {
     file: PathBuf,
     #[serde(default)]
     description: String,
-    install: Option<String>,
     #[serde(default)]
     settings: BTreeMap<String, Setting>,
 }
@@ -235,65 +234,81 @@ shakedown run redpanda --binary ./redpanda   # your own build
 shakedown new --from kafka                   # a copy to change
 ```
 
-Each is a [description](your-system.md) and a client program with the official driver. If the server or the driver is not
-installed, a run prints the lines that install it. Beside these, [etcd and PostgreSQL](targets.md) are part of shakedown.
+Each system is a [description](your-system.md) and a client, which usually uses the official driver. If the server
+or the driver is missing, a run prints the commands that install it. [etcd and PostgreSQL](targets.md) are built in.
 
-A *known-bad setting* gives up a guarantee on purpose. It shows that the test would notice, and what an application would
-meet.
+## Systems
+
+A system marked **never run** has not been tested with its real server, which is in no package registry that this
+project uses. Its *twin* is another server with the same protocol. A twin tests the client and the description, and
+says nothing about the system itself.
+
+| system | default configuration | tested version | valid runs |
+|---|---|---|---|
+";
+
+const SETTINGS: &str = "
+## Settings
+
+Most settings that expect a violation give up a guarantee on purpose. They show that the test detects the loss, and
+what an application would see.
+
+| system | `--setting` | effect | expected | runs as expected |
+|---|---|---|---|---|
 ";
 
 const FOOT: &str = "
-`cargo xtask systems NAME` runs a system again and writes this page. A twin is another server that speaks the same protocol: it
-tests the client and the description, and says nothing about the system itself.
+`cargo xtask systems NAME` runs a system again and writes this page. [bench/systems.json](../bench/systems.json) has
+the dates, seeds and verdicts.
 ";
 
 fn page(root: &Path) -> anyhow::Result<String> {
-    let results = results(root)?;
-    let sections: String = systems(root)?.iter().map(|system| section(system, &results)).collect();
-    Ok(format!("{HEAD}{sections}{FOOT}"))
+    Ok(render(&systems(root)?, &results(root)?))
 }
 
-fn section(system: &System, all: &All) -> String {
-    let results = all.get(&system.name);
-    let versions = results.into_iter().flat_map(|settings| settings.values());
-    let last = versions.max_by_key(|results| &results.date);
-    let verified = match last {
-        Some(results) => format!("Run{} on {}.", with_version(&results.version), results.date),
-        None if system.install.is_none() => {
-            "Not run yet: its server is in no package registry that this project uses.".to_owned()
+fn render(systems: &[System], all: &All) -> String {
+    let mut system_rows = String::new();
+    let mut setting_rows = String::new();
+
+    for system in systems {
+        let name = &system.name;
+        let results = |setting: &str| all.get(name).and_then(|settings| settings.get(setting));
+        let runs = |setting: &str| runs_as_expected(system.expected(setting), results(setting));
+
+        let link = format!("[{name}](../{FOLDER}/{}/README.md)", name.trim_end_matches(" (twin)"));
+        let version = results(DEFAULT).map_or("**never run**", |results| version_number(&results.version));
+        system_rows += &table_row(&[&link, &system.description, version, &runs(DEFAULT)]);
+
+        for (setting, Setting { about, .. }) in &system.settings {
+            let option = format!("`{setting}`");
+            setting_rows += &table_row(&[name, &option, about, system.expected(setting), &runs(setting)]);
         }
-        None => "Not run yet.".to_owned(),
-    };
-    let row = |setting: &str| {
-        let about = system.settings.get(setting).map_or("", |setting| setting.about.as_str());
-        let expected = system.expected(setting);
-        let found = results.and_then(|results| results.get(setting));
-        let seen = found.map_or("-".to_owned(), |results| seen(expected, results));
-        let name = if setting == DEFAULT { "default".to_owned() } else { format!("`{setting}`: {about}") };
-        format!("| {name} | {expected} | {seen} |\n")
-    };
-    let rows: String = system.settings().map(row).collect();
-    format!(
-        "\n## {}\n\n{}. {verified}\n\n| setting | must be | seen |\n|---|---|---|\n{rows}",
-        system.name, system.description
-    )
-}
-
-/// ` with NAME 1.2`: what comes after the number is about the build. Mocks have no number.
-fn with_version(version: &str) -> String {
-    let words: Vec<&str> = version.split_whitespace().collect();
-    let number = words.iter().position(|word| word.contains(|c: char| c.is_ascii_digit()));
-    number.map_or_else(String::new, |at| format!(" with {}", words[..=at].join(" ")))
-}
-
-/// `3 of 3 runs`, and for a violation what was reported.
-fn seen(expected: &str, results: &Results) -> String {
-    let right = results.outcomes.values().filter(|outcome| *outcome == expected).count();
-    let counted = format!("in {right} of {} runs", results.outcomes.len());
-    if expected == "valid" {
-        return counted;
     }
-    format!("{counted}: {}", results.reason.replace('|', "\\|"))
+
+    format!("{HEAD}{system_rows}{SETTINGS}{setting_rows}{FOOT}")
+}
+
+fn table_row(cells: &[&str]) -> String {
+    let cells: Vec<String> = cells.iter().map(|cell| cell.replace('|', "\\|")).collect();
+    format!("| {} |\n", cells.join(" | "))
+}
+
+/// The first number of three parts, or else all that the server printed. In `kafka_2.13-4.4.0.jar`, the
+/// number of two parts is Scala's version.
+fn version_number(printed: &str) -> &str {
+    printed
+        .split(|c: char| !c.is_ascii_digit() && c != '.')
+        .map(|number| number.trim_matches('.'))
+        .find(|number| number.split('.').count() >= 3)
+        .unwrap_or(printed)
+}
+
+/// For example `2 of 3`.
+fn runs_as_expected(expected: &str, results: Option<&Results>) -> String {
+    let Some(results) = results else { return "-".to_owned() };
+
+    let count = results.outcomes.values().filter(|outcome| *outcome == expected).count();
+    format!("{count} of {}", results.outcomes.len())
 }
 
 #[cfg(test)]
@@ -301,6 +316,26 @@ mod tests {
     use super::*;
     use crate::campaigns::Ended;
     use crate::campaigns::tests::row;
+
+    #[test]
+    fn page_admits_unexpected_outcomes_and_systems_that_never_ran() {
+        let file = "description = 'a | b'\n[settings.fast]\nabout = 'no fsync'\nexpect = 'violation:lost'";
+        let system = |name: &str| System { name: name.to_owned(), ..toml::from_str(file).unwrap() };
+        let outcomes = json!({"1": "valid", "2": "violation", "3": "violation"});
+        let results = json!({"version": "kv_2.13-4.4.0.jar", "date": "", "reason": "", "outcomes": outcomes});
+        let all = json!({"kv (twin)": {"default": results, "fast": results}});
+
+        let page = render(&[system("kv"), system("kv (twin)")], &serde_json::from_value(all).unwrap());
+
+        let rows: Vec<&str> = page.lines().filter(|line| line.contains("kv")).collect();
+        let expected = [
+            r"| [kv](../targets/systems/kv/README.md) | a \| b | **never run** | - |",
+            r"| [kv (twin)](../targets/systems/kv/README.md) | a \| b | 4.4.0 | 1 of 3 |",
+            "| kv | `fast` | no fsync | violation | - |",
+            "| kv (twin) | `fast` | no fsync | violation | 2 of 3 |",
+        ];
+        assert_eq!(rows, expected);
+    }
 
     #[test]
     fn results_add_up_until_the_server_has_another_version() {
