@@ -8,6 +8,7 @@ mod campaigns;
 mod ci;
 mod detection;
 mod examples;
+mod links;
 mod nightly;
 mod package;
 mod slurm;

@@ -1,4 +1,5 @@
-//! House rules that a compiler does not check: layers, module documentation, long files, unfinished marks.
+//! House rules that a compiler does not check: layers, module documentation, long files, unfinished marks,
+//! broken links.
 
 use std::path::{Path, PathBuf};
 
@@ -37,18 +38,22 @@ pub(crate) fn check(root: &Path) -> anyhow::Result<()> {
     }
     let mut files = Vec::new();
     for name in LAYERS.iter().map(|(name, _)| *name).chain(["src", "tests", "bench"]) {
-        collect(&root.join(name), &mut files)?;
+        collect(&root.join(name), "rs", &mut files)?;
     }
     for file in &files {
         let text = crate::read(file)?;
         let shown = file.strip_prefix(root).unwrap_or(file);
         complaints.extend(source(shown, &text));
     }
+
+    let pages = pages(root)?;
+    complaints.extend(crate::links::broken(root, &pages)?);
+
     for complaint in &complaints {
         println!("tidy: {complaint}");
     }
     ensure!(complaints.is_empty(), "{} house rules are broken", complaints.len());
-    println!("tidy: {} files are in order", files.len());
+    println!("tidy: {} files are in order", files.len() + pages.len());
     Ok(())
 }
 
@@ -74,11 +79,23 @@ fn dependencies(manifest: &str) -> anyhow::Result<Vec<String>> {
     Ok(table.into_iter().flat_map(toml::Table::keys).cloned().collect())
 }
 
-fn collect(dir: &Path, files: &mut Vec<PathBuf>) -> anyhow::Result<()> {
+/// The Markdown pages. The folders are listed because a checkout also holds builds, runs and campaigns.
+fn pages(root: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    let mut pages = crate::entries(root)?;
+    pages.retain(|path| path.extension().is_some_and(|extension| extension == "md"));
+
+    for name in LAYERS.iter().map(|(name, _)| *name).chain(["bench", "deploy", "docs", "examples"]) {
+        collect(&root.join(name), "md", &mut pages)?;
+    }
+
+    Ok(pages)
+}
+
+fn collect(dir: &Path, wanted: &str, files: &mut Vec<PathBuf>) -> anyhow::Result<()> {
     for path in crate::entries(dir)? {
         if path.is_dir() {
-            collect(&path, files)?;
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            collect(&path, wanted, files)?;
+        } else if path.extension().is_some_and(|extension| extension == wanted) {
             files.push(path);
         }
     }
