@@ -27,7 +27,7 @@ use history::{
     open_input, read_history, read_run_events,
 };
 use nemesis::Kind;
-use reports::{HistoryInfo, Proof, StoredVerdict};
+use reports::{HistoryInfo, KnownKinds, Proof, StoredVerdict};
 use serde::Serialize;
 use workloads::outcome::unreadable_reads;
 use workloads::own::Definition;
@@ -169,6 +169,8 @@ pub(crate) fn run_as(
     let log_search_ms = record.get(logs::SEARCH_TIME)?.unwrap_or_default();
     let needs_failover = record.get("needs_failover")? == Some(true);
     let mut caveats = record.all_caveats()?;
+    let campaign = record.get::<Option<_>>("campaign")?.flatten();
+    let known = KnownKinds::of_run(&record.info.expect, campaign.as_ref());
     let info = record.info;
 
     let (mut history, truncation) = read_history(&paths.history())?;
@@ -215,6 +217,7 @@ pub(crate) fn run_as(
     if let Some(check) = verdict.checks.iter_mut().find(|check| check.name == "forbidden-log") {
         check.duration_ms = log_search_ms;
     }
+    known.sort_and_number(&mut verdict);
     let verdict = gaps.qualify(verdict, &caveats);
     let checked = CheckReport {
         run: Some(paths.clone()),

@@ -24,8 +24,15 @@ pub(crate) fn compare(expected: &str, verdict: &Verdict) -> Option<Expectation> 
         None => clip(expected, 100),
     };
     let found = verdict.outcome;
-    let message =
-        if is_met { format!("As expected: {words}") } else { format!("{found}, but expected: {words}") };
+
+    // The sentence below this heading describes the first anomaly, which is an unexpected one if there is any.
+    let first = verdict.anomalies.first().map(|first| first.kind.as_str());
+    let other = first.filter(|first| expected.split_once(':').is_some_and(|(_, kind)| kind != *first));
+    let message = match other {
+        _ if !is_met => format!("{found}, but expected: {words}"),
+        Some(other) => format!("As expected: {words}, but also {}", clip(other, 100)),
+        None => format!("As expected: {words}"),
+    };
     Some(Expectation { is_met, message })
 }
 

@@ -17,6 +17,7 @@ use crate::errors::{self, Errors};
 use crate::expect::{self, Expectation};
 use crate::load::Run;
 use crate::op::OpRow;
+use crate::order;
 use crate::text::{clip, more, prefixed, printable};
 
 /// The maximum size of the included standard error, for all nodes together.
@@ -32,8 +33,13 @@ pub(crate) fn render(run: &Run) -> Result<String, quick_junit::SerializeError> {
     let cell = Cell::new(&verdict.target, &verdict.workload, verdict.nemesis.clone(), run.info.nodes.len());
     let mut case = test_case(&cell, status(run), run.end.into());
     if verdict.outcome != RunOutcome::Valid {
-        let attachment = |report| printable(&format!("[[ATTACHMENT|{report}]]\n")).into();
-        case.system_out = run.origin.report.as_ref().map(attachment);
+        let attachment = |report| printable(&format!("[[ATTACHMENT|{report}]]\n"));
+        let mut output = run.origin.report.as_ref().map(attachment).unwrap_or_default();
+        // An expected violation passes, and so has no failure that could name the other kinds.
+        if matches!(case.status, TestCaseStatus::Success { .. }) {
+            output += &printable(&description(run));
+        }
+        case.system_out = (!output.is_empty()).then(|| output.into());
         case.system_err = Some(system_err(run)).filter(|logs| !logs.is_empty()).map(Into::into);
     } else if !run.missing_faults.is_empty() || verdict.nemesis.is_empty() {
         // CI systems show the output of a test that passed, but few show its properties.
@@ -117,7 +123,7 @@ fn description(run: &Run) -> String {
     let verdict = &run.verdict;
     let first = verdict.anomalies.iter().take(MAX_ANOMALIES);
     let mut out: String = first.map(|anomaly| describe(run, anomaly)).collect();
-    out += &more(verdict.anomalies.len(), MAX_ANOMALIES, "in report.html\n");
+    out.extend(order::omitted(&verdict.anomalies, MAX_ANOMALIES, "report.html").map(|line| line + "\n\n"));
     for missing in &verdict.coverage.missing {
         let _ = writeln!(out, "missing coverage: {}", clip(missing, MAX_CHARACTERS));
     }

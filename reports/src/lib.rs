@@ -24,6 +24,7 @@ mod logs;
 mod manual;
 mod metrics;
 mod op;
+mod order;
 mod page;
 
 mod plots;
@@ -48,6 +49,7 @@ use crate::plots::Drawing;
 
 pub use faults::{fault_words, partition_shape};
 pub use load::StoredVerdict;
+pub use order::{KnownKinds, first_of_each_kind};
 pub use page::HistoryInfo;
 pub use proof::Proof;
 pub use summary::{headline, summary_with, summary_within};

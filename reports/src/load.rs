@@ -22,6 +22,7 @@ use serde_json::Value;
 use crate::campaign::CampaignLink;
 use crate::faults::{self, Fault};
 use crate::logs::{self, Log};
+use crate::order::KnownKinds;
 use crate::text::grouped;
 use crate::{ReportError, spread};
 
@@ -91,7 +92,8 @@ impl Run {
         history: Option<(History, Option<Truncation>)>,
     ) -> Result<Self, ReportError> {
         let (info, origin): (RunInfo, Origin) = (read_json(&dir.run())?, read_json(&dir.run())?);
-        let StoredVerdict { verdict, missing_faults } = read_json(&dir.verdict())?;
+        let StoredVerdict { mut verdict, missing_faults } = read_json(&dir.verdict())?;
+        KnownKinds::of_run(&info.expect, origin.campaign.as_ref()).sort(&mut verdict);
         let messages = spread::read(dir, &verdict);
         let (path, mut problems) = (dir.history(), Vec::new());
         let history = history.map_or_else(|| read_history(&path), Ok);

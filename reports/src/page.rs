@@ -23,6 +23,7 @@ use crate::expect::{self, Expectation};
 use crate::load::{Promise, Run};
 use crate::logs::Log;
 use crate::metrics::Metrics;
+use crate::order::{KnownKinds, first_of_each_kind};
 use crate::plots::Drawing;
 use crate::proof::Proof;
 use crate::text::{self, by_outcome, clip, printable};
@@ -148,6 +149,10 @@ pub(crate) fn of_run(
     page.promise = serde_json::from_value(run.origin.promise.clone()).ok();
     page.expectation = expect::compare(&run.info.expect, verdict);
     page.facts = context::facts(run, metrics);
+    if first_of_each_kind(&verdict.anomalies).count() > 1 {
+        let known = KnownKinds::of_run(&run.info.expect, run.origin.campaign.as_ref());
+        page.facts.insert(0, Fact::new("Anomalies by kind", known.tally(&verdict.anomalies)));
+    }
     page.problems = &run.problems;
     (page.repeat, page.repro) = ("Repeat this run", &verdict.repro);
     page.sections.push(("behaviour", "Behaviour over time"));

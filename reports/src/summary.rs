@@ -9,6 +9,7 @@ use history::RunPaths;
 use crate::errors::{self, Errors};
 use crate::faults::fault_name;
 use crate::metrics::Stored;
+use crate::order;
 use crate::proof::{self, Proof};
 use crate::text::{by_outcome, bytes, clip, grouped, more, prefixed, printable, wrapped};
 
@@ -49,7 +50,9 @@ pub fn summary_with(
         out.extend(messages.map(|traffic| labelled("network", &traffic.words())));
     }
     out.extend(anomalies.iter().take(MAX_ANOMALIES).map(|found| anomaly(verdict, found, proof, width)));
-    out += &prefixed("\n   ", &more(anomalies.len(), MAX_ANOMALIES, "in the report"));
+    if let Some(line) = order::omitted(anomalies, MAX_ANOMALIES, "the report") {
+        out += &wrapped("\n   ", "   ", &line, width);
+    }
     // After a failure of the test environment missing coverage is only a consequence.
     if verdict.outcome != RunOutcome::Infrastructure && !coverage.missing.is_empty() {
         out += "\nMissing coverage:\n";

@@ -10,7 +10,7 @@ use serde_json::Value;
 pub(crate) use history::text::{grouped, shortened};
 
 /// Whether a character is invisible, changes the direction of text, or is not allowed in XML.
-fn is_unprintable(c: char) -> bool {
+pub(crate) fn is_unprintable(c: char) -> bool {
     let control = c.is_control() && c != '\n' && c != '\t';
     let invisible = matches!(c,
         '\u{ad}' | '\u{61c}' | '\u{180e}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}'

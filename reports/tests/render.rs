@@ -25,6 +25,18 @@ fn output_depends_on_neither_earlier_outputs_nor_the_path_of_the_run_directory()
 }
 
 #[test]
+fn stored_run_shows_the_expected_kind_last_and_keeps_its_identifiers() {
+    let run = TestRun::new(RunOutcome::Violation);
+    let expect = format!("violation:{}", run.verdict().anomalies[0].kind);
+    run.edit("run.json", &|info| info["expect"] = json!(expect)).render();
+
+    assert!(run.html().contains(", but also crash</h1>"));
+    for (text, ids) in [(run.html(), ["A2</span> crash", "A1</span>"]), (run.junit(), ["A2 crash", "A1 "])] {
+        assert!(ids.map(|id| text.find(id).unwrap()).is_sorted());
+    }
+}
+
+#[test]
 fn history_that_was_read_is_not_read_again() {
     let run = rendered(RunOutcome::Violation);
     let first = run.outputs();

@@ -4,10 +4,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use checker::{Expect, RunOutcome, Verdict, run_health};
+use checker::{Anomaly, Expect, RunOutcome, Verdict, run_health};
 use history::sorting::distinct;
 use history::{RunPaths, read_history};
-use reports::campaign::{Cell, Figures, PlannedRun, Row, RunResult, Status};
+use reports::campaign::{Cell, Figures, FirstAnomaly, PlannedRun, Row, RunResult, Status};
+use reports::first_of_each_kind;
 use serde_json::Value;
 
 use super::directory;
@@ -61,18 +62,19 @@ fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<R
     let metrics: Value = read_json(&paths.metrics()).unwrap_or_default();
     let code = exit::expected(&expect.parse().unwrap_or(Expect::Valid), &verdict).0;
     let kinds = distinct(verdict.anomalies.iter().map(|anomaly| anomaly.kind.clone()));
-    let read = if kinds.is_empty() { None } else { read_history(&paths.history()).ok() };
-    let detected_s = read.and_then(|(history, _)| run::first_anomaly(&history, paths, &verdict));
+    let anomalies = first_anomalies(paths, &verdict);
+    let detected_s = anomalies.iter().filter_map(|anomaly| anomaly.detected_s).min_by(f64::total_cmp);
     let (kind, title) = shown_failure(paths, &verdict).unzip();
     let recorded = metrics["run_s"].as_f64().unwrap_or_default();
     Some(RunResult {
         run: 1,
         outcome: verdict.outcome,
         code,
-        detected_s: detected_s.map(rounded),
+        detected_s,
         kind,
         title,
         kinds,
+        anomalies,
         missing_faults,
         started_ms: info.started_wall_ms,
         seconds: rounded(elapsed.map_or(recorded, |time| time.as_secs_f64())),
@@ -84,6 +86,38 @@ fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<R
         repro: verdict.repro,
         reason: verdict.reason,
     })
+}
+
+fn first_anomalies(paths: &RunPaths, verdict: &Verdict) -> Vec<FirstAnomaly> {
+    if verdict.anomalies.is_empty() {
+        return Vec::new();
+    }
+    let (history, _) = read_history(&paths.history()).unwrap_or_default();
+
+    let described = |first: &Anomaly| {
+        let mut of_kind = verdict.clone();
+        of_kind.anomalies.retain(|anomaly| anomaly.kind == first.kind);
+        FirstAnomaly {
+            id: first.id.clone(),
+            kind: first.kind.clone(),
+            title: first.name().to_owned(),
+            explanation: first.explanation.clone(),
+            detected_s: run::first_anomaly(&history, paths, &of_kind).map(rounded),
+        }
+    };
+    first_of_each_kind(&verdict.anomalies).map(described).collect()
+}
+
+/// Completes a result of an earlier version, which describes only one of its kinds, if its run is still there.
+pub(super) fn with_anomalies(campaign: &Path, mut result: RunResult) -> RunResult {
+    let is_incomplete = result.anomalies.is_empty() && result.kinds.len() > 1;
+    if let Some(directory) = result.directory.as_ref().filter(|_| is_incomplete) {
+        let paths = RunPaths::new(campaign.join(directory));
+        if let Ok(verdict) = read_json(&paths.verdict()) {
+            result.anomalies = first_anomalies(&paths, &verdict);
+        }
+    }
+    result
 }
 
 /// The kind of the failure that the verdict begins with, and its name in words.
@@ -113,6 +147,7 @@ pub(crate) fn broken(campaign: &Path, planned: &PlannedRun, elapsed: Duration, h
         kind: None,
         title: None,
         kinds: Vec::new(),
+        anomalies: Vec::new(),
         missing_faults: Vec::new(),
         started_ms: 0,
         seconds: rounded(elapsed.as_secs_f64()),

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use reports::campaign::{Status, Summary, annotations, headline, missing_faults};
 
+use super::collect;
 use super::directory::{self, PLAN, SHARD};
 use super::plan::CampaignPlan;
 use crate::exit::usage;
@@ -39,7 +40,8 @@ pub(crate) fn summary(directories: &[PathBuf]) -> anyhow::Result<Summary> {
                 "{first} and {path} have different plans, so they are different campaigns"
             )));
         }
-        results.extend(directory::results(path)?);
+        let stored = directory::results(path)?;
+        results.extend(stored.into_iter().map(|result| collect::with_anomalies(path, result)));
     }
     Ok(Summary::of(&plan.header, &plan.runs, results))
 }

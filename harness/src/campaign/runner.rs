@@ -300,11 +300,13 @@ impl<'a> Work<'a> {
         command.args(["planned-run", "--parent", &std::process::id().to_string()]);
         let header = &self.directory.plan.header;
         let about = header.about.iter().map(|(key, value)| format!("--about={key}={value}"));
+        let listed = header.known.iter().map(|known| known.kind.clone());
         let link = CampaignLink {
             name: header.campaign.clone(),
             // From `runs/0017-…/RUN/report.html`.
             page: "../../../index.html".to_owned(),
             started: header.past.started.get(&run.cell.target).cloned(),
+            known: listed.filter(|kind| header.tolerates(&run.cell, kind)).collect(),
         };
         let link = serde_json::to_string(&link).context("cannot name the campaign")?;
         command.args(&run.arguments).args(about).arg(format!("--campaign={link}"));
@@ -343,6 +345,15 @@ impl<'a> Work<'a> {
         }
     }
 
+    /// `crash, stale (known)`.
+    fn kinds(&self, run: &PlannedRun, result: &RunResult) -> String {
+        let marked = |kind| {
+            let is_known = self.directory.plan.header.tolerates(&run.cell, kind);
+            format!("{kind}{}", if is_known { " (known)" } else { "" })
+        };
+        Vec::from_iter(result.ordered_kinds().into_iter().map(marked)).join(", ")
+    }
+
     fn add(&self, run: &PlannedRun, result: &RunResult) -> anyhow::Result<()> {
         self.directory.add(result)?;
         let status = Status::of(&self.directory.plan.header, run, Some(result));
@@ -354,7 +365,7 @@ impl<'a> Work<'a> {
             let text = run_line(run, &format!("expected {}, but found none", run.expect));
             self.progress.line("Missed", &text);
         } else if status != Status::Passed {
-            let kinds = if result.kinds.is_empty() { &result.reason } else { &result.kinds.join(", ") };
+            let kinds = if result.kinds.is_empty() { &result.reason } else { &self.kinds(run, result) };
             self.progress.line(word(status), &run_line(run, kinds));
         } else if !self.progress.is_live() && state.last_line.elapsed() >= QUIET {
             state.last_line = Instant::now();

@@ -1,11 +1,13 @@
 //! What a campaign found. Every report of a campaign is a list of these findings in its own format.
 
+use std::collections::BTreeSet;
+
 use checker::RunOutcome;
 use checker::run_health::NOT_STARTED;
 use history::sorting::sort_by_key;
 
 use super::past::{Failure, UNEXPECTED_PASS};
-use super::summary::{by_cell, group_by};
+use super::summary::by_cell;
 use super::{Build, Cell, Gone, Row, RunResult, Status, Summary};
 use crate::text::{clip, joined, plural};
 
@@ -13,7 +15,7 @@ const NEW: &str = "new";
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Topic {
-    /// Runs of one cell with this status and the same first anomaly.
+    /// Runs of one cell with the same kind of failure, and what that kind means for the campaign.
     Runs(Status),
     /// A failure of earlier campaigns that no run of this one had.
     Gone(Gone),
@@ -49,17 +51,18 @@ pub(crate) struct Words<'a> {
     started: Option<String>,
 }
 
-/// All findings by topic: the new ones first, and otherwise in the order of the plan.
+/// All findings by topic: one of each kind before any repeat, then the new ones first, then by the plan.
 pub(crate) fn findings(summary: &Summary) -> Vec<Finding<'_>> {
     let (plan, cells) = (&summary.plan, by_cell(&summary.runs));
-    let mut found = Vec::new();
-    for all in cells.values() {
-        for rows in group_by(all.iter().copied(), |row| row.status.name()).into_values() {
-            let kinds = group_by(rows.into_iter().filter(|row| row.status != Status::Passed), kind);
-            found.extend(kinds.into_values().map(|rows| Finding::of_runs(summary, rows, all.len())));
-        }
-    }
+    let mut found = Vec::from_iter(cells.values().flat_map(|rows| of_cell(summary, rows)));
     sort_by_key(&mut found, |finding| (finding.topic, !finding.is_new(), finding.rows[0].planned.run));
+
+    // Reports show only the first findings, and one bug can fail a hundred cells.
+    let mut seen = BTreeSet::new();
+    let (mut found, repeats): (Vec<_>, Vec<_>) =
+        found.into_iter().partition(|finding| seen.insert((finding.topic, finding.words.kind)));
+    found.extend(repeats);
+    sort_by_key(&mut found, |finding| finding.topic);
 
     let mut gone = plan.past.gone(plan.commit(), &summary.runs);
     sort_by_key(&mut gone, |(_, gone, _)| *gone);
@@ -83,17 +86,37 @@ pub(crate) fn findings(summary: &Summary) -> Vec<Finding<'_>> {
     found
 }
 
+/// The findings of the runs of one cell. A run belongs to one for each of its kinds of anomalies.
+fn of_cell<'a>(summary: &Summary, all: &[&'a Row]) -> Vec<Finding<'a>> {
+    let mut groups: Vec<(Status, &str, Vec<&Row>)> = Vec::new();
+    for row in all.iter().filter(|row| row.status != Status::Passed) {
+        for kind in kinds(row) {
+            let is_anomaly = row.result.iter().flat_map(|result| &result.kinds).any(|other| other == kind);
+            let is_known = is_anomaly && summary.plan.tolerates(&row.planned.cell, kind);
+            let status = if is_known { Status::Known } else { row.status };
+
+            match groups.iter_mut().find(|group| group.0 == status && group.1 == kind) {
+                Some((.., rows)) => rows.push(row),
+                None => groups.push((status, kind, vec![row])),
+            }
+        }
+    }
+
+    let finding = |(status, kind, rows)| Finding::of_runs(summary, status, kind, rows, all.len());
+    groups.into_iter().map(finding).collect()
+}
+
 impl<'a> Finding<'a> {
     /// Runs with the same finding, of so many that were planned for their cell.
-    fn of_runs(summary: &Summary, rows: Vec<&'a Row>, planned: usize) -> Self {
+    fn of_runs(summary: &Summary, status: Status, kind: &'a str, rows: Vec<&'a Row>, planned: usize) -> Self {
         let (row, cell) = (rows[0], &rows[0].planned.cell);
-        let title = row.result.as_ref().and_then(|result| result.title.as_deref());
-        let failure = summary.plan.past.failure(&cell.name, kind(row));
+        let title = row.result.as_ref().and_then(|result| result.title_of(kind));
+        let failure = summary.plan.past.failure(&cell.name, kind);
         // In the first campaign nothing is new.
         let failure = failure.filter(|_| summary.earlier_nights().next().is_some());
         let words = Words {
-            kind: kind(row),
-            title: title.filter(|title| !title.is_empty()).unwrap_or(kind(row)),
+            kind,
+            title: title.unwrap_or(kind),
             since: match failure {
                 None => String::new(),
                 Some(Failure { is_new: true, .. }) => NEW.to_owned(),
@@ -102,10 +125,10 @@ impl<'a> Finding<'a> {
             },
             seen: share(rows.len(), planned),
             last_pass: failure.map(|failure| last_pass(summary, failure)).unwrap_or_default(),
-            sentence: sentence(row),
+            sentence: sentence(row, kind),
             started: started_before(summary, row),
         };
-        Self { topic: Topic::Runs(row.status), cell, rows, words }
+        Self { topic: Topic::Runs(status), cell, rows, words }
     }
 
     /// Whether no earlier campaign had it.
@@ -136,7 +159,15 @@ pub(crate) fn share(some: usize, all: usize) -> String {
     format!("{some} of {}", plural(all, "run"))
 }
 
-fn kind(row: &Row) -> &str {
+/// The kinds of the failures of a run, or its status.
+pub(super) fn kinds(row: &Row) -> Vec<&str> {
+    let first = first_kind(row);
+    let all = row.result.as_ref().map(RunResult::ordered_kinds).unwrap_or_default();
+    // The anomalies of a node that did not start are only consequences of that.
+    if all.contains(&first) { all } else { vec![first] }
+}
+
+fn first_kind(row: &Row) -> &str {
     match &row.result {
         Some(result) if result.outcome == RunOutcome::Violation => {
             result.kind.as_ref().or(result.kinds.first()).map_or("violation", String::as_str)
@@ -147,13 +178,14 @@ fn kind(row: &Row) -> &str {
     }
 }
 
-/// What happened in a run, in one sentence.
-pub(crate) fn sentence(row: &Row) -> String {
+/// One of the [`kinds`] of a run, in one sentence.
+pub(crate) fn sentence(row: &Row, kind: &str) -> String {
     match &row.result {
         None => "There is no result.".to_owned(),
         Some(result) if row.status == Status::Failed && result.outcome != RunOutcome::Violation => {
             format!("Expected {}, but no violation was found.", row.planned.expect)
         }
+        Some(result) if result.outcome == RunOutcome::Violation => result.sentence_of(kind),
         Some(result) => result.reason.clone(),
     }
 }

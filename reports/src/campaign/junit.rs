@@ -9,7 +9,7 @@ use std::time::Duration;
 use history::MissingFault;
 use quick_junit::{NonSuccessKind, Property, Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
 
-use super::finding::{Finding, Topic, Words, findings, repro, sentence};
+use super::finding::{Finding, Topic, Words, findings, kinds, repro, sentence};
 use super::summary::{by_cell, group_by};
 use super::{Row, Status, Summary};
 use crate::junit::{test_case, with_finding};
@@ -59,8 +59,14 @@ fn case(mut rows: Vec<&Row>, findings: &[Finding<'_>], place: &str) -> TestCase 
     let worst = rows.iter().map(|row| row.status).min().unwrap_or(Status::Passed);
     rows.retain(|row| row.status == worst);
     let found = || findings.iter().filter(|finding| finding.cell.name == cell.name);
-    let first = found().find(|finding| finding.topic == Topic::Runs(worst));
-    let status = first.map_or_else(TestCaseStatus::success, |finding| status(&finding.words, &rows));
+    let of_worst = found().filter(|finding| finding.topic == Topic::Runs(worst));
+    let first = of_worst.min_by_key(|finding| (!finding.is_new(), finding.words.kind != kinds(rows[0])[0]));
+    let is_other = |finding: &&Finding<'_>| {
+        let is_anomaly = matches!(finding.topic, Topic::Runs(Status::Failed | Status::Known));
+        is_anomaly && first.is_some_and(|first| first.words.kind != finding.words.kind)
+    };
+    let others: String = found().filter(is_other).map(other_kind).collect();
+    let status = first.map_or_else(TestCaseStatus::success, |finding| status(&finding.words, &rows, &others));
     let (mut case, mut output) = (test_case(cell, status, time), String::new());
     for row in rows.iter().take(MAX_RUNS) {
         case.add_property(Property::new("seed", row.planned.seed.to_string()));
@@ -86,23 +92,34 @@ fn time(rows: &[&Row]) -> Duration {
     Duration::try_from_secs_f64(seconds).unwrap_or_default()
 }
 
-/// The status of runs that did not pass.
-fn status(words: &Words<'_>, rows: &[&Row]) -> TestCaseStatus {
+/// A line about a kind of anomaly that the message of the test case does not describe.
+fn other_kind(finding: &Finding<'_>) -> String {
+    let Words { kind, since, seen, .. } = &finding.words;
+    let known = if finding.topic == Topic::Runs(Status::Known) { "known" } else { "" };
+    let seed = format!("seed {}", finding.rows[0].planned.seed);
+    let facts = joined(&[known, since, seen, &seed], "; ");
+    format!("also {} ({facts}): {}\n", clip(kind, 100), finding.message(MAX_CHARACTERS))
+}
+
+/// The status of runs that did not pass. The lines about `others` follow those of the first run.
+fn status(words: &Words<'_>, rows: &[&Row], others: &str) -> TestCaseStatus {
     let status = match rows[0].status {
         Status::Known => TestCaseStatus::skipped(),
         Status::Failed => TestCaseStatus::non_success(NonSuccessKind::Failure),
         _ => TestCaseStatus::non_success(NonSuccessKind::Error),
     };
     let message = format!("{}: {}", joined(&[&words.since, &words.seen], "; "), words.sentence);
-    with_finding(status, words.kind, &clip(&message, MAX_CHARACTERS), &description(rows))
+    with_finding(status, words.kind, &clip(&message, MAX_CHARACTERS), &description(rows, others))
 }
 
-fn description(rows: &[&Row]) -> String {
+fn description(rows: &[&Row], mut others: &str) -> String {
     let mut text = String::new();
     for row in rows.iter().take(MAX_RUNS) {
-        let _ = writeln!(text, "seed {}: {}", row.planned.seed, clip(&sentence(row), MAX_CHARACTERS));
+        let sentence = sentence(row, kinds(row)[0]);
+        let _ = writeln!(text, "seed {}: {}", row.planned.seed, clip(&sentence, MAX_CHARACTERS));
         let _ = writeln!(text, "  repeat: {}", repro(row));
         text.extend(row.report().map(|report| format!("  report: {report}\n")));
+        text += std::mem::take(&mut others);
     }
     text + &more(rows.len(), MAX_RUNS, "runs")
 }

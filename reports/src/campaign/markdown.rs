@@ -77,7 +77,7 @@ fn entry(finding: &Finding<'_>) -> String {
     entry.push('\n');
     if status == Status::Failed {
         let row = finding.rows[0];
-        if let Some(seconds) = row.result.as_ref().and_then(|result| result.detected_s) {
+        if let Some(seconds) = row.result.as_ref().and_then(|result| result.detected_s_of(kind)) {
             let after = history::Nanos((seconds.max(0.0) * 1e9) as u64);
             entry += &format!("  Seed {}, detected after {}:\n", row.planned.seed, span(after));
         }

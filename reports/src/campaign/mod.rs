@@ -9,6 +9,7 @@ mod annotations;
 mod build;
 pub(crate) mod finding;
 mod junit;
+pub(crate) mod known_entry;
 mod markdown;
 mod past;
 mod plan;
@@ -17,7 +18,9 @@ pub(crate) mod summary;
 pub use annotations::annotations;
 pub use build::{Build, Change};
 pub use past::{CampaignLink, Failure, Gone, Past, REMEMBERED_DAYS, Started, UNEXPECTED_PASS};
-pub use plan::{Cell, Earlier, Figures, Known, Night, PlanHeader, PlannedRun, RunResult, SCHEMA};
+pub use plan::{
+    Cell, Earlier, Figures, FirstAnomaly, Known, Night, PlanHeader, PlannedRun, RunResult, SCHEMA,
+};
 pub use summary::{Row, Status, Summary};
 
 use history::MissingFault;

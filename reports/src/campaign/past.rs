@@ -99,6 +99,9 @@ pub struct CampaignLink {
     /// The last build of the run's target of which nodes started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started: Option<Started>,
+    /// The kinds of anomalies that it tolerates in the cell of the run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub known: Vec<String>,
 }
 
 history::named_enum! {
@@ -252,9 +255,8 @@ impl Failure {
         if let Some(earlier) = self.repeated_by(row).filter(|earlier| is_first && earlier.date < date) {
             (self.since, self.last, self.nights, self.is_new) = (earlier.date, earlier.date, 1, false);
         }
-        let shown = row.result.as_ref().filter(|result| result.kind.as_ref() == Some(&self.kind));
-        if let Some(title) = shown.and_then(|result| result.title.clone()) {
-            self.title = title;
+        if let Some(title) = row.result.as_ref().and_then(|result| result.title_of(&self.kind)) {
+            title.clone_into(&mut self.title);
         }
         self.nights += u32::from(self.nights == 0 || self.last != date);
         (self.last, self.is_gone, self.passed) = (date, false, 0);

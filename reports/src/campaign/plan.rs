@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use checker::RunOutcome;
 use history::MissingFault;
+use history::sorting::sort_by_key;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
@@ -64,6 +65,11 @@ impl PlanHeader {
     /// The entries of the known failures that are about a kind of anomaly in a cell.
     pub(crate) fn known<'a>(&'a self, cell: &Cell, kind: &str) -> impl Iterator<Item = &'a Known> {
         self.known.iter().filter(move |known| known.kind == kind && cell.is_meant_by(&known.cell))
+    }
+
+    /// Whether a kind of anomaly is a known failure of a cell on the date of the plan.
+    pub fn tolerates(&self, cell: &Cell, kind: &str) -> bool {
+        self.known(cell, kind).any(|known| self.date <= known.until)
     }
 }
 
@@ -208,6 +214,9 @@ pub struct RunResult {
     /// The kinds of anomalies, in alphabetical order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kinds: Vec<String>,
+    /// The first anomaly of each kind, unknown kinds first. Results of earlier versions lack them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub anomalies: Vec<FirstAnomaly>,
     /// The faults that the machine could not apply, or that did not reach the server.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing_faults: Vec<MissingFault>,
@@ -230,6 +239,72 @@ pub struct RunResult {
     /// The command that repeats the run.
     pub repro: String,
     pub figures: Figures,
+}
+
+/// The first anomaly of one kind in a run.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct FirstAnomaly {
+    /// Its identifier in the report of the run.
+    pub id: String,
+    pub kind: String,
+    pub title: String,
+    pub explanation: String,
+    /// The time from the start of the load to the earliest anomaly of this kind, in seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub detected_s: Option<f64>,
+}
+
+impl RunResult {
+    /// The kinds of anomalies in the order of the run's report, as far as that is known.
+    pub fn ordered_kinds(&self) -> Vec<&str> {
+        let mut kinds: Vec<&str> = self.kinds.iter().map(String::as_str).collect();
+        kinds.sort_by_cached_key(|kind| {
+            (!self.begins_with(kind), self.anomalies.iter().position(|anomaly| anomaly.kind == *kind))
+        });
+        kinds
+    }
+
+    /// Whether `reason` and `title` describe this kind.
+    fn begins_with(&self, kind: &str) -> bool {
+        self.kind.as_ref().or(self.kinds.first()).is_none_or(|first| first == kind)
+    }
+
+    pub(crate) fn anomaly(&self, kind: &str) -> Option<&FirstAnomaly> {
+        self.anomalies.iter().find(|anomaly| anomaly.kind == kind)
+    }
+
+    pub(crate) fn title_of(&self, kind: &str) -> Option<&str> {
+        let own = self.title.as_deref().filter(|_| self.begins_with(kind));
+        own.or_else(|| Some(&self.anomaly(kind)?.title)).filter(|title| !title.is_empty())
+    }
+
+    pub(crate) fn sentence_of(&self, kind: &str) -> String {
+        match self.anomaly(kind) {
+            _ if self.begins_with(kind) => self.reason.clone(),
+            Some(anomaly) => anomaly.explanation.clone(),
+            None => format!("The run has an anomaly of the kind `{kind}`."),
+        }
+    }
+
+    /// When the run first had this kind. The time of the whole run may be that of another kind.
+    pub(crate) fn detected_s_of(&self, kind: &str) -> Option<f64> {
+        let of_run = self.detected_s.filter(|_| self.kinds.len() <= 1);
+        self.anomaly(kind).map_or(of_run, |anomaly| anomaly.detected_s)
+    }
+
+    /// Makes the result describe a kind that is not known, if it has one. Earlier versions did not.
+    pub(super) fn put_unknown_first(&mut self, is_known: &dyn Fn(&str) -> bool) {
+        sort_by_key(&mut self.anomalies, |anomaly| is_known(&anomaly.kind));
+
+        let unknown = self.ordered_kinds().into_iter().find(|kind| !is_known(kind)).map(str::to_owned);
+        if let Some(kind) = unknown
+            && self.kind.as_ref().or(self.kinds.first()).is_some_and(|first| is_known(first))
+        {
+            self.title = self.title_of(&kind).map(str::to_owned);
+            self.reason = self.sentence_of(&kind);
+            self.kind = Some(kind);
+        }
+    }
 }
 
 /// Measurements of a run. Those that it could not make are missing.

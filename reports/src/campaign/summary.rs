@@ -161,7 +161,11 @@ fn row(plan: &PlanHeader, planned: &PlannedRun, results: Vec<RunResult>) -> Row 
     let order = |result: &RunResult| {
         (Status::of(plan, planned, Some(result)), serde_json::to_string(result).unwrap_or_default())
     };
-    let result = results.into_iter().min_by(|one, other| order(one).cmp(&order(other)));
+    let mut result = results.into_iter().min_by(|one, other| order(one).cmp(&order(other)));
+    if let Some(result) = &mut result {
+        result.put_unknown_first(&|kind| plan.tolerates(&planned.cell, kind));
+    }
+
     let status = Status::of(plan, planned, result.as_ref());
     let passed_again = status == Status::Passed && had_failed(plan, planned, result.as_ref());
     Row { planned: planned.clone(), status, flaky: is_ambiguous || passed_again, result }
@@ -178,7 +182,7 @@ fn had_failed(plan: &PlanHeader, planned: &PlannedRun, result: Option<&RunResult
 
 /// Whether every kind of anomaly of the run is a known failure on the date of the plan.
 fn is_known(plan: &PlanHeader, planned: &PlannedRun, result: &RunResult) -> bool {
-    let is_tolerated = |kind: &String| plan.known(&planned.cell, kind).any(|known| plan.date <= known.until);
+    let is_tolerated = |kind: &String| plan.tolerates(&planned.cell, kind);
     let has_anomalies = result.outcome == RunOutcome::Violation && !result.kinds.is_empty();
     has_anomalies && result.kinds.iter().all(is_tolerated)
 }

@@ -10,6 +10,7 @@ use history::sorting::sort_by;
 use super::context::{self, Fact, about};
 use super::{Page, SENTENCE_CHARACTERS};
 use crate::campaign::finding::{self, Finding, Topic, findings, share};
+use crate::campaign::known_entry::KnownEntry;
 use crate::campaign::summary::group_by;
 use crate::campaign::{Cell, Gone, Known, Night, Row, Status, Summary, headline, last_pass, missing_faults};
 use crate::manual;
@@ -98,7 +99,8 @@ pub(crate) fn render(summary: &Summary) -> Result<String, askama::Error> {
     }
     let (first, others): (Vec<_>, Vec<_>) = lists.iter().partition(|list| FIRST.contains(&list.id));
     let again = || "shakedown campaign run plan.jsonl --out again".to_owned();
-    let repro = summary.with(Status::Failed).next().map_or_else(again, finding::repro);
+    let failure = findings.iter().find(|finding| finding.topic == Topic::Runs(Status::Failed));
+    let repro = failure.map_or_else(again, |failure| finding::repro(failure.rows[0]));
     let page = head(summary, &repro, &first, &others);
     Ok(printable(&CampaignPage { page, summary, first, others, anchors, names }.render()?))
 }
@@ -137,13 +139,24 @@ impl Finding<'_> {
 
     /// Where a known failure is described.
     fn issue<'a>(&self, summary: &'a Summary) -> Option<&'a Known> {
-        summary.plan.known(self.cell, self.words.kind).find(|_| self.topic == Topic::Runs(Status::Known))
+        let latest = summary.plan.known(self.cell, self.words.kind).max_by_key(|known| known.until);
+        latest.filter(|_| self.topic == Topic::Runs(Status::Known))
+    }
+
+    fn known_entry(&self, summary: &Summary) -> Option<KnownEntry> {
+        KnownEntry::of(self, &summary.plan)
+    }
+
+    /// The identifier of its anomaly in the report of a run.
+    fn anomaly_id<'a>(&self, row: &'a Row) -> Option<&'a str> {
+        Some(&row.result.as_ref()?.anomaly(self.words.kind)?.id)
     }
 
     /// How many runs had it, and what else is known in a few words.
     fn facts(&self) -> String {
         let rows = self.rows.iter().filter(|_| matches!(self.topic, Topic::Runs(_)));
-        let detected = rows.filter_map(|row| row.result.as_ref()?.detected_s).min_by(f64::total_cmp);
+        let times = rows.filter_map(|row| row.result.as_ref()?.detected_s_of(self.words.kind));
+        let detected = times.min_by(f64::total_cmp);
         let detected = prefixed("first detected after ", &detected.map(seconds).unwrap_or_default());
         joined(&[&self.words.seen, &self.words.last_pass, &detected], ", ")
     }
@@ -199,12 +212,21 @@ fn overdue(summary: &Summary) -> Vec<(&Known, String)> {
 
 /// How soon each kind of anomaly was detected: the number of runs, the shortest time, the median and the longest one.
 fn detection(summary: &Summary) -> Vec<(&str, [String; 4])> {
-    let kinds = group_by(&summary.runs, |row| {
-        let Some(result) = &row.result else { return "" };
-        result.title.iter().chain(&result.kind).chain(&result.kinds).next().map_or("", String::as_str)
-    });
-    let rows = kinds.into_iter().filter(|(kind, _)| !kind.is_empty()).filter_map(|(kind, rows)| {
-        let mut times: Vec<f64> = rows.iter().filter_map(|row| row.result.as_ref()?.detected_s).collect();
+    let mut kinds: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
+    for (_, result) in summary.results() {
+        // Two kinds of a run can have the same title, and the run counts once.
+        let mut earliest = BTreeMap::new();
+        for kind in result.kinds.iter().chain(&result.kind) {
+            let Some(time) = result.detected_s_of(kind) else { continue };
+            let first = earliest.entry(result.title_of(kind).unwrap_or(kind)).or_insert(time);
+            *first = time.min(*first);
+        }
+        for (title, time) in earliest {
+            kinds.entry(title).or_default().push(time);
+        }
+    }
+
+    let rows = kinds.into_iter().filter_map(|(kind, mut times)| {
         sort_by(&mut times, &f64::total_cmp);
         let last = times.len().checked_sub(1)?;
         let median = f64::midpoint(times[last / 2], times[times.len() / 2]);

@@ -192,7 +192,12 @@ mod tests {
             ("commit", "4f1c22ab904f1c22ab904f1c22ab904f1c22ab90"),
         ];
         let about = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
-        let campaign = CampaignLink { name: "nightly".into(), page: "../index.html".into(), started: None };
+        let campaign = CampaignLink {
+            name: "nightly".into(),
+            page: "../index.html".into(),
+            started: None,
+            known: Vec::new(),
+        };
         let found = super::about(&about, Some(&campaign));
         let shown: Vec<(&str, &str, Option<&str>)> =
             found.iter().map(|fact| (&*fact.name, &*fact.value, fact.url.as_deref())).collect();
