@@ -1,6 +1,6 @@
 //! The events of a run by their kinds. For the crates of shakedown; not part of the public API.
 
-use history::{FaultPhase, Nanos, NodeId, RunEvent};
+use history::{FaultPhase, Nanos, NodeId, Operations, Outcome, RunEvent};
 use rustc_hash::FxHashSet;
 
 pub use crate::sorting::merge_ranges;
@@ -11,6 +11,15 @@ pub fn phase(events: &[RunEvent], wanted: &str) -> Option<Nanos> {
         RunEvent::Phase { time, name } if name == wanted => Some(*time),
         _ => None,
     })
+}
+
+/// Whether the operation at a position is a `crash` of the workload `log`, which replaces a client. It ends
+/// `info` because its process must end, and sends no request.
+pub fn is_client_replacement(operations: &Operations, at: usize) -> bool {
+    let names = operations.names();
+    operations.outcome(at) == Outcome::Info
+        && names.find("crash") == Some(operations.function(at))
+        && names.find("poll").is_some()
 }
 
 /// The fields of [`RunEvent::Fault`].

@@ -17,6 +17,7 @@ pub(crate) mod user_program;
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Instant;
 
 use anyhow::{Context, bail};
 use checker::raft_trace::{Trace, raft_trace};
@@ -195,8 +196,12 @@ pub(crate) fn run_as(
     let mut required = workload.requirements(load_seconds);
     required.functions.retain(|(function, _)| !unused_functions.iter().any(|unused| unused == function));
     let traces = traces(paths, &info.nodes);
+    let began = Instant::now();
     let traced = (!traces.is_empty()).then(|| raft_trace(&traces, data_was_damaged(&events)));
-    let traced = traced.transpose().context("cannot read the traces of the nodes")?;
+    let mut traced = traced.transpose().context("cannot read the traces of the nodes")?;
+    if let Some(finding) = &mut traced {
+        finding.result.duration_ms = began.elapsed().as_micros().div_ceil(1000) as u64;
+    }
     let promised = info.availability.as_deref().map(str::parse::<Limits>).transpose();
     let promised = promised.map_err(|error| anyhow::anyhow!("run.json: availability: {error}"))?;
     let run = Run { history: &history, events: &events, promised: promised.map(|limits| limits.0) };

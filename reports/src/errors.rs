@@ -1,10 +1,11 @@
 //! The most frequent errors of clients, with the functions and nodes that they concern.
 //!
 //! Errors that differ only in numbers, addresses, ids or times are one error. Such a part of the text is shown if all of these
-//! errors have it in common, and as an ellipsis otherwise.
+//! errors have it in common, or if it is one of a few numbers, which may be error codes. Otherwise it is an ellipsis.
 
 use std::collections::{BTreeMap, HashMap};
 
+use checker::events::is_client_replacement;
 use checker::{RunOutcome, Verdict};
 use history::sorting::{sort_by, sort_by_key};
 use history::{History, Operation, Outcome, RunPaths, read_history};
@@ -19,6 +20,10 @@ const LINE_CHARACTERS: usize = 160;
 const MAX_LINES: usize = 5;
 /// How many functions or nodes of an error have a number of their own.
 const MAX_NAMES: usize = 4;
+/// How many different numbers at one place of an error are listed.
+const MAX_VALUES: usize = 5;
+/// The ends of the names of error codes, as in `RespStatus` or `error_code`.
+const CODE_NAMES: [&str; 4] = ["status", "code", "errno", "sqlstate"];
 /// A word of at least this many letters from `a` to `f` may be a part of an id.
 const HEX_LETTERS: usize = 4;
 /// Characters within addresses, times and ids.
@@ -51,8 +56,8 @@ pub(crate) struct ErrorRow {
 #[derive(Default)]
 struct Group {
     count: u64,
-    /// The parts that may differ; `None` for those that do.
-    parts: Vec<Option<String>>,
+    /// For each part that may differ, how often it had each value. Counting ends beyond [`MAX_VALUES`] values.
+    parts: Vec<BTreeMap<String, u64>>,
     functions: BTreeMap<String, u64>,
     nodes: BTreeMap<String, u64>,
 }
@@ -66,15 +71,19 @@ impl Errors {
     pub(crate) fn of(history: &History) -> Self {
         let mut groups: HashMap<String, Group> = HashMap::new();
         let operations = history.operations.iter();
-        for operation in operations.clone().filter(|operation| operation.outcome != Outcome::Ok) {
+        for (at, operation) in operations.clone().enumerate() {
+            if operation.outcome == Outcome::Ok || is_client_replacement(&history.operations, at) {
+                continue;
+            }
+
             let text = text(&operation);
             let (shape, parts) = shape(&text);
             let group = groups.entry(shape).or_default();
-            if group.count == 0 {
-                group.parts = parts.iter().map(|part| Some((*part).to_owned())).collect();
-            }
-            for (common, part) in group.parts.iter_mut().zip(parts) {
-                common.take_if(|common| common.as_str() != part);
+            group.parts.resize_with(parts.len(), BTreeMap::new);
+            for (values, part) in group.parts.iter_mut().zip(parts) {
+                if values.len() <= MAX_VALUES {
+                    *values.entry(part.to_owned()).or_default() += 1;
+                }
             }
             group.count += 1;
             *group.functions.entry(operation.f).or_default() += 1;
@@ -124,13 +133,29 @@ impl ErrorRow {
 
 impl Group {
     fn row(&self, shape: &str, unsuccessful: u64) -> ErrorRow {
-        let mut parts = self.parts.iter().map(|part| part.as_deref().unwrap_or("…"));
-        let text = shape.split(MARK).map(|text| text.to_owned() + parts.next().unwrap_or_default()).collect();
+        let mut parts = self.parts.iter().map(shown_part);
+        let text =
+            shape.split(MARK).map(|text| text.to_owned() + &parts.next().unwrap_or_default()).collect();
         let percent = 100.0 * self.count as f64 / unsuccessful as f64;
         let share = if percent < 1.0 { "<1 %".to_owned() } else { format!("{percent:.0} %") };
         let [functions, nodes] = [&self.functions, &self.nodes].map(tally);
         ErrorRow { count: self.count, share, text, functions, nodes }
     }
+}
+
+/// A part that may differ: its only value, `‹2 (310×), 5 (12×)›`, or an ellipsis.
+fn shown_part(values: &BTreeMap<String, u64>) -> String {
+    let mut values = Vec::from_iter(values);
+    if let [(only, _)] = values[..] {
+        return only.clone();
+    }
+    if values.len() > MAX_VALUES || values.iter().any(|(value, _)| value.parse::<u32>().is_err()) {
+        return "…".to_owned();
+    }
+
+    sort_by_key(&mut values, |(_, count)| std::cmp::Reverse(**count));
+    let listed = values.iter().map(|(value, count)| format!("{value} ({}×)", grouped(**count)));
+    format!("‹{}›", Vec::from_iter(listed).join(", "))
 }
 
 /// `read 1,020, write 17`, the most frequent names first.
@@ -161,8 +186,9 @@ fn shape(text: &str) -> (String, Vec<&str>) {
     while let Some(start) = rest.find(is_in_word) {
         let is_first = rest.len() == text.len() && start == 0;
         let (before, word) = rest.split_at(start);
-        let length = if is_first && has_code(word) { 0 } else { variable(word) };
         shape += before;
+        let is_code = is_first && has_code(word) || announces_code(&shape);
+        let length = if is_code { 0 } else { variable(word) };
         if length > 0 {
             shape.push(MARK);
             parts.push(&word[..length]);
@@ -215,6 +241,15 @@ fn has_code(text: &str) -> bool {
     is_code && (rest.is_empty() || rest.starts_with(' '))
 }
 
+/// Whether the word after a text is an error code: after `"status":`, or after `error ` without a colon.
+fn announces_code(text: &str) -> bool {
+    let name = text.trim_end_matches([' ', '"', '\'', '\\', ':', '=', '-']);
+    let ends_with = |text: &str, end: &str| {
+        text.get(text.len().saturating_sub(end.len())..).is_some_and(|last| last.eq_ignore_ascii_case(end))
+    };
+    ends_with(text, "error ") || CODE_NAMES.iter().any(|end| ends_with(name, end))
+}
+
 #[cfg(test)]
 mod tests {
     use history::NodeId;
@@ -251,7 +286,7 @@ mod tests {
                 "at …: no leader",
             ),
             ("421: leader is n3", "421: leader is n1", "421: leader is …"),
-            ("40001: try 3 of 9", "40001: try 4 of 9", "40001: try … of 9"),
+            ("40001: try 3 of 9", "40001: try 4 of 9", "40001: try ‹3 (1×), 4 (1×)› of 9"),
         ] {
             let found = errors([one, other].map(|error| operation("read", 1, Some(error))));
             let texts: Vec<&str> = found.rows.iter().map(|row| row.text.as_str()).collect();
@@ -262,6 +297,33 @@ mod tests {
         {
             assert_eq!(errors([one, other].map(|error| operation("read", 1, Some(error)))).rows.len(), 2);
         }
+    }
+
+    #[test]
+    fn error_codes_stay_visible() {
+        let texts = |prefix: &str, numbers: &[u32]| {
+            let failed = |number| operation("read", 1, Some(&format!("{prefix}{number}")));
+            Vec::from_iter(errors(numbers.iter().map(failed)).rows.into_iter().map(|row| row.text))
+        };
+        for prefix in ["200: {\"RespStatus\":", "error ", "failed, error_code=-"] {
+            assert_eq!(texts(prefix, &[2, 5, 5]), [format!("{prefix}5"), format!("{prefix}2")]);
+        }
+        assert_eq!(texts("ret=", &[2, 5, 5]), ["ret=‹5 (2×), 2 (1×)›"]);
+        assert_eq!(texts("index ", &[1, 2, 3, 4, 5, 6, 7]), ["index …"]);
+    }
+
+    #[test]
+    fn replaced_client_is_neither_an_error_nor_of_unknown_outcome() {
+        let unknown = |f| Operation { outcome: Outcome::Info, ..operation(f, 1, Some("x")) };
+        let all = [operation("poll", 1, None), unknown("crash"), unknown("crash"), unknown("send")];
+        let history = History { header: None, operations: all.into_iter().collect() };
+
+        assert_eq!(Errors::of(&history).total(), "1 of 4 operations did not succeed");
+        let reason = checker::decide_history(&history, Ok(Vec::new())).unwrap().reason;
+        assert!(
+            reason.contains("and 1 of unknown outcome") && reason.contains("replaced 2 clients"),
+            "{reason}"
+        );
     }
 
     #[test]

@@ -11,6 +11,8 @@ mod near;
 mod tables;
 mod why;
 
+use std::collections::BTreeMap;
+
 use askama::Template;
 use checker::{Anomaly, RunOutcome, Verdict};
 use history::RunPaths;
@@ -131,6 +133,19 @@ impl<'a> Page<'a> {
         let reason = clip(&verdict.reason, SENTENCE_CHARACTERS);
         let more_anomalies = &verdict.anomalies[anomalies.len()..];
         Self { outcome, reason, sections, why, anomalies, more_anomalies, ..Self::default() }
+    }
+}
+
+impl RunPage<'_> {
+    /// The injected faults of kinds that were not asked for, such as the restart after the load: `1 power`.
+    fn added_faults(&self) -> String {
+        let mut counts = BTreeMap::new();
+        for fault in self.run.faults.iter().filter(|fault| fault.window.is_some()) {
+            if self.verdict.faults.iter().all(|tally| tally.kind != fault.kind) {
+                *counts.entry(&fault.kind).or_insert(0) += 1;
+            }
+        }
+        Vec::from_iter(counts.iter().map(|(kind, count)| format!("{count} {}", clip(kind, 60)))).join(", ")
     }
 }
 

@@ -11,7 +11,7 @@ use crate::faults::fault_name;
 use crate::metrics::Stored;
 use crate::order;
 use crate::proof::{self, Proof};
-use crate::text::{by_outcome, bytes, clip, grouped, more, prefixed, printable, wrapped};
+use crate::text::{by_outcome, bytes, clip, grouped, more, or_dash, prefixed, printable, wrapped};
 
 const MAX_ANOMALIES: usize = 5;
 /// How many operations are shown for each anomaly.
@@ -124,8 +124,9 @@ fn checks_and_faults(verdict: &Verdict, width: Option<usize>) -> String {
             check.name.clone(),
             check.outcome.to_string(),
             grouped(check.examined),
-            format!("{} ms", grouped(check.duration_ms)),
-            bytes(check.peak_memory_bytes),
+            // A check that is not measured has zeros, too.
+            or_dash((check.duration_ms > 0).then(|| format!("{} ms", grouped(check.duration_ms)))),
+            or_dash((check.peak_memory_bytes > 0).then(|| bytes(check.peak_memory_bytes))),
             check.note.clone().unwrap_or_default(),
         ]
     });

@@ -168,7 +168,9 @@ pub fn divergence(events: &[RunEvent]) -> Option<Finding> {
     let doubt = (!is_decided).then(|| "no two replicas had applied the same part of the log".to_owned());
     let remark =
         last.is_empty().then(|| "the nodes report their progress, but no digests of their data".into());
-    Some(Finding::new("replicas", replicas.len() as u64, anomalies, doubt).with_remark(remark))
+    // A node that is behind reports several times.
+    let nodes = crate::sorting::distinct(replicas.iter().map(|replica| replica.node));
+    Some(Finding::new("replicas", nodes.len() as u64, anomalies, doubt).with_remark(remark))
 }
 
 /// Compares replicas at the same index, which are sorted by their digests.

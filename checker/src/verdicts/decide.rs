@@ -10,7 +10,7 @@ use history::{Caveat, FaultPhase, Header, History, Nanos, Operations, RunEvent, 
 
 use super::caveats::Caveats;
 use crate::coverage::{Requirements, advice, measure_with_caveats, tallies, windows};
-use crate::events::{faults, phase};
+use crate::events::{faults, is_client_replacement, phase};
 use crate::sorting::sort_by_key;
 use crate::text::{Precision, count, joined};
 use crate::verdict::LOSSES;
@@ -205,7 +205,11 @@ fn outcome(verdict: &Verdict, context: &Context<'_>) -> (RunOutcome, String) {
         (None, true) => ", without faults".to_owned(),
         (None, false) => String::new(),
     };
-    let Counts { ok, info, .. } = verdict.operations;
+    let replaced = context.recorded.map_or(0, |(History { operations, .. }, _)| {
+        (0..operations.len()).filter(|at| is_client_replacement(operations, *at)).count()
+    });
+    let ok = verdict.operations.ok;
+    let info = verdict.operations.info.saturating_sub(replaced as u64);
     let checks = joined(verdict.checks.iter().map(|check| &check.name), ", ");
     let interrupted = context.interrupted.iter().map(|when| format!(" {when}.")).collect::<String>();
     let unchecked: String =
@@ -213,7 +217,11 @@ fn outcome(verdict: &Verdict, context: &Context<'_>) -> (RunOutcome, String) {
     let unknown = if info > 0 { format!(" and {info} of unknown outcome") } else { String::new() };
     let all = count(ok as usize, "completed operation");
     let satisfy = if ok + info == 1 { "satisfies" } else { "satisfy" };
-    let reason = format!("{all}{unknown} {satisfy} every check ({checks}){limits}{unchecked}.{interrupted}");
+    let mut reason =
+        format!("{all}{unknown} {satisfy} every check ({checks}){limits}{unchecked}.{interrupted}");
+    if replaced > 0 {
+        reason += &format!(" The workload replaced {}, recorded as `info`.", count(replaced, "client"));
+    }
     (RunOutcome::Valid, reason)
 }
 

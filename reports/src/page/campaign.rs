@@ -271,7 +271,8 @@ fn environment(summary: &Summary) -> Vec<Fact> {
         let build = format!("SHA-256 {digest:.DIGITS$}, {}", plural(runs.len(), "run"));
         facts.push(Fact::new(&clip(&versioned(target, version), 80), build));
     }
-    let starts = summary.runs.iter().filter_map(|row| Some(row.result.as_ref()?.started_ms));
+    // A run that left no directory has no time.
+    let starts = summary.results().map(|(_, result)| result.started_ms).filter(|started| *started > 0);
     facts.extend(starts.min().map(|first| Fact::new("Started", wall(first))));
     facts
 }

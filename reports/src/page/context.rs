@@ -91,7 +91,7 @@ pub(super) fn environment(run: &Run) -> Vec<Fact> {
         Fact::new("Target SHA-256", run.origin.build_digest.as_ref().unwrap_or(&info.target_digest)),
         Fact::new("Suite", &info.suite_version),
         Fact::new("Suite SHA-256", &info.suite_digest),
-        Fact::new("Duration of the load", span_ms(info.time_limit_ms)),
+        Fact::new("Planned duration of the load", span_ms(info.time_limit_ms)),
     ];
     if let Some(upgrade) = &info.upgrade {
         facts.push(Fact::new("Upgraded to", &upgrade.binary));
