@@ -311,7 +311,8 @@ impl Plan {
             (None, None) => self.target.name().to_owned(),
         };
         let Self { nodes, rate, concurrency, seed, .. } = self;
-        let (workload, nemesis) = (self.workload.name(), quoted(&nemesis));
+        let workload = if program.is_some() { self.workload.maelstrom_name() } else { self.workload.name() };
+        let nemesis = quoted(&nemesis);
         let mut command =
             format!("shakedown run {target} --workload {workload} --nemesis {nemesis} --nodes {nodes}");
         command += &format!(" --time-limit {} --rate {rate}", arguments::typed_time(self.time_limit_ms));

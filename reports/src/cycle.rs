@@ -15,6 +15,7 @@ mod tests;
 use checker::Anomaly;
 use checker::transactions::{CycleReason, CycleStep, MicroOperation, TransactionCycle};
 use history::Outcome;
+use history::text::count;
 
 use crate::diagram::{Diagram, NARROW, WIDE};
 use crate::svg::{Anchor, Svg, bold_width, text_width, through};
@@ -67,7 +68,7 @@ fn draw(id: &str, TransactionCycle { steps, omitted }: &TransactionCycle) -> Opt
         }
         if let Some(&Place { x, y, height }) = ring.places.get(steps.len()) {
             svg.rounded(x, y, ring.box_width, height, 6.0, "box omitted");
-            svg.text(x + INSET, y + 20.0, Anchor::Start, "label", &format!("{omitted} more transactions"));
+            svg.text(x + INSET, y + 20.0, Anchor::Start, "label", &count(*omitted, "more transaction"));
         }
         svg.finish()
     };

@@ -104,7 +104,11 @@ impl Errors {
 
     /// `5,312 of 10,688 operations did not succeed`.
     pub(crate) fn total(&self) -> String {
-        format!("{} of {} operations did not succeed", grouped(self.unsuccessful), grouped(self.operations))
+        format!(
+            "{} of {} did not succeed",
+            grouped(self.unsuccessful),
+            plural(self.operations as usize, "operation")
+        )
     }
 
     /// The most frequent errors as text for terminals; empty without errors.

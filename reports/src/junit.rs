@@ -148,7 +148,7 @@ fn describe(run: &Run, Anomaly { id, kind, key, explanation, operations, .. }: &
         });
         let _ = writeln!(out, "  #{index} {}", line.as_deref().unwrap_or("(missing from the history)"));
     }
-    out + &prefixed("  ", &more(operations.len(), MAX_OPERATIONS, "operations")) + "\n"
+    out + &prefixed("  ", &more(operations.len(), MAX_OPERATIONS, "in report.html")) + "\n"
 }
 
 /// The last lines of each node's standard error. All nodes have an equal share of the limit.

@@ -10,6 +10,7 @@
 //! and `plots` (the output).
 
 pub mod campaign;
+mod code_spans;
 mod cycle;
 mod diagram;
 mod errors;

@@ -23,7 +23,7 @@ use crate::campaign::CampaignLink;
 use crate::faults::{self, Fault};
 use crate::logs::{self, Log};
 use crate::order::KnownKinds;
-use crate::text::grouped;
+use crate::text::plural;
 use crate::{ReportError, spread};
 
 /// The keys of `run.json` that only reports read: which build a run tested, and what it belongs to. Older runs lack them.
@@ -99,8 +99,8 @@ impl Run {
         let history = history.map_or_else(|| read_history(&path), Ok);
         let (history, damage) = or_empty(history, "The history", dir, &mut problems);
         problems.extend(damage.map(|damage| {
-            let count = grouped(history.operations.len() as u64);
-            damaged(&path, damage) + &format!(" The report uses the {count} operations before that line.")
+            let count = plural(history.operations.len(), "operation");
+            damaged(&path, damage) + &format!(" The report uses the {count} before that line.")
         }));
         let (events, damage) =
             or_empty(read_run_events(&dir.nemesis()), "The run events", dir, &mut problems);

@@ -11,7 +11,10 @@ pub(crate) fn meaning(name: &str) -> Option<String> {
     let cells: Vec<&str> = row.trim_matches('|').split(" | ").collect();
     let (column, cell) = cells.iter().enumerate().find(|(_, cell)| cell.contains(&mark))?;
     let meaning = if column == 0 { cells.last()? } else { cell.split_once(&mark)?.1.split_once(": ")?.1 };
-    Some(plain(meaning.trim()) + ".")
+
+    // The manual begins some meanings with a check, whose name may differ from that of the run's workload.
+    let without_check = meaning.strip_prefix('`').and_then(|rest| Some(rest.split_once("`: ")?.1));
+    Some(plain(without_check.unwrap_or(meaning).trim()) + ".")
 }
 
 /// Markdown without code marks, and with the texts of links in their place.
@@ -36,6 +39,7 @@ mod tests {
         for (name, part) in [
             ("lost write", "an acknowledged write is gone"),
             ("write skew", "transactions succeeded that exclude each other"),
+            ("wrong total", "money appeared"),
             ("read skew", "a transaction missed a write"),
             ("own write missed", "the session guarantee of this name"),
         ] {

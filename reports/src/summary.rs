@@ -11,11 +11,13 @@ use crate::faults::fault_name;
 use crate::metrics::Stored;
 use crate::order;
 use crate::proof::{self, Proof};
-use crate::text::{by_outcome, bytes, clip, grouped, more, or_dash, prefixed, printable, wrapped};
+use crate::text::{by_outcome, bytes, clip, grouped, more, or_dash, plural, prefixed, printable, wrapped};
 
 const MAX_ANOMALIES: usize = 5;
 /// How many operations are shown for each anomaly.
 const MAX_OPERATIONS: usize = 12;
+/// Below a violation, more lines of missing coverage than these are only counted.
+const MAX_MISSING: usize = 2;
 /// The maximum length of an explanation, in characters.
 const EXPLANATION_CHARACTERS: usize = 1200;
 
@@ -38,13 +40,14 @@ pub fn summary_with(
     width: Option<usize>,
 ) -> String {
     let labelled = |label: &str, text: &str| wrapped(&format!("{label:8}"), "        ", text, width);
-    let Verdict { run_id, target, workload, nemesis, seed, operations, anomalies, coverage, .. } = verdict;
+    let Verdict { run_id, target, workload, nemesis, seed, operations, anomalies, .. } = verdict;
     let mut out = reason(verdict, width);
     if !target.is_empty() {
         let run = format!("{run_id}: {target} × {workload}, nemesis {}, seed {seed}", nemesis_words(nemesis));
         out += &format!("\n{}", labelled("run", &run));
     }
-    out += &format!("clients {} operations: {}\n", grouped(operations.all()), by_outcome(*operations));
+    out +=
+        &format!("clients {}: {}\n", plural(operations.all() as usize, "operation"), by_outcome(*operations));
     if let Some(Stored { pace, messages }) = dir.and_then(Stored::read) {
         out.extend(pace.and_then(|rate| rate.warning()).map(|warning| labelled("load", &warning)));
         out.extend(messages.map(|traffic| labelled("network", &traffic.words())));
@@ -53,11 +56,7 @@ pub fn summary_with(
     if let Some(line) = order::omitted(anomalies, MAX_ANOMALIES, "the report") {
         out += &wrapped("\n   ", "   ", &line, width);
     }
-    // After a failure of the test environment missing coverage is only a consequence.
-    if verdict.outcome != RunOutcome::Infrastructure && !coverage.missing.is_empty() {
-        out += "\nMissing coverage:\n";
-        out.extend(coverage.missing.iter().map(|missing| wrapped("  - ", "    ", missing, width)));
-    }
+    out += &missing_coverage(verdict, width);
     if let Some(dir) = dir.filter(|_| errors::are_needed(verdict)) {
         out += &prefixed("\n", &Errors::of_run(dir).lines(width));
     }
@@ -69,6 +68,26 @@ pub fn summary_with(
         out += &format!("repeat  {}\n", verdict.repro);
     }
     printable(&out)
+}
+
+fn missing_coverage(verdict: &Verdict, width: Option<usize>) -> String {
+    let missing = &verdict.coverage.missing;
+    match verdict.outcome {
+        _ if missing.is_empty() => String::new(),
+        // After a failure of the test environment missing coverage is only a consequence.
+        RunOutcome::Infrastructure => String::new(),
+        // A violation needs no coverage, and is often the reason why it is missing.
+        RunOutcome::Violation if missing.len() > MAX_MISSING => {
+            let text =
+                format!("{} requirements, listed in the report. The violation holds anyway.", missing.len());
+            wrapped("\nMissing coverage: ", "  ", &text, width)
+        }
+        _ => {
+            let lines: String =
+                missing.iter().map(|missing| wrapped("  - ", "    ", missing, width)).collect();
+            format!("\nMissing coverage:\n{lines}")
+        }
+    }
 }
 
 /// Only the outcome and its reason.
@@ -159,6 +178,17 @@ fn table(titles: &[&str], mut rows: Vec<Vec<String>>, right: Range<usize>, width
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn missing_coverage_is_only_counted_below_a_violation() {
+        let mut verdict = checker::decide_counted(None, checker::Counts::default(), Vec::new());
+        verdict.coverage.missing = vec!["too few".to_owned(); 22];
+        assert_eq!(summary_within(&verdict, None, None).matches("too few").count(), 22);
+
+        verdict.outcome = RunOutcome::Violation;
+        let text = summary_within(&verdict, None, None);
+        assert!(text.contains("22 requirements") && !text.contains("too few"), "{text}");
+    }
 
     #[test]
     fn long_note_does_not_change_the_other_rows_of_a_table() {

@@ -76,7 +76,7 @@ pub(crate) fn prefixed(prefix: &str, text: &str) -> String {
     if text.is_empty() { String::new() } else { format!("{prefix}{text}") }
 }
 
-/// The last line of a list that shows only some of its items: `… and 3 more runs`; nothing if it shows all.
+/// The last line of a list that shows only some of its items: `… and 3 more in the report`; nothing if it shows all.
 pub(crate) fn more(all: usize, shown: usize, what: &str) -> String {
     if all > shown { format!("… and {} more {what}\n", all - shown) } else { String::new() }
 }

@@ -261,7 +261,7 @@ impl Case {
         if self.more > 0 {
             let cases = count(self.more, "more case");
             let unnamed = self.more - self.named.len();
-            let rest = if unnamed == 0 { String::new() } else { format!(" and {unnamed} others") };
+            let rest = if unnamed == 0 { String::new() } else { format!(" and {}", count(unnamed, "other")) };
             self.anomaly.details.push(format!("{cases}, shown by {}{rest}", self.named.join(", ")));
         }
         self.anomaly

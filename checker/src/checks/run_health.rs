@@ -168,7 +168,7 @@ pub fn divergence(events: &[RunEvent]) -> Option<Finding> {
     let doubt = (!is_decided).then(|| "no two replicas had applied the same part of the log".to_owned());
     let remark =
         last.is_empty().then(|| "the nodes report their progress, but no digests of their data".into());
-    // A node that is behind reports several times.
+    // A node can report several times.
     let nodes = crate::sorting::distinct(replicas.iter().map(|replica| replica.node));
     Some(Finding::new("replicas", nodes.len() as u64, anomalies, doubt).with_remark(remark))
 }

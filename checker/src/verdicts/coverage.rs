@@ -190,8 +190,10 @@ fn effects(info: &RunInfo, events: &[RunEvent]) -> Vec<Measured> {
     let of_kind = |FaultTally { kind, evidenced, effective, .. }| {
         let skipped = usual_reason(&kind, events).filter(|_| evidenced == 0);
         let reason = skipped.map_or_else(String::new, |reason| format!(" (skipped: {reason})"));
-        let verified = format!("`{kind}` faults were verified to be active{reason}");
-        let effect = format!("`{kind}` faults had an effect on the system");
+        let faults_were = if evidenced == 1 { "fault was" } else { "faults were" };
+        let verified = format!("`{kind}` {faults_were} verified to be active{reason}");
+        let faults = if effective == 1 { "fault" } else { "faults" };
+        let effect = format!("`{kind}` {faults} had an effect on the system");
         [
             Measured::new(Need::Verified(kind.clone()), evidenced, 1, &verified),
             Measured::new(Need::Effect(kind), effective, 1, &effect),

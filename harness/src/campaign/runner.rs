@@ -105,9 +105,8 @@ pub(crate) fn run(directory: &Directory, settings: Settings, observer: Observer<
         let next = format!("The same command continues with the {left} without a result");
         work.progress.line("Stopped", &format!("{}. {next}", free.message(&directory.path)));
     } else if !state.pending.is_empty() && !was_interrupted && state.failed.is_none() {
-        let left = state.pending.len();
-        work.progress
-            .line("Budget", &format!("{left} runs were not started, because they would not end in time"));
+        let left = count(state.pending.len(), "run");
+        work.progress.line("Budget", &format!("{left} did not start, because too little time was left"));
     }
     state.failed.map_or(Ok(was_interrupted), Err)
 }
@@ -386,7 +385,7 @@ impl State<'_> {
     fn counted(&self) -> String {
         let named = Status::ALL.iter().zip(self.counts).filter(|(_, count)| *count > 0);
         let named: Vec<String> = named.map(|(status, count)| format!("{count} {}", status.name())).collect();
-        format!("{} of {} runs: {}", self.done, self.all, named.join(", "))
+        format!("{} of {}: {}", self.done, count(self.all, "run"), named.join(", "))
     }
 }
 

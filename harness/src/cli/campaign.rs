@@ -340,5 +340,5 @@ fn jobs(given: Option<NonZeroUsize>) -> usize {
 /// `200 runs, about 60 min with 2 at once`.
 fn size(plan: &CampaignPlan, jobs: usize) -> String {
     let minutes = plan.header.estimated_s.div_ceil(60 * jobs as u64);
-    format!("{} runs, about {minutes} min with {jobs} at once", plan.header.runs)
+    format!("{}, about {minutes} min with {jobs} at once", count(plan.runs.len(), "run"))
 }

@@ -60,7 +60,8 @@ fn dry_run(plan: &Plan) -> anyhow::Result<u8> {
     let line = |word: &str, text: &str| println!("{word:>12} {text}");
     let (nodes, seconds) = (count(plan.nodes, "node"), plan.time_limit().as_secs_f64());
     let cluster = format!("{} ({}) with {nodes}", plan.target.name(), binaries.tested.display());
-    let load = format!("{} clients and the workload {}", plan.concurrency, plan.workload.name());
+    let load =
+        format!("{} and the workload {}", count(plan.concurrency as usize, "client"), plan.workload.name());
     line("Would run", &format!("{cluster}, {load} for {seconds} s"));
     line("Faults", &faults(plan));
     for group in MissingFault::grouped(&plan.left_out) {

@@ -305,7 +305,7 @@ impl Alternatives<'_> {
             let line = input.line_of(lost.index, self.reading).map(|line| format!(" (line {line})"));
             let reason = format!("{}{} is lost", lost.what, line.unwrap_or_default());
             let outcome = &checked.verdict.outcome;
-            let word = if *outcome == RunOutcome::Valid { "valid" } else { "undecided, and valid" };
+            let word = if *outcome == RunOutcome::Valid { "this holds" } else { "undecided, and valid" };
             let reads = match lost.reads {
                 1 => "1 read of nil has".to_owned(),
                 reads => format!("{reads} reads of nil have"),

@@ -57,15 +57,16 @@ pub(super) fn qualify(checked: &mut CheckReport) {
         0 => String::new(),
         others => format!(", and likewise {}", count(others, "more key")),
     };
-    let condition = format!("valid only if {subject} began with {value}, a guessed initial value{more}");
+    let condition = format!("only if {subject} began with {value}, a guessed initial value{more}");
 
     if is_counter {
         let confirmation = if first.key.is_null() { &value } else { "with the start of each key" };
-        let reason = format!("{condition} (--initial {confirmation} confirms it; {option} checks from 0).");
+        let reason =
+            format!("valid {condition} (--initial {confirmation} confirms it; {option} checks from 0).");
         make_unknown(verdict, reason, "the initial value is unknown");
     } else {
         let rest = capitalized(&verdict.reason);
-        verdict.reason = format!("{condition} ({option} checks from an empty state). {rest}");
+        verdict.reason = format!("this holds {condition} ({option} checks from an empty state). {rest}");
     }
 
     let reason = format!("{value} was read before it can have been written");

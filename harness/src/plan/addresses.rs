@@ -3,6 +3,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use history::text::count;
 use targets::system::System;
 
 use super::Plan;
@@ -39,7 +40,10 @@ pub(crate) fn load(plan: &Plan) -> Option<String> {
     };
     let (load, extension) = (plan.load_time().as_secs_f64(), plan.extension().as_secs_f64());
     let longer = if extension > 0.0 { format!(", or up to {} s", load + extension) } else { String::new() };
-    Some(format!("{addresses} with {rate} by {} clients for {load} s{longer}", plan.concurrency))
+    Some(format!(
+        "{addresses} with {rate} by {} for {load} s{longer}",
+        count(plan.concurrency as usize, "client")
+    ))
 }
 
 #[cfg(test)]

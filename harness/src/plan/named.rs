@@ -105,6 +105,11 @@ impl Named<dyn Workload> {
         Ok(Self { name: all[at].name().to_owned(), value: all.swap_remove(at).into() })
     }
 
+    /// The name by which users of Maelstrom know it.
+    pub(crate) fn maelstrom_name(&self) -> &str {
+        MAELSTROM.iter().find(|(_, own)| *own == self.name).map_or(&self.name, |(alias, _)| alias)
+    }
+
     /// A workload that every target has.
     pub(crate) fn register() -> Self {
         Self { name: Register.name().to_owned(), value: Arc::new(Register) }

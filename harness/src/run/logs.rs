@@ -17,7 +17,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use checker::run_health;
-use history::text::shortened;
+use history::text::{count, shortened};
 use history::{NodeId, RunEvent, RunPaths};
 use memchr::memchr_iter;
 use nemesis::output;
@@ -161,7 +161,7 @@ pub(crate) fn both_ends(log: &Path) -> String {
         0 => lines.join("\n"),
         _ => {
             let (first, last) = (&lines[..SHOWN_LINES], &lines[SHOWN_LINES + left_out..]);
-            format!("{}\n… ({left_out} more lines)\n{}", first.join("\n"), last.join("\n"))
+            format!("{}\n… ({})\n{}", first.join("\n"), count(left_out, "more line"), last.join("\n"))
         }
     }
 }

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use history::NodeId;
+use history::text::count;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::{Instant, sleep};
 
@@ -148,7 +149,7 @@ impl Fault for WrongClock {
             let counted = moved.clock.wrong_readings(&moved.pages, self.area);
             // The count of a restarted process begins at zero.
             let readings = counted.checked_sub(moved.readings_before).unwrap_or(counted);
-            (readings > 0).then(|| format!("{} ({readings} times)", moved.node))
+            (readings > 0).then(|| format!("{} ({})", moved.node, count(readings as usize, "time")))
         });
         Some(list(wrong)).filter(|wrong| !wrong.is_empty()).map(|wrong| format!("read a wrong time: {wrong}"))
     }

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use history::NodeId;
+use history::text::count;
 use regex_lite::Regex;
 
 use crate::disk::{Disk, Failure, Files, Operation, PROBE_FILE, probes};
@@ -125,9 +126,9 @@ impl Fault for DiskFault {
         ended.retain(|_| self.failure.is_fatal());
         match (met, &ended[..]) {
             (0, []) => None,
-            (met, []) => Some(format!("met {met} times")),
+            (met, []) => Some(format!("met {}", count(met as usize, "time"))),
             (0, ended) => Some(format!("{} ended", list(ended))),
-            (met, ended) => Some(format!("met {met} times; {} ended", list(ended))),
+            (met, ended) => Some(format!("met {}; {} ended", count(met as usize, "time"), list(ended))),
         }
     }
 

@@ -18,6 +18,8 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 
+use history::text::count;
+
 use crate::rng::SeededRng;
 
 /// The unit in which a kernel writes.
@@ -104,7 +106,8 @@ impl fmt::Display for Loss {
         if self.is_none() && *kept == 0 {
             return f.write_str("there was no unsaved data");
         }
-        write!(f, "{pages} unsaved pages of {files} files were lost and {kept} were kept")?;
+        let lost = count(*pages as usize, "unsaved page");
+        write!(f, "{lost} of {} lost and {kept} kept", count(*files as usize, "file"))?;
         if *bytes > 0 {
             write!(f, ", {bytes} bytes shorter")?;
         }

@@ -20,6 +20,7 @@
 use std::sync::Arc;
 
 use history::NodeId;
+use history::text::count;
 use regex_lite::Regex;
 
 use crate::disk::damage::DAMAGE;
@@ -106,7 +107,7 @@ impl WrongPage {
 
     pub(super) fn effect(&self, node: &NodeId) -> Option<String> {
         let read = self.disk.failures.hits(self.id).saturating_sub(self.read_by_probes);
-        (read > 0).then(|| format!("{node} read it {read} times"))
+        (read > 0).then(|| format!("{node} read it {}", count(read as usize, "time")))
     }
 
     /// Kills a process that may have read the corrupt page, repairs the page, and verifies that.

@@ -9,6 +9,7 @@
 
 use async_trait::async_trait;
 use history::NodeId;
+use history::text::count;
 
 use crate::fault::{Deadline, EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, Request, Resolved, Scope, Skip};
 use crate::faults::description::{Description, Need, Removes, resolve};
@@ -89,7 +90,8 @@ impl Fault for HalfOpen {
     fn effect(&self, cluster: &dyn Cluster) -> Option<String> {
         let halved = self.links.grown(cluster, |stats| stats.halved);
         let lost = self.links.grown(cluster, |stats| stats.bytes_lost);
-        (halved > 0).then(|| format!("{halved} connections lost an end, and {lost} bytes with them"))
+        (halved > 0)
+            .then(|| format!("{} lost an end, and {lost} bytes", count(halved as usize, "connection")))
     }
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {

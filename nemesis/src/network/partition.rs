@@ -13,6 +13,7 @@
 
 use async_trait::async_trait;
 use history::NodeId;
+use history::text::count;
 
 use crate::fault::{Fault, FaultError, Request, Resolved, Scope, Skip};
 use crate::faults::description::{Description, Need, Removes, resolve};
@@ -151,7 +152,9 @@ impl Fault for Partition {
         // Programs that send each other nothing are separated all the same.
         (bytes + waited + resets > 0 || links.are_routed()).then(|| {
             let outcome = if links.lose_what_is_held() { "held or dropped" } else { "held" };
-            format!("{bytes} bytes were {outcome}, {waited} new connections had to wait, {resets} connections were reset")
+            let waited = count(waited as usize, "new connection");
+            let were = if resets == 1 { "connection was" } else { "connections were" };
+            format!("{bytes} bytes were {outcome}, {waited} had to wait, {resets} {were} reset")
         })
     }
 

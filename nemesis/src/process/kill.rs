@@ -14,6 +14,7 @@
 
 use async_trait::async_trait;
 use history::NodeId;
+use history::text::count;
 
 use crate::disk::Loss;
 use crate::fault::{
@@ -150,13 +151,14 @@ impl Fault for Kill {
     fn effect(&self, cluster: &dyn Cluster) -> Option<String> {
         let nodes = list(&self.victims.nodes);
         if let Some(again) = self.again {
-            return (again > 0).then(|| format!("killed {again} times more while starting: {nodes}"));
+            return (again > 0)
+                .then(|| format!("killed {} more while starting: {nodes}", count(again as usize, "time")));
         }
         if !self.lost.is_none() {
             return Some(format!("the disks: {}", self.lost));
         }
         let ended = ended_connections(cluster, &self.victims.nodes) - self.ended_before;
-        (ended > 0).then(|| format!("{ended} connections of {nodes} broke"))
+        (ended > 0).then(|| format!("{} of {nodes} broke", count(ended as usize, "connection")))
     }
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {

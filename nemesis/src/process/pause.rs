@@ -6,6 +6,7 @@
 
 use async_trait::async_trait;
 use history::NodeId;
+use history::text::count;
 
 use crate::Cluster;
 use crate::fault::{Fault, FaultError, Request, Resolved, Scope, any_left, list, unless_ended};
@@ -55,7 +56,8 @@ impl Fault for Pause {
         for (node, _) in &self.paused {
             if let Some(TaskCount { stopped, processes, .. }) = all_stopped(cluster.processes(), node).await?
             {
-                evidence.push(format!("{node} ({stopped} tasks of {processes} processes)"));
+                let noun = if processes == 1 { "process" } else { "processes" };
+                evidence.push(format!("{node} ({} of {processes} {noun})", count(stopped, "task")));
             }
             self.traffic_before.push(traffic(cluster, node));
         }

@@ -520,7 +520,7 @@ pub(crate) fn record(events: &[RunEvent]) -> String {
 
 /// A text without pids, numbers of tasks and connections, and measured times.
 pub(crate) fn masked(text: &str) -> String {
-    let varying = r"pid [^)]+|\d+ (tasks|connections)|off by [^)]+|took [\d.]+\w+ to [\d.]+\w+";
+    let varying = r"pid [^)]+|\d+ (task|connection)s?|off by [^)]+|took [\d.]+\w+ to [\d.]+\w+";
     Regex::new(varying).unwrap().replace_all(text, "…").into_owned()
 }
 

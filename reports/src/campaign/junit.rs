@@ -121,5 +121,5 @@ fn description(rows: &[&Row], mut others: &str) -> String {
         text.extend(row.report().map(|report| format!("  report: {report}\n")));
         text += std::mem::take(&mut others);
     }
-    text + &more(rows.len(), MAX_RUNS, "runs")
+    text + &more(rows.len(), MAX_RUNS, "in summary.json")
 }

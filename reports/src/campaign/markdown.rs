@@ -5,6 +5,7 @@
 
 use super::finding::{Finding, Topic, Words, findings, repro};
 use super::{Gone, Status, Summary};
+use crate::code_spans;
 use crate::text::{commit, joined, printable, span};
 
 /// The maximum length of the text, in bytes.
@@ -14,7 +15,7 @@ const MAX_CHARACTERS: usize = 300;
 
 pub(super) fn render(summary: &Summary) -> String {
     let mut text = format!("## {}\n\n", escaped(&super::headline(summary)));
-    text.extend(super::missing_faults(summary).map(|missing| format!("**{}**\n\n", escaped(&missing))));
+    text.extend(super::missing_faults(summary).map(|missing| format!("**{}**\n\n", with_code(&missing))));
     text += &builds(summary);
 
     let findings = findings(summary);
@@ -72,7 +73,7 @@ fn entry(finding: &Finding<'_>) -> String {
     let since = if since.is_empty() { "" } else { &format!("**{since}**") };
     let mut entry = format!("- **{cell}** {}", joined(&[title, since, seen, &escaped(last_pass)], ", "));
     if status != Status::NotRun {
-        entry += &format!(": {}", escaped(&finding.message(MAX_CHARACTERS)));
+        entry += &format!(": {}", with_code(&finding.message(MAX_CHARACTERS)));
     }
     entry.push('\n');
     if status == Status::Failed {
@@ -84,6 +85,20 @@ fn entry(finding: &Finding<'_>) -> String {
         entry += &format!("  ```\n  {}\n  ```\n", printable(&repro(row).replace(['\n', '`'], " ")));
     }
     entry
+}
+
+/// A sentence in one line, whose only markup is code.
+fn with_code(sentence: &str) -> String {
+    let mut out = String::new();
+    for (text, code) in code_spans::split(sentence) {
+        out += &escaped(text);
+        out.extend(code.map(|code| match code.contains(['<', '[', '@', '\\']) {
+            // Markdown has no escapes in code, and these must stay text even if a renderer misses the span.
+            true => escaped(&format!("`{code}`")),
+            false => format!("`{}`", printable(code)),
+        }));
+    }
+    out
 }
 
 /// A text without markup, in one line.

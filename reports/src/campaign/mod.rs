@@ -91,7 +91,7 @@ fn news(summary: &Summary) -> String {
     };
     let failing = match (cells(false), cells(true)) {
         (0, _) => String::new(),
-        (1, 0) => "1 cell fails, none of them new".to_owned(),
+        (1, 0) => "1 cell fails, not new".to_owned(),
         (1, _) => format!("1 cell fails, new since {date}"),
         (all, 0) => format!("{all} cells fail, none of them new"),
         (all, new) if new == all => format!("{all} cells fail, all new since {date}"),

@@ -299,8 +299,8 @@ impl Failure {
             Change::Unknown(why) => (Gone::NotSeen, format!("; the builds cannot be compared: {why}")),
             Change::Build => {
                 let missing = (self.passed..MOST_RUNS).position(|passed| self.chance(passed) < RARE);
-                let more =
-                    missing.map(|runs| format!("; if {} more pass, it counts as fixed", plural(runs, "run")));
+                let more = missing
+                    .map(|runs| format!("; it counts as fixed after {}", plural(runs, "more passing run")));
                 (Gone::NotSeen, format!("; another build passed {passed}{}", more.unwrap_or_default()))
             }
         };

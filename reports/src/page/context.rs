@@ -40,7 +40,7 @@ impl Fact {
 /// The facts at the top of the page.
 pub(super) fn facts(run: &Run, metrics: &Metrics) -> Vec<Fact> {
     let info = &run.info;
-    let mut facts = vec![Fact::new("Target", versioned(&info.target, &info.target_version))];
+    let mut facts = vec![Fact::new("Target", target(info))];
     facts.extend(info.mutant.as_ref().map(|mutant| Fact::new("Mutant", mutant)));
     facts.extend(about(&run.origin.about, run.origin.campaign.as_ref()));
     facts.extend([
@@ -55,6 +55,14 @@ pub(super) fn facts(run: &Run, metrics: &Metrics) -> Vec<Fact> {
     ]);
     facts.extend(info.net.as_ref().map(|net| Fact::new("Network", net)));
     facts
+}
+
+/// The tested system. `maelstrom` is only the protocol that a program speaks.
+fn target(info: &RunInfo) -> String {
+    match info.target_binary.rsplit('/').next() {
+        Some(program) if info.target == "maelstrom" => format!("{program} (Maelstrom protocol)"),
+        _ => versioned(&info.target, &info.target_version),
+    }
 }
 
 /// The workload, and how it reads unless it has a promise of its own.
@@ -77,7 +85,11 @@ fn load(run: &Run, metrics: &Metrics) -> String {
     let info = &run.info;
     let rate = if info.rate > 0.0 { format!("{}/s requested", info.rate) } else { "unthrottled".to_owned() };
     let length = span(run.load.1.saturating_sub(run.load.0));
-    format!("{length}, {} workers, {:.0} ok/s ({rate})", info.concurrency, metrics.ok_per_s)
+    format!(
+        "{length}, {}, {:.0} ok/s ({rate})",
+        plural(info.concurrency as usize, "worker"),
+        metrics.ok_per_s
+    )
 }
 
 /// Versions, digests, limits, and the recorded properties of the machine.
@@ -86,7 +98,7 @@ pub(super) fn environment(run: &Run) -> Vec<Fact> {
     let mut facts = vec![
         Fact::new("Run", &info.run_id),
         Fact::new("Plan", &info.plan_id),
-        Fact::new("Target", versioned(&info.target, &info.target_version)),
+        Fact::new("Target", target(info)),
         Fact::new("Target binary", &info.target_binary),
         Fact::new("Target SHA-256", run.origin.build_digest.as_ref().unwrap_or(&info.target_digest)),
         Fact::new("Suite", &info.suite_version),

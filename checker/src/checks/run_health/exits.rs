@@ -4,7 +4,7 @@ use history::{Nanos, NodeId, RunEvent};
 
 use super::{anomaly, first_acknowledged, show};
 use crate::grouping::Keyed;
-use crate::text::joined;
+use crate::text::{count, joined};
 use crate::{Anomaly, CheckOutcome, Finding};
 
 /// How many exits of a node are listed.
@@ -56,7 +56,7 @@ impl EndedNode<'_> {
         });
         let first = exits.by_ref().take(MOST_EXITS).collect::<Vec<_>>().join(", and ");
         let more = exits.count();
-        let more = if more > 0 { format!(", and {more} more times") } else { String::new() };
+        let more = if more > 0 { format!(", and {}", count(more, "more time")) } else { String::new() };
         let log = match self.lines.last() {
             Some(line) => format!(". Its log says: {line}"),
             None => format!("; see its logs in nodes/{}", self.node),

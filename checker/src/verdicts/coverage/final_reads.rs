@@ -50,6 +50,8 @@ impl<'a> FinalReads<'a> {
     pub(super) fn measured(&self) -> Measured {
         let words = if !self.failed.is_empty() {
             format!("not every final read was answered through {}", joined(&self.failed, ", "))
+        } else if self.followers.is_empty() && self.complete.len() == 1 {
+            format!("final reads were answered through {}", joined(&self.complete, ", "))
         } else if self.followers.is_empty() {
             format!("final reads were answered through all {} nodes", self.complete.len())
         } else {

@@ -15,6 +15,7 @@ use anyhow::{Context, bail};
 use checker::raft_trace::{self, situations};
 use checker::{CheckOutcome, RunOutcome, Verdict};
 use history::RunPaths;
+use history::text::count;
 use parking_lot::Mutex;
 use reports::campaign::RunResult;
 use serde::{Deserialize, Serialize};
@@ -125,7 +126,7 @@ impl Score {
 
     /// Makes the runs as a campaign, and adds each to the file. Returns whether the user interrupted it.
     fn carry_out(&mut self, runs: &[Planned], settings: Settings, file: &Path) -> anyhow::Result<bool> {
-        println!("{:>12} {} runs, {} at a time", "Measuring", runs.len(), settings.jobs);
+        println!("{:>12} {}, {} at a time", "Measuring", count(runs.len(), "run"), settings.jobs);
         let cells = runs.iter().map(|run| Ok((run.cell()?, run.seed))).collect::<anyhow::Result<Vec<_>>>()?;
         let folder = tempfile::tempdir().context("cannot create a temporary directory")?;
         let directory = Directory::open(folder.path(), CampaignPlan::of_runs("selftest", &cells), false)?;
