@@ -14,7 +14,7 @@ use checker::Anomaly;
 use history::sorting::sort_by_key;
 use history::{Nanos, Operation, Outcome, RunEvent};
 
-use self::scene::{Axis, Bar, Names, Scene, process_name};
+use self::scene::{Axis, Bar, Names, Scene, names_width, process_name};
 use crate::faults::Fault;
 
 /// The widths of drawings for screens and paper, and for phones, in CSS pixels.
@@ -94,11 +94,14 @@ pub(crate) fn draw(
         return None;
     }
     let bars = Bar::all(anomaly, &drawn);
-    let words = |bar: &Bar<'_>| format!("{}: {}", process_name("process ", bar.operation.process), bar.label);
+    let words = |bar: &Bar<'_>| format!("{}: {}", process_name(bar.operation.process), bar.label);
     let desc = bars.iter().map(words).collect::<Vec<_>>().join("; ");
     let scene = |width: f64| {
-        let (left, right, names) =
-            if width == WIDE { (104.0, 36.0, Names::Left) } else { (12.0, 30.0, Names::Above) };
+        let (left, right, names) = if width == WIDE {
+            (names_width(&drawn) + 8.0, 36.0, Names::Left)
+        } else {
+            (12.0, 30.0, Names::Above)
+        };
         Scene::new(width, names, Axis::between(left, width - right, times.clone()), &bars)
     };
     let caption = caption(&scene(WIDE).axis, &drawn, operations.len())

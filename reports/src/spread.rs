@@ -3,6 +3,7 @@
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};
+use std::ops::Range;
 
 use checker::{Anomaly, Verdict};
 use history::message::Envelope;
@@ -14,7 +15,7 @@ use crate::diagram::Diagram;
 use crate::faults::{self, Fault};
 use crate::load::Run;
 use crate::op::subject;
-use crate::svg::{Anchor, Svg, through};
+use crate::svg::{Anchor, Svg, text_width, through};
 use crate::text::shortened;
 
 const MAX_MESSAGES: usize = 40;
@@ -25,6 +26,8 @@ const NUMBERS: [&str; 3] = ["msg_id", "in_reply_to", "code"];
 /// The height of a message, and of the names above the first.
 const ROW: f64 = 26.0;
 const HEAD: f64 = 34.0;
+/// The height of a label above its arrow.
+const LABEL: f64 = 19.0;
 /// The width of the times beside the messages.
 const TIMES: f64 = 78.0;
 
@@ -121,18 +124,37 @@ fn svg(
     let mut svg = Svg::new(id, "operations", width, height, &title, &desc);
     let column = |name: &str| names.iter().position(|other| *other == name).unwrap_or_default();
     let x = |name: &str| TIMES + (width - TIMES) / names.len() as f64 * (column(name) as f64 + 0.5);
-    for name in names {
-        svg.text(x(name), 16.0, Anchor::Middle, "strong", &shortened(name, 8));
-        svg.line(x(name), 24.0, x(name), height, "leader-line");
-    }
+
+    let spacing = (width - TIMES) / names.len() as f64;
+    let mut labels = Vec::new();
     for (row, sent) in messages.iter().enumerate() {
         let y = HEAD + ROW * (row as f64 + 0.5);
-        arrow(&mut svg, x(&sent.message.src), x(&sent.message.dest), y, sent, faults);
+        let from = x(&sent.message.src);
+        let mut to = x(&sent.message.dest);
+        // Between two columns, so that a lost message does not seem to end at another node.
+        if sent.arrived.is_none() {
+            to -= (to - from).signum() * spacing / 3.0;
+        }
+        labels.push((y, arrow(&mut svg, from, to, y, sent, faults)));
+    }
+
+    for name in names {
+        // The protocol numbers its clients differently from the processes of the history.
+        let heading = if is_client(name) { "client" } else { &shortened(name, 8) };
+        svg.text(x(name), 16.0, Anchor::Middle, "strong", heading);
+
+        let mut top = 24.0;
+        for (y, _) in labels.iter().filter(|(_, label)| label.contains(&x(name))) {
+            svg.line(x(name), top, x(name), y - LABEL, "leader-line");
+            top = y - 2.0;
+        }
+        svg.line(x(name), top, x(name), height, "leader-line");
     }
     svg.finish()
 }
 
-fn arrow(svg: &mut Svg, from: f64, to: f64, y: f64, sent: &Message, faults: &[Fault]) {
+/// Returns the horizontal extent of the label.
+fn arrow(svg: &mut Svg, from: f64, to: f64, y: f64, sent: &Message, faults: &[Fault]) -> Range<f64> {
     let direction = if to > from { 1.0 } else { -1.0 };
     let middle = f64::midpoint(from, to);
     let kind = sent.message.body["type"].as_str().unwrap_or("message");
@@ -149,13 +171,17 @@ fn arrow(svg: &mut Svg, from: f64, to: f64, y: f64, sent: &Message, faults: &[Fa
         let back = to - 8.0 * direction;
         svg.path(&(through(&[(to, y), (back, y - 4.0), (back, y + 4.0)]) + "Z"), "op op-ok");
     } else {
-        svg.line(from, y, middle, y, "tick");
+        svg.line(from, y, to, y, "tick");
         for slope in [-1.0, 1.0] {
-            svg.line(middle - 5.0, y - 5.0 * slope, middle + 5.0, y + 5.0 * slope, "contradiction");
+            svg.line(to - 5.0, y - 5.0 * slope, to + 5.0, y + 5.0 * slope, "contradiction");
         }
     }
-    svg.text(middle, y - 6.0, Anchor::Middle, "inside", &shortened(&label, 40));
+    let label = shortened(&label, 40);
+    svg.text(middle, y - 8.0, Anchor::Middle, "inside", &label);
     svg.close();
+
+    let half = text_width(&label) / 2.0;
+    middle - half..middle + half
 }
 
 #[cfg(test)]
@@ -168,6 +194,17 @@ mod tests {
     fn message(from: &str, to: &str, arrives: bool, body: Value) -> Message {
         let envelope = Envelope { src: from.to_owned(), dest: to.to_owned(), body };
         Message { sent: Nanos(1), arrived: arrives.then_some(Nanos(2)), message: envelope }
+    }
+
+    #[test]
+    fn lost_message_ends_between_nodes_and_its_label_interrupts_their_lines() {
+        let lost = message("n1", "n3", false, json!({"type": "gossip"}));
+        let drawn = svg("x", TIMES + 360.0, "17", &["c14", "n1", "n2", "n3"], &[lost], &[]);
+
+        // n2 is at 303 and n3 at 393.
+        assert!(drawn.contains("358") && drawn.contains("368"), "{drawn}");
+        assert_eq!(drawn.matches("leader-line").count(), 5, "{drawn}");
+        assert!(!drawn.contains("c14"));
     }
 
     #[test]

@@ -16,7 +16,6 @@ use crate::text::{grouped, moment, plural, prefixed, shortened};
 const LEFT: f64 = 10.0;
 /// The room behind the last operation, for its label and for operations without an end.
 const RIGHT: f64 = 190.0;
-const NAMES_WIDTH: f64 = 92.0;
 const LEADER_ROW: f64 = 24.0;
 const CAPTION: &str = "Each process has a row. The order of all starts and ends is exact, and distances have no \
     meaning. Hatched: outcome unknown. Dashed outline: failed.";
@@ -63,12 +62,13 @@ pub(crate) fn draw(
     let mut svg = scene.draw(id, &title, "All operations, by process", background);
     draw_leaders(&mut svg, &scene.axis, &leaders, width);
     let names_id = format!("{id}-names");
+    let names_width = super::names_width(&operations);
     let mut names =
-        Svg::new(&names_id, "operations", NAMES_WIDTH, scene.height(), "Processes", "and their nodes");
+        Svg::new(&names_id, "operations", names_width, scene.height(), "Processes", "and their nodes");
     if !leaders.is_empty() {
         names.text(8.0, 42.0, Anchor::Start, "label strong", "leader");
     }
-    scene.draw_names(&mut names);
+    scene.draw_names(&mut names, names_width);
     let pending =
         if around.pending > 0 { &format!(" {} {PENDING}", grouped(around.pending as u64)) } else { "" };
     let caption = format!("{title}. {CAPTION}{pending}{}", background.held_caption(&operations));

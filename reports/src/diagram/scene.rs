@@ -130,7 +130,7 @@ impl<'a> Scene<'a> {
             let below = y + self.row_height(row);
             svg.line((left - 8.0).max(0.0), below, self.width, below, "grid");
             let bar_y = if self.names == Names::Apart { y + 4.0 } else { below - PAD - BAR };
-            let heading = || process_name("process ", row.process) + &prefixed(" through ", &row.node);
+            let heading = || process_name(row.process) + &prefixed(" through ", &row.node);
             match self.names {
                 Names::Left => draw_name(&mut svg, row, bar_y + 12.0, left - 16.0),
                 Names::Above => svg.text(0.0, y + 14.0, Anchor::Start, "label", &heading()),
@@ -143,12 +143,12 @@ impl<'a> Scene<'a> {
     }
 
     /// Draws the names of the rows alone, for a scene that is wider than the page.
-    pub(super) fn draw_names(&self, svg: &mut Svg) {
+    pub(super) fn draw_names(&self, svg: &mut Svg, width: f64) {
         let mut y = self.top;
         for row in &self.rows {
             y += self.row_height(row);
-            svg.line(0.0, y, 100.0, y, "grid");
-            draw_name(svg, row, y - 6.0, 84.0);
+            svg.line(0.0, y, width, y, "grid");
+            draw_name(svg, row, y - 6.0, width - 8.0);
         }
     }
 
@@ -228,13 +228,22 @@ impl<'a> Scene<'a> {
     }
 }
 
+/// The width of a column with the process and the node of each of these operations.
+pub(super) fn names_width(operations: &[&Operation]) -> f64 {
+    let width = |operation: &&Operation| {
+        let node = operation.node.as_ref().map_or(0.0, |node| text_width(&shortened(&node.0, 8)));
+        bold_width(&process_name(operation.process)) + node
+    };
+    operations.iter().map(width).fold(0.0, f64::max).ceil() + 24.0
+}
+
 fn draw_name(svg: &mut Svg, row: &Row<'_>, y: f64, right: f64) {
-    svg.text(8.0, y, Anchor::Start, "label strong", &process_name("p", row.process));
+    svg.text(8.0, y, Anchor::Start, "label strong", &process_name(row.process));
     svg.text(right, y, Anchor::End, "label", &row.node);
 }
 
-pub(super) fn process_name(prefix: &str, process: Process) -> String {
-    if process == Process::ASSUMED { "assumed".to_owned() } else { format!("{prefix}{process}") }
+pub(super) fn process_name(process: Process) -> String {
+    if process == Process::ASSUMED { "assumed".to_owned() } else { format!("process {process}") }
 }
 
 /// The minimum width of an interval on a distorted axis, if there is enough room.
