@@ -111,8 +111,8 @@ fn texts_stay_within_the_limits_of_github() {
     let markdown = render(&summary, "").unwrap().markdown;
     assert!((10_000..65_536).contains(&markdown.len()), "{}", markdown.len());
     expect![[r#"
-        - … and 1346 more, see index.html
-        - … and 1470 more, see index.html
+        - … and 1338 more, see index.html
+        - … and 1473 more, see index.html
         - … and 28 more, see index.html"#]]
     .assert_eq(&lines_with(&markdown, &["see index.html"]));
     let commands = annotations(&summary);
@@ -145,7 +145,7 @@ fn names_of_violations_are_explained_on_the_page() {
     let page = render(&Summary::of(&header, &planned, [lost_write(&results[0])]), "").unwrap().html;
     expect![[r##"
         <h3>etcd: register, kill, 3 nodes <a class="tag" href="#name-lost-write">lost write</a></h3>
-        <div id="name-lost-write"><dt>lost write</dt><dd class="meaning">an acknowledged write is gone for good.</dd></div>"##]].assert_eq(&lines_with(&page, &["name-lost-write"]));
+        <div id="name-lost-write"><dt>lost write</dt><dd class="meaning">an acknowledged write is gone from at least one node, or never reached it.</dd></div>"##]].assert_eq(&lines_with(&page, &["name-lost-write"]));
 }
 
 #[test]
@@ -241,7 +241,7 @@ fn failure_is_new_in_its_first_night_and_then_has_a_date() {
     let all = nights(&[(1, 0, 3), (2, 2, 3), (3, 3, 3)]);
     expect!["3 runs: 3 passed"].assert_eq(&headline(&all[0]));
     expect!["3 runs: 1 cell fails, new since 2026-12-20. 2 failed, 1 passed"].assert_eq(&headline(&all[1]));
-    expect!["3 runs: 1 cell fails, none of them new. 3 failed"].assert_eq(&headline(&all[2]));
+    expect!["3 runs: 1 cell fails, not new. 3 failed"].assert_eq(&headline(&all[2]));
 }
 
 #[test]
@@ -254,7 +254,7 @@ fn fixed_failure_is_not_flaky_and_a_flaky_one_is_not_fixed() {
     let not_seen = nights(&[(1, 2, 6), (2, 0, 6)]);
     let (state, words) = gone(&not_seen[1]).unwrap();
     assert_eq!(state, Gone::NotSeen);
-    expect!["before: 2 of 6 runs; another build passed 6 runs; if 5 runs more pass, it counts as fixed"]
+    expect!["before: 2 of 6 runs; another build passed 6 runs; it counts as fixed after 5 more passing runs"]
         .assert_eq(&words);
     let options = night(Some(&flaky[0]), date(2026, 12, 21), "--nodes=5", (2, 0, 60));
     let (state, words) = gone(&options).unwrap();
@@ -356,12 +356,38 @@ fn summary_of_an_older_version_is_complete_and_can_be_continued() {
     header.past.add(old.plan.date, old.plan.commit(), &old.runs);
     let planned: Vec<PlannedRun> = old.runs.iter().map(|row| row.planned.clone()).collect();
     let again = Summary::of(&header, &planned, old.runs.iter().filter_map(|row| row.result.clone()));
-    expect!["4 runs: 1 cell fails, none of them new. 1 failed, 1 unknown, 2 passed"]
-        .assert_eq(&headline(&again));
+    expect!["4 runs: 1 cell fails, not new. 1 failed, 1 unknown, 2 passed"].assert_eq(&headline(&again));
     let page = render(&again, "").unwrap().html;
-    expect![[r#"<h3>liar: set, no faults, 3 nodes <span class="tag">lost</span> <span class="since">since 2026-12-20, 3 nights</span></h3>"#]].assert_eq(&lines_with(&page, &["since 2026"]));
+    expect![[r#"
+        <h3>liar: set, no faults, 3 nodes <span class="tag">lost</span> <span class="since">since 2026-12-20, 3 nights</span></h3>
+        <h3>liar: set, no faults, 3 nodes <span class="tag">stale</span> <span class="since">since 2026-12-21, 2 nights</span></h3>"#]].assert_eq(&lines_with(&page, &["since 2026"]));
     let passed = old.runs.iter().filter_map(|row| row.result.clone()).filter(|result| result.run != 1);
     let summary = Summary::of(&header, &planned, passed);
     let (state, words) = gone(&summary).unwrap();
     expect!["NotSeen: before: 1 of 2 runs; the builds cannot be compared: it is not known which builds were tested"].assert_eq(&format!("{state:?}: {words}"));
+}
+
+#[test]
+fn rare_kind_is_shown_before_the_repeats_of_a_frequent_one() {
+    let (mut header, planned, mut results) = campaign(40);
+    header.known.clear();
+    for result in &mut results {
+        *result = RunResult { kinds: vec!["lost".into()], ..lost_write(result) };
+    }
+    results[39].kinds.push("rare".into());
+    let summary = Summary::of(&header, &planned, results);
+
+    let lines = reports::campaign::annotations(&summary);
+    assert!(lines.lines().nth(1).unwrap().contains("rare"), "{lines}");
+    let files = reports::campaign::render(&summary, "").unwrap();
+    assert!(files.html.contains("kind <code>rare</code>.") && files.markdown.contains("kind `rare`."));
+    assert!(files.junit.contains("also rare"));
+}
+
+#[test]
+fn run_without_a_start_time_does_not_date_the_campaign() {
+    let (header, planned, mut results) = campaign(2);
+    results[0].started_ms = 0;
+    let files = reports::campaign::render(&Summary::of(&header, &planned, results), "").unwrap();
+    assert!(files.html.contains("<dt>Started</dt><dd>2026-"));
 }

@@ -37,6 +37,14 @@ fn stored_run_shows_the_expected_kind_last_and_keeps_its_identifiers() {
 }
 
 #[test]
+fn faults_of_kinds_that_were_not_asked_for_are_counted_too() {
+    let run = rendered(RunOutcome::Valid);
+    let last = run.verdict().faults.pop().unwrap();
+    run.edit("verdict.json", &|verdict| _ = verdict["faults"].as_array_mut().unwrap().pop()).render();
+    assert!(run.html().contains(&format!("the run injected {} {}", last.injected, last.kind)));
+}
+
+#[test]
 fn history_that_was_read_is_not_read_again() {
     let run = rendered(RunOutcome::Violation);
     let first = run.outputs();
@@ -337,7 +345,7 @@ fn expected_violation_is_a_success_and_a_valid_run_a_failure() {
     };
     expect![[r#"
         <body class="valid">
-        <h1>As expected: violation (stale)</h1>"#]]
+        <h1>As expected: violation (stale), but also crash</h1>"#]]
     .assert_eq(&shown(RunOutcome::Violation));
     expect![[r#"
         <body class="violation">

@@ -154,7 +154,10 @@ fn nodes_that_do_not_talk_are_a_violation_of_every_workload() {
         let own = if workload == "g-counter" { "counter" } else { "other" };
         let options = format!("--workload {workload} --rate 200 --node-arg={own}");
         run(Valid, ALONE, &format!("{options} --nodes 1"));
-        assert_has(&run(Violation, ALONE, &format!("{options} --nodes 2")), &[words]);
+
+        let text = run(Violation, ALONE, &format!("{options} --nodes 2"));
+        assert_has(&text, &[words, &format!("--workload {workload} --nemesis")]);
+        assert_eq!(text.contains("broadcasts never reached every node."), workload == "broadcast", "{text}");
     }
 }
 

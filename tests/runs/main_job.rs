@@ -21,6 +21,10 @@ fn raft_is_valid_under_faults_and_the_files_agree() {
     assert!(leaders.collect::<BTreeSet<_>>().len() > 1, "the leader has not changed");
     assert_has(&dir.read("store/latest/report.html"), &["<svg", &recorded.run_id]);
 
+    let check = |name| recorded.checks.iter().find(|check| check.name == name).unwrap();
+    assert_eq!(check("replicas").examined, 5);
+    assert_ne!(check("raft-trace").duration_ms, 0, "a measured time is rounded up");
+
     for history in [dir.latest().dir, dir.latest().history()] {
         let checked = dir.run(0, &format!("check {} --json", history.display()));
         let again: checker::Verdict = serde_json::from_str(&stdout(&checked)).unwrap();
