@@ -155,8 +155,10 @@ fn nodes_that_do_not_talk_are_a_violation_of_every_workload() {
         let options = format!("--workload {workload} --rate 200 --node-arg={own}");
         run(Valid, ALONE, &format!("{options} --nodes 1"));
 
-        let text = run(Violation, ALONE, &format!("{options} --nodes 2"));
-        assert_has(&text, &[words, &format!("--workload {workload} --nemesis")]);
+        let dir = folder_with(ALONE);
+        let text = dir.run(1, &format!("{RUN} {options} --nodes 2"));
+        assert_has(&dir.verdict().reason, &[words]);
+        assert_has(&text, &[&format!("--workload {workload} --nemesis")]);
         assert_eq!(text.contains("broadcasts never reached every node."), workload == "broadcast", "{text}");
     }
 }
