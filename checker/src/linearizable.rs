@@ -53,6 +53,7 @@ mod collections;
 mod explain;
 mod frontier;
 mod known_order;
+mod loss;
 pub(crate) mod numbers;
 pub(crate) mod object;
 pub(crate) mod objects;

@@ -4,4 +4,5 @@ mod caveats;
 pub mod coverage;
 pub mod decide;
 pub mod expect;
+mod lost_append;
 pub mod verdict;

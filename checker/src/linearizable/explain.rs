@@ -5,6 +5,7 @@ use history::{Nanos, Operation, Operations, Outcome, ValueId};
 use rustc_hash::FxHashSet;
 
 use super::calls::by_start;
+use super::loss::is_lost;
 use super::numbers::{Numbered, NumberedCall};
 use super::object::{Contrast, function};
 use super::orders::{Orders, Prefix, Surroundings, orders, surroundings};
@@ -57,8 +58,7 @@ impl Explanation<'_> {
         let (reason, title) = self.unwritten().unzip();
         let last = self.observer(around).or(around.last);
         let reason = reason.or_else(|| self.before(last?)).unwrap_or_else(|| self.ended());
-        let stale = || self.is_stale().then_some("stale read");
-        let title = title.or(contrast.title).or_else(stale);
+        let title = title.or(contrast.title).or_else(|| self.stale_or_lost());
         let sentence = format!("{} {reason}.", self.damage(key, &contrast, around));
         let indices = listed.iter().map(|call| index(call.position)).collect();
         let anomaly = Anomaly::new(KIND, None, &sentence, indices);
@@ -138,6 +138,14 @@ impl Explanation<'_> {
         let mut calls = self.core.calls.clone();
         calls[self.core.failing].start = Nanos(0);
         orders(self.object, &calls, &self.core.starts, self.core.failing) == Some(Orders::Explained)
+    }
+
+    fn stale_or_lost(&self) -> Option<&'static str> {
+        let is_stale = self.is_stale();
+        if is_lost(self.object, self.operations, self.partition, self.core, is_stale) {
+            return Some("lost write");
+        }
+        is_stale.then_some("stale read")
     }
 
     /// Why a value cannot have been there, when no operation can have written it before; and the name of that.

@@ -9,6 +9,7 @@ use history::text::DISK_IS_FULL;
 use history::{Caveat, FaultPhase, Header, History, Nanos, Operations, RunEvent, RunInfo};
 
 use super::caveats::Caveats;
+use super::lost_append;
 use crate::coverage::{Requirements, advice, measure_with_caveats, tallies, windows};
 use crate::events::{faults, is_client_replacement, phase};
 use crate::sorting::sort_by_key;
@@ -166,6 +167,7 @@ fn conclude(mut verdict: Verdict, found: Vec<Finding>, context: &Context<'_>) ->
         verdict.anomalies.extend(finding.anomalies);
     }
     if let Some((history, events)) = context.recorded {
+        verdict.anomalies.iter_mut().for_each(|anomaly| lost_append::retitle(anomaly, &history.operations));
         sort_by_clarity(&mut verdict.anomalies, history, events);
     }
     for (i, anomaly) in verdict.anomalies.iter_mut().enumerate() {
