@@ -180,6 +180,7 @@ pub(crate) fn run_as(
     remarks.extend(truncation_remark(&paths.nemesis(), events_truncation.as_ref()));
     events.extend_from_slice(more);
     logs::explain_crashes(paths, &mut events);
+    caveats.extend(logs::not_recovered::exceptions(paths, &info.nodes, &events));
 
     let lacks_final_state = untested::lacks_final_state(&caveats, &events);
     if lacks_final_state {

@@ -72,7 +72,7 @@ pub(super) fn cause(lines: &[String]) -> Option<(usize, String)> {
 }
 
 /// The last exception or panic.
-fn exception(lines: &[String]) -> Option<(usize, String)> {
+pub(super) fn exception(lines: &[String]) -> Option<(usize, String)> {
     (0..lines.len()).rev().find_map(|at| {
         let line = &lines[at];
         if let Some(place) = Message::after(line) {

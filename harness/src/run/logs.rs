@@ -5,6 +5,7 @@
 //! A log may have tens of megabytes. It is read in [`block_in_place`], or the links and clients on that thread would stand still.
 
 mod escapes;
+pub(crate) mod not_recovered;
 mod sanitizer;
 mod scan;
 mod search;

@@ -1,0 +1,89 @@
+//! The exceptions of processes that were still running when the system did not recover.
+//!
+//! A process can outlive its main thread. It has not crashed then, and only its log shows what happened.
+
+use history::{Caveat, NodeId, RunEvent, RunPaths};
+use nemesis::output;
+
+use super::last_lines;
+use crate::run::log_cause;
+
+/// For how many nodes an exception is quoted.
+const MAX_NODES: usize = 3;
+
+/// A remark with the last exception of each running process. It does not change the outcome.
+pub(crate) fn exceptions(paths: &RunPaths, nodes: &[NodeId], events: &[RunEvent]) -> Vec<Caveat> {
+    let Some(end) = events.iter().position(|event| matches!(event, RunEvent::NotRecovered { .. })) else {
+        return Vec::new();
+    };
+
+    let remark = |node: &NodeId| {
+        let process = running_process(&events[..end], node)?;
+        super::output(paths, node).into_iter().rev().find_map(|log| {
+            let (skipped, lines) = last_lines(&log, output::of_process(&log, Some(process)));
+            let (number, text) = log_cause::exception(&lines)?;
+
+            let place = format!("{}:{}", log.strip_prefix(&paths.dir).ok()?.display(), skipped + number);
+            let detail = format!("Node {node} was running, and its log has an exception: {text} ({place}).");
+            Some(Caveat::Remark { detail })
+        })
+    };
+    nodes.iter().filter_map(remark).take(MAX_NODES).collect()
+}
+
+/// The number of the node's process that runs after these events, counted from 0.
+fn running_process(events: &[RunEvent], node: &NodeId) -> Option<usize> {
+    let mut exits = 0;
+    let mut is_running = false;
+    for event in events {
+        match event {
+            RunEvent::Started { node: of, .. } if of == node => is_running = true,
+            RunEvent::Exited { node: of, .. } if of == node => {
+                exits += 1;
+                is_running = false;
+            }
+            _ => {}
+        }
+    }
+    is_running.then_some(exits)
+}
+
+#[cfg(test)]
+mod tests {
+    use history::Nanos;
+
+    use super::*;
+
+    #[test]
+    fn only_the_exception_of_the_running_process_is_quoted() {
+        let dir = tempfile::tempdir().unwrap();
+        let paths = RunPaths::new(dir.path());
+        let node = NodeId::numbered(1);
+        let log = paths.node(&node).join("stderr.log");
+        std::fs::create_dir_all(paths.node(&node)).unwrap();
+
+        // The first process has an exception, and the second one has none.
+        let traceback = "Traceback (most recent call last):\n  File \"a.py\"\nKeyError: 'n7'\n";
+        for lines in [150, 160] {
+            std::fs::write(&log, traceback.to_owned() + &"tick\n".repeat(lines)).unwrap();
+            output::mark_exit(&log).unwrap();
+        }
+
+        let time = Nanos(1);
+        let started = || RunEvent::Started { time, node: node.clone(), pid: 7, generation: 0 };
+        let exited =
+            || RunEvent::Exited { time, node: node.clone(), pid: 7, status: String::new(), licensed: true };
+        let not_recovered = || RunEvent::NotRecovered { time, limit: time };
+        let found = |events: &[RunEvent]| exceptions(&paths, std::slice::from_ref(&node), events);
+
+        let detail =
+            "Node n1 was running, and its log has an exception: KeyError: 'n7' (nodes/n1/stderr.log:3).";
+        assert_eq!(
+            found(&[started(), not_recovered(), exited()]),
+            [Caveat::Remark { detail: detail.into() }]
+        );
+        assert_eq!(found(&[started()]), []);
+        assert_eq!(found(&[started(), exited(), not_recovered()]), []);
+        assert_eq!(found(&[started(), exited(), started(), not_recovered()]), []);
+    }
+}
