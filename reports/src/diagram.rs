@@ -7,6 +7,7 @@
 //! the distortion.
 
 pub(crate) mod lanes;
+mod leaders;
 pub(crate) mod range;
 mod scene;
 
@@ -14,8 +15,10 @@ use checker::Anomaly;
 use history::sorting::sort_by_key;
 use history::{Nanos, Operation, Outcome, RunEvent};
 
+use self::leaders::{LEADER_ROW, draw_leaders, leaders};
 use self::scene::{Axis, Bar, Names, Scene, names_width, process_name};
 use crate::faults::Fault;
+use crate::svg::Anchor;
 
 /// The widths of drawings for screens and paper, and for phones, in CSS pixels.
 pub(crate) const WIDE: f64 = 1000.0;
@@ -108,7 +111,19 @@ pub(crate) fn draw(
         + background.held_caption(&drawn)
         + &background.held_between(&drawn).unwrap_or_default();
     let title = "Operations of the anomaly, by process";
-    Some(Diagram::new(id, caption, &|id, width| scene(width).draw(id, title, &desc, background).finish()))
+    Some(Diagram::new(id, caption, &|id, width| {
+        let mut scene = scene(width);
+        let (first, last) = scene.axis.ends();
+        let leaders = leaders(background.events, first, last);
+        scene.top += if leaders.is_empty() { 0.0 } else { LEADER_ROW };
+
+        let mut svg = scene.draw(id, title, &desc, background);
+        draw_leaders(&mut svg, &scene.axis, &leaders, width);
+        if width == WIDE && !leaders.is_empty() {
+            svg.text(8.0, 42.0, Anchor::Start, "label strong", "leader");
+        }
+        svg.finish()
+    }))
 }
 
 /// Explains what the drawing has, and nothing else.

@@ -15,6 +15,7 @@ mod cycle;
 mod diagram;
 mod errors;
 mod events;
+mod evidence;
 
 mod expect;
 mod faults;

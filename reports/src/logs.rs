@@ -4,6 +4,9 @@
 //! if it starts with date and time in UTC, which is the time zone of all nodes. A line without a timestamp belongs to the
 //! preceding line, like the message of a panic.
 
+pub(crate) mod mentions;
+
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::Path;
 use std::sync::OnceLock;
@@ -16,7 +19,7 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use serde_json::Value;
 
-use crate::text::{clip, unquoted};
+use crate::text::{bytes, clip, unquoted};
 
 /// How much is read from the end of each log.
 const SCAN_BYTES: u64 = 8 << 20;
@@ -43,6 +46,8 @@ pub(crate) struct Log {
     /// The last lines.
     pub(crate) tail: Vec<String>,
     text: String,
+    /// Whether `text` is the whole file.
+    is_whole: bool,
     wall_origin_ms: u64,
     /// Most reports need no times, and the others only those of a few lines.
     sections: OnceLock<Vec<Section>>,
@@ -114,7 +119,10 @@ pub(crate) fn read_all(dir: &RunPaths, wall_origin_ms: u64, problems: &mut Vec<S
         for file in ["stdout.log", "stderr.log"] {
             let path = dir.nodes().join(&node).join(file);
             match File::open(&path).and_then(|file| end_of(&file, SCAN_BYTES)) {
-                Ok(text) => logs.push(parse(&node, file, text, wall_origin_ms)),
+                Ok(text) => {
+                    let is_whole = path.metadata().is_ok_and(|about| about.len() <= SCAN_BYTES);
+                    logs.push(Log { is_whole, ..parse(&node, file, text, wall_origin_ms) });
+                }
                 Err(_) if !path.exists() => {}
                 Err(error) => problems.push(format!("nodes/{node}/{file} cannot be read: {error}")),
             }
@@ -134,7 +142,7 @@ fn parse(node: &str, file: &'static str, text: String, wall_origin_ms: u64) -> L
     let mut tail: Vec<String> = last.map(|line| clip(line, LINE_CHARACTERS)).collect();
     tail.reverse();
 
-    Log { node: node.to_owned(), file, tail, text, wall_origin_ms, sections: OnceLock::new() }
+    Log { node: node.to_owned(), file, tail, text, is_whole: true, wall_origin_ms, sections: OnceLock::new() }
 }
 
 fn filled_lines(text: &str) -> impl DoubleEndedIterator<Item = &str> {
@@ -155,6 +163,14 @@ fn timed_lines(lines: &[&str], wall_origin_ms: u64) -> Vec<TimedLine> {
         timed.push(TimedLine { time, level, text: clip(&text, LINE_CHARACTERS) });
     }
     timed
+}
+
+/// The time of a line on the axis of the run, if it has a timestamp, and its whole message.
+fn split_time(line: &str, wall_origin_ms: u64) -> (Option<i128>, String) {
+    match json_line(line).or_else(|| dated_line(line)) {
+        Some((ms, _, text)) => (Some(((ms - wall_origin_ms as f64) * 1e6) as i128), text),
+        None => (None, line.to_owned()),
+    }
 }
 
 /// Milliseconds since 1970.
@@ -215,26 +231,58 @@ fn take_text(fields: &mut serde_json::Map<String, Value>, names: &[&str]) -> Str
 /// The name of a node, and a line of its log.
 pub(crate) type NearLine<'a> = (&'a str, &'a TimedLine);
 
-/// The lines within `radius` of any of `times`: the `limit` nearest ones, in ascending order. The second value is the number of
-/// omitted lines.
+/// How far the time of a line is from a period, in nanoseconds; zero within it.
+pub(crate) fn distance(time: i128, from: Nanos, to: Nanos) -> u128 {
+    (i128::from(from.0) - time).max(time - i128::from(to.0)).max(0).unsigned_abs()
+}
+
+/// At most `limit` lines within `radius` of a period, in ascending order, and the number of omitted lines.
+/// Every node gets an equal share, so that a busy log does not hide the others.
 pub(crate) fn near(
     logs: &[Log],
-    times: [Nanos; 2],
+    [from, to]: [Nanos; 2],
     radius: Nanos,
     limit: usize,
 ) -> (Vec<NearLine<'_>>, usize) {
-    let [from, to] = times.map(|time| i128::from(time.0));
-    let distance = |(_, line): &NearLine<'_>| line.time.abs_diff(from).min(line.time.abs_diff(to));
-    let reach = i128::from(radius.0);
-    let is_near = |first, last| [from, to].iter().any(|time| first <= time + reach && time - reach <= last);
+    let wanted = i128::from(from.0) - i128::from(radius.0)..=i128::from(to.0) + i128::from(radius.0);
+    let is_near = |first, last| first <= *wanted.end() && *wanted.start() <= last;
     let all =
         logs.iter().flat_map(|log| log.timed(is_near).into_iter().map(|line| (log.node.as_str(), line)));
-    let mut lines: Vec<_> = all.filter(|line| distance(line) <= u128::from(radius.0)).collect();
-    sort_by_key(&mut lines, distance);
-    let omitted = lines.len().saturating_sub(limit);
-    lines.truncate(limit);
+    let mut lines: Vec<NearLine<'_>> = all.filter(|(_, line)| wanted.contains(&line.time)).collect();
+
+    // Lines within the period come first, and of these the ones next to its start or end.
+    let from_ends = |time| distance(time, from, from).min(distance(time, to, to));
+    sort_by_key(&mut lines, |(_, line)| (distance(line.time, from, to), from_ends(line.time)));
+
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut ranked = Vec::new();
+    for line @ (node, _) in lines {
+        let count = counts.entry(node).or_default();
+        *count += 1;
+        ranked.push((*count, line));
+    }
+    sort_by_key(&mut ranked, |(rank, _)| *rank);
+
+    let omitted = ranked.len().saturating_sub(limit);
+    let mut lines: Vec<NearLine<'_>> = ranked.into_iter().take(limit).map(|(_, line)| line).collect();
     sort_by_key(&mut lines, |(node, line)| (line.time, *node));
     (lines, omitted)
+}
+
+/// Sentences about the logs in which [`near`] cannot find all lines since `start`.
+pub(crate) fn gaps(logs: &[Log], start: Nanos) -> Vec<String> {
+    let first_time = |log: &Log| log.sections.get_or_init(|| log.sections()).first().map(|first| first.time);
+    let sentence = |what: &str, applies: &dyn Fn(&Log) -> bool| {
+        let affected = logs.iter().filter(|log| !log.tail.is_empty() && applies(log));
+        let files: Vec<String> = affected.map(|log| format!("{}/{}", log.node, log.file)).collect();
+        (!files.is_empty()).then(|| format!("{what} {}.", files.join(", ")))
+    };
+
+    let untimed = sentence("No timestamps were recognized in", &|log| first_time(log).is_none());
+    let unread = sentence(&format!("The report reads only the last {} of", bytes(SCAN_BYTES)), &|log| {
+        !log.is_whole && first_time(log).is_none_or(|first| first > i128::from(start.0))
+    });
+    untimed.into_iter().chain(unread).collect()
 }
 
 #[cfg(test)]
@@ -281,6 +329,15 @@ thread 'main' panicked
         let sections = logs[0].sections.get().unwrap();
         let parsed = sections.iter().filter(|section| section.lines.get().is_some()).count();
         assert!(parsed <= 4 && sections.len() > 20, "{parsed} of {}", sections.len());
+    }
+
+    #[test]
+    fn busy_log_does_not_hide_a_line_of_another_node_during_a_long_operation() {
+        let busy = parse("n1", "stderr.log", "{\"ts_ms\":1}\n".repeat(100), 0);
+        let logs = [busy, parse("n2", "stderr.log", "{\"ts_ms\":50}\n".into(), 0)];
+
+        let (lines, _) = near(&logs, [1, 100].map(Nanos::from_millis), Nanos::from_millis(2), 3);
+        assert_eq!(Vec::from_iter(lines.iter().map(|(node, _)| *node)), ["n1", "n1", "n2"]);
     }
 
     #[test]

@@ -6,12 +6,17 @@ use checker::Anomaly;
 use history::{Operation, Outcome};
 use serde_json::Value;
 
+use crate::evidence::Evidence;
+use crate::evidence::terms::{GAP, Terms};
 use crate::text::{abridged, clip, or_dash, plural, shortened, span, stamp, unquoted};
 
 /// The maximum length of a value in a table, in characters.
 const VALUE_CHARACTERS: usize = 160;
 /// The maximum length of a transaction in a label, in characters.
 const TRANSACTION_CHARACTERS: usize = 32;
+
+/// The maximum length of an operation in a terminal if its result is an excerpt, in characters.
+const EXCERPT_CHARACTERS: usize = 80;
 
 /// Longer lists are shortened in labels.
 const BRIEF_ITEMS: usize = 3;
@@ -52,12 +57,17 @@ pub(crate) struct OpRow {
 
 impl OpRow {
     /// The row of an operation of an anomaly, which may say what matters in a long result.
-    pub(crate) fn with(anomaly: &Anomaly, operation: &Operation) -> Self {
+    pub(crate) fn with(evidence: &Evidence<'_>, operation: &Operation) -> Self {
+        let anomaly = evidence.anomaly;
         let mut row = Self { is_wrong: is_wrong(anomaly, operation), ..Self::of(operation) };
         if let Some(observed) = observed(anomaly, operation) {
             let values =
                 operation.output.as_array().map(|list| format!(" ({})", plural(list.len(), "value")));
             (row.output, row.observed) = (observed + &values.unwrap_or_default(), false);
+        } else if row.observed
+            && let Some(excerpt) = excerpt(&evidence.terms, operation, VALUE_CHARACTERS)
+        {
+            row.output = clip(&with_bare_gaps(&excerpt.to_string()), VALUE_CHARACTERS);
         }
         row
     }
@@ -129,6 +139,64 @@ pub(crate) fn describe(operation: &Operation) -> String {
     format!("{key}{call}{result}{outcome}")
 }
 
+/// Like [`describe`], shortened to `limit` characters or to the part of the result that the anomaly is about.
+pub(crate) fn describe_within(evidence: &Evidence<'_>, operation: &Operation, limit: usize) -> String {
+    let whole = describe(operation);
+    if whole.chars().count() <= limit {
+        return whole;
+    }
+
+    let with_output = |output| with_bare_gaps(&describe(&Operation { output, ..operation.clone() }));
+    let text = if is_transaction(operation) {
+        with_bare_gaps(&describe(&steps_on_keys(&evidence.terms, operation)))
+    } else if let Some(observed) = observed(evidence.anomaly, operation) {
+        format!("{} ({observed})", with_output(GAP.into()))
+    } else if let Some(excerpt) = excerpt(&evidence.terms, operation, 0) {
+        with_output(excerpt)
+    } else {
+        return shortened(&whole, limit);
+    };
+    shortened(&text, EXCERPT_CHARACTERS)
+}
+
+/// A transaction with gaps in place of the steps on other keys than those of an anomaly.
+fn steps_on_keys(terms: &Terms, operation: &Operation) -> Operation {
+    let steps = operation.input.as_array().map_or(&[][..], Vec::as_slice);
+    let is_on_key = |step: &Value| terms.keys.contains(&unquoted(&step[1]));
+    let has_key = steps.iter().any(is_on_key);
+    let gap = Value::from(vec![GAP]);
+
+    let mut inputs = Vec::new();
+    let mut outputs = Vec::new();
+    for (position, step) in steps.iter().enumerate() {
+        // A poll has no key.
+        if !has_key || is_on_key(step) || step[1].is_null() {
+            inputs.push(step.clone());
+            outputs.push(terms.excerpt(&operation.output[position]));
+        } else if inputs.last() != Some(&gap) {
+            inputs.push(gap.clone());
+            outputs.push(gap.clone());
+        }
+    }
+    Operation { input: inputs.into(), output: outputs.into(), ..operation.clone() }
+}
+
+/// The parts of a result that contain the values of an anomaly, if it is longer than `limit` characters.
+fn excerpt(terms: &Terms, operation @ Operation { output, .. }: &Operation, limit: usize) -> Option<Value> {
+    if output.to_string().chars().count() <= limit {
+        return None;
+    }
+    if is_transaction(operation) {
+        return Some(steps_on_keys(terms, operation).output);
+    }
+    terms.occur_in(output).then(|| terms.excerpt(output))
+}
+
+/// The gaps of an excerpt are JSON strings, but must not look like values.
+fn with_bare_gaps(text: &str) -> String {
+    text.replace(&format!("\"{GAP}\""), GAP)
+}
+
 /// A label such as `w 15`, `r → 12` or `cas 1→2 ✗`, after the key if `with_key`.
 fn label(operation: &Operation, with_key: bool) -> String {
     let key = operation.key.as_deref().filter(|_| with_key);
@@ -171,7 +239,7 @@ fn body(operation @ Operation { input, output, .. }: &Operation) -> String {
 }
 
 /// Whether an operation is a list of micro-operations. Assumed initial values of several keys are one too.
-fn is_transaction(operation: &Operation) -> bool {
+pub(crate) fn is_transaction(operation: &Operation) -> bool {
     // The transactions of etcd have conditions, and are shown as they are.
     let has_steps =
         operation.input.as_array().is_some_and(|steps| steps.iter().all(|step| step[0].is_string()));

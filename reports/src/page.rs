@@ -7,6 +7,7 @@
 mod anomaly;
 mod campaign;
 mod context;
+mod moments;
 mod near;
 mod tables;
 mod why;

@@ -12,7 +12,8 @@ use history::{EventReader, Format, History, Operation, Outcome, Process, ReadErr
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 
-use crate::op::describe;
+use crate::evidence::Evidence;
+use crate::op::describe_within;
 use crate::surroundings::{self, Surroundings};
 use crate::text::{shortened, stamp};
 
@@ -91,7 +92,7 @@ impl Proof {
     }
 
     /// An operation as a row of the table for terminals, with the columns [`TITLES`].
-    pub(crate) fn row(&self, operation: &Operation) -> Vec<String> {
+    pub(crate) fn row(&self, evidence: &Evidence<'_>, operation: &Operation) -> Vec<String> {
         let node =
             operation.node.as_ref().map_or_else(String::new, |node| format!(" ({})", shortened(&node.0, 12)));
         let has_time = !operation.is_assumed() && operation.call.line().is_none();
@@ -99,7 +100,7 @@ impl Proof {
         vec![
             if operation.is_assumed() { String::new() } else { format!("#{}", operation.index) },
             if operation.is_assumed() { "none".to_owned() } else { format!("{}{node}", operation.process) },
-            shortened(&describe(operation), OPERATION_CHARACTERS),
+            describe_within(evidence, operation, OPERATION_CHARACTERS),
             self.lines(operation.index).to_owned(),
             if has_time { format!("{} to {end}", stamp(operation.call)) } else { String::new() },
         ]

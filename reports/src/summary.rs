@@ -7,6 +7,8 @@ use checker::{Anomaly, FaultTally, RunOutcome, Verdict};
 use history::RunPaths;
 
 use crate::errors::{self, Errors};
+use crate::evidence::Evidence;
+use crate::evidence::terminal::Records;
 use crate::faults::fault_name;
 use crate::metrics::Stored;
 use crate::order;
@@ -52,7 +54,10 @@ pub fn summary_with(
         out.extend(pace.and_then(|rate| rate.warning()).map(|warning| labelled("load", &warning)));
         out.extend(messages.map(|traffic| labelled("network", &traffic.words())));
     }
-    out.extend(anomalies.iter().take(MAX_ANOMALIES).map(|found| anomaly(verdict, found, proof, width)));
+    let records = dir.filter(|_| !anomalies.is_empty()).map(Records::read).unwrap_or_default();
+    out.extend(
+        anomalies.iter().take(MAX_ANOMALIES).map(|found| anomaly(verdict, found, proof, &records, width)),
+    );
     if let Some(line) = order::omitted(anomalies, MAX_ANOMALIES, "the report") {
         out += &wrapped("\n   ", "   ", &line, width);
     }
@@ -117,7 +122,13 @@ pub(crate) fn nemesis_words(kinds: &[String]) -> String {
 }
 
 /// An anomaly with a table of the operations that prove it, or only their indices if the history is not available.
-fn anomaly(verdict: &Verdict, anomaly: &Anomaly, proof: &Proof, width: Option<usize>) -> String {
+fn anomaly(
+    verdict: &Verdict,
+    anomaly: &Anomaly,
+    proof: &Proof,
+    records: &Records,
+    width: Option<usize>,
+) -> String {
     let key = anomaly.key.as_ref().map_or_else(String::new, |key| format!(", key {}", clip(key, 60)));
     let kind = if anomaly.name() == anomaly.kind { "" } else { &format!(" ({})", anomaly.kind) };
     let mut out = format!("\n{} {}{kind}{key}\n", anomaly.id, anomaly.name());
@@ -125,7 +136,12 @@ fn anomaly(verdict: &Verdict, anomaly: &Anomaly, proof: &Proof, width: Option<us
     if !verdict.reason.starts_with(&anomaly.explanation) {
         out += &wrapped("   ", "   ", &clip(&anomaly.explanation, EXPLANATION_CHARACTERS), width);
     }
-    let rows: Vec<_> = proof.operations(anomaly).take(MAX_OPERATIONS).map(|found| proof.row(found)).collect();
+    let operations: Vec<_> = proof.operations(anomaly).cloned().collect();
+    let evidence = Evidence::of(anomaly, &operations);
+    out += &records.lines(&evidence, width);
+
+    let rows: Vec<_> =
+        proof.operations(anomaly).take(MAX_OPERATIONS).map(|found| proof.row(&evidence, found)).collect();
     if rows.is_empty() && !anomaly.operations.is_empty() {
         let numbers = anomaly.operations.iter().take(MAX_OPERATIONS).map(|index| format!(" #{index}"));
         out += &format!("   operations{}\n", numbers.collect::<String>());

@@ -130,6 +130,31 @@ fn faults_are_listed_only_for_anomalies_with_a_known_time() {
         .assert_eq(&faults());
 }
 
+#[test]
+fn log_lines_around_the_write_come_before_those_around_a_much_later_read() {
+    let run = TestRun::new(RunOutcome::Violation);
+    let (history, _) = history::read_history(&run.dir.history()).unwrap();
+    let write = history.operations.iter().find(|operation| operation.f == "write").unwrap();
+    let read = history.operations.iter().rfind(|operation| operation.f == "read").unwrap();
+    run.edit("verdict.json", &|verdict| {
+        verdict["anomalies"][0]["operations"] = json!([write.index, read.index]);
+        verdict["anomalies"][0]["contradiction"] = json!(read.index);
+    });
+
+    let origin_ms = history.header.unwrap().wall_origin_ms;
+    let line =
+        |ns: u64, text: &str| format!("{}\n", json!({"ts_ms": origin_ms + ns / 1_000_000, "msg": text}));
+    let middle = write.call.0.midpoint(read.call.0);
+    let log = [line(write.call.0, "damage"), line(middle, "unrelated"), line(read.call.0, "symptom")];
+    fs::write(run.dir.nodes().join("n1/stderr.log"), log.concat()).unwrap();
+    run.render();
+
+    let html = run.html();
+    let position = |text| section(&html, 1).find(&format!("<code>{text}<"));
+    assert!(position("damage").unwrap() < position("symptom").unwrap());
+    assert_eq!(position("unrelated"), None);
+}
+
 /// The SVG elements of a page, except for patterns and the symbol of the outcome, whose parts inherit their colours.
 fn shapes(html: &str) -> Vec<&str> {
     let drawings = html.split("<svg class=\"plot").skip(1).filter_map(|rest| rest.split_once("</svg>"));
@@ -155,7 +180,10 @@ fn operations_on_the_same_key_are_around_an_anomaly() {
     let (_, around) = section(&html, 1).split_once("The operations around it").unwrap();
     expect![[r#"
         <title id="t-around-1">All 60 operations on k7 from 8.012 s to 22.011 s</title>
+        <g><title>n1 leads</title>
         <text x="14.0" y="41.0" text-anchor="start" class="inside">n1 leads</text>
+        <g><title>no leader</title>
+        <g><title>n3 leads</title>
         <text x="604.0" y="41.0" text-anchor="start" class="inside">n3 leads</text>"#]]
     .assert_eq(&lines_with(around, &["<title id=\"t-around-1\"", " leads<", "no leader<"]));
     assert!(around.matches("class=\"op ").count() >= 60);

@@ -3,20 +3,19 @@
 //! The drawing is as wide as the labels need, so its names are a drawing of their own, which stays in place while the page scrolls.
 
 use checker::Anomaly;
-use history::{Nanos, Operation, RunEvent};
+use history::Operation;
 
 use super::Background;
 
+use super::leaders::{LEADER_ROW, draw_leaders, leaders};
 use super::scene::{Axis, BESIDE, Bar, Names, Scene};
-use crate::events;
 use crate::surroundings::Surroundings;
-use crate::svg::{Anchor, Svg, bold_width, text_width};
+use crate::svg::{Anchor, Svg, bold_width};
 use crate::text::{grouped, moment, plural, prefixed, shortened};
 
 const LEFT: f64 = 10.0;
 /// The room behind the last operation, for its label and for operations without an end.
 const RIGHT: f64 = 190.0;
-const LEADER_ROW: f64 = 24.0;
 const CAPTION: &str = "Each process has a row. The order of all starts and ends is exact, and distances have no \
     meaning. Hatched: outcome unknown. Dashed outline: failed.";
 const PENDING: &str = "earlier operations have an unknown outcome, and may have taken effect here.";
@@ -31,9 +30,6 @@ pub(crate) struct Lanes {
     /// The id of the contradiction, which may be outside of the visible part.
     pub(crate) target: Option<String>,
 }
-
-/// The time from which a node led, and its name; without a name there was no leader.
-type LeaderChange = (Nanos, Option<String>);
 
 /// Draws the surroundings; `None` if they have no more operations than the proof.
 pub(crate) fn draw(
@@ -81,29 +77,4 @@ fn subject(operations: &[&Operation]) -> String {
     let is_common = operations.iter().all(|operation| operation.key == operations[0].key);
     let key = operations[0].key.as_deref().filter(|_| is_common).unwrap_or_default();
     plural(operations.len(), "operation") + &prefixed(" on ", &shortened(key, 40))
-}
-
-/// The leaders between two times, the first one from the beginning.
-fn leaders(events: &[RunEvent], first: Nanos, last: Nanos) -> Vec<LeaderChange> {
-    let mut leaders = Vec::new();
-    for (time, node, _) in events::leaders(events).filter(|(time, ..)| *time <= last) {
-        if time <= first {
-            leaders.clear();
-        }
-        leaders.push((time.max(first), node.map(|node| shortened(&node.0, 12))));
-    }
-    leaders
-}
-
-fn draw_leaders(svg: &mut Svg, axis: &Axis, leaders: &[LeaderChange], width: f64) {
-    for (at, (from, name)) in leaders.iter().enumerate() {
-        let to = leaders.get(at + 1).map_or(width - 12.0, |next| axis.at(next.0));
-        let from = axis.at(*from);
-        let class = if name.is_some() { "leads" } else { "leaderless" };
-        svg.rect(from, 28.0, (to - from).max(2.0), 18.0, class);
-        let label = name.as_ref().map_or_else(|| "no leader".to_owned(), |name| format!("{name} leads"));
-        if text_width(&label) + 8.0 < to - from {
-            svg.text(from + 4.0, 41.0, Anchor::Start, "inside", &label);
-        }
-    }
 }

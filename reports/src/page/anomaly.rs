@@ -1,15 +1,18 @@
 //! An anomaly: its explanation, the drawings and operations that prove it, and what happened near it.
 
-use checker::{Anomaly, Verdict, run_health};
-use history::{Nanos, Operation, RunEvent};
+use checker::{Anomaly, Verdict};
+use history::{Nanos, Operation};
 
-use super::near::{self, Focus, RADIUS};
+use super::moments::{self, Moment};
+use super::near::Focus;
 use crate::diagram::lanes::{self, Lanes};
 use crate::diagram::{self, Background, Diagram, range};
 
+use crate::evidence::{Evidence, RADIUS, facts, later_reads};
 use crate::faults::active;
 use crate::load::Run;
-use crate::logs::{self, NearLine};
+use crate::logs;
+use crate::logs::mentions::{self, Mentions};
 use crate::op::{OpRow, decisive};
 use crate::proof::{MAX_ANOMALIES, Proof};
 use crate::surroundings::{self, Surroundings};
@@ -22,8 +25,8 @@ pub(super) const MAX_OPEN_ROWS: usize = 12;
 /// How many lines of details are shown, and how long each may be, in characters.
 pub(super) const MAX_DETAILS: usize = 200;
 pub(super) const DETAIL_CHARACTERS: usize = 600;
-/// How many log lines are shown for one anomaly.
-const MAX_LOG_LINES: usize = 60;
+/// How many log lines with the key or the value of an anomaly are shown.
+const MAX_MENTIONS: usize = 12;
 /// How many faults are listed for one anomaly.
 const MAX_FAULTS: usize = 30;
 
@@ -51,15 +54,15 @@ pub(super) struct AnomalyView<'a> {
 pub(super) struct InRun<'a> {
     /// Indices of operations that the history does not contain.
     pub(super) missing: Vec<u64>,
-    /// What happened near the contradiction, to the nodes involved.
-    pub(super) near: Vec<near::Event>,
+    pub(super) facts: Vec<String>,
+    /// The values and keys that were searched for in the logs, and the lines that contain them.
+    pub(super) terms: String,
+    pub(super) mentions: Mentions<'a>,
+    pub(super) moments: Vec<Moment<'a>>,
+    /// Which logs the moments cannot show, and why.
+    pub(super) log_gaps: Vec<String>,
     /// All faults that were active at that time; `None` when the time of the anomaly is unknown.
     pub(super) faults: Option<Vec<String>>,
-    pub(super) log: Vec<NearLine<'a>>,
-    pub(super) has_levels: bool,
-    pub(super) hidden_log: usize,
-    /// The id and the anchor of an earlier anomaly with the same log lines.
-    pub(super) same_log: Option<(&'a str, String)>,
 }
 
 /// The first anomalies of a run.
@@ -105,7 +108,8 @@ fn view<'a>(
     let range = range.and_then(|(range, read)| range::draw(&anchor, range, read));
     let over_time = range.or_else(|| diagram::draw(background, &anchor, anomaly, found));
     let over_time = over_time.map(|diagram| (format!("Operations of {id} over time"), diagram));
-    let operations: Vec<_> = found.iter().take(MAX_ROWS).map(|found| OpRow::with(anomaly, found)).collect();
+    let evidence = Evidence::of(anomaly, found);
+    let operations: Vec<_> = found.iter().take(MAX_ROWS).map(|found| OpRow::with(&evidence, found)).collect();
     AnomalyView {
         anomaly,
         anchor,
@@ -129,37 +133,28 @@ fn in_run<'a>(
 ) -> InRun<'a> {
     let missing =
         anomaly.operations.iter().copied().filter(|index| run.operation(*index).is_none()).collect();
-    let Some(focus) = focus(run, anomaly, found) else { return InRun { missing, ..InRun::default() } };
-    let (log, hidden_log) = logs::near(&run.logs, [focus.from, focus.to], RADIUS, MAX_LOG_LINES);
-    let same = earlier.iter().find(|other| log.iter().all(|line| other.run.log.contains(line)));
+    let evidence = Evidence::of(anomaly, found);
+
+    let mut facts = facts::of(&evidence, Background { faults: &run.faults, events: &run.events });
+    facts.extend(later_reads::fact(&evidence, &run.history.operations));
+
+    let mut moments = moments::of(run, &evidence);
+    for moment in moments.iter_mut().filter(|moment| !moment.log.is_empty()) {
+        let has_lines = |other: &Moment<'_>| moment.log.iter().all(|line| other.log.contains(line));
+        let same = earlier.iter().find(|other| other.run.moments.iter().any(has_lines));
+        moment.same_log = same.map(|other| (&*other.anomaly.id, other.anchor.clone()));
+    }
+
+    let start = moments.iter().map(|moment| moment.focus.from).min();
     InRun {
         missing,
-        near: near::events(run, &focus),
-        faults: Some(faults(run, &focus, found)),
-        has_levels: log.iter().any(|(_, line)| !line.level.is_empty()),
-        hidden_log,
-        same_log: same.filter(|_| !log.is_empty()).map(|other| (&*other.anomaly.id, other.anchor.clone())),
-        log,
+        facts,
+        terms: evidence.terms.all().map(|term| clip(term, 40)).collect::<Vec<_>>().join(" or "),
+        mentions: mentions::find(&run.logs, &evidence, MAX_MENTIONS),
+        faults: moments.first().map(|moment| faults(run, &moment.focus, found)),
+        log_gaps: start.map(|start| logs::gaps(&run.logs, start - RADIUS)).unwrap_or_default(),
+        moments,
     }
-}
-
-/// The contradiction: the decisive operation or, when the anomaly has no operations, the first run event of its kind. Diverged
-/// replicas and forbidden log lines are found after the load, so their times are unknown.
-fn focus(run: &Run, anomaly: &Anomaly, operations: &[Operation]) -> Option<Focus> {
-    if let Some(decisive) = decisive(anomaly, operations) {
-        return Some(Focus::on(decisive, operations));
-    }
-    let incident = |event: &&RunEvent| match event {
-        RunEvent::Exited { licensed, .. } => anomaly.kind == "crash" && !licensed,
-        RunEvent::RestartFailed { .. } => anomaly.kind == "restart-failed",
-        RunEvent::Protocol { .. } => anomaly.kind == "protocol",
-        RunEvent::NotRecovered { .. } => anomaly.kind == "not-recovered",
-        _ => false,
-    };
-    let times = || run.events.iter().filter(incident).map(RunEvent::time);
-    // There may be several. The sentence names the time of this one.
-    let named = times().find(|time| anomaly.explanation.contains(&format!("at {}", run_health::show(*time))));
-    named.or_else(|| times().next()).map(Focus::at)
 }
 
 /// The faults that were active from two seconds before the first operation to two seconds after the last one.
