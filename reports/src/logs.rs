@@ -1,10 +1,10 @@
 //! The logs of the nodes: their last lines, and the lines near a point in time.
 //!
-//! A line has a timestamp if it is a JSON object with `ts_ms` (milliseconds since 1970) or `ts` (`2026-09-04T12:00:03.25Z`), or
-//! if it starts with date and time in UTC, which is the time zone of all nodes. A line without a timestamp belongs to the
-//! preceding line, like the message of a panic.
+//! [`timestamp`] has the formats of times. A line without a timestamp belongs to the preceding line, like the
+//! message of a panic.
 
 pub(crate) mod mentions;
+mod timestamp;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -15,8 +15,6 @@ use history::sorting::{distinct, sort_by_key};
 use history::text::end_of;
 use history::{Nanos, RunPaths};
 use jiff::Timestamp;
-use jiff::civil::DateTime;
-use jiff::tz::TimeZone;
 use serde_json::Value;
 
 use crate::text::{bytes, clip, unquoted};
@@ -165,12 +163,10 @@ fn timed_lines(lines: &[&str], wall_origin_ms: u64) -> Vec<TimedLine> {
     timed
 }
 
-/// The time of a line on the axis of the run, if it has a timestamp, and its whole message.
-fn split_time(line: &str, wall_origin_ms: u64) -> (Option<i128>, String) {
-    match json_line(line).or_else(|| dated_line(line)) {
-        Some((ms, _, text)) => (Some(((ms - wall_origin_ms as f64) * 1e6) as i128), text),
-        None => (None, line.to_owned()),
-    }
+/// A line in its full length, if it has a timestamp.
+pub(crate) fn timed_line(line: &str, wall_origin_ms: u64) -> Option<TimedLine> {
+    let (ms, level, text) = json_line(line).or_else(|| dated_line(line))?;
+    Some(TimedLine { time: ((ms - wall_origin_ms as f64) * 1e6) as i128, level, text })
 }
 
 /// Milliseconds since 1970.
@@ -180,17 +176,12 @@ fn wall_ms(time: Timestamp) -> f64 {
 
 /// Time, level and text of a line that starts with date and time.
 fn dated_line(line: &str) -> Option<(f64, String, String)> {
-    // The error of the parser is slow. A date has ten characters, and a digit of the time follows it.
-    if !matches!(line.as_bytes(), [b'0'..=b'9', _, _, _, _, _, _, _, _, _, _, b'0'..=b'9' | b':', ..]) {
-        return None;
-    }
-    let (end, _) = line.match_indices(' ').nth(1)?;
-    let time: DateTime = line[..end].parse().ok()?;
-    let time = TimeZone::UTC.to_timestamp(time).ok()?;
-    let text = line[end..].trim_start();
+    let (time, text) = timestamp::split(line)?;
+    let text = text.as_str();
     let (at, level) = level(text).unwrap_or((LEVEL_WORDS, String::new()));
     // Before the level may be the name of a thread or a component.
-    let text = if at == 0 { text.split_once(' ').map_or("", |(_, text)| text.trim_start()) } else { text };
+    let text =
+        if at == 0 { text.split_once([' ', '\t']).map_or("", |(_, text)| text.trim_start()) } else { text };
     Some((wall_ms(time), level, text.to_owned()))
 }
 
@@ -206,14 +197,17 @@ fn level(text: &str) -> Option<(usize, String)> {
 
 /// Time, level and text of a line that is a JSON object.
 fn json_line(line: &str) -> Option<(f64, String, String)> {
-    if !line.starts_with('{') || !line.contains("\"ts") {
+    if !line.starts_with('{') || !(line.contains("\"ts") || line.contains("time")) {
         return None;
     }
     let Value::Object(mut fields) = serde_json::from_str(line).ok()? else { return None };
-    let time = match (fields.remove("ts_ms"), fields.remove("ts")) {
-        (Some(milliseconds), _) => milliseconds.as_f64()?,
-        (None, Some(text)) => wall_ms(text.as_str()?.parse().ok()?),
-        (None, None) => return None,
+    let time = match fields.remove("ts_ms") {
+        Some(milliseconds) => milliseconds.as_f64()?,
+        None => timestamp::FIELDS.iter().find_map(|name| {
+            let time = timestamp::of_field(fields.get(*name)?)?;
+            fields.remove(*name);
+            Some(time)
+        })?,
     };
     let level = take_text(&mut fields, &["level"]);
     let message = take_text(&mut fields, &["msg", "message", "event"]);

@@ -2,7 +2,7 @@
 
 use history::sorting::sort_by_key;
 
-use super::{LINE_CHARACTERS, Log, distance, split_time};
+use super::{LINE_CHARACTERS, Log, distance, timed_line};
 use crate::evidence::terms::Match;
 use crate::evidence::{Evidence, RADIUS, end};
 
@@ -42,7 +42,9 @@ pub(crate) fn find<'a>(logs: &'a [Log], evidence: &Evidence<'_>, limit: usize) -
     let mut found: Vec<((Match, u128), Mention<'a>)> = Vec::new();
     for log in logs {
         for (number, line) in (1..).zip(log.text.lines()).filter(|(_, line)| terms.find_in(line).is_some()) {
-            let (time, text) = split_time(line, log.wall_origin_ms);
+            let timed = timed_line(line, log.wall_origin_ms);
+            let time = timed.as_ref().map(|timed| timed.time);
+            let text = timed.map_or_else(|| line.to_owned(), |timed| timed.text);
 
             // The first match may have been in the timestamp.
             let Some(matched) = terms.find_in(&text) else { continue };
