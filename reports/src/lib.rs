@@ -1,5 +1,5 @@
 //! Renders the report of a run directory: `report.html`, `junit.xml`, `metrics.json` and `plots/*.svg`. [`history_page`] renders
-//! the page of a single history, and [`campaign`] those of many runs.
+//! the page of a single history, and [`campaign`] those of many runs. [`merged`] writes a run as text or as a trace.
 //!
 //! **Invariants.** The output depends only on the content of the run directory: it has no current time, no random order and no
 //! absolute paths. `report.html` needs no scripts, no network and no other files. Everything that the system under test wrote
@@ -24,6 +24,7 @@ mod load;
 mod load_rate;
 mod logs;
 mod manual;
+pub mod merged;
 mod metrics;
 mod op;
 mod order;

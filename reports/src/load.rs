@@ -176,7 +176,7 @@ pub(crate) fn latency(operation: &Operation) -> Option<Nanos> {
     operation.ret.map(|ret| ret.saturating_sub(operation.intended.min(operation.call)))
 }
 
-fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, ReportError> {
+pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, ReportError> {
     let name = path.display();
     let unreadable = |error| ReportError(format!("cannot read {name}: {error}; is this a run directory?"));
     let text = fs::read(path).map_err(unreadable)?;
@@ -184,7 +184,7 @@ fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, ReportError> {
 }
 
 /// What was read of a file. Its error is a problem, without the path of the run directory, because a report must not depend on it.
-fn or_empty<T: Default>(
+pub(crate) fn or_empty<T: Default>(
     read: Result<T, ReadError>,
     what: &str,
     dir: &RunPaths,
@@ -197,12 +197,13 @@ fn or_empty<T: Default>(
     })
 }
 
-fn damaged(path: &Path, Truncation { line, reason }: Truncation) -> String {
+pub(crate) fn damaged(path: &Path, Truncation { line, reason }: Truncation) -> String {
     format!("{} is damaged at line {line}: {reason}.", path.file_name().unwrap_or_default().display())
 }
 
-fn axis_end(history: &History, events: &[RunEvent]) -> Nanos {
-    let operations = history.operations.iter().map(|operation| operation.ret.unwrap_or(operation.call));
+pub(crate) fn axis_end(history: &History, events: &[RunEvent]) -> Nanos {
+    let columns = &history.operations;
+    let operations = (0..columns.len()).map(|at| columns.ret(at).unwrap_or(columns.call(at)));
     let events = events.iter().map(|event| match event {
         RunEvent::Stall { time, length } => *time + *length,
         other => other.time(),

@@ -267,7 +267,7 @@ pub(crate) fn is_wrong(anomaly: &Anomaly, operation: &Operation) -> bool {
 }
 
 /// What the result of an operation of the proof shows: `has 246`, `lacks 246`.
-fn observed(anomaly: &Anomaly, operation: &Operation) -> Option<String> {
+pub(crate) fn observed(anomaly: &Anomaly, operation: &Operation) -> Option<String> {
     let observation = anomaly.observations.iter().find(|seen| seen.operation == operation.index)?;
     let parts = [("lacks", &observation.lacks), ("has", &observation.has)];
     let part = |(verb, values): (&str, &Vec<String>)| {

@@ -171,6 +171,7 @@ pub(crate) fn of_run(
     }
     page.problems = &run.problems;
     (page.repeat, page.repro) = ("Repeat this run", &verdict.repro);
+    page.sections.push(("debugging", "Logs and trace"));
     page.sections.push(("behaviour", "Behaviour over time"));
     page.sections.extend([("coverage", "Coverage"), ("faults", "Faults")]);
     page.sections.extend((!logs.is_empty()).then_some(("logs", "Logs")));

@@ -69,6 +69,7 @@ pub fn summary_with(
     // A full disk leaves no report.
     let report = dir.map(RunPaths::report).filter(|report| report.is_file());
     out.extend(report.map(|report| format!("\nreport  {}\n", report.display())));
+    out.extend(dir.zip(anomalies.first()).map(|(dir, first)| crate::merged::summary_lines(dir, first)));
     if !verdict.repro.is_empty() {
         out += &format!("repeat  {}\n", verdict.repro);
     }

@@ -10,7 +10,7 @@ use crate::common::{Folder, Running, SHAKEDOWN, has_server, within};
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// What is typed, and the arguments that it is completed to.
-const LINES: [(&str, &str); 10] = [
+const LINES: [(&str, &str); 12] = [
     ("shakedown ru\tkaf\t", "run kafka"),
     ("shakedown run --workl\tlist-a\t", "run --workload list-append"),
     ("shakedown run --nemesis kill,pau\t", "run --nemesis kill,pause"),
@@ -20,6 +20,11 @@ const LINES: [(&str, &str); 10] = [
     ("shakedown run kafka --setting unc\t", "run kafka --setting unclean-election"),
     ("shakedown campaign --nemesis kill+pau\t", "campaign --nemesis kill+pause"),
     ("shakedown rerun store/raft-s\t", "rerun store/raft-set-1a2b-1"),
+    ("shakedown export store/raft-s\t--format tr\t", "export store/raft-set-1a2b-1 --format trace"),
+    (
+        "shakedown logs store/raft-s\t--around A\t--node n\t",
+        "logs store/raft-set-1a2b-1 --around A1 --node n1",
+    ),
     ("shakedown run mykv/my\t", "run mykv/mykv.toml"),
 ];
 const FUNCTION: &str = r#"shakedown() { printf '%s\n' "$*" >> words; }"#;
@@ -30,6 +35,9 @@ fn assert_completes(shell: &str, setup: &str) {
     let dir = Folder::new();
     dir.run(0, "new mykv");
     dir.save("store/raft-set-1a2b-1/run.json", &["{}"]);
+    dir.write("store/raft-set-1a2b-1/nodes/n1/stderr.log", "");
+    let verdict = r#"{"anomalies":[{"id":"A1","kind":"lost","explanation":"","operations":[]}]}"#;
+    dir.write("store/raft-set-1a2b-1/verdict.json", verdict);
     let mut terminal = Command::new("script");
     terminal.args(["-qfec", shell, "screen"]).current_dir(dir.path());
     terminal.env("SHAKEDOWN", SHAKEDOWN).env("TERM", "xterm").env("HOME", dir.path());

@@ -13,6 +13,7 @@ mod follow;
 mod generate;
 mod install;
 mod interrupt;
+mod logs;
 mod new_machine;
 mod pages;
 mod rerun;

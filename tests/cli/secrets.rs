@@ -132,3 +132,23 @@ fn client_that_fails_to_start_prints_no_secret() {
     assert!(text.contains("[removed]"), "{text}");
     assert_has_no_secrets("the terminal", &text);
 }
+
+#[test]
+fn logs_and_trace_of_a_killed_run_have_no_secrets() {
+    let dir = Folder::in_memory();
+    dir.write("kv.toml", &format!("logs = ['{{dir}}/own.log']{DESCRIPTION}"));
+    dir.write("server.py", &SERVER.replace("PREPARATION", "open('own.log', 'w').close()"));
+    let with_token = |line: &str| said(&dir.command(line).env("KV_TOKEN", TOKEN).output().unwrap());
+    with_token("run ./kv.toml --nemesis none --net links --time-limit 1s --extend 0");
+
+    fs::remove_file(dir.latest().verdict()).unwrap();
+    fs::rename(dir.latest().dir, dir.join("run.partial")).unwrap();
+    dir.write("run.partial/nodes/n1/own.log", &format!("login with {TOKEN}\n"));
+
+    for line in ["logs run.partial", "export run.partial --format trace"] {
+        let text = with_token(line);
+        assert!(text.contains("login with [removed]"), "{text}");
+        assert_has_no_secrets(line, &text);
+        assert!(dir.run(2, line).contains("KV_TOKEN"));
+    }
+}

@@ -11,11 +11,12 @@ use clap_complete::engine::{ArgValueCompleter, CompletionCandidate, PathComplete
 use clap_complete::env::{Bash, CompleteEnv, EnvCompleter, Fish, Shells, Zsh};
 use history::RunPaths;
 use nemesis::Kind;
+use reports::merged::read_anomalies;
 use serde_json::Value;
 use targets::maelstrom::Maelstrom;
 
-use super::Cli;
 use super::list::{self, Rows};
+use super::{Cli, recording};
 use crate::plan::target_of_file;
 use crate::store::read_json;
 use crate::{exit, files};
@@ -87,7 +88,9 @@ fn argument_with_names(argument: Arg) -> Arg {
         "setting" => rows(settings),
         "model" => rows(list::models),
         "consistency" => rows(list::claims),
-        "run_dir" | "files" | "before" | "after" => ArgValueCompleter::new(run),
+        "around" => rows(anomalies),
+        "shown_nodes" => rows(nodes),
+        "run_dir" | "exported" | "files" | "before" | "after" => ArgValueCompleter::new(run),
         _ => return argument,
     };
     argument.add(completer)
@@ -144,6 +147,20 @@ fn settings() -> Rows {
     };
     let system = std::env::args_os().find_map(described);
     list::settings(system.as_deref()).unwrap_or_default()
+}
+
+/// The run that the command line names.
+fn named_run() -> Option<RunPaths> {
+    std::env::args_os().map(RunPaths::new).find(|run| run.run().exists())
+}
+
+fn anomalies() -> Rows {
+    let anomalies = named_run().and_then(|run| read_anomalies(&run).ok()).unwrap_or_default();
+    anomalies.iter().map(|anomaly| (anomaly.id.clone(), reports::printable(anomaly.name()))).collect()
+}
+
+fn nodes() -> Rows {
+    named_run().iter().flat_map(recording::nodes).map(|node| (node.0, String::new())).collect()
 }
 
 /// Run directories, the newest first, and other paths.

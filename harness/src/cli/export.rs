@@ -1,6 +1,6 @@
-//! `shakedown export`: convert a history for other checkers, to get a second opinion.
+//! `shakedown export`: convert a history for other checkers, to get a second opinion, or a run to a trace.
 //!
-//! The conversion streams, so its memory does not grow with the length of the history.
+//! The conversion to EDN streams, so its memory does not grow with the length of the history.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
@@ -9,9 +9,11 @@ use std::path::{Path, PathBuf};
 use history::import::{Choices, EdnWriter, EventReader, Format, ReadOptions};
 use history::text::count;
 use history::{Event, EventKind, Nanos, Order, ReadError, Truncation};
+use reports::merged::{Filter, write_trace};
 use serde_json::Value;
 
 use super::output::{self, Existing, cannot_write};
+use super::recording;
 use crate::exit::{self, usage};
 use crate::judge::{history_of, skipped_remark};
 
@@ -21,12 +23,14 @@ const NAMED_KEYS: usize = 10;
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     /// A history in any format that `check` reads, plain or gzip-compressed, or a run directory
+    #[arg(id = "exported", value_name = "FILE")]
     file: PathBuf,
-    /// The output format: `edn`, which Jepsen, Knossos and Elle read
+    /// The output format: `edn`, which Jepsen, Knossos and Elle read, or `trace`, the Trace Event format
+    /// that Perfetto opens, with the clients, nodes, logs, faults and proofs of a run
     #[arg(long, value_enum, default_value_t = Target::Edn)]
     format: Target,
-    /// Export only the operations of this key, with plain values, as Knossos requires [default: all keys, with values
-    /// `[key value]` as jepsen.independent writes them]
+    /// Export only the operations of this key; in EDN with plain values, as Knossos requires [default: all
+    /// keys, with values `[key value]` as jepsen.independent writes them]
     #[arg(long)]
     key: Option<String>,
     /// The format of FILE (see `check --format`) [default: detected]
@@ -44,10 +48,25 @@ pub(super) struct Args {
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 enum Target {
     Edn,
+    Trace,
 }
 
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
-    let Target::Edn = args.format;
+    match args.format {
+        Target::Edn => edn(args),
+        Target::Trace => trace(args),
+    }
+}
+
+fn trace(args: &Args) -> anyhow::Result<u8> {
+    if args.from.is_some() || args.independent.is_some() {
+        return Err(usage("--format trace reads a run directory; leave --from and --independent out"));
+    }
+    let filter = Filter { keys: Vec::from_iter(args.key.clone()), ..Filter::default() };
+    recording::write(&args.file, filter, write_trace, &args.out)
+}
+
+fn edn(args: &Args) -> anyhow::Result<u8> {
     let path = history_of(&args.file);
     let options = ReadOptions { format: args.from, independent: args.independent };
     // A pipe can be read only once, so it is taken as it comes.

@@ -11,11 +11,13 @@ mod generate;
 mod install;
 mod liar;
 mod list;
+mod logs;
 mod maelstrom;
 mod new;
 mod node;
 mod output;
 mod prune;
+mod recording;
 mod report;
 mod reproduce;
 mod rerun;
@@ -60,10 +62,12 @@ enum Command {
     Check(check::Args),
     /// Generate a history of a simulated object, correct or with violations, to measure and test checkers
     Generate(generate::Args),
-    /// Convert a history for other checkers: Knossos, Elle
+    /// Convert a history for Knossos and Elle, or a run to a trace for Perfetto
     Export(export::Args),
     /// Write the report of a run, or of any history
     Report(report::Args),
+    /// Show the node logs, faults, leader changes and operations of a run, merged on its clock
+    Logs(logs::Args),
     /// Repeat a run with the same operations and faults, or search for a smaller one with the same violation
     Rerun(rerun::Args),
     /// Run a command line of Maelstrom, such as those of the Gossip Glomers challenges
@@ -155,6 +159,7 @@ fn perform(command: Command) -> anyhow::Result<u8> {
         Command::Generate(args) => generate::main(&args),
         Command::Export(args) => export::main(&args),
         Command::Report(args) => report::main(&args),
+        Command::Logs(args) => logs::main(args),
         Command::Rerun(args) => rerun::main(&args),
         Command::Maelstrom(args) => maelstrom::main(&args),
         Command::Reproduce(args) => reproduce::main(&args),

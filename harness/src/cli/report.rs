@@ -89,7 +89,7 @@ fn of_run(paths: &RunPaths) -> anyhow::Result<u8> {
 }
 
 /// The system of a run, if a file describes it.
-fn described(paths: &RunPaths) -> Result<Option<Named<dyn Target>>, String> {
+pub(super) fn described(paths: &RunPaths) -> Result<Option<Named<dyn Target>>, String> {
     let files = store::read_json(&paths.run()).ok().as_ref().and_then(Record::files);
     files.map(|files| files.again(&paths.dir).to_string_lossy().parse()).transpose()
 }

@@ -25,8 +25,8 @@ use nemesis::output;
 use targets::system::System;
 use tokio::task::block_in_place;
 
-pub(crate) use self::escapes::plain;
-pub(crate) use self::search::RunLogs;
+pub(crate) use self::escapes::{plain, without_escapes};
+pub(crate) use self::search::{KEPT_LOGS, RunLogs};
 use super::log_cause;
 use crate::files;
 
@@ -40,7 +40,7 @@ const SHOWN_CHARS: usize = 300;
 const SHOWN_LINES: usize = 5;
 
 /// The standard output and the standard error of a node.
-fn output(paths: &RunPaths, node: &NodeId) -> [PathBuf; 2] {
+pub(crate) fn output(paths: &RunPaths, node: &NodeId) -> [PathBuf; 2] {
     ["stdout.log", "stderr.log"].map(|file| paths.node(node).join(file))
 }
 

@@ -72,6 +72,18 @@ pub(crate) fn text(text: &str, secrets: &[&str]) -> String {
     cleaned.map_or_else(|| text.to_owned(), |bytes| String::from_utf8_lossy(&bytes).into_owned())
 }
 
+/// Like [`text`], for many texts.
+pub(crate) fn in_place(secrets: &[&str]) -> impl Fn(&mut String) + use<> {
+    let patterns = Patterns::of(secrets);
+    move |text| {
+        if !patterns.all.is_empty()
+            && let Some(cleaned) = patterns.clean(text.as_bytes(), false)
+        {
+            *text = String::from_utf8_lossy(&cleaned).into_owned();
+        }
+    }
+}
+
 /// A value whose texts have no secrets. One that is also a name of the format, such as `valid`, stays.
 pub(crate) fn value<T: Serialize + DeserializeOwned>(value: T, secrets: &[&str]) -> T {
     secrets.iter().fold(value, |value, secret| {

@@ -42,6 +42,11 @@ pub fn of_process(log: &Path, process: Option<usize>) -> Range<usize> {
     part.unwrap_or(0..usize::MAX)
 }
 
+/// The length of a log at each exit, in lines.
+pub fn lines_at_exits(log: &Path) -> Vec<usize> {
+    lengths(log).into_iter().skip(1).map(|(lines, _)| lines).collect()
+}
+
 /// The lines and bytes of a log at its beginning, and at each exit.
 fn lengths(log: &Path) -> Vec<(usize, u64)> {
     let exits = std::fs::read_to_string(log.with_extension(EXTENSION)).unwrap_or_default();

@@ -16,7 +16,7 @@ pub(crate) fn plain(bytes: &[u8]) -> String {
     String::from_utf8_lossy(&without_escapes(bytes)).replace(is_hidden, "")
 }
 
-pub(super) fn without_escapes(text: &[u8]) -> Cow<'_, [u8]> {
+pub(crate) fn without_escapes(text: &[u8]) -> Cow<'_, [u8]> {
     let Some(first) = memchr::memchr(ESCAPE, text) else { return text.into() };
 
     // Sequences are a few bytes apart, where a loop is faster than a search for each.

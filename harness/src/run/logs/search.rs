@@ -15,7 +15,7 @@ use super::{own, plain, shown};
 use crate::store::redact;
 
 /// The folder of a run with the lines that are not in the nodes' own files any more.
-const KEPT_LOGS: &str = "kept-logs";
+pub(crate) const KEPT_LOGS: &str = "kept-logs";
 /// The maximum number of findings per node.
 const FINDINGS_LIMIT: usize = 30;
 

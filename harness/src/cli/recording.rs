@@ -1,0 +1,83 @@
+//! What `logs` and `export --format trace` share: they find the logs and secrets of a run, and write it out.
+//!
+//! The run directory is not changed, so the run may still be going on.
+
+use std::io::{self, Write};
+use std::path::Path;
+
+use anyhow::Context;
+use history::sorting::distinct;
+use history::{NodeId, RunPaths};
+use reports::merged::{Filter, LogFile, Recording, Selection, Sources};
+use targets::system::System;
+
+use super::output::{self, Existing, cannot_write};
+use super::report::described;
+use crate::exit::{self, usage};
+use crate::run::logs;
+use crate::store::{PARTIAL, redact};
+use crate::{files, judge, print};
+
+type Format = fn(&Selection<'_>, &mut dyn Write) -> io::Result<Vec<String>>;
+
+pub(super) fn write(run: &Path, filter: Filter, format: Format, out: &Path) -> anyhow::Result<u8> {
+    // The patterns of a server's own logs need an absolute path.
+    let paths = run.canonicalize().ok().and_then(|run| judge::run_of(&run)).ok_or_else(|| {
+        usage(format!(
+            "{} is not a run directory; expected one with run.json, such as store/latest",
+            run.display()
+        ))
+    })?;
+    let recording = Recording::read(&paths, sources(&paths)?).map_err(usage)?;
+    let selection = Selection::new(&recording, filter).map_err(usage)?;
+
+    let content = |output: &mut dyn Write| format(&selection, output).with_context(|| cannot_write(out));
+    for note in output::write(out, Existing::Kept, content)?.unwrap_or_default() {
+        print::notice("note:", &note);
+    }
+    Ok(exit::VALID)
+}
+
+fn sources(paths: &RunPaths) -> anyhow::Result<Sources> {
+    let is_redacted = paths.verdict().exists() || !paths.dir.to_string_lossy().ends_with(PARTIAL);
+    let target = match described(paths) {
+        Ok(target) => target,
+        Err(error) if is_redacted => {
+            print::notice("note:", &format!("log files that the server writes itself are left out: {error}"));
+            None
+        }
+        Err(error) => {
+            let reason = "the run did not finish and may contain secrets, but they cannot be determined";
+            return Err(usage(format!("{reason}: {error}")));
+        }
+    };
+
+    let system = target.as_ref().and_then(|target| target.system());
+    Ok(Sources {
+        logs: nodes(paths).iter().flat_map(|node| log_files(paths, node, system)).collect(),
+        decode: |line| String::from_utf8_lossy(&logs::without_escapes(line)).into_owned(),
+        redact: Box::new(redact::in_place(&system.map(System::secrets).unwrap_or_default())),
+    })
+}
+
+/// The nodes that have a directory.
+pub(super) fn nodes(paths: &RunPaths) -> Vec<NodeId> {
+    let folders = files::entries(&paths.nodes());
+    distinct(folders.iter().filter_map(|folder| Some(NodeId(folder.file_name()?.to_str()?.to_owned()))))
+}
+
+fn log_files(paths: &RunPaths, node: &NodeId, system: Option<&System>) -> Vec<LogFile> {
+    let mut all = distinct(files::entries(&paths.dir.join(logs::KEPT_LOGS).join(&node.0)));
+    all.extend(logs::of_node(paths, node, system));
+
+    // Stored runs are often compressed to save space.
+    let missing = logs::output(paths, node).into_iter().filter(|log| !log.exists());
+    all.extend(missing.map(|log| log.with_extension("log.gz")));
+    all.retain(|path| path.is_file());
+
+    let exits = |log: &Path| match log.extension() {
+        Some(extension) if extension == "gz" => nemesis::output::lines_at_exits(&log.with_extension("")),
+        _ => nemesis::output::lines_at_exits(log),
+    };
+    all.into_iter().map(|path| LogFile { node: node.clone(), exits: exits(&path), path }).collect()
+}

@@ -1,0 +1,228 @@
+//! A run as text: one record a line, with time, node, kind and text, in the order of time.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap};
+use std::io::{self, BufWriter, Write};
+
+use checker::Anomaly;
+use history::{Nanos, NodeId, RunEvent};
+
+use super::node_log::{self, Line, NodeLog};
+use super::operation_text::{proof_mark, push_call, push_decimal, push_number, push_result};
+use super::{Recording, Selection, event_text, micros};
+use crate::text::clip;
+
+const BUFFER_BYTES: usize = 64 << 10;
+/// The width of the longest kind, `anomaly`.
+const KIND_WIDTH: usize = 7;
+const EXPLANATION_CHARACTERS: usize = 1000;
+/// In the column of the node, for what concerns none or several.
+const NO_NODE: &str = "-";
+
+/// Anything but a log line. Operations are positions in the history.
+enum Record<'a> {
+    Invocation(usize),
+    Completion(usize),
+    Event(Box<Event<'a>>),
+}
+
+struct Event<'a> {
+    nodes: &'a [NodeId],
+    kind: &'static str,
+    text: String,
+}
+
+impl<'a> Record<'a> {
+    fn event(nodes: &'a [NodeId], kind: &'static str, text: String) -> Self {
+        Self::Event(Box::new(Event { nodes, kind, text }))
+    }
+}
+
+/// Writes the selected records. Returns notes about what could not be read or placed.
+///
+/// # Errors
+/// When `out` cannot be written.
+pub fn write_lines(selection: &Selection<'_>, out: &mut dyn Write) -> io::Result<Vec<String>> {
+    let mut writer = Writer::new(selection.run, out);
+    let mut records = records(selection).into_iter().peekable();
+
+    let mut logs = NodeLog::open_all(selection);
+    let mut heads: Vec<Option<Line>> = logs.iter_mut().map(Iterator::next).collect();
+    let entry = |(log, head): (usize, &Option<Line>)| head.as_ref().map(|line| Reverse((line.time, log)));
+    let mut earliest: BinaryHeap<_> = heads.iter().enumerate().filter_map(entry).collect();
+
+    while let Some(Reverse((next, log))) = earliest.pop() {
+        while let Some((time, record)) = records.next_if(|(time, _)| *time <= next) {
+            writer.record(time, &record)?;
+        }
+        if let Some(line) = std::mem::replace(&mut heads[log], logs[log].next()) {
+            writer.log_line(&logs[log], &line)?;
+        }
+        earliest.extend(entry((log, &heads[log])));
+    }
+    records.try_for_each(|(time, record)| writer.record(time, &record))?;
+
+    writer.out.flush()?;
+    Ok(node_log::notes(selection, &logs))
+}
+
+/// The selected records in the order of time.
+fn records<'a>(selection: &Selection<'a>) -> Vec<(Nanos, Record<'a>)> {
+    let run = selection.run;
+    let mut records = Vec::new();
+
+    for (start, _) in &selection.windows {
+        records.extend(state_at(selection, *start).into_iter().map(|record| (*start, record)));
+    }
+
+    for event in &run.events {
+        // Which node leads matters to all of them.
+        let nodes = event_text::nodes(event);
+        if selection.has_any_node(nodes) || matches!(event, RunEvent::Leader { .. }) {
+            let text = event_text::describe(run, event);
+            records.push((event.time(), Record::event(nodes, event_text::kind(event), text)));
+        }
+    }
+
+    // Each of the two is nearly in order, which makes sorting fast.
+    let operations = selection.operations.iter().copied();
+    records.extend(operations.clone().map(|at| (run.operations.call(at), Record::Invocation(at))));
+    records.extend(operations.filter_map(|at| Some((run.operations.ret(at)?, Record::Completion(at)))));
+
+    for anomaly in run.anomalies() {
+        let text = format!("[{}] {}: {}", anomaly.id, anomaly.name(), anomaly.explanation);
+        if selection.has_log_text(&text) {
+            let record = Record::event(&[], "anomaly", clip(&text, EXPLANATION_CHARACTERS));
+            records.push((run.time_of(anomaly).unwrap_or(run.end), record));
+        }
+    }
+
+    records.retain(|(time, _)| selection.has_time(*time));
+    records.sort_by_key(|(time, _)| time.0);
+    records
+}
+
+/// The leader and the active faults at the start of a window, whose own records are before it.
+fn state_at<'a>(selection: &Selection<'a>, start: Nanos) -> Vec<Record<'a>> {
+    let run = selection.run;
+    let mut records = Vec::new();
+
+    let leader =
+        run.events.iter().rfind(|event| matches!(event, RunEvent::Leader { time, .. } if *time < start));
+    if let Some(event) = leader {
+        let text = format!("{}, since {}", event_text::describe(run, event), event.time());
+        records.push(Record::event(event_text::nodes(event), "leader", text));
+    }
+
+    for fault in run.faults.iter().filter(|fault| selection.has_any_node(&fault.nodes)) {
+        if let Some((from, _)) = fault.window.filter(|(from, to)| *from < start && start <= *to) {
+            records.push(Record::event(
+                &fault.nodes,
+                "fault",
+                format!("{}: active since {from}", fault.label()),
+            ));
+        }
+    }
+    records
+}
+
+struct Writer<'a> {
+    run: &'a Recording,
+    out: BufWriter<&'a mut dyn Write>,
+    proofs: BTreeMap<usize, Vec<&'a Anomaly>>,
+    time_width: usize,
+    node_width: usize,
+    line: String,
+}
+
+impl<'a> Writer<'a> {
+    fn new(run: &'a Recording, out: &'a mut dyn Write) -> Self {
+        let nodes = run.info.nodes.iter().chain(run.sources.logs.iter().map(|log| &log.node));
+        Self {
+            run,
+            out: BufWriter::with_capacity(BUFFER_BYTES, out),
+            proofs: run.anomalies_by_operation(),
+            time_width: format!("{:.6}~", run.end.as_secs_f64()).len(),
+            node_width: nodes.map(|node| node.0.len()).max().unwrap_or_default(),
+            line: String::new(),
+        }
+    }
+
+    fn record(&mut self, time: Nanos, record: &Record<'_>) -> io::Result<()> {
+        let operations = &self.run.operations;
+        match *record {
+            Record::Invocation(at) => {
+                self.begin_operation(time, at, "invoke");
+                if operations.ret(at).is_none() {
+                    self.line.push_str(" (never completed)");
+                }
+                self.mark_proofs(at);
+            }
+            Record::Completion(at) => {
+                self.begin_operation(time, at, operations.outcome(at).name());
+                push_result(&mut self.line, operations, at);
+                self.line.push_str(" (");
+                push_decimal(&mut self.line, micros(time - operations.call(at)), 3);
+                self.line.push_str(" ms)");
+                self.mark_proofs(at);
+            }
+            Record::Event(ref event) => {
+                let node = if let [node] = event.nodes { &node.0 } else { NO_NODE };
+                self.begin(time, "", node, event.kind);
+                self.line.push_str(&event.text);
+            }
+        }
+        self.finish()
+    }
+
+    fn log_line(&mut self, log: &NodeLog<'_>, line: &Line) -> io::Result<()> {
+        self.begin(line.time, if line.is_estimated { "~" } else { "" }, &log.file.node.0, "log");
+        self.line.push_str(&log.name);
+        self.line.push(':');
+        push_number(&mut self.line, line.number as u64);
+        self.line.push(' ');
+        self.line.push_str(&line.text);
+        self.finish()
+    }
+
+    fn begin_operation(&mut self, time: Nanos, at: usize, kind: &str) {
+        let operations = &self.run.operations;
+        self.begin(time, "", operations.names().get(operations.node(at)).unwrap_or(NO_NODE), kind);
+
+        self.line.push('#');
+        push_number(&mut self.line, operations.index(at));
+        self.line.push_str(" p");
+        push_number(&mut self.line, operations.process(at).0.into());
+        self.line.push(' ');
+        push_call(&mut self.line, operations, at);
+    }
+
+    fn mark_proofs(&mut self, at: usize) {
+        let Some(anomalies) = self.proofs.get(&at) else { return };
+        for anomaly in anomalies {
+            self.line.push(' ');
+            self.line.push_str(&proof_mark(anomaly, &self.run.operations, at));
+        }
+    }
+
+    /// Begins a line with the columns that all records have.
+    fn begin(&mut self, time: Nanos, time_mark: &str, node: &str, kind: &str) {
+        self.line.clear();
+        push_decimal(&mut self.line, micros(time), 6);
+
+        let mut column = 0;
+        for (text, width) in [(time_mark, self.time_width), (node, self.node_width), (kind, KIND_WIDTH)] {
+            self.line.push_str(text);
+            column = (column + width).max(self.line.len()) + 1;
+            while self.line.len() < column {
+                self.line.push(' ');
+            }
+        }
+    }
+
+    fn finish(&mut self) -> io::Result<()> {
+        self.run.sanitize(&mut self.line);
+        self.line.push('\n');
+        self.out.write_all(self.line.as_bytes())
+    }
+}

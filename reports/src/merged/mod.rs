@@ -1,0 +1,201 @@
+//! Everything that a run recorded, merged on its clock: node logs, faults, leader changes and operations.
+//!
+//! [`write_lines`] writes it as text, and [`write_trace`] in the Trace Event format. Only `run.json` is
+//! required, so that a run that was killed can be read. The history is held in memory; logs are streamed.
+
+mod event_text;
+mod lines;
+mod node_log;
+mod operation_text;
+mod selection;
+mod trace;
+mod tracks;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use checker::Anomaly;
+use history::{Nanos, NodeId, Operations, RunEvent, RunInfo, RunPaths, read_history, read_run_events};
+use serde::Deserialize;
+
+use crate::ReportError;
+use crate::evidence::Evidence;
+use crate::faults::{self, Fault};
+use crate::load::{axis_end, damaged, or_empty, read_json};
+use crate::text::printable;
+
+pub use self::lines::write_lines;
+pub use self::selection::{Filter, Period, Selection};
+pub use self::trace::write_trace;
+
+/// The smallest difference between times that the outputs show.
+const RESOLUTION: Nanos = Nanos(1000);
+
+/// A log of a node.
+pub struct LogFile {
+    pub node: NodeId,
+    pub path: PathBuf,
+    /// Its length in lines at each exit of the node; empty if that was not recorded.
+    pub exits: Vec<usize>,
+}
+
+/// What only the caller knows about the system of a run.
+pub struct Sources {
+    pub logs: Vec<LogFile>,
+    /// The text of a log line, without colours.
+    pub decode: fn(&[u8]) -> String,
+    /// Removes secrets. They remain in the files of an unfinished run, and in the data of nodes.
+    pub redact: Box<dyn Fn(&mut String)>,
+}
+
+/// A run directory, read except for its logs.
+pub struct Recording {
+    dir: RunPaths,
+    info: RunInfo,
+    sources: Sources,
+    operations: Operations,
+    events: Vec<RunEvent>,
+    faults: Vec<Fault>,
+    /// `None` without a verdict.
+    anomalies: Option<Vec<Anomaly>>,
+    wall_origin_ms: u64,
+    end: Nanos,
+    /// What could not be read.
+    problems: Vec<String>,
+}
+
+impl Recording {
+    /// # Errors
+    /// When `run.json` cannot be read.
+    pub fn read(dir: &RunPaths, sources: Sources) -> Result<Self, ReportError> {
+        let info: RunInfo = read_json(&dir.run())?;
+        let mut problems = Vec::new();
+
+        let (history, damage) = or_empty(read_history(&dir.history()), "The history", dir, &mut problems);
+        problems.extend(damage.map(|damage| damaged(&dir.history(), damage)));
+
+        let (events, damage) =
+            or_empty(read_run_events(&dir.nemesis()), "The run events", dir, &mut problems);
+        problems.extend(damage.map(|damage| damaged(&dir.nemesis(), damage)));
+
+        let anomalies = dir.verdict().exists().then(|| read_anomalies(dir));
+        let anomalies = anomalies.and_then(|read| read.map_err(|error| problems.push(error.0)).ok());
+
+        let wall_origin_ms = history.header.as_ref().map(|header| header.wall_origin_ms).filter(|ms| *ms > 0);
+        let end = axis_end(&history, &events);
+        Ok(Self {
+            dir: dir.clone(),
+            wall_origin_ms: wall_origin_ms.unwrap_or(info.started_wall_ms),
+            info,
+            sources,
+            operations: history.operations,
+            faults: faults::collect(&events, end),
+            events,
+            anomalies,
+            end,
+            problems,
+        })
+    }
+
+    fn anomalies(&self) -> &[Anomaly] {
+        self.anomalies.as_deref().unwrap_or_default()
+    }
+
+    /// The positions of the operations that prove an anomaly.
+    fn proof(&self, anomaly: &Anomaly) -> Vec<usize> {
+        anomaly.operations.iter().filter_map(|index| self.operations.position_of(*index)).collect()
+    }
+
+    /// The anomalies that each operation helps to prove, by its position.
+    fn anomalies_by_operation(&self) -> BTreeMap<usize, Vec<&Anomaly>> {
+        let mut all: BTreeMap<usize, Vec<&Anomaly>> = BTreeMap::new();
+        for anomaly in self.anomalies() {
+            for at in history::sorting::distinct(self.proof(anomaly)) {
+                all.entry(at).or_default().push(anomaly);
+            }
+        }
+        all
+    }
+
+    /// When an operation was invoked, and when it completed if it did.
+    fn period(&self, at: usize) -> (Nanos, Nanos) {
+        let call = self.operations.call(at);
+        (call, self.operations.ret(at).unwrap_or(call).max(call))
+    }
+
+    /// When an anomaly became visible: at the end of its proof, or at its event.
+    fn time_of(&self, anomaly: &Anomaly) -> Option<Nanos> {
+        let ends = self.proof(anomaly).into_iter().map(|at| self.period(at).1);
+        let incident = || Evidence::of(anomaly, &[]).incident(&self.events).map(|incident| incident.time);
+        ends.max().or_else(incident).or_else(|| self.time_of_forbidden_line(anomaly))
+    }
+
+    fn time_of_forbidden_line(&self, anomaly: &Anomaly) -> Option<Nanos> {
+        let is_quoted = |part: &str| anomaly.kind == "forbidden-log" && anomaly.explanation.contains(part);
+        let found = self.events.iter().find_map(|event| match event {
+            RunEvent::ForbiddenLog { time, file, text, .. } if is_quoted(file) && is_quoted(text) => {
+                Some(*time)
+            }
+            _ => None,
+        })?;
+
+        // A line has the time of the search if it is not known when it was written.
+        let is_search =
+            |event: &RunEvent| matches!(event, RunEvent::LogsSearched { time, .. } if *time == found);
+        (!self.events.iter().any(is_search)).then_some(found)
+    }
+
+    /// Makes a text one printable line without secrets. All output passes through here.
+    fn sanitize(&self, text: &mut String) {
+        (self.sources.redact)(text);
+        if !is_plain(text) {
+            *text = printable(text).replace('\n', "\\n");
+        }
+    }
+}
+
+/// Rounded, as in the tables of proofs.
+fn micros(time: Nanos) -> u64 {
+    time.0.saturating_add(RESOLUTION.0 / 2) / RESOLUTION.0
+}
+
+/// Whether a text is printable ASCII, as nearly all are.
+fn is_plain(text: &str) -> bool {
+    text.bytes().all(|byte| matches!(byte, b' '..=b'~'))
+}
+
+/// The anomalies of a run's verdict.
+///
+/// # Errors
+/// When `verdict.json` cannot be read.
+pub fn read_anomalies(dir: &RunPaths) -> Result<Vec<Anomaly>, ReportError> {
+    #[derive(Deserialize)]
+    struct Stored {
+        anomalies: Vec<Anomaly>,
+    }
+    read_json(&dir.verdict()).map(|stored: Stored| stored.anomalies)
+}
+
+/// The lines with both commands, for the terminal.
+pub(crate) fn summary_lines(dir: &RunPaths, anomaly: &Anomaly) -> String {
+    // `--around` reads the stored verdict. A later check of the run may find other anomalies.
+    let stored = read_anomalies(dir).unwrap_or_default();
+    let same =
+        stored.iter().find(|other| other.kind == anomaly.kind && other.operations == anomaly.operations);
+    format!("logs    {}\ntrace   {}\n", logs_command(&dir.dir, same), trace_command(&dir.dir))
+}
+
+/// The command that shows the logs of a run, around an anomaly if there is one.
+pub(crate) fn logs_command(dir: impl AsRef<Path>, anomaly: Option<&Anomaly>) -> String {
+    let around = anomaly.map(|anomaly| format!(" --around {}", for_shell(&anomaly.id)));
+    format!("shakedown logs {}{}", for_shell(&dir.as_ref().to_string_lossy()), around.unwrap_or_default())
+}
+
+/// The command that writes the trace of a run.
+pub(crate) fn trace_command(dir: impl AsRef<Path>) -> String {
+    format!("shakedown export {} --format trace > trace.json", for_shell(&dir.as_ref().to_string_lossy()))
+}
+
+fn for_shell(word: &str) -> String {
+    shlex::try_quote(word).unwrap_or_default().into_owned()
+}
