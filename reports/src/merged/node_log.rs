@@ -1,7 +1,7 @@
 //! Streams a log of any size, and gives each line a time on the run's clock.
 //!
 //! The order of a file is certain, and its timestamps are not: lines may have none, and clocks may be wrong.
-//! So lines keep their order, and the timestamps that count are the longest sequence that does not go back and
+//! So lines keep their order, and the timestamps that count are the longest sequence that never goes back and
 //! lies within the lifetime of the process. All other times are estimates, and are marked.
 
 use std::collections::VecDeque;
@@ -301,7 +301,8 @@ mod tests {
 
             for subset in 0..1_u32 << items.len() {
                 let chosen = items.iter().filter(|(position, _)| (subset >> position) & 1 == 1);
-                prop_assert!(subset.count_ones() as usize <= found.len() || !chosen.is_sorted_by_key(|item| item.1));
+                let is_longer = subset.count_ones() as usize > found.len();
+                prop_assert!(!is_longer || !chosen.is_sorted_by_key(|item| item.1));
             }
         }
     }

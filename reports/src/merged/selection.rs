@@ -170,7 +170,7 @@ fn with_keys(run: &Recording, keys: &[String]) -> Result<Vec<usize>, ReportError
     Ok((0..operations.len()).filter(|at| is_selected[*at]).collect())
 }
 
-/// The keys of an operation, with those of a transaction, the accounts of a transfer, and partitions of a log.
+/// The keys of an operation or a transaction, the accounts of a transfer, or the partitions of a log.
 fn visit_keys(operations: &Operations, at: usize, visit: &mut dyn FnMut(Key)) {
     if operations.key(at) != NameId::NONE {
         return visit(Key::Name(operations.key(at)));

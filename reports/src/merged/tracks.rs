@@ -1,6 +1,6 @@
 //! Writes the JSON of the Trace Event format: <https://perfetto.dev/docs/getting-started/other-formats>.
 //!
-//! A group of tracks is a process of that format, and a track is a thread. Slices of a thread must not overlap
+//! A group of tracks is a process of that format, and a track a thread. Slices of a thread must not overlap
 //! partly, so a slice that begins before the last one has ended gets a further track of the same name. Times
 //! are whole microseconds, because rounding fractions can make adjacent slices overlap.
 
