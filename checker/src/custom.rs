@@ -332,18 +332,25 @@ impl<M: CustomModel> Object for CustomObject<'_, M> {
     }
 
     /// Explanations leave out functions whose result has never changed a state. A result that the model has never given counts as a
-    /// change if the function has made one: without that operation, a later one would seem to be wrong.
+    /// change if the function has made one, or was never asked about:
+    /// without that operation, a later one would seem to be wrong.
     fn removable(&self, calls: &[CallOf<Self>]) -> Vec<Removal> {
         // The search has not asked about the operations after the first wrong one.
         let after =
             |states, call: &CallOf<Self>| self.step(&states, &call.op, call.ret.as_ref()).unwrap_or(states);
         as_returned(calls).take(ASKED_FOR_EXPLANATIONS).fold(self.initial(), after);
         let known = self.known();
+        let asked: FxHashSet<NameId> = known.changes.keys().map(|(function, _)| *function).collect();
+        let may_change = |function| known.changing.contains(&function) || !asked.contains(&function);
         let changes = |call: &CallOf<Self>| {
             let seen = known.changes.get(&(call.op.function, call.ret)).copied();
-            call.ret.is_none() || seen.unwrap_or_else(|| known.changing.contains(&call.op.function))
+            call.ret.is_none() || seen.unwrap_or_else(|| may_change(call.op.function))
         };
         calls.iter().map(|call| Removal::alone_if(!changes(call))).collect()
+    }
+
+    fn is_opaque(&self) -> bool {
+        true
     }
 
     /// Two sales of a seat say more than a sale and a read that misses it.

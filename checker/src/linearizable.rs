@@ -18,7 +18,7 @@
 //! A second method for a question that has one must name the measured case that the first cannot decide.
 //!
 //! A violated part is reduced to a few operations that are illegal by themselves (`shrink`), which are then explained
-//! (`explain`, `orders`). Growing files are checked without their past (`stream`, `frontier`).
+//! (`explain`, `orders`, `excerpt`). Growing files are checked without their past (`stream`, `frontier`).
 //!
 //! Guarantees: `valid` and `violation` are certain, also with operations of unknown outcome; the check stays within its
 //! time and memory; the same history has the same finding. Linearizability of registers is NP-complete (Gibbons and
@@ -29,14 +29,16 @@ use history::{History, Operations, Outcome};
 
 use crate::meter::{ALLOCATION_BYTES, Limit, Meter, Poller};
 use crate::parallel::{OPERATIONS_PER_THREAD, in_parallel};
-use crate::sorting::sort_by_key;
+use crate::sorting::{best_places, sort_by_key};
 use crate::spec::Spec;
 use crate::text::{count, grouped, notes};
 use crate::total_queue::{never_removed, unchecked_note};
 use crate::transactions::{self, Isolation};
+use crate::verdicts::order::{TimeSpan, repetitions};
 use crate::{Anomaly, Budget, CheckError, CheckOutcome, Finding};
 
 pub(crate) use calls::completion;
+use excerpt::excerpt;
 use explain::explain;
 use numbers::{AnyObject, Numbered, NumberedCall, Prepared};
 use object::Shortcut;
@@ -50,6 +52,7 @@ mod antichain;
 pub(crate) mod bits;
 pub(crate) mod calls;
 mod collections;
+mod excerpt;
 mod explain;
 mod frontier;
 mod known_order;
@@ -144,7 +147,8 @@ fn held_by(partitions: &[Partition]) -> u64 {
     (positions * size_of::<u32>() + partitions.len() * each) as u64
 }
 
-/// Explains violated partitions. Short proofs come first, and of equal ones those [`without_reads`].
+/// Explains violated partitions. Proofs that are short in time come first, then those with few operations,
+/// then those [`without_reads`]. Each title is kept before a second anomaly with another one.
 fn explain_all(
     operations: &Operations,
     partitions: &[Partition],
@@ -155,7 +159,12 @@ fn explain_all(
         Ok(Some(violation)) => Some((partition, violation)),
         _ => None,
     });
-    let explained = violated.take(MAX_SHRUNK).map(|(partition, Violation { part, object })| {
+    let violated = Vec::from_iter(violated);
+    let seconds = violated.iter().map(|(partition, found)| found.part.seconds(partition, operations));
+    let seconds = Vec::from_iter(seconds);
+
+    let explained = best_places(violated.len(), MAX_SHRUNK, |at| seconds[at]).into_iter().map(|at| {
+        let (partition, Violation { part, object }) = violated[at];
         // Without memory for the reduction the explanation is longer than necessary, but still reported.
         let mut meter = meter.holding(partition.bytes()).unwrap_or_else(|_| meter.clone());
         let calls = match part {
@@ -165,11 +174,18 @@ fn explain_all(
         let changes = without_reads(&**object, &calls, &mut meter);
         let (calls, part) = changes.as_ref().map_or((&calls, part), |(changes, part)| (changes, part));
         let core = shrink(&**object, calls, part, &mut meter);
-        (changes.is_none(), explain(&**object, operations, partition, &core))
+        let excerpt = if object.is_opaque() { excerpt(&**object, &core, &mut meter) } else { None };
+
+        let anomaly = explain(&**object, operations, partition, &core, excerpt.as_ref());
+        let seconds = TimeSpan::of(&anomaly, operations).map(TimeSpan::seconds);
+        ((seconds, anomaly.operations.len(), changes.is_none()), anomaly)
     });
-    let mut explained: Vec<(bool, Anomaly)> = explained.collect();
-    sort_by_key(&mut explained, |(has_reads, anomaly)| (anomaly.operations.len(), *has_reads));
-    explained.into_iter().take(MAX_ANOMALIES).map(|(_, anomaly)| anomaly).collect()
+    let mut explained = Vec::from_iter(explained);
+    sort_by_key(&mut explained, |(rank, _)| *rank);
+
+    let repeated = repetitions(explained.iter().map(|(_, anomaly)| anomaly.name()));
+    let kept = best_places(explained.len(), MAX_ANOMALIES, |at| repeated[at] > 0);
+    kept.into_iter().map(|at| explained[at].1.clone()).collect()
 }
 
 /// Why some keys are undecided, and the numbers of keys by result: `999 of 1,000 keys are valid, 1 undecided`.

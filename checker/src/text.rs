@@ -1,7 +1,7 @@
 //! Text for explanations: processes, values, numbers.
 
-use history::text::shortened;
 pub(crate) use history::text::{capitalized, count, grouped};
+use history::text::{quoted, shortened};
 use history::{Nanos, Operation, Operations, ValueId, Values};
 use serde_json::Value;
 
@@ -138,6 +138,12 @@ pub(crate) fn who(operation: &Operation) -> String {
         Some(node) => format!("process {} (via {node})", operation.process),
         None => format!("process {}", operation.process),
     }
+}
+
+/// What follows "failed": `` with `307` ``, or nothing if no error is recorded.
+pub(crate) fn quoted_error(operation: &Operation) -> String {
+    let error = operation.error.as_ref().filter(|error| !error.is_empty());
+    error.map_or_else(String::new, |error| format!(" with {}", quoted(error.as_bytes())))
 }
 
 /// The number of an operation in the recorded file: `#12`. An assumed operation has none.

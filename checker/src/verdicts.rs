@@ -5,4 +5,5 @@ pub mod coverage;
 pub mod decide;
 pub mod expect;
 mod lost_append;
+pub(crate) mod order;
 pub mod verdict;

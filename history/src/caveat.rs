@@ -29,6 +29,11 @@ pub enum Caveat {
         /// Complete sentences.
         detail: String,
     },
+    /// What was seen of a system that did not serve after the load. It is shown with the anomaly `not-recovered`.
+    NotRecovered {
+        /// Complete sentences.
+        detail: String,
+    },
     /// Before the load one node served a read, and all others kept refusing it. Final reads through one node may
     /// then be enough.
     OnlyLeaderServes {

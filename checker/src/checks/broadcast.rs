@@ -131,10 +131,29 @@ fn proof_of_loss(text: Text, message: ValueId, known_by: usize, last: &FinalRead
     let kind = if text.operations.is_final(read) { "final" } else { "last" };
     let others = match reads.count() {
         0 => String::new(),
-        1 => ", and so does another".to_owned(),
-        others => format!(", and so do {others} others"),
+        1 => ", and so does another final read".to_owned(),
+        others => format!(", and so do {others} other final reads"),
     };
     let lacks = format!("the {kind} read, which {} began at {}, lacks it", text.who(read), text.began(read));
     let sentence = format!("{noun} {name} is {missing}: {known}, but {lacks}{others}");
-    Proof::by(&[known_by, read], sentence).showing(text, read, &[], &[message])
+    let many = if function == "add" { "elements are missing" } else { "messages are missing" };
+    Proof::by(&[known_by, read], sentence).of_many(many).showing(text, read, &[], &[message])
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::simulation::sequence;
+
+    #[test]
+    fn new_kind_is_found_after_many_violated_keys() {
+        let keys = (0..40).map(|key| format!("k{key}"));
+        let losses = keys.flat_map(|key| [json!(["add", 1, null, key]), json!(["read", null, [], key])]);
+        let rows = sequence(losses.chain([json!(["read", null, [7], "last"])]).collect());
+
+        let finding = broadcast(&rows.history(), &Budget::default()).unwrap();
+        assert_eq!(finding.kinds(), "lost, ".repeat(25) + "unexpected");
+    }
 }

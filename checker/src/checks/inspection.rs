@@ -38,7 +38,7 @@ pub(crate) fn inspect(
     inspection.finish(doubt)
 }
 
-/// Further keys are not checked after so many anomalies.
+/// After so many anomalies, further keys only add those of new kinds.
 const MAX_ANOMALIES: usize = 25;
 
 /// Applies a check of a single object to each key on its own. If an operation has no key it concerns all of them, and so
@@ -55,15 +55,23 @@ pub(super) fn each_key(
     }
     let mut positions = Keyed::<NameId, Vec<usize>>::new();
     keys.enumerate().for_each(|(at, key)| positions.entry(key).push(at));
-    let (mut anomalies, mut results) = (Vec::new(), Vec::new());
+    let mut anomalies: Vec<Anomaly> = Vec::new();
+    let mut results = Vec::new();
     for (key, positions) in positions.into_entries() {
         let key = operations.names().get(key).unwrap_or_default();
         let part = History {
             header: history.header.clone(),
             operations: positions.iter().map(|at| operations.get(*at)).collect(),
         };
-        let mut finding =
-            check(&part, &Budget { time: budget.time.saturating_sub(start.elapsed()), ..budget.clone() })?;
+        let is_full = anomalies.len() >= MAX_ANOMALIES;
+        let time = budget.time.saturating_sub(start.elapsed());
+        let mut finding = match check(&part, &Budget { time, ..budget.clone() }) {
+            // The violation is proven, whatever the remaining keys contain.
+            Err(_) if is_full => continue,
+            checked => checked?,
+        };
+        finding.anomalies.retain(|found| !is_full || anomalies.iter().all(|kept| kept.kind != found.kind));
+
         finding.result.note = finding.result.note.map(|note| format!("key {key}: {note}"));
         anomalies.extend(finding.anomalies.into_iter().map(|found| Anomaly {
             key: Some(key.to_owned()),
@@ -71,7 +79,7 @@ pub(super) fn each_key(
             ..found
         }));
         results.push(finding.result);
-        if anomalies.len() >= MAX_ANOMALIES {
+        if is_full && time.is_zero() {
             break;
         }
     }

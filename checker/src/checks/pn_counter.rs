@@ -10,13 +10,14 @@
 //! is that of Maelstrom's `pn-counter` and `g-counter` workloads. Linearizable counters are checked by
 //! [`linearizable`](crate::linearizable()).
 
-use history::{History, Outcome};
+use history::{History, NameId, Outcome};
 
 use crate::checks::final_reads::{FinalReads, NONE_COMPLETED};
 use crate::checks::inspection::{Inspection, Proof, Row, each_key, inspect};
+use crate::grouping::Keyed;
 use crate::meter::Limit;
 use crate::sorting::{merge_ranges, sort_by_key};
-use crate::text::{Text, count};
+use crate::text::{Text, count, joined};
 use crate::{Budget, CheckError, Finding};
 
 /// Checks an eventually consistent counter.
@@ -60,7 +61,9 @@ fn one_counter(history: &History, budget: &Budget) -> Result<Finding, CheckError
         for (sum, at) in reads.into_iter().filter(|(_, at)| last.positions.binary_search(at).is_ok()) {
             let range = sums.get(sums.partition_point(|(_, high)| *high < sum.into()));
             if range.is_none_or(|(low, _)| *low > sum.into()) {
-                inspection.report("wrong-sum", at, |text| proof(text, at, sum, acknowledged, optional.len()));
+                inspection.report("wrong-sum", at, |text| {
+                    with_other_reads(proof(text, at, sum, acknowledged, optional.len()), text, at, &last)
+                });
             }
         }
         inspection.remark = last.unread_nodes(operations);
@@ -94,6 +97,30 @@ fn proof(text: Text, at: usize, sum: i64, acknowledged: i128, optional: usize) -
         sentence += &format!(", and no choice of the {others} of unknown outcome makes the difference");
     }
     Proof::by(&[at], sentence)
+}
+
+/// The maximum number of other nodes whose sums are shown.
+const MAX_OTHER_NODES: usize = 8;
+
+/// Adds the last sums of the other nodes. They show whether an addition is lost, or has not arrived everywhere.
+fn with_other_reads(mut proof: Proof, text: Text, wrong: usize, last: &FinalReads) -> Proof {
+    let operations = text.operations;
+    let mut by_node: Keyed<NameId, usize> = Keyed::new();
+    for at in last.positions.iter().filter(|at| operations.node(**at) != operations.node(wrong)) {
+        *by_node.entry(operations.node(*at)) = *at;
+    }
+
+    let node = |at: usize| operations.names().get(operations.node(at)).unwrap_or("an unknown node");
+    let mut reads = by_node.values;
+    sort_by_key(&mut reads, |at| (operations.output(*at) == operations.output(wrong), node(*at)));
+    reads.truncate(MAX_OTHER_NODES);
+
+    if !reads.is_empty() {
+        let sums = reads.iter().map(|at| format!("{} on {}", text.show(operations.output(*at)), node(*at)));
+        proof.explanation += &format!(". Other final reads returned {}", joined(sums, ", "));
+        proof.operations.splice(0..0, reads);
+    }
+    proof
 }
 
 #[cfg(test)]

@@ -50,7 +50,7 @@ pub fn recovery(events: &[RunEvent]) -> Finding {
             }
             RunEvent::NotRecovered { time, limit } => {
                 (is_reached, remark) = (true, None);
-                let silence = format!("{} within {}", asked(events, "not answered"), duration(*limit));
+                let silence = format!("{} within {}", asked(events, "not successful"), duration(*limit));
                 let had_faults = fault_events(events).any(|event| event.phase == FaultPhase::Injected);
                 let damage = match had_faults {
                     true => format!("The system did not recover: {silence} after all faults were healed"),
@@ -337,7 +337,7 @@ mod tests {
             let kill = r#"{"event": "fault", "time": 0, "fault": 0, "kind": "kill", "phase": "injected"}"#;
             let all = [vec![serde_json::from_str(kill).unwrap()], all].concat();
             let anomaly = recovery(&all).anomalies.remove(0);
-            let text = "The system did not recover: a read and then a write were not answered within 10.0 s after all faults \
+            let text = "The system did not recover: a read and then a write were not successful within 10.0 s after all faults \
                         were healed.";
             assert_eq!((&*anomaly.kind, anomaly.explanation), ("not-recovered", format!("{text} {nodes}.")));
         }

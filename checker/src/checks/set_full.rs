@@ -28,7 +28,8 @@ use crate::grouping::Keyed;
 use crate::linearizable::object::function;
 use crate::meter::{Limit, Meter};
 use crate::sorting::sort_by_key;
-use crate::text::{Text, capitalized, grouped, joined};
+use crate::text::{Text, capitalized, grouped, joined, quoted_error};
+use crate::verdicts::order::TimeSpan;
 use crate::{Affected, Anomaly, Budget, CheckError, Finding};
 
 const NAME: &str = "set-full";
@@ -341,8 +342,13 @@ impl Ledger<'_> {
         let is_acknowledged = |by: Option<(Nanos, Position)>| by.is_some_and(|(_, at)| is_ok_add(at));
         // The best example of a missing element is known by its acknowledgement, or else was acknowledged after a read.
         let doubt = |(_, element): &&Named| [element.known, element.added].map(|by| !is_acknowledged(by));
+        let seconds = |(_, element): &&Named| {
+            let missed = self.operations.call(element.gone.or(element.missing)?);
+            TimeSpan::around([element.known?.0, missed]).map(TimeSpan::seconds)
+        };
+        let rank = |named: &&Named| (doubt(named), seconds(named));
         let is_missing = matches!(kind, "lost" | "stale");
-        let &(name, element) = if is_missing { all.iter().min_by_key(doubt)? } else { all.first()? };
+        let &(name, element) = if is_missing { all.iter().min_by_key(rank)? } else { all.first()? };
         let are_acknowledged =
             kind == "lost" && all.iter().all(|(_, element)| is_acknowledged(element.known));
         let what = if are_acknowledged { "acknowledged element" } else { "element" };
@@ -448,7 +454,10 @@ fn unexpected(text: Text, _: ValueId, element: &Element) -> Option<Proof> {
     let ((_, seen), added) = (element.unexpected?, element.added.map(|(_, add)| add));
     let reason = match (added, element.failed) {
         (Some(add), _) => format!("{} began to add it only at {}", text.who(add), text.began(add)),
-        (None, Some(add)) => format!("the add by {} at {} had failed", text.who(add), text.began(add)),
+        (None, Some(add)) => {
+            let error = quoted_error(&text.operations.get(add));
+            format!("the add by {} at {} had failed{error}", text.who(add), text.began(add))
+        }
         (None, None) => "no operation ever added it".to_owned(),
     };
     let sentence = format!("{reason}. {} read it at {}", capitalized(&text.who(seen)), text.ended(seen));

@@ -4,7 +4,7 @@ use history::{Outcome, ValueId};
 use rustc_hash::FxHashMap;
 
 use crate::checks::inspection::{Proof, Row};
-use crate::text::Text;
+use crate::text::{Text, quoted_error};
 
 /// The writer of each value, by place, such as a key or a partition.
 #[derive(Debug, Default)]
@@ -75,7 +75,10 @@ impl Unwritten {
         let began = |at| format!("{} at {}", text.who(at), text.began(at));
         match self {
             Self::Never => format!("never {participle}"),
-            Self::Failed(at) => format!("never {participle}: the attempt of {} failed", began(at)),
+            Self::Failed(at) => {
+                let error = quoted_error(&text.operations.get(at));
+                format!("never {participle}: the attempt of {} failed{error}", began(at))
+            }
             Self::Later(at) => format!("{participle} only later, by {}", began(at)),
         }
     }

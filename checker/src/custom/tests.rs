@@ -173,3 +173,65 @@ fn sale_is_named_rather_than_a_later_attempt_without_an_answer() {
     let read = explained(json!([["reserve", 7, true], ["reserve", 8, "?"], ["owner", null, null]]));
     expect!["The object returned nothing to `owner`, but was Number(7) and had to return 7. Process 0 (via n1) had completed reserve 7 → true at 0.00000001 s, before the owner by process 2 (via n3) began at 0.00000002 s."].assert_eq(&read);
 }
+
+/// Numbered tickets, and a price.
+struct Shop;
+
+impl CustomModel for Shop {
+    type State = u64;
+
+    fn initial(&self) -> u64 {
+        0
+    }
+
+    fn step(&self, state: &u64, call: &Invocation<'_>) -> Vec<(Value, u64)> {
+        match call.function {
+            "ticket" => vec![(json!(state + 1), state + 1)],
+            "reprice" => vec![(Value::Null, call.argument.as_u64().unwrap())],
+            _ => vec![(json!(state), *state)],
+        }
+    }
+}
+
+fn proof_in_shop(operations: impl Iterator<Item = Value>) -> String {
+    let history = sequence(operations.collect()).history();
+    let found = linearizable_as(&Shop, &history, &Budget::default()).unwrap().anomalies.remove(0);
+    format!("{} {:?}\n{}\n{}", found.title, found.operations, found.explanation, found.definition.unwrap())
+}
+
+#[test]
+fn stale_read_is_shown_with_its_source_and_the_first_write_that_it_missed() {
+    let writes = (0..200).map(|price| json!(["reprice", price]));
+    let end = [json!(["price", null, "?"]), json!(["reprice", 999, "?"]), json!(["price", null, 150])];
+    expect![[r#"
+        stale read [150, 151, 202]
+        The object returned 150 to `price`, which was out of date. Process 151 (via n2) had completed reprice 151 at 0.0000015 s, before the price by process 202 (via n2) began at 0.0000020 s.
+        No order of the 203 operations up to then explains all results. This is an excerpt; in an order that explains the other results, the object was 149 before it."#]].assert_eq(&proof_in_shop(writes.chain(end)));
+}
+
+#[test]
+fn wrong_ticket_is_shown_without_the_tickets_long_before() {
+    let ending_with = |last: u64| {
+        let results = (1..200).map(|number| if number % 20 == 0 { json!("?") } else { json!(number) });
+        proof_in_shop(results.chain([json!(last)]).map(|result| json!(["ticket", null, result])))
+    };
+    expect![[r#"
+        impossible result [31, 32, 199]
+        The object returned 33 to `ticket` again, but in an order that explains the earlier results it was 199 and had to return 200. Process 32 (via n3) had completed ticket → 33 at 0.000000 s, before the ticket by process 199 (via n2) began at 0.000002 s.
+        No order of the 200 operations up to then explains all results. This is an excerpt; in an order that explains the other results, the object was 31 before it."#]].assert_eq(&ending_with(33));
+    expect![[r#"
+        impossible result [198, 199]
+        The object returned 205 to `ticket`, but in an order that explains the earlier results it was 199 and had to return 200. Process 198 (via n1) had completed ticket → 199 at 0.000001985 s, before the ticket by process 199 (via n2) began at 0.000001990 s.
+        No order of the 200 operations up to then explains all results. This is an excerpt; in an order that explains the other results, the object was 198 before it."#]].assert_eq(&ending_with(205));
+}
+
+#[test]
+fn function_that_the_model_was_not_asked_about_is_not_taken_for_a_read() {
+    let reads = iter::repeat_n(json!(["price", null, 7]), ASKED_FOR_EXPLANATIONS);
+    let correct = [json!(["reprice", 5]), json!(["ticket", null, 6])];
+    let proof = proof_in_shop(iter::once(json!(["ticket", null, 1])).chain(reads).chain(correct));
+    expect![[r#"
+        impossible result [0, 1]
+        The object returned 7 to `price`, but was 1. Process 0 (via n1) had completed ticket → 1 at 0.000000005 s, before the price by process 1 (via n2) began at 0.000000010 s.
+        No order of these 2 operations explains all results."#]].assert_eq(&proof);
+}

@@ -5,6 +5,7 @@ use history::{Nanos, Operation, Operations, Outcome, ValueId};
 use rustc_hash::FxHashSet;
 
 use super::calls::by_start;
+use super::excerpt::Excerpt;
 use super::loss::is_lost;
 use super::numbers::{Numbered, NumberedCall};
 use super::object::{Contrast, function};
@@ -13,7 +14,7 @@ use super::partition::Partition;
 use super::shrink::Core;
 use crate::Anomaly;
 use crate::model::Effect;
-use crate::text::{Precision, capitalized, count, grouped, noun, show_value, who};
+use crate::text::{Precision, capitalized, count, grouped, noun, quoted_error, show_value, who};
 
 /// The kind of the anomalies.
 pub(super) const KIND: &str = "nonlinearizable";
@@ -30,13 +31,18 @@ pub(super) fn explain(
     operations: &Operations,
     partition: &Partition,
     core: &Core,
+    excerpt: Option<&Excerpt>,
 ) -> Anomaly {
     let around = surroundings(object, &core.calls, &core.starts, core.failing);
     let mut contrast = object.contrast(core, &around.states);
     contrast.instead =
         contrast.instead.filter(|_| contrast.range.is_some() || around.states.len() <= MAX_STATES);
     let (failing, seen) = (&core.calls[core.failing], contrast.seen.take());
-    Explanation { object, operations, partition, core, failing, seen }.anomaly(&around, contrast)
+    let whole = Explanation { object, operations, partition, core, failing, seen };
+    match excerpt.filter(|excerpt| excerpt.core.calls.len() <= MAX_LISTED) {
+        Some(excerpt) => Explanation { core: &excerpt.core, ..whole }.of_excerpt(excerpt, core, &around),
+        None => whole.anomaly(&around, contrast),
+    }
 }
 
 struct Explanation<'a> {
@@ -52,35 +58,80 @@ struct Explanation<'a> {
 impl Explanation<'_> {
     fn anomaly(&self, around: &Surroundings, contrast: Contrast) -> Anomaly {
         let key = self.partition.key(self.operations);
-        let calls = by_start(&self.core.calls);
-        let listed = &calls[calls.len().saturating_sub(MAX_LISTED)..];
-        let index = |position: u32| self.operations.index(position as usize);
         let (reason, title) = self.unwritten().unzip();
         let last = self.observer(around).or(around.last);
         let reason = reason.or_else(|| self.before(last?)).unwrap_or_else(|| self.ended());
         let title = title.or(contrast.title).or_else(|| self.stale_or_lost());
         let sentence = format!("{} {reason}.", self.damage(key, &contrast, around));
-        let indices = listed.iter().map(|call| index(call.position)).collect();
-        let anomaly = Anomaly::new(KIND, None, &sentence, indices);
+        Anomaly { observations: contrast.observations, range: contrast.range, ..self.with(title, &sentence) }
+    }
+
+    /// The anomaly with the operations of the core.
+    fn with(&self, title: Option<&str>, sentence: &str) -> Anomaly {
+        let mut calls = by_start(&self.core.calls);
+        let mut listed = calls.split_off(calls.len().saturating_sub(MAX_LISTED));
+        // A slow operation can begin long before the others that it contradicts.
+        if !listed.contains(&self.failing) {
+            listed[0] = self.failing;
+        }
+
+        let index = |call: &NumberedCall| self.operations.index(call.position as usize);
+        let anomaly = Anomaly::new(KIND, None, sentence, listed.into_iter().map(index).collect());
         Anomaly {
             title: title.map_or(anomaly.title, str::to_owned),
             definition: Some(self.definition()),
-            contradiction: Some(index(self.failing.position)),
-            key: key.map(str::to_owned),
+            contradiction: Some(index(self.failing)),
+            key: self.partition.key(self.operations).map(str::to_owned),
             details: self.details().unwrap_or_default(),
-            observations: contrast.observations,
-            range: contrast.range,
             ..anomaly
+        }
+    }
+
+    /// Explains an excerpt of the `whole` core. Only the states `around` the failing call there are certain.
+    fn of_excerpt(&self, excerpt: &Excerpt, whole: &Core, around: &Surroundings) -> Anomaly {
+        let others = &self.core.calls[..self.core.failing];
+        let last = others.iter().rposition(NumberedCall::is_certain);
+        let is_repeated = last.is_some_and(|last| others[last].op == self.failing.op);
+
+        let Contrast { result, instead, .. } = self.object.contrast(whole, &[excerpt.last_state]);
+        let instead = instead.unwrap_or_default();
+        let again = if is_repeated { " again" } else { "" };
+        let objection = if around.states == [excerpt.last_state] {
+            format!("but {instead}")
+        } else if excerpt.is_stale {
+            "which was out of date".to_owned()
+        } else {
+            format!("but in an order that explains the earlier results it {instead}")
+        };
+
+        let subject = self.subject(self.partition.key(self.operations));
+        let reason = last.and_then(|last| self.before(last)).unwrap_or_else(|| self.ended());
+        let sentence = format!("{subject} {result}{again}, {objection}. {reason}.");
+        let mut anomaly = self.with(excerpt.is_stale.then_some("stale read"), &sentence);
+
+        if self.core.calls.len() < whole.calls.len() {
+            anomaly.definition = Some(format!(
+                "No order of the {} up to then explains all results. This is an excerpt; in an order that \
+                 explains the other results, the {} {} before it.",
+                count(whole.calls.len(), "operation"),
+                self.object.noun(),
+                self.object.show_states(&self.core.starts)
+            ));
+        }
+        anomaly
+    }
+
+    fn subject(&self, key: Option<&str>) -> String {
+        match (self.object.noun(), key) {
+            ("register", Some(key)) => format!("key {key}"),
+            (noun, Some(key)) => format!("{noun} {key}"),
+            (noun, None) => format!("the {noun}"),
         }
     }
 
     /// `counter c17 read 115, but must have been at least 123.`
     fn damage(&self, key: Option<&str>, contrast: &Contrast, around: &Surroundings) -> String {
-        let subject = match (self.object.noun(), key) {
-            ("register", Some(key)) => format!("key {key}"),
-            (noun, Some(key)) => format!("{noun} {key}"),
-            (noun, None) => format!("the {noun}"),
-        };
+        let subject = self.subject(key);
         match &contrast.instead {
             Some(_) if contrast.range.is_none() && self.omits_change(around) => {
                 let fault = if self.is_stale() { "was out of date" } else { "is impossible" };
@@ -156,7 +207,12 @@ impl Explanation<'_> {
         let seen = self.seen.clone()?;
         let value = seen.into_iter().find(|value| !value.is_absent() && !writers(*value).any(is_possible))?;
         let shown = show_value(operations.values(), value);
-        let Some(writer) = writers(value).min_by_key(|at| operations.call(*at)) else {
+
+        // All writes that began in time have failed.
+        let failed = Vec::from_iter(writers(value).filter(|at| operations.call(*at) <= end));
+        let last_failed = failed.iter().copied().max_by_key(|at| operations.call(*at));
+        let Some(writer) = last_failed.or_else(|| writers(value).min_by_key(|at| operations.call(*at)))
+        else {
             return Some((format!("No operation ever wrote {shown}. {}", self.ended()), "garbage read"));
         };
         let [begin, end] = Precision::show_all([operations.call(writer), end]);
@@ -164,7 +220,14 @@ impl Explanation<'_> {
         let write = format!("The {function} of {shown} by {by}");
         let result = format!("{} ended at {end}", self.name());
         Some(match operations.outcome(writer) {
-            Outcome::Fail => (format!("{write} at {begin} had failed, and {result}"), "aborted read"),
+            Outcome::Fail => {
+                let error = quoted_error(&operations.get(writer));
+                let earlier = match failed.len() {
+                    0 | 1 => String::new(),
+                    all => format!(". {} of that value had failed too", count(all - 1, "earlier write")),
+                };
+                (format!("{write} at {begin} had failed{error}, and {result}{earlier}"), "aborted read")
+            }
             _ => (format!("{write} began only at {begin}, and {result}"), "future read"),
         })
     }

@@ -114,6 +114,8 @@ pub(crate) trait Numbered {
 
     fn prefers_changes(&self) -> bool;
 
+    fn is_opaque(&self) -> bool;
+
     fn any_start(&self, calls: &[NumberedCall]) -> Vec<State>;
 
     fn show_states(&self, states: &[State]) -> String;
@@ -299,6 +301,10 @@ impl<O: Object> Numbered for Numbers<'_, O> {
 
     fn removable(&self, calls: &[NumberedCall]) -> Vec<Removal> {
         self.object.removable(&self.typed(calls))
+    }
+
+    fn is_opaque(&self) -> bool {
+        self.object.is_opaque()
     }
 
     fn prefers_changes(&self) -> bool {

@@ -98,6 +98,11 @@ pub(crate) trait Object: Sync {
         false
     }
 
+    /// Whether only [`Self::step`] says what its functions do, so that a proof keeps all earlier changes.
+    fn is_opaque(&self) -> bool {
+        false
+    }
+
     /// The states to try when nothing is known about earlier operations; empty when there are too many.
     fn any_start(&self, _calls: &[CallOf<Self>]) -> Vec<Self::State> {
         Vec::new()

@@ -10,6 +10,7 @@ use super::calls::completion;
 use super::numbers::{Numbered, NumberedCall};
 use super::time_slices::TimeSlice;
 use crate::CheckError;
+use crate::verdicts::order::TimeSpan;
 
 /// The operations on one key, or on one part of it.
 #[derive(Debug)]
@@ -48,6 +49,18 @@ pub(crate) enum IllegalPart {
 }
 
 impl IllegalPart {
+    /// Its length, as an estimate for that of its proof.
+    pub(crate) fn seconds(&self, partition: &Partition, operations: &Operations) -> usize {
+        let span = match self {
+            Self::Calls(calls) => TimeSpan::around(calls.iter().map(|call| call.start)),
+            Self::TimeSlice(slice) => {
+                let beginning = operations.call(partition.positions[0] as usize);
+                TimeSpan::around([slice.after.unwrap_or(beginning), slice.last])
+            }
+        };
+        span.map_or(0, TimeSpan::seconds)
+    }
+
     /// The recorded calls up to the return of one.
     pub(crate) fn until(call: &NumberedCall) -> Self {
         Self::TimeSlice(TimeSlice { after: None, last: call.end_or_never() })

@@ -60,15 +60,16 @@ impl<'a> Caveats<'a> {
         })
     }
 
-    /// Adds the possible causes of lost data to an anomaly that operations prove.
+    /// Adds the possible causes of lost data to an anomaly that operations prove, and the errors to a failed
+    /// recovery.
     pub(super) fn add_hints(self, anomaly: &mut Anomaly) {
-        if anomaly.operations.is_empty() {
-            return;
-        }
         for caveat in self.0 {
-            if let Caveat::LossHint { detail } = caveat {
-                anomaly.explanation += &format!(" {detail}");
-            }
+            let detail = match caveat {
+                Caveat::LossHint { detail } if !anomaly.operations.is_empty() => detail,
+                Caveat::NotRecovered { detail } if anomaly.kind == "not-recovered" => detail,
+                _ => continue,
+            };
+            anomaly.explanation += &format!(" {detail}");
         }
     }
 

@@ -6,16 +6,19 @@
 use std::borrow::Cow;
 
 use history::text::DISK_IS_FULL;
-use history::{Caveat, FaultPhase, Header, History, Nanos, Operations, RunEvent, RunInfo};
+use history::{Caveat, FaultPhase, Header, History, Nanos, RunEvent, RunInfo};
 
 use super::caveats::Caveats;
 use super::lost_append;
-use crate::coverage::{Requirements, advice, measure_with_caveats, tallies, windows};
+use super::order::{self, TimeSpan};
+use crate::coverage::{Requirements, advice, measure_with_caveats, tallies};
 use crate::events::{faults, is_client_replacement, phase};
-use crate::sorting::sort_by_key;
-use crate::text::{Precision, count, joined};
+use crate::text::{Precision, count, grouped, joined};
 use crate::verdict::LOSSES;
 use crate::{Anomaly, CheckError, CheckOutcome, Counts, Coverage, Finding, RunOutcome, Verdict, run_health};
+
+/// 25 nodes that each pass a message on to all others, which acknowledge it, need 1,200.
+const FLOOD_MESSAGES_PER_OPERATION: u64 = 2000;
 
 /// The verdict on a run, from the findings in its history and the events of its nodes and faults.
 pub fn decide(
@@ -166,14 +169,19 @@ fn conclude(mut verdict: Verdict, found: Vec<Finding>, context: &Context<'_>) ->
         verdict.checks.push(finding.result);
         verdict.anomalies.extend(finding.anomalies);
     }
-    if let Some((history, events)) = context.recorded {
-        verdict.anomalies.iter_mut().for_each(|anomaly| lost_append::retitle(anomaly, &history.operations));
-        sort_by_clarity(&mut verdict.anomalies, history, events);
-    }
+    let unrecorded = History::default();
+    let (history, events) = context.recorded.unwrap_or((&unrecorded, &[]));
+    verdict.anomalies.iter_mut().for_each(|anomaly| lost_append::retitle(anomaly, &history.operations));
+    order::sort(&mut verdict.anomalies, history, events);
     for (i, anomaly) in verdict.anomalies.iter_mut().enumerate() {
         anomaly.id = format!("A{}", i + 1);
     }
     (verdict.outcome, verdict.reason) = outcome(&verdict, context);
+    if verdict.outcome != RunOutcome::Valid
+        && let Some(flood) = flood(events, history.operations.len())
+    {
+        verdict.reason = followed_by(&verdict.reason, &flood);
+    }
     for remark in context.caveats.remarks() {
         verdict.reason = followed_by(&verdict.reason, &format!(" {remark}"));
     }
@@ -302,45 +310,21 @@ fn infrastructure(info: &RunInfo, events: &[RunEvent]) -> Option<String> {
     })
 }
 
-/// Sorts anomalies: the worst and clearest comes first, because some readers see only that one.
-///
-/// Lost writes come first, because others may be their consequence, and those without operations last. Only
-/// unavailability comes behind these, because it often is a consequence of a crash.
-///
-/// Every operation, every fault at that time and every second between them makes a proof harder to follow. Equally clear
-/// ones keep their order.
-fn sort_by_clarity(anomalies: &mut Vec<Anomaly>, history: &History, events: &[RunEvent]) {
-    if anomalies.len() < 2 {
-        return;
-    }
-    let faults = windows(&history.operations, events);
-    let rank = |anomaly: &Anomaly| {
-        let times = times(anomaly, &history.operations);
-        let (first, last) = (times.iter().min().copied(), times.iter().max().copied());
-        let (first, last) = (first.unwrap_or_default(), last.unwrap_or_default());
-        let is_active = |from: Nanos, to: Nanos| from <= last && first <= to;
-        let faults = faults.iter().filter(|fault| is_active(fault.from, fault.to)).count();
-        let seconds = if first.line().is_some() { 0 } else { (last - first).as_secs_f64() as usize };
-        let is_loss = LOSSES.contains(&&*anomaly.kind);
-        let is_unavailable = anomaly.kind == "unavailable";
-        (is_unavailable, times.is_empty(), !is_loss, anomaly.operations.len() + faults + seconds)
-    };
-    let mut ranked = Vec::from_iter(anomalies.drain(..).map(|anomaly| (rank(&anomaly), anomaly)));
-    sort_by_key(&mut ranked, |(rank, _)| *rank);
-    anomalies.extend(ranked.into_iter().map(|(_, anomaly)| anomaly));
-}
-
-/// When the operations of an anomaly began and ended.
-fn times(anomaly: &Anomaly, operations: &Operations) -> Vec<Nanos> {
-    let positions = anomaly.operations.iter().filter_map(|index| operations.position_of(*index));
-    let recorded = positions.filter(|at| !operations.get(*at).is_assumed());
-    recorded.flat_map(|at| [Some(operations.call(at)), operations.ret(at)]).flatten().collect()
+/// Names a flood of messages between programs. It delays the requests of clients, or displaces them.
+fn flood(events: &[RunEvent], operations: usize) -> Option<String> {
+    let messages = events.iter().find_map(|event| match event {
+        RunEvent::Messages { between_nodes, with_services, .. } => Some(between_nodes + with_services),
+        _ => None,
+    })?;
+    let each = messages.checked_div(operations as u64)?;
+    (each >= FLOOD_MESSAGES_PER_OPERATION)
+        .then(|| format!(" The nodes flooded the network with {} messages per operation.", grouped(each)))
 }
 
 /// Adds that all lost writes come before a change of the leader, if it happened before a read that lacks them.
 fn compare_with_leaders(anomaly: &mut Anomaly, history: &History, events: &[RunEvent]) {
     let (Some(affected), true) = (&anomaly.affected, LOSSES.contains(&&*anomaly.kind)) else { return };
-    let missed = times(anomaly, &history.operations).into_iter().max();
+    let missed = TimeSpan::of(anomaly, &history.operations).map(|span| span.last);
     let (Some(last), Some(missed)) = (affected.times.last(), missed) else { return };
     let mut leader = None;
     for event in events {
@@ -469,7 +453,7 @@ mod tests {
     }
 
     #[test]
-    fn lost_writes_come_first_and_then_what_is_easy_to_follow() {
+    fn each_kind_comes_before_any_repeat_and_lost_writes_first() {
         let events = [(FaultPhase::Injected, 4000), (FaultPhase::Healed, 6000)]
             .map(|(phase, millis)| rows::fault(Nanos::from_millis(millis), (0, "kill"), phase, (1, None)));
         let mut anomalies = vec![
@@ -480,9 +464,9 @@ mod tests {
             anomaly("clear", "stale", &[7, 8]),
             anomaly("lost", "lost", &[0, 2, 9]),
         ];
-        sort_by_clarity(&mut anomalies, &history(), &events);
+        order::sort(&mut anomalies, &history(), &events);
         let ids: Vec<&str> = anomalies.iter().map(|anomaly| &*anomaly.id).collect();
-        assert_eq!(ids, ["lost", "clear", "under a fault", "long", "crash", "unavailable"]);
+        assert_eq!(ids, ["lost", "clear", "crash", "unavailable", "under a fault", "long"]);
     }
 
     #[test]
@@ -502,5 +486,30 @@ mod tests {
         assert_eq!(explain(&[leader(0, 1), leader(5, 3)]), after);
         assert_eq!(explain(&[leader(0, 1), leader(2, 3)]), "It is wrong.", "some were written later");
         assert_eq!(explain(&[leader(0, 1), leader(9, 3)]), "It is wrong.", "the read came before");
+    }
+
+    #[test]
+    fn crash_comes_before_a_loss_only_if_it_happened_before() {
+        for (crash_ms, first) in [(3000, "crash"), (8000, "lost")] {
+            let events = [RunEvent::FirstAcknowledged { time: Nanos(0) }, rows::exited(crash_ms, 1, false)];
+            let mut anomalies = vec![anomaly("", "lost", &[1, 5]), anomaly("", "crash", &[])];
+            order::sort(&mut anomalies, &history(), &events);
+            assert_eq!(anomalies[0].kind, first);
+        }
+    }
+
+    #[test]
+    fn failed_recovery_has_the_last_error_and_names_a_flood() {
+        let time = Nanos::from_millis(15_000);
+        let events = [
+            RunEvent::NotRecovered { time, limit: time },
+            RunEvent::Messages { time, between_nodes: 700_000, with_services: 0 },
+        ];
+        let caveats = [Caveat::NotRecovered { detail: "`read` failed through n1: timeout.".into() }];
+        let required = Requirements::default();
+        let verdict = decide_with_caveats(&info(), &history(), &events, Ok(Vec::new()), &required, &caveats);
+
+        assert!(verdict.anomalies[0].explanation.ends_with("timeout."));
+        expect_test::expect!["The system stopped serving without a fault: a read and then a write were not successful within 15.0 s after the load. All nodes were running. `read` failed through n1: timeout. The nodes flooded the network with 70,000 messages per operation."].assert_eq(&verdict.reason);
     }
 }

@@ -157,7 +157,8 @@ impl<'a> Evidence<'a> {
             (_, Proof::Order(anomaly)) => anomaly.clone(),
             (kind, Proof::Cycle(steps)) => explain.cycle(&kind.name(), kind.damage(), &explain.links(steps)),
         };
-        best_places(proofs.len(), MAX_ANOMALIES, rank).into_iter().map(anomaly).collect()
+        let phenomena = (0..proofs.len()).filter(|at| !is_repeated(*at)).count();
+        best_places(proofs.len(), MAX_ANOMALIES.max(phenomena), rank).into_iter().map(anomaly).collect()
     }
 }
 

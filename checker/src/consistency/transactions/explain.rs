@@ -12,7 +12,7 @@ use super::log::Log;
 use super::phenomenon::{KeyAnomaly, Phenomenon};
 use crate::Anomaly;
 use crate::cycles::{Dependency, Explain, Link, MicroOp, MicroOperation, Order, Step, Timeline};
-use crate::text::{joined, show_value};
+use crate::text::{joined, quoted_error, show_value};
 
 /// The maximum number of transactions with a value among which witnesses are searched.
 const MAX_ACCESSORS: usize = 300;
@@ -138,7 +138,11 @@ impl Log<'_> {
         let unseen = format!("a transaction did not see {value} in key {key}");
         let missed = |although| (format!("{unseen}, although {although}"), format!("{first} missed {other}"));
         match key_anomaly.phenomenon {
-            Phenomenon::AbortedRead => read_from(", although its writer had failed"),
+            Phenomenon::AbortedRead => {
+                let writer = self.timeline.operations.get(self.timeline.position(all[all.len() - 1]));
+                let (damage, proof) = read_from(", although its writer had failed");
+                (damage + &quoted_error(&writer), proof)
+            }
             Phenomenon::IntermediateRead => read_from(", which its writer had changed itself"),
             Phenomenon::GarbageRead => (read(", which none had written"), first),
             Phenomenon::FutureRead => (read(" before it wrote that"), first),

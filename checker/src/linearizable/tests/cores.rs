@@ -1,13 +1,13 @@
 //! The operations that an explanation names prove the violation by themselves, and are few.
 
-use history::{Operation, Outcome};
+use history::{Nanos, Operation, Outcome};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::registers::{Mix, check, long, mix, play, stale_read};
 use crate::oracle::{explains, steps};
 use crate::rows::Rows;
-use crate::simulation::{Random, cases, corrupt, script};
+use crate::simulation::{Random, cases, corrupt, script, sequence};
 use crate::{Anomaly, CheckOutcome, Spec};
 
 /// Whether an anomaly names all operations of its proof, at most 24. Otherwise it must say that it names only
@@ -82,4 +82,44 @@ fn corrupted_repeated_values_are_explained_by_a_few_operations() {
         }
     }
     assert!(violations >= 10 && local * 4 >= violations * 3, "{local} of {violations} have a small proof");
+}
+
+/// The first anomaly of operations that begin at these seconds.
+fn proof_at(seconds: impl IntoIterator<Item = u64>, operations: Value) -> Anomaly {
+    let mut rows = sequence(operations);
+    for (row, second) in rows.operations.iter_mut().zip(seconds) {
+        row.call = Nanos::from_millis(1000 * second);
+        row.ret = Some(row.call + Nanos::from_millis(1));
+    }
+    check(&rows).anomalies.remove(0)
+}
+
+#[test]
+fn proof_has_the_first_read_that_misses_a_write() {
+    let operations = json!([["write", 1], ["write", 2], ["read", null, 1], ["read", null, 1]]);
+    assert_eq!(proof_at([1, 2, 3, 40], operations).operations, [0, 1, 2]);
+}
+
+#[test]
+fn shorter_of_two_violations_of_a_key_is_shown() {
+    let operations =
+        json!([["write", 1], ["write", 2], ["read", null, 1], ["write", 3], ["write", 4], ["read", null, 3]]);
+    assert_eq!(proof_at([1, 2, 30, 31, 32, 33], operations).operations, [3, 4, 5]);
+}
+
+#[test]
+fn shortest_proof_is_found_among_many_violated_keys() {
+    let writes = (10..50).map(|key| json!(["write", 1, null, key.to_string()]));
+    let reads = (10..50).rev().map(|key| json!(["read", null, null, key.to_string()]));
+    assert_eq!(proof_at(1.., writes.chain(reads).collect()).key.as_deref(), Some("49"));
+}
+
+#[test]
+fn aborted_read_quotes_the_last_failed_write_and_counts_the_others() {
+    let mut rows = sequence(json!([["write", 1], ["write", 1], ["read", null, 1]]));
+    for (row, error) in rows.operations.iter_mut().zip(["refused", "307: not the leader"]) {
+        row.outcome = Outcome::Fail;
+        row.error = Some(error.to_owned());
+    }
+    expect_test::expect!["The register returned 1, but held nothing. The write of 1 by process 1 (via n2) at 0.00000001 s had failed with `307: not the leader`, and the read by process 2 (via n3) ended at 0.00000003 s. 1 earlier write of that value had failed too."].assert_eq(&check(&rows).anomalies[0].explanation);
 }

@@ -32,7 +32,7 @@ impl Run<'_> {
         let event = match &recovery {
             Ok(after) => RunEvent::Recovered { time: clock.now(), after: (*after).into() },
             Err(error) => {
-                self.sink.caveat(Caveat::Remark { detail: format!("After the load, {error}.") });
+                self.sink.caveat(Caveat::NotRecovered { detail: format!("In the last attempts, {error}.") });
                 RunEvent::NotRecovered { time: clock.now(), limit: limit.into() }
             }
         };

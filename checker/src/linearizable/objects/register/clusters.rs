@@ -22,6 +22,7 @@ use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 use super::{Found, OTHER, RegisterCall, expected, has_result, is_cas, is_mismatch, observes, written};
 use crate::linearizable::object::Shortcut;
 use crate::model::{Model, Register, RegisterOp};
+use crate::verdicts::order::TimeSpan;
 
 /// An observation that is impossible because no operation that began before its end writes that value. This
 /// holds for every register.
@@ -52,9 +53,12 @@ pub(super) fn decide(calls: &[RegisterCall]) -> Option<Found> {
     for is_early in [true, false] {
         let moments = match moments(&zones, is_early) {
             Ok(moments) => moments,
-            Err(clusters) => {
-                let ends = clusters.map(|at| [zones[at].earliest_end.1, zones[at].latest_start.1]);
-                return Some(values.proof(clusters, &ends.concat()));
+            Err([one, other]) => {
+                let ends = [(one, other), (other, one)].map(|(at, rival)| {
+                    let late = values.first_after(at, zones[rival].end());
+                    [zones[at].earliest_end.1, late.unwrap_or(zones[at].latest_start.1)]
+                });
+                return Some(values.proof([one, other], &ends.concat()));
             }
         };
         if !has_cas {
@@ -240,6 +244,14 @@ impl<'a> Values<'a> {
         None
     }
 
+    /// The first call of a cluster that began after a moment. Later ones prove the same, far from the cause.
+    fn first_after(&self, cluster: usize, moment: Option<Nanos>) -> Option<u32> {
+        let mut later = self.effective().filter(|(_, call)| Some(call.start) > moment);
+        let (at, _) =
+            later.find(|(_, call)| self.place(call).is_some_and(|(of, _)| of as usize == cluster))?;
+        Some(at)
+    }
+
     /// The writes of two clusters, some named calls of them, and for every write of unknown outcome an operation that shows its
     /// effect.
     fn proof(&self, clusters: [usize; 2], named: &[u32]) -> Found {
@@ -269,7 +281,8 @@ fn moments(zones: &[Zone], is_early: bool) -> Result<Vec<Moment>, [usize; 2]> {
     let (mut forward, backward): (Vec<usize>, Vec<usize>) =
         (0..zones.len()).partition(|at| zones[*at].end() < zones[*at].start());
     forward.sort_unstable_by_key(|at| (zones[*at].earliest_end, *at));
-    if let Some(pair) = forward.windows(2).find(|pair| zones[pair[1]].end() < zones[pair[0]].start()) {
+    let overlaps = forward.windows(2).filter(|pair| zones[pair[1]].end() < zones[pair[0]].start());
+    if let Some(pair) = overlaps.min_by_key(|pair| conflict_seconds(zones[pair[0]], zones[pair[1]])) {
         return Err([pair[0], pair[1]]);
     }
     let mut moments: Vec<Moment> = forward.iter().map(|at| (zones[*at].end(), true, *at)).collect();
@@ -290,8 +303,16 @@ fn moments(zones: &[Zone], is_early: bool) -> Result<Vec<Moment>, [usize; 2]> {
             Some(other) => conflicts.push([other, at]),
         }
     }
-    let first = conflicts.into_iter().min_by_key(|[_, inner]| zones[*inner].latest_start);
+    let first = conflicts.into_iter().min_by_key(|[outer, inner]| {
+        (conflict_seconds(zones[*outer], zones[*inner]), zones[*inner].latest_start)
+    });
     first.map_or(Ok(moments), Err)
+}
+
+/// How long the proof of a conflict is at most. The zone `later` begins within `earlier`.
+fn conflict_seconds(earlier: Zone, later: Zone) -> Option<usize> {
+    TimeSpan::around([earlier.end(), later.end(), earlier.start()].into_iter().flatten())
+        .map(TimeSpan::seconds)
 }
 
 /// The position of each cluster in the order of the moments.

@@ -209,7 +209,7 @@ async fn serve_client(network: Arc<Network>, node: NodeId, stream: TcpStream) {
 
 /// The answer for a node that takes no requests.
 fn refusal(node: &NodeId, client: &str, number: &Value) -> Vec<u8> {
-    let text = format!("{node} is not running, or does not read its input");
+    let text = format!("{node} is not running, or does not read its input as fast as messages arrive");
     let body = json!({ "type": "error", "in_reply_to": number, "code": NODE_NOT_FOUND, "text": text });
     line(&node.0, client, &body)
 }
