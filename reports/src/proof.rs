@@ -2,12 +2,13 @@
 //!
 //! A verdict only has the indices of these operations. Reports show the operations themselves.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use checker::{Anomaly, Verdict};
 use history::import::locate;
-use history::sorting::distinct;
+use history::sorting::{best_places, distinct};
 use history::{EventReader, Format, History, Operation, Outcome, Process, ReadError, RunPaths};
 use serde::{Serialize, Serializer};
 use serde_json::Value;
@@ -142,7 +143,14 @@ struct SerializedOperation<'a> {
 /// The distinct indices of the operations of the first anomalies.
 fn indices(verdict: &Verdict) -> Vec<u64> {
     let first = verdict.anomalies.iter().take(MAX_ANOMALIES);
-    distinct(first.flat_map(|anomaly| anomaly.operations.iter().take(MAX_OPERATIONS).copied()))
+    distinct(first.flat_map(|anomaly| shown(anomaly, MAX_OPERATIONS)))
+}
+
+/// The indices of at most `limit` operations of an anomaly: the failing one, the first, and the last ones.
+pub(crate) fn shown(anomaly: &Anomaly, limit: usize) -> Vec<u64> {
+    let all = &anomaly.operations;
+    let rank = |at: usize| (Some(all[at]) != anomaly.contradiction, at != 0, Reverse(at));
+    best_places(all.len(), limit, rank).into_iter().map(|at| all[at]).collect()
 }
 
 fn lines(file: Option<&Path>, invocation: u64, completion: Option<u64>) -> String {
@@ -165,5 +173,12 @@ mod tests {
             lines(Some(Path::new("client-1/operations.json")), 4, Some(4)),
             "client-1/operations.json:4"
         );
+    }
+
+    #[test]
+    fn failing_operation_of_a_long_proof_is_shown() {
+        let anomaly =
+            Anomaly { operations: (0..900).collect(), contradiction: Some(600), ..Anomaly::default() };
+        assert_eq!(shown(&anomaly, 4), [0, 600, 898, 899]);
     }
 }

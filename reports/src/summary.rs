@@ -141,10 +141,11 @@ fn anomaly(
     let evidence = Evidence::of(anomaly, &operations);
     out += &records.lines(&evidence, width);
 
-    let rows: Vec<_> =
-        proof.operations(anomaly).take(MAX_OPERATIONS).map(|found| proof.row(&evidence, found)).collect();
+    let shown = proof::shown(anomaly, MAX_OPERATIONS);
+    let found = proof.operations(anomaly).filter(|found| shown.contains(&found.index));
+    let rows: Vec<_> = found.map(|found| proof.row(&evidence, found)).collect();
     if rows.is_empty() && !anomaly.operations.is_empty() {
-        let numbers = anomaly.operations.iter().take(MAX_OPERATIONS).map(|index| format!(" #{index}"));
+        let numbers = shown.iter().map(|index| format!(" #{index}"));
         out += &format!("   operations{}\n", numbers.collect::<String>());
     }
     let used = || (0..proof::TITLES.len()).filter(|column| rows.iter().any(|row| !row[*column].is_empty()));
