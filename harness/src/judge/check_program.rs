@@ -16,8 +16,11 @@ use crate::judge::user_program::Program;
 
 /// The lines of a history that are written at a time.
 const LINES_AT_ONCE: usize = 1024;
+/// After so much output, only violations of new kinds are kept, up to [`MAX_KINDS`].
+const KEPT_OUTPUT_BYTES: usize = 16 << 20;
+const MAX_KINDS: usize = 1000;
 /// A program is stopped when its violations are longer than this in all.
-const OUTPUT_LIMIT_BYTES: usize = 16 << 20;
+const OUTPUT_LIMIT_BYTES: usize = 64 << 20;
 
 #[derive(Deserialize)]
 #[serde(untagged)]
@@ -74,21 +77,34 @@ fn ask(program: &Program, name: &str, operations: &Operations, budget: &Budget) 
     running.close_input();
 
     let mut anomalies = Vec::new();
+    let mut kinds = HashSet::new();
     let mut end = None;
     let mut output_bytes = 0;
     let late = |reason| match Instant::now() < deadline {
         true => reason,
         false => format!("took longer than {} s", budget.time.as_secs()),
     };
-    while let Some(written) =
-        running.line(deadline.saturating_duration_since(Instant::now())).map_err(late)?
-    {
+    loop {
+        let is_full = output_bytes > KEPT_OUTPUT_BYTES;
+        let next = running.line(deadline.saturating_duration_since(Instant::now()));
+        let is_unfinished = end.is_none() && !matches!(next, Ok(Some(_)));
+        if output_bytes > OUTPUT_LIMIT_BYTES || is_full && is_unfinished {
+            let note = format!("stopped after {} MiB of output", output_bytes >> 20);
+            return Ok(Finding::new(name, operations.len() as u64, anomalies, Some(note)));
+        }
+
+        let Some(written) = next.map_err(late)? else { break };
         if end.is_some() {
             return Err(format!("wrote {} after its last line", quoted(&written)));
         }
         match serde_json::from_slice(&written) {
             Ok(Line::End(last)) => end = Some(last),
-            Ok(Line::Violation(violation)) => anomalies.push(violation.anomaly(operations, &events)?),
+            Ok(Line::Violation(violation)) => {
+                let is_new = kinds.len() < MAX_KINDS && kinds.insert(violation.violation.clone());
+                if is_new || !is_full {
+                    anomalies.push(violation.anomaly(operations, &events)?);
+                }
+            }
             Err(_) => {
                 let expected = r#"{"violation":"NAME","why":"SENTENCE","operations":[0,1]}"#;
                 let written = quoted(&written);
@@ -97,10 +113,6 @@ fn ask(program: &Program, name: &str, operations: &Operations, budget: &Budget) 
         }
 
         output_bytes += written.len();
-        if output_bytes > OUTPUT_LIMIT_BYTES {
-            let note = format!("stopped after {} MiB of output", OUTPUT_LIMIT_BYTES >> 20);
-            return Ok(Finding::new(name, operations.len() as u64, anomalies, Some(note)));
-        }
     }
 
     // Many programs exit with 1 when they have found something.
@@ -274,13 +286,17 @@ print(json.dumps({"checked": len(lines)}))
     }
 
     #[test]
-    fn endless_violations_are_cut_off() {
-        let program =
-            "import json\nwhile True: print(json.dumps(dict(violation='x', why='y' * 2**20, operations=[])))";
+    fn endless_violations_are_cut_off_and_do_not_displace_a_new_kind() {
+        let program = "
+import itertools, json
+for i in itertools.count():
+    print(json.dumps(dict(violation='new' if i == 30 else 'old', why='y' * 2**20, operations=[])))
+";
         let finding = judged(program, LONG).unwrap();
 
-        assert_eq!(finding.anomalies.len(), 16);
-        assert_eq!(finding.result.note.as_deref(), Some("stopped after 16 MiB of output"));
+        assert_eq!(finding.anomalies.len(), 17);
+        assert_eq!(finding.anomalies[16].kind, "new");
+        assert_eq!(finding.result.note.as_deref(), Some("stopped after 64 MiB of output"));
     }
 
     #[test]
