@@ -6,7 +6,17 @@
 use aho_corasick::AhoCorasick;
 
 /// How the texts of fatal log lines begin or are marked, in lower case.
-const FATAL: [&str; 6] = ["fatal", "panic", "critical", "emerg", "segmentation fault", "assertion"];
+const FATAL: [&str; 8] =
+    ["==> error", "error starting", "fatal", "panic", "critical", "emerg", "segmentation fault", "assertion"];
+/// Log levels, in lower case.
+const HARMLESS_LEVELS: [&str; 8] = ["trace", "debug", "dbg", "info", "inf", "notice", "warn", "warning"];
+const SEVERE_LEVELS: [&str; 8] = ["err", "error", "severe", "crit", "critical", "ftl", "fatal", "panic"];
+/// The level of a line is among so many of its first words.
+const LEVEL_WORDS: usize = 6;
+/// How many harmless lines a server may log between an error and its exit.
+const SHUTDOWN_LINES: usize = 50;
+/// How the first line of a crash begins if it has the message: Go, Erlang's `escript`, and Elixir.
+const CRASHES: [&str; 4] = ["panic: ", "fatal error: ", "escript: exception ", "** ("];
 /// Words of a message about wrong options, in lower case.
 const WRONG: [&str; 14] = [
     "error",
@@ -30,6 +40,8 @@ const WRONG: [&str; 14] = [
 pub(super) enum Message {
     /// After the stack frames, which are indented: Python.
     AfterFrames,
+    /// The same behind a margin of `|`, for the first exception that is not a group: Python.
+    InGroup,
     /// In the next line: Rust and C++.
     Next,
 }
@@ -39,7 +51,8 @@ impl Message {
     pub(super) fn after(line: &str) -> Option<Self> {
         let line = line.trim_end();
         if line.ends_with("Traceback (most recent call last):") {
-            return Some(Self::AfterFrames);
+            let has_margin = line.trim_start().starts_with(['+', '|']);
+            return Some(if has_margin { Self::InGroup } else { Self::AfterFrames });
         }
         let is_panic = line.contains("panicked at ") && line.ends_with(':');
         (is_panic || line.starts_with("terminate called after throwing")).then_some(Self::Next)
@@ -49,6 +62,11 @@ impl Message {
     pub(super) fn is(self, line: &str) -> bool {
         match self {
             Self::AfterFrames => !line.trim().is_empty() && !line.starts_with(char::is_whitespace),
+            Self::InGroup => {
+                let text = without_margin(line);
+                let is_group = text.ends_with(" sub-exception)") || text.ends_with(" sub-exceptions)");
+                Self::AfterFrames.is(text) && !is_group && Self::after(text).is_none()
+            }
             Self::Next => true,
         }
     }
@@ -57,18 +75,47 @@ impl Message {
     pub(super) fn joined(self, first: &str, message: &str) -> String {
         match self {
             Self::AfterFrames => message.trim().to_owned(),
+            Self::InGroup => without_margin(message).to_owned(),
             Self::Next => format!("{} {}", first.trim(), message.trim()),
         }
     }
+}
+
+fn without_margin(line: &str) -> &str {
+    line.trim_start().strip_prefix("| ").unwrap_or(line).trim_end()
 }
 
 /// The number of the line, from 1, and its text.
 pub(super) fn cause(lines: &[String]) -> Option<(usize, String)> {
     exception(lines).or_else(|| wrong_option(lines)).or_else(|| {
         let fatal = AhoCorasick::builder().ascii_case_insensitive(true).build(FATAL).ok()?;
-        let at = lines.iter().rposition(|line| fatal.is_match(line))?;
+        let at =
+            lines.iter().rposition(|line| fatal.is_match(line) && level(line) != Some(Level::Harmless))?;
         Some((at + 1, lines[at].trim().to_owned()))
     })
+}
+
+#[derive(PartialEq, Eq)]
+enum Level {
+    Harmless,
+    Severe,
+}
+
+fn level(line: &str) -> Option<Level> {
+    let words = line.split(|letter: char| !letter.is_alphabetic()).filter(|word| !word.is_empty());
+    words.take(LEVEL_WORDS).find_map(|word| match word.to_lowercase().as_str() {
+        word if HARMLESS_LEVELS.contains(&word) => Some(Level::Harmless),
+        word if SEVERE_LEVELS.contains(&word) || FATAL.contains(&word) => Some(Level::Severe),
+        _ => None,
+    })
+}
+
+/// An error that only harmless lines follow, as in an orderly shutdown. It is weaker evidence than a [`cause`].
+pub(super) fn error_before_shutdown(lines: &[String]) -> Option<(usize, String)> {
+    let written = lines.iter().enumerate().rev().filter(|(_, line)| !line.trim().is_empty());
+    let (at, line) =
+        written.take(SHUTDOWN_LINES + 1).find(|(_, line)| level(line) != Some(Level::Harmless))?;
+    (level(line) == Some(Level::Severe)).then(|| (at + 1, line.trim().to_owned()))
 }
 
 /// The last exception or panic.
@@ -79,6 +126,11 @@ pub(super) fn exception(lines: &[String]) -> Option<(usize, String)> {
             let message = (at + 1..lines.len()).find(|next| place.is(&lines[*next]))?;
             return Some((message + 1, place.joined(line, &lines[message])));
         }
+        // Erlang writes the reason before this line. Its last copy can be empty: `… in do_boot ()`.
+        if line.starts_with("Crash dump is being written") {
+            let reason = lines[..at].iter().rposition(|line| !line.is_empty() && !line.ends_with(" ()"))?;
+            return Some((reason + 1, lines[reason].trim().to_owned()));
+        }
         // Java, JavaScript and Ruby write the message first. Java adds the causes of the exception below.
         let is_frame = |line: &String| {
             let text = line.trim_start();
@@ -86,8 +138,8 @@ pub(super) fn exception(lines: &[String]) -> Option<(usize, String)> {
         };
         let has_frames =
             !is_frame(line) && !line.starts_with("Caused by: ") && lines.get(at + 1).is_some_and(is_frame);
-        let is_go = line.starts_with("panic: ") || line.starts_with("fatal error: ");
-        (has_frames || is_go).then(|| (at + 1, line.trim().to_owned()))
+        let is_crash = CRASHES.iter().any(|start| line.starts_with(start));
+        (has_frames || is_crash).then(|| (at + 1, line.trim().to_owned()))
     })
 }
 
@@ -112,7 +164,8 @@ mod tests {
         let repeated = |case: &str| {
             let (input, _) = case.split_once("\n=>").unwrap();
             let log: Vec<String> = input.lines().skip(1).map(str::to_owned).collect();
-            let found = cause(&log).map_or("none".to_owned(), |(line, text)| format!("line {line}: {text}"));
+            let found = cause(&log).or_else(|| error_before_shutdown(&log));
+            let found = found.map_or("none".to_owned(), |(line, text)| format!("line {line}: {text}"));
             format!("## {input}\n=> {found}\n")
         };
         let cases: Vec<String> =

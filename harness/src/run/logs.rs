@@ -84,7 +84,7 @@ pub(crate) fn explain_crashes(paths: &RunPaths, events: &mut Vec<RunEvent>) {
         });
         let (process, time, status) = crashes.last()?;
         let find = |find| first_found(paths, &node, None, Some(process), find);
-        let last = || find(last_line).filter(|_| status.starts_with("exit "));
+        let last = || find(last_error_or_line).filter(|_| status.starts_with("exit "));
         let (file, line, text) = find(log_cause::cause).or_else(last)?;
         Some(RunEvent::ForbiddenLog { time, node, file, line, text })
     };
@@ -92,10 +92,10 @@ pub(crate) fn explain_crashes(paths: &RunPaths, events: &mut Vec<RunEvent>) {
     events.extend(explained);
 }
 
-/// The last line of a log that is not empty, with its number.
-fn last_line(lines: &[String]) -> Option<(usize, String)> {
+/// The error before an orderly shutdown, or else the last line of a log that is not empty, with its number.
+fn last_error_or_line(lines: &[String]) -> Option<(usize, String)> {
     let at = lines.iter().rposition(|line| !line.trim().is_empty())?;
-    Some((at + 1, lines[at].clone()))
+    log_cause::error_before_shutdown(lines).or_else(|| Some((at + 1, lines[at].clone())))
 }
 
 /// What is found first in the logs of a node, beginning with the one that it wrote to last: file, number and text of a line. Only
@@ -118,7 +118,12 @@ fn first_found(
 
 /// Why the last process of a node has ended, for error messages; if that is not known, what the node wrote last.
 pub(crate) fn last_words(paths: &RunPaths, node: &NodeId, system: Option<&System>) -> String {
-    match first_found(paths, node, system, None, log_cause::cause) {
+    let cause = first_found(paths, node, system, None, log_cause::cause);
+    // The end of the log says more than one line, if it includes the error.
+    let before_end = |lines: &[String]| {
+        log_cause::error_before_shutdown(lines).filter(|(number, _)| number + SHOWN_LINES <= lines.len())
+    };
+    match cause.or_else(|| first_found(paths, node, system, None, before_end)) {
         Some((file, number, text)) => format!("Its log says: {text} ({file}:{number})."),
         None => end(paths, node, system),
     }
