@@ -9,6 +9,7 @@ mod criterion;
 mod failover;
 pub(crate) mod follow;
 mod input;
+mod journal;
 pub(crate) mod model_program;
 mod questions;
 mod reading;
@@ -216,6 +217,7 @@ pub(crate) fn run_as(
         Criterion::of_workload(workload, claim)?.check(&run, budget)
     };
     if let Ok(findings) = &mut findings {
+        journal::add_facts(&paths.messages(), &history.operations, findings);
         findings.extend(traced.into_iter().chain(unreadable_reads(&history.operations)));
     }
 

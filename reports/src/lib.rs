@@ -55,6 +55,7 @@ pub use load::StoredVerdict;
 pub use order::{KnownKinds, first_of_each_kind};
 pub use page::HistoryInfo;
 pub use proof::Proof;
+pub use spread::carries;
 pub use summary::{headline, summary_with, summary_within};
 pub use text::{printable, wrapped};
 

@@ -67,7 +67,7 @@ fn is_client(name: &str) -> bool {
 }
 
 /// Whether a value occurs in a message, or is the key of one of its objects.
-fn carries(content: &Value, subject: &str) -> bool {
+pub fn carries(content: &Value, subject: &str) -> bool {
     match content {
         Value::Object(fields) => fields.iter().any(|(name, value)| {
             name == subject || !NUMBERS.contains(&name.as_str()) && carries(value, subject)
