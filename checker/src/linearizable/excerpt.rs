@@ -61,7 +61,7 @@ pub(super) fn excerpt(object: &dyn Numbered, core: &Core, meter: &mut Meter) -> 
         None => order.iter().rposition(|call| call.ended_before(failing.start)),
     };
     let first = source.unwrap_or(0);
-    let start = states[first];
+    let mut start = states[first];
     let mut calls = order[first..].to_vec();
 
     // A result that was never possible contradicts any choice of calls, so a reduction would leave none.
@@ -73,6 +73,15 @@ pub(super) fn excerpt(object: &dyn Numbered, core: &Core, meter: &mut Meter) -> 
             all.push(failing.clone());
             is_consistent && is_legal(object, &all, start, meter) == Some(false)
         });
+
+        // A result that was given twice is clear without the operation before, which may be long ago.
+        if let (Some(source), [twin]) = (source, &needed[..])
+            && twin.op == failing.op
+            && object.next(states[source + 1], twin.op).is_some()
+        {
+            start = states[source + 1];
+            calls.clear();
+        }
         calls.extend(needed);
     }
     calls.push(failing.clone());

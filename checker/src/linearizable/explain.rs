@@ -100,6 +100,8 @@ impl Explanation<'_> {
             format!("but {instead}")
         } else if excerpt.is_stale {
             "which was out of date".to_owned()
+        } else if is_repeated {
+            "which the model does not allow".to_owned()
         } else {
             format!("but in an order that explains the earlier results it {instead}")
         };
