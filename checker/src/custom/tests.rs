@@ -216,9 +216,9 @@ fn wrong_ticket_is_shown_without_the_tickets_long_before() {
         proof_in_shop(results.chain([json!(last)]).map(|result| json!(["ticket", null, result])))
     };
     expect![[r#"
-        impossible result [31, 32, 199]
-        The object returned 33 to `ticket` again, but in an order that explains the earlier results it was 199 and had to return 200. Process 32 (via n3) had completed ticket → 33 at 0.000000 s, before the ticket by process 199 (via n2) began at 0.000002 s.
-        No order of the 200 operations up to then explains all results. This is an excerpt; in an order that explains the other results, the object was 31 before it."#]].assert_eq(&ending_with(33));
+        impossible result [32, 199]
+        The object returned 33 to `ticket` again, which the model does not allow. Process 32 (via n3) had completed ticket → 33 at 0.000000 s, before the ticket by process 199 (via n2) began at 0.000002 s.
+        No order of the 200 operations up to then explains all results. This is an excerpt; in an order that explains the other results, the object was 32 before it."#]].assert_eq(&ending_with(33));
     expect![[r#"
         impossible result [198, 199]
         The object returned 205 to `ticket`, but in an order that explains the earlier results it was 199 and had to return 200. Process 198 (via n1) had completed ticket → 199 at 0.000001985 s, before the ticket by process 199 (via n2) began at 0.000001990 s.

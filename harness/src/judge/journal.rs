@@ -124,8 +124,9 @@ mod tests {
         let messages = [message("n1", "n2", json!({"msg_id": 5})), lost, copy];
         let fact = |length| undelivered(&messages[..length], "n2", "5");
 
-        expect![""].assert_eq(&fact(1).unwrap());
-        expect![""].assert_eq(&fact(2).unwrap());
+        expect!["No message to n2 contains 5."].assert_eq(&fact(1).unwrap());
+        expect!["n2 was sent 5 in 1 message, last by n1 at 0.0 s; none arrived, and it was not sent again."]
+            .assert_eq(&fact(2).unwrap());
         assert_eq!(fact(3), None);
     }
 
@@ -144,7 +145,7 @@ mod tests {
             response(7),
         ];
 
-        expect![""].assert_eq(&old_value(&messages[..4], "n2").unwrap());
+        expect![[r#"At 0.0 s `seq-kv` answered n2's last read of "sum" with the old value 3 instead of 7, which sequential consistency allows."#]].assert_eq(&old_value(&messages[..4], "n2").unwrap());
         assert_eq!(old_value(&messages[..4], "n1"), None);
         assert_eq!(old_value(&messages, "n2"), None);
     }
