@@ -4,9 +4,22 @@
 
 use history::sorting::distinct;
 use history::{FaultPhase, Nanos, NodeId, RunEvent};
+use serde::Serialize;
 
+use crate::events::leaders;
 use crate::svg::FAULTS;
 use crate::text::joined;
+
+/// What the nodes that a fault hit were at the time of the injection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Role {
+    /// A minority with the leader, or the links between the leader and its majority.
+    Leader,
+    /// So many that no majority is left.
+    Majority,
+    Followers,
+}
 
 /// A fault of the schedule and its events.
 #[derive(Default)]
@@ -17,6 +30,8 @@ pub(crate) struct Fault {
     pub(crate) kind: String,
     /// The affected nodes, in the order in which they occur in the events.
     pub(crate) nodes: Vec<NodeId>,
+    /// `None` if no leader was known, and for faults that do not single out nodes.
+    pub(crate) hit: Option<Role>,
     /// Whether a majority remained unaffected and connected.
     pub(crate) leaves_quorum: Option<bool>,
     /// Its start and end; `None` if it was skipped. A fault that was not healed lasts until the end of the time axis.
@@ -62,6 +77,43 @@ impl Fault {
 
     pub(crate) fn reached(&self, phase: FaultPhase) -> bool {
         self.steps(phase).next().is_some()
+    }
+
+    fn role(&self, leader: Option<&NodeId>, cluster_size: usize) -> Option<Role> {
+        let is_scenario = fault_name(&self.kind) != self.kind;
+        if is_scenario || self.nodes.is_empty() || cluster_size < 2 {
+            return None;
+        }
+        let leaves_majority = |lost: usize| 2 * lost < cluster_size;
+
+        // The nodes of a network fault are both ends of its links, so they do not tell which side was cut
+        // off.
+        let (_, detail) = self.steps(FaultPhase::Injected).next()?;
+        let hits_leader = if let Some(mut cut) = links(detail).and_then(parse_links) {
+            cut.retain(|(from, to)| *from != CLIENTS && *to != CLIENTS);
+            if cut.is_empty() {
+                return None;
+            }
+
+            let keeps_majority = |NodeId(node): &NodeId| {
+                let both_ways = cut.iter().flat_map(|&(from, to)| [(from, to), (to, from)]);
+                leaves_majority(distinct(both_ways.filter(|link| link.0 == node)).len())
+            };
+            if self.nodes.len() >= cluster_size && !self.nodes.iter().any(keeps_majority) {
+                return Some(Role::Majority);
+            }
+            !keeps_majority(leader?)
+        } else if leaves_majority(self.nodes.len()) {
+            self.nodes.contains(leader?)
+        } else {
+            return Some(Role::Majority);
+        };
+        Some(if hits_leader { Role::Leader } else { Role::Followers })
+    }
+
+    /// Marks a text about the fault with a star if it hit the leader.
+    pub(crate) fn starred(&self, text: &str) -> String {
+        joined(&[if self.hit == Some(Role::Leader) { "★" } else { "" }, text], " ")
     }
 
     /// The names of the nodes: `n1, n3`.
@@ -121,6 +173,16 @@ pub(crate) fn collect(events: &[RunEvent], end: Nanos) -> Vec<Fault> {
     faults
 }
 
+/// Sets [`Fault::hit`] by the leader that was detected last before each injection.
+pub(crate) fn assign_roles(faults: &mut [Fault], events: &[RunEvent], cluster_size: usize) {
+    let seen: Vec<_> = leaders(events).collect();
+    for fault in faults {
+        let Some((injected, _)) = fault.window else { continue };
+        let earlier = &seen[..seen.partition_point(|(time, ..)| *time <= injected)];
+        fault.hit = fault.role(earlier.last().and_then(|(_, node, _)| *node), cluster_size);
+    }
+}
+
 /// The faults that were active between two times, each with its start and end.
 pub(crate) fn active(faults: &[Fault], first: Nanos, last: Nanos) -> Vec<(&Fault, (Nanos, Nanos))> {
     let injected = faults.iter().filter_map(|fault| Some((fault, fault.window?)));
@@ -158,8 +220,11 @@ pub fn fault_words(kind: &str, detail: &str) -> String {
 /// The groups of a partition, from the details of the fault; `None` for other faults.
 pub fn partition_shape(kind: &str, detail: &str) -> Option<String> {
     let links = links(detail).filter(|_| matches!(kind, "partition" | "black-hole"))?;
-    let cut: Option<Vec<_>> = links.split(' ').map(|link| link.split_once('→')).collect();
-    cut.map(|cut| shape(&cut))
+    parse_links(links).map(|cut| shape(&cut))
+}
+
+fn parse_links(links: &str) -> Option<Vec<(&str, &str)>> {
+    links.split(' ').map(|link| link.split_once('→')).collect()
 }
 
 /// The list of blocked links: `n1→n2 n2→n1`.
@@ -212,6 +277,24 @@ mod tests {
         let fault = fault(&[(FaultPhase::Injected, "pid 7"), (FaultPhase::Verified, "pid 7")]);
         assert_eq!(fault.window, Some((Nanos(5), Nanos(9))));
         assert_eq!(fault.label(), "kill n2");
+    }
+
+    #[test]
+    fn network_fault_hits_the_leader_if_it_takes_away_its_majority() {
+        let leader = NodeId::numbered(1);
+        for (detail, role) in [
+            ("links n1→n2 n1→n3 n2→n1 n3→n1", Some(Role::Leader)),
+            ("links n2→n1 n3→n1; holds bytes", Some(Role::Leader)),
+            ("links n1→n2 n2→n1 n2→n3 n3→n2", Some(Role::Followers)),
+            ("links n1→n2 n2→n3 n3→n1", Some(Role::Majority)),
+            ("links n1→clients n2→clients n3→clients", None),
+            ("nodes n1 n2 n3", Some(Role::Majority)),
+        ] {
+            let nodes = (1..=3).map(NodeId::numbered).collect();
+            let fault = Fault { nodes, ..fault(&[(FaultPhase::Injected, detail)]) };
+            assert_eq!(fault.role(Some(&leader), 3), role, "{detail}");
+        }
+        assert_eq!(fault(&[(FaultPhase::Injected, "nodes n2")]).role(None, 3), None);
     }
 
     #[test]

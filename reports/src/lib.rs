@@ -20,6 +20,7 @@ mod evidence;
 mod expect;
 mod faults;
 mod junit;
+mod latency;
 mod load;
 mod load_rate;
 mod logs;

@@ -108,7 +108,9 @@ impl Run {
         let wall_origin_ms = history.header.as_ref().map(|header| header.wall_origin_ms).filter(|ms| *ms > 0);
         let logs = logs::read_all(dir, wall_origin_ms.unwrap_or(info.started_wall_ms), &mut problems);
         let end = axis_end(&history, &events);
-        let (faults, load) = (faults::collect(&events, end), load_window(&history, &events, end));
+        let load = load_window(&history, &events, end);
+        let mut faults = faults::collect(&events, end);
+        faults::assign_roles(&mut faults, &events, info.nodes.len());
         Ok(Self {
             info,
             origin,

@@ -1,13 +1,13 @@
-//! Determines whether the system was overloaded.
+//! Determines whether the clients reached the requested rate, and if not, whether the system was overloaded.
 //!
-//! Each operation has an intended start. If the system is slower than the requested rate, operations wait for a free client.
-//! Their latency, which is measured from the intended start, then grows during the whole run. Such latencies are a property of
-//! the run and not of the system, so reports mark them.
+//! A client sends one request at a time, so a slow system gets less load than was requested. Response times
+//! do not show that, so reports say it in words.
 //!
 //! Clients that were blocked by a fault catch up afterwards, which is not an overload. Therefore the criterion is the rate that
 //! the clients could have reached at the speed of the system without faults.
 
 use checker::coverage::possible_rate;
+use history::Nanos;
 use serde::{Deserialize, Serialize};
 
 use crate::load::Run;
@@ -23,43 +23,63 @@ pub(crate) struct LoadRate {
     pub(crate) requested_per_s: f64,
     #[serde(rename = "reached_per_s")]
     pub(crate) actual_per_s: f64,
-    /// Whether the system was fast enough, so that latencies do not include the wait for a free client.
+    /// Whether the system was fast enough for the requested rate, at least without faults.
     pub(crate) kept_up: bool,
+    /// Whether the clients missed the rate because they were late, as after faults.
+    #[serde(default)]
+    fell_behind: bool,
 }
 
 impl LoadRate {
-    pub(crate) fn measure(run: &Run) -> Self {
+    /// `lag` is the furthest that a client was behind its schedule.
+    pub(crate) fn measure(run: &Run, lag: Nanos) -> Self {
         let operations = &run.history.operations;
         let load = run.load.0..run.load.1;
         let is_of_load = |at: &usize| !operations.is_final(*at) && load.contains(&operations.call(*at));
         let started = (0..operations.len()).filter(is_of_load).count();
         let load_s = run.load.1.saturating_sub(run.load.0).as_secs_f64();
         let actual = if load_s > 0.0 { started as f64 / load_s } else { 0.0 };
-        Self::of(run.info.rate, actual, possible_rate(run.info.concurrency, operations, &run.events))
+        let possible = possible_rate(run.info.concurrency, operations, &run.events);
+
+        // Punctual clients start fewer operations, too, if the workload skips some.
+        let was_late = lag.as_secs_f64() > (1.0 - MIN_SHARE) * load_s;
+        Self::of(run.info.rate, actual, possible, was_late)
     }
 
-    fn of(requested: f64, actual: f64, possible: Option<f64>) -> Self {
+    fn of(requested: f64, actual: f64, possible: Option<f64>, was_late: bool) -> Self {
         let kept_up =
             actual >= MIN_SHARE * requested || possible.is_none_or(|possible| possible >= requested);
-        Self { requested_per_s: requested, actual_per_s: (actual * 10.0).round() / 10.0, kept_up }
+        let fell_behind = was_late && actual < MIN_SHARE * requested;
+        Self {
+            requested_per_s: requested,
+            actual_per_s: (actual * 10.0).round() / 10.0,
+            kept_up,
+            fell_behind,
+        }
     }
 
-    /// A warning about latencies of an overloaded system.
+    /// Says that the requested rate was not reached.
     pub(crate) fn warning(&self) -> Option<String> {
-        (!self.kept_up).then(|| {
-            format!(
-                "the system reached only {:.0} of {:.0} requested operations per second, so latencies include the wait \
-                 for a free client; use a lower --rate to measure latency",
-                self.actual_per_s, self.requested_per_s
-            )
-        })
+        let reason = match self {
+            Self { kept_up: false, .. } => {
+                "responses take too long for this rate; lower --rate or raise --concurrency"
+            }
+            Self { fell_behind: true, .. } => "they waited for responses or paused after errors",
+            _ => return None,
+        };
+
+        let decimals = usize::from(self.actual_per_s < 10.0);
+        Some(format!(
+            "the clients reached only {:.decimals$} of {} requested operations per second: {reason}",
+            self.actual_per_s, self.requested_per_s
+        ))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use expect_test::expect;
-    use history::{FaultPhase, Nanos, Operation, Operations};
+    use history::{FaultPhase, Operation, Operations};
 
     use super::*;
     use crate::op::example;
@@ -98,10 +118,17 @@ mod tests {
             ("no answer at all", 100.0, Operations::default(), vec![], true),
         ] {
             let possible = possible_rate(1, &operations, &faults);
-            let rate = LoadRate::of(requested, operations.len() as f64, possible);
+            let rate = LoadRate::of(requested, operations.len() as f64, possible, false);
             assert_eq!(rate.kept_up, kept_up, "{what}: {rate:?}");
         }
-        let warning = LoadRate::of(800.0, 114.2, Some(115.0)).warning().unwrap();
-        expect!["the system reached only 114 of 800 requested operations per second, so latencies include the wait for a free client; use a lower --rate to measure latency"].assert_eq(&warning);
+        let warning = LoadRate::of(800.0, 114.2, Some(115.0), true).warning().unwrap();
+        expect!["the clients reached only 114 of 800 requested operations per second: responses take too long for this rate; lower --rate or raise --concurrency"].assert_eq(&warning);
+    }
+
+    #[test]
+    fn rate_that_late_clients_missed_is_reported_without_an_overload() {
+        let warning = |actual, was_late| LoadRate::of(800.0, actual, Some(3000.0), was_late).warning();
+        expect!["the clients reached only 374 of 800 requested operations per second: they waited for responses or paused after errors"].assert_eq(&warning(374.0, true).unwrap());
+        assert_eq!([warning(374.0, false), warning(790.0, true)], [None, None]);
     }
 }

@@ -1,8 +1,9 @@
 //! `metrics.json`: the metrics of a run for programs, in a stable order, with units in the names.
 //!
-//! Latency is measured from the *intended* start of an operation. A system that stops for a second therefore cannot hide it by
-//! making clients wait (coordinated omission). Quantiles are exact, by sorting and nearest rank. Operations of the final phase
-//! are counted, but they are not part of latency and availability.
+//! Fields named `response_time` and `with_waiting` are those of [`crate::latency`], and reports show them.
+//! All other quantiles of operations count from the *intended* start, and are kept for the programs that read
+//! them. Quantiles are exact, by sorting and nearest rank. Operations of the final phase are counted, but
+//! they are not part of latency and availability.
 
 use std::collections::BTreeMap;
 use std::{fs, mem};
@@ -12,7 +13,9 @@ use history::{Nanos, NodeId, Outcome, RunEvent, RunPaths};
 use serde::{Deserialize, Serialize};
 
 use crate::events::leaders;
-use crate::faults::Fault;
+use crate::faults::{Fault, Role};
+use crate::latency::impact::{Impact, KindRow};
+use crate::latency::{Request, ResponseTime, Series, Window, outages, waiting};
 use crate::load::{Run, final_readers, is_read, latency, meets};
 use crate::load_rate::LoadRate;
 use crate::traffic::Traffic;
@@ -35,10 +38,17 @@ pub(crate) struct Metrics {
     info_per_s: f64,
     #[serde(rename = "pace")]
     pub(crate) load_rate: LoadRate,
+    pub(crate) response_time: ResponseTime,
+    /// The samples of `response_time`, for plots.
+    #[serde(skip)]
+    pub(crate) acknowledged: Series,
+    #[serde(skip)]
+    pub(crate) with_waiting: Series,
     /// Per function and outcome.
     pub(crate) latency: Vec<LatencyRow>,
     pub(crate) availability: Availability,
     pub(crate) faults: Vec<FaultRow>,
+    pub(crate) fault_kinds: Vec<KindRow>,
     /// `null` for a system whose leader is not known.
     pub(crate) leader_changes: Option<u64>,
     /// Only for nodes that exchange messages over a router.
@@ -52,6 +62,7 @@ pub(crate) struct Metrics {
 #[derive(Deserialize)]
 pub(crate) struct Stored {
     pub(crate) pace: Option<LoadRate>,
+    pub(crate) response_time: Option<ResponseTime>,
     pub(crate) messages: Option<Traffic>,
 }
 
@@ -69,11 +80,34 @@ pub(crate) struct LatencyRow {
     pub(crate) count: u64,
     /// Without operations that have no completion.
     #[serde(flatten)]
-    pub(crate) quantiles: Option<Quantiles>,
+    quantiles: Option<Quantiles>,
+    pub(crate) response_time: Option<Quantiles>,
+    pub(crate) never_completed: u64,
+}
+
+/// The operations of a [`LatencyRow`], with the durations of the completed ones.
+#[derive(Default)]
+struct Group {
+    count: u64,
+    latencies: Vec<u64>,
+    response_times: Vec<u64>,
+}
+
+impl Group {
+    fn row(self, function: String, outcome: Outcome) -> LatencyRow {
+        LatencyRow {
+            function,
+            outcome,
+            count: self.count,
+            never_completed: self.count - self.response_times.len() as u64,
+            quantiles: Quantiles::of(self.latencies),
+            response_time: Quantiles::of(self.response_times),
+        }
+    }
 }
 
 /// Exact quantiles, in milliseconds.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Quantiles {
     pub(crate) p50_ms: f64,
     pub(crate) p95_ms: f64,
@@ -88,12 +122,12 @@ pub(crate) struct Availability {
     pub(crate) longest_without_ok_write_ms: Option<f64>,
     pub(crate) from_s: Option<f64>,
     pub(crate) to_s: Option<f64>,
-    /// The same interval.
+    /// Those parts of such intervals in which clients tried in vain, in ascending order.
     #[serde(skip)]
-    pub(crate) longest: Option<(Nanos, Nanos)>,
-    /// All intervals that are long enough for the timeline, in ascending order.
+    pub(crate) outages: Vec<Window>,
     #[serde(skip)]
-    pub(crate) gaps: Vec<(Nanos, Nanos)>,
+    pub(crate) longest: Option<Window>,
+    longest_outage_ms: Option<f64>,
     /// Latency of acknowledged operations during which no fault was active, from their intended start on.
     pub(crate) outside_faults: Option<Quantiles>,
 }
@@ -112,7 +146,14 @@ pub(crate) struct FaultRow {
     pub(crate) longest_without_ok_write_ms: Option<f64>,
     /// Latency of acknowledged operations that were to start during the fault.
     #[serde(flatten)]
-    pub(crate) quantiles: Option<Quantiles>,
+    quantiles: Option<Quantiles>,
+    hit: Option<Role>,
+    /// Of acknowledged operations that were invoked during the fault.
+    pub(crate) response_time: Option<Quantiles>,
+    /// See [`Impact::time_to_recover`]; also `null` for a fault outside of the load.
+    pub(crate) time_to_recover_ms: Option<f64>,
+    #[serde(skip)]
+    pub(crate) is_in_load: bool,
 }
 
 /// What is measured of the operations.
@@ -120,10 +161,12 @@ pub(crate) struct FaultRow {
 struct Samples {
     /// The operations before the final phase.
     load: Counts,
-    /// Their number and their latencies, by function and outcome.
-    by_function: BTreeMap<(String, Outcome), (u64, Vec<u64>)>,
+    requests: Vec<Request>,
+    by_function: BTreeMap<(String, Outcome), Group>,
     /// The intended start and the latency of those that were acknowledged, in ascending order.
     latencies: Vec<(Nanos, u64)>,
+    /// The longest time from an intended start to a completion, or to the end of the load without one.
+    longest_latency: Nanos,
     /// The times at which writes were acknowledged, in ascending order; `None` when no client tried to write.
     writes: Option<Vec<Nanos>>,
 }
@@ -133,18 +176,24 @@ impl Samples {
         let (mut samples, readers) = (Self::default(), final_readers(&run.history.operations));
         for operation in run.history.operations.iter() {
             let is_ok = operation.outcome == Outcome::Ok;
-            if !is_read(&operation) && !readers.contains(&operation.f) {
+            let is_write = !is_read(&operation) && !readers.contains(&operation.f);
+            if is_write {
                 samples.writes.get_or_insert_default().extend(operation.ret.filter(|_| is_ok));
             }
             if !operation.is_final {
                 let latency = latency(&operation).map(|latency| latency.0);
                 samples.load.add(operation.outcome);
+                samples.requests.push(Request::new(&operation, is_write, run.load.1));
                 samples
                     .latencies
                     .extend(is_ok.then_some(operation.intended.min(operation.call)).zip(latency));
+                let lag = operation.ret.unwrap_or(run.load.1) - operation.intended;
+                samples.longest_latency = samples.longest_latency.max(lag);
+
                 let group = samples.by_function.entry((operation.f, operation.outcome)).or_default();
-                group.0 += 1;
-                group.1.extend(latency);
+                group.count += 1;
+                group.latencies.extend(latency);
+                group.response_times.extend(operation.ret.map(|ret| (ret - operation.call).0));
             }
         }
         samples.latencies.sort_unstable();
@@ -156,15 +205,29 @@ impl Samples {
 impl Metrics {
     pub(crate) fn of(run: &Run) -> Self {
         let (counts, mut samples) = (Counts::of(&run.history), Samples::of(run));
-        let latency =
-            mem::take(&mut samples.by_function).into_iter().map(|((function, outcome), (count, all))| {
-                LatencyRow { function, outcome, count, quantiles: Quantiles::of(all) }
-            });
-        let latency = latency.collect();
+        let groups = mem::take(&mut samples.by_function).into_iter();
+        let latency = groups.map(|((function, outcome), group)| group.row(function, outcome)).collect();
         let intervals = samples.writes.as_ref().map(|times| intervals(times, tried(run))).unwrap_or_default();
         let load_s = run.load.1.saturating_sub(run.load.0).as_secs_f64();
         let per_s = |n: u64| if load_s > 0.0 { thousandths(n as f64 / load_s) } else { 0.0 };
         let stalls = checker::events::stalls(&run.events);
+
+        let availability = availability(run, &samples, &intervals);
+        let acknowledged = Series::acknowledged(&samples.requests);
+        let with_waiting = waiting::series(&mem::take(&mut samples.requests), &run.info, run.load, &stalls);
+
+        let mut windows: Vec<Window> = run.faults.iter().filter_map(|fault| fault.window).collect();
+        windows.sort_unstable();
+        let impact = Impact {
+            load: run.load,
+            windows,
+            acknowledged: &acknowledged,
+            with_waiting: &with_waiting,
+            outages: &availability.outages,
+            recovered: recovered(run, &samples, run.load.1),
+        };
+        let row = |fault| fault_row(run, &samples, &intervals, &impact, fault);
+
         Self {
             schema: 1,
             run_id: run.info.run_id.clone(),
@@ -177,10 +240,14 @@ impl Metrics {
             ok_per_s: per_s(samples.load.ok),
             fail_per_s: per_s(samples.load.fail),
             info_per_s: per_s(samples.load.info),
-            load_rate: LoadRate::measure(run),
+            load_rate: LoadRate::measure(run, samples.longest_latency),
             latency,
-            availability: availability(run, &samples, &intervals),
-            faults: run.faults.iter().map(|fault| fault_row(run, &samples, &intervals, fault)).collect(),
+            faults: run.faults.iter().map(row).collect(),
+            fault_kinds: impact.by_kind(&run.faults),
+            response_time: ResponseTime::of(&acknowledged, &with_waiting, &run.fault_windows()),
+            availability,
+            acknowledged,
+            with_waiting,
             leader_changes: leader_changes(run),
             traffic: Traffic::measure(run),
             stalls: stalls.len() as u64,
@@ -213,7 +280,7 @@ fn leader_changes(run: &Run) -> Option<u64> {
     (leaders.len() as u64).checked_sub(1)
 }
 
-fn thousandths(x: f64) -> f64 {
+pub(crate) fn thousandths(x: f64) -> f64 {
     (x * 1e3).round() / 1e3
 }
 
@@ -234,7 +301,7 @@ fn tried(run: &Run) -> (Nanos, Nanos) {
 }
 
 /// The intervals between acknowledged writes, from the start of the load to its end.
-fn intervals(times: &[Nanos], load: (Nanos, Nanos)) -> Vec<(Nanos, Nanos)> {
+pub(crate) fn intervals(times: &[Nanos], load: (Nanos, Nanos)) -> Vec<(Nanos, Nanos)> {
     let inside = times.iter().copied().filter(|time| (load.0..=load.1).contains(time));
     let times: Vec<Nanos> = std::iter::once(load.0).chain(inside).chain([load.1]).collect();
     times.windows(2).map(|pair| (pair[0], pair[1])).collect()
@@ -245,9 +312,6 @@ fn longest(intervals: &[(Nanos, Nanos)]) -> Option<(Nanos, Nanos)> {
     intervals.iter().copied().max_by_key(|(from, to)| (to.0 - from.0, std::cmp::Reverse(from.0)))
 }
 
-/// The minimum length of an interval without an acknowledged write in the timeline.
-const MIN_GAP: Nanos = Nanos::from_millis(100);
-
 fn availability(run: &Run, samples: &Samples, all: &[(Nanos, Nanos)]) -> Availability {
     let windows = run.fault_windows();
     let outside = samples
@@ -256,26 +320,31 @@ fn availability(run: &Run, samples: &Samples, all: &[(Nanos, Nanos)]) -> Availab
         .filter(|(start, latency)| !meets(&windows, *start, *start + Nanos(*latency)));
     let outside_faults = Quantiles::of(outside.map(|(_, latency)| *latency).collect());
     let found = longest(all).filter(|(from, to)| to > from);
-    let mut lengths: Vec<u64> = all.iter().map(|(from, to)| to.0 - from.0).collect();
-    lengths.sort_unstable();
-    let median = if lengths.is_empty() { 0 } else { nearest_rank(&lengths, 0.5) };
-    let floor = MIN_GAP.0.max(median.saturating_mul(10));
+    let outages = outages::find(&samples.requests, all, run.load.1);
     Availability {
         longest_without_ok_write_ms: found.map(|(from, to)| ms(to - from)),
         from_s: found.map(|(from, _)| seconds(from)),
         to_s: found.map(|(_, to)| seconds(to)),
-        longest: found,
-        gaps: all.iter().copied().filter(|(from, to)| to.0 - from.0 >= floor).collect(),
+        longest: longest(&outages),
+        longest_outage_ms: longest(&outages).map(|(from, to)| ms(to - from)),
+        outages,
         outside_faults,
     }
 }
 
 /// A long run has thousands of faults and millions of operations, so binary searches find the operations of each fault.
-fn fault_row(run: &Run, samples: &Samples, intervals: &[(Nanos, Nanos)], fault: &Fault) -> FaultRow {
+fn fault_row(
+    run: &Run,
+    samples: &Samples,
+    intervals: &[Window],
+    impact: &Impact<'_>,
+    fault: &Fault,
+) -> FaultRow {
     let (from, to) = fault.window.unwrap_or_default();
     let [first, end] = [from, to].map(|time| samples.latencies.partition_point(|(start, _)| *start < time));
     let later = &intervals[intervals.partition_point(|gap| gap.1 <= from)..];
     let overlapping = &later[..later.partition_point(|gap| gap.0 < to)];
+    let in_load = impact.window(fault);
     FaultRow {
         fault: fault.id,
         kind: fault.kind.clone(),
@@ -285,6 +354,10 @@ fn fault_row(run: &Run, samples: &Samples, intervals: &[(Nanos, Nanos)], fault: 
         recovery_ms: fault.healed.and_then(|healed| Some(ms(recovered(run, samples, healed)? - healed))),
         longest_without_ok_write_ms: longest(overlapping).map(|(from, to)| ms(to - from)),
         quantiles: Quantiles::of(samples.latencies[first..end].iter().map(|(_, latency)| *latency).collect()),
+        hit: fault.hit,
+        response_time: impact.acknowledged.within(in_load.as_slice()),
+        time_to_recover_ms: in_load.and_then(|window| impact.time_to_recover(window)).map(ms),
+        is_in_load: in_load.is_some(),
     }
 }
 

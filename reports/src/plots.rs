@@ -1,9 +1,10 @@
-//! Plots of a run with a common time axis: the timeline, latency, latency quantiles and throughput.
+//! Plots of a run with a common time axis: the timeline, response times, their quantiles, and throughput.
 //!
 //! The background is transparent. All plots have the same width and margins, so a point in time has the same horizontal position
 //! in all of them.
 
 mod charts;
+mod scatter;
 mod timeline;
 
 use std::error::Error;
@@ -32,6 +33,9 @@ pub(crate) const STYLE: &str =
     concat!(include_str!("../templates/colours.css"), include_str!("../templates/plot.css"));
 /// The patterns that the style sheet refers to.
 pub(crate) const PATTERNS: &str = include_str!("../templates/patterns.svg");
+
+/// The name of the plot that a page shows only on request.
+pub(crate) const BY_FUNCTION: &str = "latency-by-function";
 
 pub(crate) struct Drawing {
     /// The file name without extension, which is also the id in a page.
@@ -116,7 +120,10 @@ pub(crate) fn draw_all(run: &Run, metrics: &Metrics) -> Vec<Drawing> {
     let frame = Frame::of(run);
     let mut drawings = vec![timeline::draw(&frame, run, metrics)];
     if !run.history.operations.is_empty() {
-        drawings.extend([charts::latency, charts::quantiles, charts::rate].map(|draw| draw(&frame, run)));
+        let scene = charts::Scene { frame: &frame, run, metrics };
+        let charts =
+            [scatter::all, charts::quantiles, charts::with_waiting, charts::rate, scatter::by_function];
+        drawings.extend(charts.map(|draw| draw(&scene)));
     }
     drawings
 }

@@ -1,6 +1,7 @@
 //! Renders complete run directories and checks the contents of the files.
 
 mod fixture;
+mod latency;
 
 mod snapshot;
 
@@ -189,30 +190,6 @@ fn operations_on_the_same_key_are_around_an_anomaly() {
     assert!(around.matches("class=\"op ").count() >= 60);
     assert!(html.contains("href=\"#around-3-target\"") && html.contains("<g id=\"around-3-target\">"));
     assert!(!around.split("</details>").next().unwrap().contains("k6: "));
-}
-
-#[test]
-fn page_has_the_faults_with_the_longest_outages() {
-    let run = TestRun::new(RunOutcome::Valid);
-    let fault = |number: u64, phase: &str, time: u64| {
-        let time = time * 1_000_000;
-        json!({"event": "fault", "time": time, "fault": number, "kind": "kill", "phase": phase, "nodes": ["n2"]})
-    };
-    let faults = (0..900).flat_map(|number| {
-        let from = 2000 + 35 * number;
-        [fault(number, "injected", from), fault(number, "healed", from + 20)]
-    });
-    fs::write(run.dir.nemesis(), faults.map(|fault| format!("{fault}\n")).collect::<String>()).unwrap();
-    silenced(&run, 26..28);
-    let html = run.html();
-    let (_, behaviour) = html.split_once("The 10 faults with the longest time").unwrap();
-    let rows = behaviour.split("</table>").next().unwrap().matches("<tr><th scope=\"row\"").count();
-    assert_eq!(rows, 11, "ten faults, and the time without any");
-    assert!(behaviour.contains("kill n2, 26."), "the worst moment is missing");
-    expect![[r#"
-        <summary>The worst of 900 faults</summary>
-        </div><p class="quiet">890 more faults are listed in nemesis.jsonl.</p>"#]]
-    .assert_eq(&lines_with(&html, &["The worst of", "more faults", "Shaded areas are faults"]));
 }
 
 #[test]
@@ -549,8 +526,15 @@ impl TestRun {
 
     /// The names and contents of all generated files.
     fn outputs(&self) -> Vec<(String, String)> {
-        let plots =
-            ["timeline", "latency-raw", "latency-quantiles", "rate"].map(|name| format!("plots/{name}.svg"));
+        let plots = [
+            "timeline",
+            "latency-raw",
+            "latency-quantiles",
+            "latency-with-waiting",
+            "latency-by-function",
+            "rate",
+        ]
+        .map(|name| format!("plots/{name}.svg"));
         let others = ["report.html", "junit.xml", "metrics.json"].map(str::to_owned);
         others.into_iter().chain(plots).map(|name| (name.clone(), self.read(&name))).collect()
     }

@@ -1,8 +1,8 @@
 //! The load: workers that turn templates into operations. Each has a process, a client, and a node that it is pinned to.
 //!
-//! The intended start of a worker's i-th operation does not depend on the duration of earlier ones, and latency is measured from
-//! it. After an unknown outcome the worker continues as a new process with a new connection, and so it does when it leaves a node
-//! that does not serve it ([`Home`]).
+//! The intended start of a worker's i-th operation does not depend on the duration of earlier ones. After an
+//! unknown outcome the worker continues as a new process with a new connection, and so it does when it leaves
+//! a node that does not serve it ([`Home`]).
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -64,8 +64,9 @@ pub(crate) struct Load {
     pub(crate) election_timeout: Duration,
     pub(crate) seed: u64,
     pub(crate) workers: u32,
-    /// The difference between the process numbers of one worker. It separates the numbers of all workers, of the final reads, and
-    /// of the operations before the load, which have the last one.
+    /// The difference between the process numbers of one worker. It separates the numbers of all workers, of
+    /// the final reads, and of the operations before the load, which have the last one. Reports compute the
+    /// same number to follow a worker.
     pub(crate) process_stride: u32,
     pub(crate) rate: f64,
     /// The only keys that are used; empty means all.

@@ -138,10 +138,10 @@ pub(super) fn files(dir: &RunPaths) -> BTreeMap<String, String> {
 
 /// The facts above the plots.
 pub(super) fn availability(metrics: &Metrics, run: &Run) -> Vec<Fact> {
-    let mut facts = Vec::new();
+    let mut facts = Vec::from_iter(metrics.response_time.words().map(|words| Fact::new("Latency", words)));
     if let Some((from, to)) = metrics.availability.longest {
         let words = format!("{}, from {from} to {to}", span(to - from));
-        facts.push(Fact::new("Longest time without an acknowledged write", words));
+        facts.push(Fact::new("Longest outage (no acknowledged write)", words));
     }
     facts.extend(silence(run).map(|words| Fact::new("Silence although a majority was up", words)));
     facts.push(Fact::new("Acknowledged operations per second", format!("{:.1}", metrics.ok_per_s)));

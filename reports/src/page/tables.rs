@@ -10,9 +10,11 @@ use history::sorting::sort_by_key;
 use history::{FaultPhase, Nanos, RunEvent};
 
 use crate::events::{describe, incident};
-use crate::faults::{Fault, fault_words};
+use crate::faults::{Fault, Role, fault_name, fault_words};
+use crate::latency::impact::KindRow;
+use crate::latency::millis;
 use crate::load::{Run, meets};
-use crate::metrics::{FaultRow, Metrics, Quantiles};
+use crate::metrics::{FaultRow, LatencyRow, Metrics, Quantiles};
 
 use crate::text::{clip, grouped, joined, or_dash, span};
 
@@ -69,12 +71,12 @@ pub(super) fn has_limits(verdict: &Verdict) -> bool {
     verdict.checks.iter().any(|check| check.outcome == CheckOutcome::Unknown)
 }
 
-/// The injected faults with the longest time without an acknowledged write, the longest first.
+/// The faults of the load with the longest time to recover, the longest first.
 pub(super) fn worst<'a>(run: &'a Run, metrics: &'a Metrics) -> Rows<(&'a Fault, &'a FaultRow)> {
     let all = run.faults.iter().zip(&metrics.faults);
-    let mut rows: Vec<_> = all.filter(|(fault, _)| fault.window.is_some()).collect();
+    let mut rows: Vec<_> = all.filter(|(_, row)| row.is_in_load).collect();
     sort_by_key(&mut rows, |(_, row)| {
-        Reverse((row.longest_without_ok_write_ms.unwrap_or_default() * 1e3) as u64)
+        Reverse(row.time_to_recover_ms.map_or(u64::MAX, |ms| (ms * 1e3) as u64))
     });
     let hidden = rows.drain(WORST.min(rows.len())..).count();
     (rows, hidden)
@@ -86,7 +88,57 @@ pub(super) fn latencies(quantiles: &Option<Quantiles>) -> [String; 4] {
 }
 
 pub(super) fn duration(ms: Option<f64>) -> String {
-    or_dash(ms.map(|ms| span(Nanos((ms * 1e6).round() as u64))))
+    or_dash(ms.map(millis))
+}
+
+/// Response times by function and outcome.
+pub(super) fn response_times(metrics: &Metrics) -> Rows<&LatencyRow> {
+    let functions = metrics.latency.chunk_by(|one, next| one.function == next.function);
+    let rows: Vec<_> = functions.take(MAX_FUNCTIONS).flatten().collect();
+    let hidden = metrics.latency.len() - rows.len();
+    (rows, hidden)
+}
+
+/// `kill, leader ★`.
+pub(super) fn kind_name(row: &KindRow, metrics: &Metrics) -> String {
+    let name = clip(fault_name(&row.kind), 60);
+    let is_split = metrics.fault_kinds.iter().any(|other| other.kind == row.kind && other.hit.is_some());
+    match row.hit {
+        Some(Role::Leader) => format!("{name}, leader\u{a0}★"),
+        Some(Role::Majority) => format!("{name}, majority"),
+        Some(Role::Followers) => format!("{name}, followers"),
+        None if is_split => format!("{name}, other"),
+        None => name,
+    }
+}
+
+/// Throughput, median response time and its 99th percentile with waiting: each before, during and after.
+pub(super) fn periods(row: &KindRow) -> [[String; 3]; 3] {
+    let periods = [&row.before, &row.during, &row.after];
+    let rate = |per_s: f64| if per_s < 10.0 { format!("{per_s:.1}") } else { grouped(per_s.round() as u64) };
+    [
+        periods.map(|period| or_dash(period.ok_per_s.map(rate))),
+        periods.map(|period| duration(period.response_time.map(|all| all.p50_ms))),
+        periods.map(|period| duration(period.with_waiting.map(|all| all.p99_ms))),
+    ]
+}
+
+pub(super) fn time_to_recover(ms: Option<f64>) -> String {
+    match ms {
+        None => "not recovered".to_owned(),
+        Some(ms) if ms > 0.0 => millis(ms),
+        Some(_) => "no outage".to_owned(),
+    }
+}
+
+/// The median and the longest time to recover, each with its percentage of the longest one of the run.
+pub(super) fn recoveries(row: &KindRow, metrics: &Metrics) -> [(String, f64); 2] {
+    let all = metrics.fault_kinds.iter().filter_map(|row| row.time_to_recover);
+    let scale_ms = all.map(|times| times.max_ms).fold(1.0, f64::max);
+
+    let median = row.time_to_recover.map(|times| times.p50_ms);
+    let longest = row.time_to_recover.filter(|_| row.not_recovered == 0).map(|times| times.max_ms);
+    [median, longest].map(|ms| (time_to_recover(ms), (100.0 * ms.unwrap_or(scale_ms) / scale_ms).round()))
 }
 
 /// The faults in the order of the schedule.

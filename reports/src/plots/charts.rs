@@ -3,11 +3,9 @@
 //! plotters lays out axes and series and writes literal colours. The style sheet replaces them for the light and the dark theme,
 //! and viewers without CSS use the literal ones.
 
-use std::cmp::{Reverse, min_by_key};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 
-use history::sorting::sort_by_key;
-use history::{Nanos, Outcome};
+use history::Nanos;
 use plotters::coord::Shift;
 use plotters::coord::ranged1d::{AsRangedCoord, ValueFormatter};
 use plotters::coord::types::RangedCoordf64;
@@ -15,25 +13,25 @@ use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 
 use super::{Bars, Drawing, Drawn, Frame, LEFT, RIGHT, WIDTH, guarded, is_shaded, seconds_label};
-use crate::events::leaders;
 use crate::faults::{active, fault_name};
-use crate::load::{self, Run};
-use crate::metrics::nearest_rank;
+use crate::latency::Series;
+use crate::load::Run;
+use crate::metrics::Metrics;
 use crate::svg::{FAULTS, escape, text_width};
-use crate::text::{grouped, printable, shortened, span};
+use crate::text::{printable, shortened, span};
 
 /// Plotters' units per CSS pixel. It rounds every position to whole units.
 const SCALE: f64 = 2.0;
-/// The height above the plotting area for title and legend, in CSS pixels.
-const HEADER: f64 = 30.0;
+/// The height above the plotting area for title, legend and the names of faults, in CSS pixels.
+const HEADER: f64 = 36.0;
 
 const TEXT: RGBColor = RGBColor(0x1a, 0x1a, 0x1a);
 const GRID: RGBColor = RGBColor(0xdd, 0xdd, 0xdd);
-const LEADER: RGBColor = RGBColor(0x77, 0x77, 0x77);
+pub(super) const OUTAGE: RGBColor = RGBColor(0xb8, 0x19, 0x2c);
 const STALL: RGBColor = RGBColor(0x99, 0x99, 0x99);
-const OK: RGBColor = RGBColor(0x6d, 0xb6, 0xfe);
-const INFO: RGBColor = RGBColor(0xff, 0xaa, 0x26);
-const FAIL: RGBColor = RGBColor(0xfe, 0xb5, 0xda);
+pub(super) const OK: RGBColor = RGBColor(0x6d, 0xb6, 0xfe);
+pub(super) const INFO: RGBColor = RGBColor(0xff, 0xaa, 0x26);
+pub(super) const FAIL: RGBColor = RGBColor(0xfe, 0xb5, 0xda);
 /// The quantiles as in the legend. The style sheet adds a dash pattern to each colour.
 const QUANTILES: [(RGBColor, &str, f64); 4] = [
     (RGBColor(0x1f, 0x6f, 0xb4), "median", 330.0),
@@ -42,58 +40,57 @@ const QUANTILES: [(RGBColor, &str, f64); 4] = [
     (RGBColor(0xc4, 0x3c, 0x5a), "max", 72.0),
 ];
 
-type Canvas<'a> = DrawingArea<SVGBackend<'a>, Shift>;
+pub(super) type Canvas<'a> = DrawingArea<SVGBackend<'a>, Shift>;
 type Coordinates<Y> = Cartesian2d<RangedCoordf64, Y>;
 type Area<'a, Y> = DrawingArea<SVGBackend<'a>, Coordinates<Y>>;
 type Label = Text<'static, (i32, i32), String>;
 
-/// The scatter plot of all operations.
-pub(super) fn latency(frame: &Frame, run: &Run) -> Drawing {
-    let (points, all) = scatter(run);
-    let mut caption =
-        "Time from the intended start to the completion (corrected for coordinated omission), on a \
-        logarithmic scale. Operations without a completion are not shown."
-            .to_owned();
-    if points.len() < all {
-        let [shown, all] = [points.len(), all].map(|number| grouped(number as u64));
-        caption += &format!(" The plot shows {shown} of {all} operations: overlapping points are omitted, ");
-        caption += "but never the slowest ones.";
-    }
-    let ms = |point: &Point| point.latency.as_millis_f64().max(1e-3);
-    let (low, high) = decades(points.iter().map(ms));
-    plot("latency-raw", "Latency of every operation", caption, 280.0, &|canvas| {
-        header(canvas, "Latency", 0, &[])?;
-        canvas.draw(&Circle::new(in_legend(150.0), 7, OK.filled()))?;
-        legend_name(canvas, "ok", 141.0)?;
-        canvas.draw(&TriangleMarker::new(in_legend(100.0), 10, INFO.filled()))?;
-        legend_name(canvas, "info", 91.0)?;
-        canvas.draw(&Cross::new(in_legend(38.0), 7, FAIL.stroke_width(4)))?;
-        legend_name(canvas, "fail", 29.0)?;
-        let chart = axes(canvas, frame, run, (low..high).log_scale(), &ms_label)?;
-        let area = chart.plotting_area();
-        let of = |outcome| {
-            let points = points.iter().filter(move |point| point.outcome == outcome);
-            points.map(|point| (frame.inside(point.time), ms(point)))
-        };
-        // The less frequent outcomes are drawn last, on top of the others.
-        of(Outcome::Ok).try_for_each(|at| area.draw(&Circle::new(at, 4, OK.filled())))?;
-        of(Outcome::Fail).try_for_each(|at| area.draw(&Cross::new(at, 6, FAIL.stroke_width(3))))?;
-        Ok(of(Outcome::Info).try_for_each(|at| area.draw(&TriangleMarker::new(at, 8, INFO.filled())))?)
-    })
+/// What all charts are drawn from.
+pub(super) struct Scene<'a> {
+    pub(super) frame: &'a Frame,
+    pub(super) run: &'a Run,
+    pub(super) metrics: &'a Metrics,
 }
 
-/// The quantiles of acknowledged operations, with gaps where there were none.
-pub(super) fn quantiles(frame: &Frame, run: &Run) -> Drawing {
+impl Scene<'_> {
+    /// Intervals that are short enough to show an election, if there are enough operations to fill them.
+    fn buckets(&self) -> Buckets {
+        let filled = self.run.history.operations.len() as u64 / OPERATIONS_PER_BUCKET;
+        Buckets::over(Nanos((self.frame.end_s * 1e9) as u64), filled.clamp(MIN_BUCKETS, MAX_BUCKETS))
+    }
+}
+
+pub(super) fn quantiles(scene: &Scene<'_>) -> Drawing {
     let caption = format!(
-        "Acknowledged (ok) operations, grouped by their intended start in intervals of {}. Latency is measured from the \
-         intended start, so it includes waiting in the client. The lines have gaps where no operation was acknowledged.",
-        span(Buckets::over(run.end).width)
+        "Acknowledged (ok) operations, grouped by their invocation in intervals of {}. The lines have gaps where \
+         there were none.",
+        span(scene.buckets().width)
     );
-    plot("latency-quantiles", "Latency quantiles of acknowledged operations", caption, 280.0, &|canvas| {
-        let buckets = bucket_quantiles(run, Buckets::over(run.end));
-        let (low, high) = decades(buckets.iter().flatten().flat_map(|(_, ms)| *ms));
-        header(canvas, "Latency quantiles, ok only", 3, &QUANTILES)?;
-        let chart = axes(canvas, frame, run, (low..high).log_scale(), &ms_label)?;
+    let title = "Response time quantiles, ok only";
+    quantile_plot(scene, "latency-quantiles", title, caption, &scene.metrics.acknowledged)
+}
+
+pub(super) fn with_waiting(scene: &Scene<'_>) -> Drawing {
+    let caption = "Also counts the requests that were due while a client waited for a response, until the system \
+        served requests again (corrected for coordinated omission). Pauses of shakedown are not included.";
+    let title = "Response time with waiting for the system";
+    quantile_plot(scene, "latency-with-waiting", title, caption.to_owned(), &scene.metrics.with_waiting)
+}
+
+/// The quantiles of a series, with gaps where it has no samples.
+fn quantile_plot(
+    scene: &Scene<'_>,
+    name: &'static str,
+    title: &'static str,
+    caption: String,
+    series: &Series,
+) -> Drawing {
+    let frame = scene.frame;
+    plot(name, title, caption, 240.0, &|canvas| {
+        let buckets = bucket_quantiles(series, scene.buckets());
+        let (low, high) = decades(buckets.iter().flatten().flat_map(|(_, ms)| ms.map(|ms| ms.max(1e-3))));
+        header(canvas, title, 3, &QUANTILES)?;
+        let chart = axes(canvas, scene, (low..high).log_scale(), &ms_label)?;
         let area = chart.plotting_area();
         for (which, (colour, ..)) in QUANTILES.iter().enumerate().rev() {
             let point = |(time_s, ms): &(f64, [f64; 4])| {
@@ -112,8 +109,9 @@ pub(super) fn quantiles(frame: &Frame, run: &Run) -> Drawing {
 }
 
 /// Completed operations per second: `ok` as a filled area, and `fail` and `info` as lines.
-pub(super) fn rate(frame: &Frame, run: &Run) -> Drawing {
-    let buckets = Buckets::over(run.end);
+pub(super) fn rate(scene: &Scene<'_>) -> Drawing {
+    let Scene { frame, run, .. } = scene;
+    let buckets = scene.buckets();
     let caption = format!(
         "Counted in intervals of {}, by the time of completion. Operations without a completion are counted at their \
          invocation.",
@@ -129,7 +127,7 @@ pub(super) fn rate(frame: &Frame, run: &Run) -> Drawing {
         };
         let legend = [(OK, "ok", 220.0), (INFO, "info", 150.0), (FAIL, "fail", 66.0)];
         header(canvas, "Operations per second", 4, &legend)?;
-        let chart = axes(canvas, frame, run, 0.0..high, &|rate| format!("{rate}"))?;
+        let chart = axes(canvas, scene, 0.0..high, &|rate| format!("{rate}"))?;
         let area = chart.plotting_area();
         AreaSeries::new(steps(0), 0.0, OK.mix(0.25)).try_for_each(|part| area.draw(&part))?;
         for (which, colour) in [OK, FAIL, INFO].iter().enumerate() {
@@ -140,7 +138,7 @@ pub(super) fn rate(frame: &Frame, run: &Run) -> Drawing {
 }
 
 /// Runs `draw` on a canvas of the common width. The element has a class, and title and description for assistive technology.
-fn plot(
+pub(super) fn plot(
     name: &'static str,
     title: &'static str,
     caption: String,
@@ -156,9 +154,15 @@ fn plot(
         Ok(format!(
             "<svg class=\"plot chart\" viewBox=\"0 0 {width} {height}\" xmlns=\"http://www.w3.org/2000/svg\" role=\"img\" \
              aria-labelledby=\"t-{name} d-{name}\">\n<title id=\"t-{name}\">{title}</title>\n<desc id=\"d-{name}\">{desc}</desc>{}",
-            printable(body),
+            printable(&without_defaults(body)),
         ))
     })
+}
+
+/// Removes attributes that only repeat the defaults of SVG. They are half of each point of a scatter plot.
+/// Texts are not affected, because their quotes are escaped.
+fn without_defaults(svg: &str) -> String {
+    svg.replace(" opacity=\"1\"", "").replace(" stroke=\"none\"", "").replace(" stroke-width=\"1\"", "")
 }
 
 /// Converts CSS pixels to plotters' units.
@@ -177,16 +181,21 @@ fn label(text: &str, at: (i32, i32), font: &FontDesc<'static>, vertical: VPos) -
 }
 
 /// A position in the legend, by its distance from the right margin.
-fn in_legend(distance: f64) -> (i32, i32) {
+pub(super) fn in_legend(distance: f64) -> (i32, i32) {
     (units(WIDTH - RIGHT - distance), units(12.0))
 }
 
-fn legend_name(canvas: &Canvas<'_>, name: &str, distance: f64) -> Drawn {
+pub(super) fn legend_name(canvas: &Canvas<'_>, name: &str, distance: f64) -> Drawn {
     Ok(canvas.draw(&label(name, in_legend(distance), &font(12.0), VPos::Center))?)
 }
 
 /// Draws the title and a legend of lines. Each has a colour, a name, and a distance from the right margin.
-fn header(canvas: &Canvas<'_>, title: &str, stroke: u32, lines: &[(RGBColor, &str, f64)]) -> Drawn {
+pub(super) fn header(
+    canvas: &Canvas<'_>,
+    title: &str,
+    stroke: u32,
+    lines: &[(RGBColor, &str, f64)],
+) -> Drawn {
     let bold = font(13.0).style(FontStyle::Bold);
     canvas.draw(&label(title, (units(LEFT), units(12.0)), &bold, VPos::Center))?;
     lines.iter().try_for_each(|&(colour, name, distance)| {
@@ -197,13 +206,13 @@ fn header(canvas: &Canvas<'_>, title: &str, stroke: u32, lines: &[(RGBColor, &st
 }
 
 /// Draws axes, grid and faults. `y_label` formats the labels of the vertical axis.
-fn axes<'a, Y: Ranged<ValueType = f64> + ValueFormatter<f64>>(
+pub(super) fn axes<'a, Y: Ranged<ValueType = f64> + ValueFormatter<f64>>(
     canvas: &Canvas<'a>,
-    frame: &Frame,
-    run: &Run,
+    scene: &Scene<'_>,
     y: impl AsRangedCoord<CoordDescType = Y, Value = f64>,
     y_label: &dyn Fn(&f64) -> String,
 ) -> Drawn<ChartContext<'a, SVGBackend<'a>, Coordinates<Y>>> {
+    let Scene { frame, run, .. } = scene;
     let mut chart = ChartBuilder::on(canvas)
         .margin_top(units(HEADER))
         .margin_right(units(RIGHT))
@@ -213,6 +222,7 @@ fn axes<'a, Y: Ranged<ValueType = f64> + ValueFormatter<f64>>(
     chart
         .configure_mesh()
         .disable_x_mesh()
+        .max_light_lines(0)
         .light_line_style(TRANSPARENT)
         .bold_line_style(GRID.stroke_width(2))
         .axis_style(GRID.stroke_width(2))
@@ -223,10 +233,14 @@ fn axes<'a, Y: Ranged<ValueType = f64> + ValueFormatter<f64>>(
         .label_style(font(11.0).color(&TEXT))
         .draw()?;
     shade(chart.plotting_area(), frame, run)?;
+    mark_outages(chart.plotting_area(), scene)?;
+    if is_shaded(run) {
+        name_faults(chart.plotting_area(), frame, run)?;
+    }
     Ok(chart)
 }
 
-/// Shades stalls and faults, draws a line where a leader was detected, and writes the kind of each fault if there is room.
+/// Shades stalls and faults.
 fn shade<Y: Ranged<ValueType = f64>>(area: &Area<'_, Y>, frame: &Frame, run: &Run) -> Drawn {
     let (low, high) = (area.get_y_range().start, area.get_y_range().end);
     let band = |(from, to): (Nanos, Nanos), colour: RGBAColor| {
@@ -247,26 +261,43 @@ fn shade<Y: Ranged<ValueType = f64>>(area: &Area<'_, Y>, frame: &Frame, run: &Ru
         let [_, red, green, blue] = u32::from_str_radix(&FAULTS[fault.style].0[1..], 16)?.to_be_bytes();
         band(*window, RGBAColor(red, green, blue, 0.15))?;
     }
+    Ok(())
+}
+
+/// Draws a red bar along the lower edge for each outage.
+fn mark_outages<Y: Ranged<ValueType = f64>>(area: &Area<'_, Y>, scene: &Scene<'_>) -> Drawn {
+    let frame = scene.frame;
     let mut bars = Bars::default();
-    for time_s in leaders(&run.events).filter_map(|(time, node, _)| node.map(|_| time.as_secs_f64())) {
-        if (frame.start_s..frame.end_s).contains(&time_s) && bars.shows((frame.x(time_s), frame.x(time_s))) {
-            area.draw(&PathElement::new([(time_s, low), (time_s, high)], LEADER.stroke_width(2)))?;
+    for &(from, to) in &scene.metrics.availability.outages {
+        let (left, right) = frame.extent((from, to));
+        if bars.shows((left, right)) {
+            let size = (units((right - left).max(1.0)), units(4.0));
+            let corner = EmptyElement::at((frame.inside(from), area.get_y_range().start));
+            area.draw(&(corner + Rectangle::new([(0, 0), size], OUTAGE.filled())))?;
         }
     }
+    Ok(())
+}
+
+/// Writes the kind of each fault if there is room, and a star if it hit the leader.
+fn name_faults<Y: Ranged<ValueType = f64>>(area: &Area<'_, Y>, frame: &Frame, run: &Run) -> Drawn {
     let mut free_from = f64::MIN;
-    for (fault, window) in faults {
-        let (name, (from, to)) = (shortened(&printable(fault_name(&fault.kind)), 28), frame.extent(window));
-        if from >= free_from && to - from >= text_width(&name) + 6.0 {
-            free_from = from + text_width(&name) + 8.0;
-            let label = label(&name, (units(4.0), units(3.0)), &font(10.0), VPos::Top);
-            area.draw(&(EmptyElement::at((frame.inside(window.0), high)) + label))?;
+    for (fault, window) in active(&run.faults, Nanos(0), run.end) {
+        let (from, to) = frame.extent(window);
+        let name = fault.starred(&shortened(&printable(fault_name(&fault.kind)), 28));
+        let text = if to - from >= text_width(&name) { name } else { fault.starred("") };
+
+        if from >= free_from && !text.is_empty() {
+            free_from = from + text_width(&text);
+            let label = label(&text, (0, units(-1.0)), &font(10.0), VPos::Bottom);
+            area.draw(&(EmptyElement::at((frame.inside(window.0), area.get_y_range().end)) + label))?;
         }
     }
     Ok(())
 }
 
 /// The powers of ten below and above a sample of positive numbers, at least one decade apart.
-fn decades(sample: impl Iterator<Item = f64> + Clone) -> (f64, f64) {
+pub(super) fn decades(sample: impl Iterator<Item = f64> + Clone) -> (f64, f64) {
     let min = sample.clone().fold(f64::INFINITY, f64::min);
     let max = sample.fold(0.0, f64::max);
     if !min.is_finite() || max <= 0.0 {
@@ -278,7 +309,7 @@ fn decades(sample: impl Iterator<Item = f64> + Clone) -> (f64, f64) {
 }
 
 /// `10 µs`, `1 ms`, `10 s`.
-fn ms_label(ms: &f64) -> String {
+pub(super) fn ms_label(ms: &f64) -> String {
     let tidy = |x: f64| format!("{}", (x * 1000.0).round() / 1000.0);
     match *ms {
         ..0.9995 => format!("{} µs", tidy(ms * 1e3)),
@@ -287,69 +318,10 @@ fn ms_label(ms: &f64) -> String {
     }
 }
 
-/// The maximum number of points of a scatter plot.
-const MAX_POINTS: usize = 4000;
-/// The maximum number of buckets of the time axis.
-const MAX_BUCKETS: u64 = 120;
-
-/// An operation in a scatter plot.
-#[derive(Debug, Clone, Copy, PartialEq)]
-struct Point {
-    /// The intended start.
-    time: Nanos,
-    latency: Nanos,
-    outcome: Outcome,
-}
-
-/// The operations with a completion.
-fn points(run: &Run) -> impl Iterator<Item = Point> {
-    run.history.operations.iter().filter_map(|operation| {
-        let time = operation.intended.min(operation.call);
-        Some(Point { time, latency: load::latency(&operation)?, outcome: operation.outcome })
-    })
-}
-
-/// Latency over time. If there are too many operations, only one is kept of those with the same outcome and nearly the same
-/// position. It is chosen by a hash, to avoid a visible grid. The slowest operation of every column and outcome is always kept.
-/// Returns at most [`MAX_POINTS`] points, and the number of all.
-fn scatter(run: &Run) -> (Vec<Point>, usize) {
-    let all: Vec<Point> = points(run).collect();
-    let mut columns = 512;
-    let mut points = all.clone();
-    while points.len() > MAX_POINTS && columns >= 8 {
-        points = sample(&all, run.end, columns);
-        columns = columns * 4 / 5;
-    }
-    sort_by_key(&mut points, |p| (p.time, p.latency, p.outcome));
-    points.truncate(MAX_POINTS);
-    (points, all.len())
-}
-
-/// One point for each cell of a grid and outcome, and the slowest one of each column. The grid has `columns` in time and a 32nd
-/// of that number as rows per decade of latency.
-fn sample(points: &[Point], end: Nanos, columns: u64) -> Vec<Point> {
-    let width = (end.0 / columns).max(1);
-    let rows_per_decade = columns as f64 / 32.0;
-    let row = |point: &Point| ((point.latency.0.max(1) as f64).log10() * rows_per_decade) as u64;
-    let cell = |point: &Point, row: u64| (point.time.0 / width, row, point.outcome);
-    let (mut cells, mut slowest) = (BTreeMap::new(), BTreeMap::new());
-    for point in points {
-        let kept = cells.entry(cell(point, row(point))).or_insert(*point);
-        *kept = min_by_key(*kept, *point, hash);
-        let kept = slowest.entry(cell(point, 0)).or_insert(*point);
-        *kept = min_by_key(*kept, *point, |point| Reverse(point.latency));
-    }
-    let others = slowest.values().filter(|point| cells[&cell(point, row(point))] != **point);
-    cells.values().chain(others).copied().collect()
-}
-
-/// A hash of a point (the finalizer of SplitMix64).
-fn hash(point: &Point) -> u64 {
-    let mut x = point.time.0 ^ point.latency.0.rotate_left(32);
-    x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    x ^ (x >> 31)
-}
+/// The limit for the number of buckets of the time axis lies between these, by the number of operations.
+const MIN_BUCKETS: u64 = 40;
+const MAX_BUCKETS: u64 = 240;
+const OPERATIONS_PER_BUCKET: u64 = 10;
 
 /// Equal intervals of the time axis.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -360,10 +332,10 @@ struct Buckets {
 }
 
 impl Buckets {
-    /// The shortest intervals that [`MAX_BUCKETS`] allows, but at least a millisecond.
-    fn over(end: Nanos) -> Self {
+    /// The shortest intervals of which there are at `most` so many, but at least a millisecond.
+    fn over(end: Nanos, most: u64) -> Self {
         let mut widths = (6..19).flat_map(|power| [1, 2, 5].map(|factor| factor * 10u64.pow(power)));
-        let width = widths.find(|width| end.0 / width < MAX_BUCKETS).expect("invariant: the widest fits");
+        let width = widths.find(|width| end.0 / width < most).expect("invariant: the widest fits");
         Self { width: Nanos(width), count: (end.0 / width) as usize + 1 }
     }
 
@@ -378,28 +350,25 @@ impl Buckets {
     }
 }
 
-/// Median, 95 %, 99 % and maximum of the latency of acknowledged operations per bucket, in milliseconds, after the middle of the
-/// bucket in seconds; `None` for buckets without any. An operation belongs to the bucket of its intended start.
-fn bucket_quantiles(run: &Run, buckets: Buckets) -> Vec<Option<(f64, [f64; 4])>> {
-    let mut samples: Vec<Vec<u64>> = vec![Vec::new(); buckets.count];
-    for point in points(run).filter(|point| point.outcome == Outcome::Ok) {
-        samples[buckets.index(point.time)].push(point.latency.0);
-    }
-    let of = |(index, mut sample): (usize, Vec<u64>)| {
-        sample.sort_unstable();
+/// Median, 95 %, 99 % and maximum per bucket, in milliseconds, after the middle of the bucket in seconds;
+/// `None` for buckets without samples.
+fn bucket_quantiles(series: &Series, buckets: Buckets) -> Vec<Option<(f64, [f64; 4])>> {
+    let of = |index: u64| {
+        let start = Nanos(index * buckets.width.0);
+        let all = series.within(&[(start, start + buckets.width)])?;
         let middle_s = (index as f64 + 0.5) * buckets.width.as_secs_f64();
-        let ms = |p| nearest_rank(&sample, p) as f64 / 1e6;
-        (!sample.is_empty()).then(|| (middle_s, [0.5, 0.95, 0.99, 1.0].map(ms)))
+        Some((middle_s, [all.p50_ms, all.p95_ms, all.p99_ms, all.max_ms]))
     };
-    samples.into_iter().enumerate().map(of).collect()
+    (0..buckets.count as u64).map(of).collect()
 }
 
 /// Operations per second by outcome (ok, fail, info) in each bucket. An operation belongs to the bucket of its completion, or of
 /// its invocation if it has no completion.
 fn rates(run: &Run, buckets: Buckets) -> Vec<[f64; 3]> {
     let mut counts = vec![[0u64; 3]; buckets.count];
-    for operation in run.history.operations.iter() {
-        counts[buckets.index(operation.ret.unwrap_or(operation.call))][operation.outcome as usize] += 1;
+    let all = &run.history.operations;
+    for at in 0..all.len() {
+        counts[buckets.index(all.ret(at).unwrap_or(all.call(at)))][all.outcome(at) as usize] += 1;
     }
     counts.into_iter().map(|bucket| bucket.map(|n| n as f64 / buckets.width.as_secs_f64())).collect()
 }
@@ -425,24 +394,11 @@ mod tests {
     #[test]
     fn buckets_are_round_and_few() {
         for end in [0, 1, 999, 60_000_000_000, 61_234_567_890, u64::MAX] {
-            let buckets = Buckets::over(Nanos(end));
+            let buckets = Buckets::over(Nanos(end), MAX_BUCKETS);
             assert!((1..=MAX_BUCKETS as usize).contains(&buckets.count), "{end}: {buckets:?}");
             assert!(buckets.index(Nanos(end)) < buckets.count);
             assert_eq!(buckets.index(Nanos(u64::MAX)), buckets.count - 1);
         }
-        assert_eq!(Buckets::over(Nanos::from_millis(60_000)).width, Nanos::from_millis(1000));
-    }
-
-    #[test]
-    fn sampling_keeps_the_slowest_of_each_outcome() {
-        let point =
-            |time: u64, latency: u64, outcome| Point { time: Nanos(time), latency: Nanos(latency), outcome };
-        let mut points: Vec<Point> = (0..10_000).map(|i| point(i, 1000 + i % 50, Outcome::Ok)).collect();
-        points.push(point(5000, 9_999_999, Outcome::Ok));
-        points.push(point(5001, 1000, Outcome::Fail));
-        let sampled = sample(&points, Nanos(10_000), 64);
-        assert!(sampled.len() < 2000);
-        assert!(sampled.iter().any(|p| p.latency == Nanos(9_999_999)));
-        assert!(sampled.iter().any(|p| p.outcome == Outcome::Fail));
+        assert_eq!(Buckets::over(Nanos::from_millis(60_000), 120).width, Nanos::from_millis(1000));
     }
 }

@@ -8,11 +8,11 @@ use history::sorting::sort_by_key;
 use history::{Nanos, NodeId, RunEvent};
 
 use crate::events::{incident, leaders};
-use crate::faults::{self, fault_name};
+use crate::faults::{self, Role, fault_name};
 use crate::load::Run;
 use crate::metrics::Metrics;
 use crate::op::decisive;
-use crate::plots::{Bars, Drawing, Frame, LEFT, MIN_BAR, RIGHT, WIDTH, guarded, seconds_label};
+use crate::plots::{Bars, Drawing, Frame, LEFT, MIN_BAR, RIGHT, WIDTH, guarded, is_shaded, seconds_label};
 use crate::proof::MAX_ANOMALIES;
 use crate::svg::{Anchor, Svg, text_width, through};
 use crate::text::{clip, grouped, plural, shortened, span};
@@ -36,9 +36,12 @@ pub(super) fn draw(frame: &Frame, run: &Run, metrics: &Metrics) -> Drawing {
     let mut caption =
         "Faults last from the injection until the heal was verified. All plots have the same time axis."
             .to_owned();
+    if run.faults.iter().any(|fault| fault.hit == Some(Role::Leader)) {
+        caption += " ★ marks a fault that hit the leader.";
+    }
     if let Some((from, to)) = metrics.availability.longest {
         let length = span(to - from);
-        caption += &format!(" Longest time without an acknowledged write: {length}, from {from} to {to}.");
+        caption += &format!(" Longest outage: {length}, from {from} to {to}.");
     }
     guarded("timeline", "Timeline of the run", caption, &|title, caption| {
         let mut rows = Rows { frame, run, svg: Svg::default(), y: TOP - ROW, bars: Bars::default() };
@@ -91,7 +94,7 @@ impl Rows<'_> {
         if self.bars.shows((from, to)) || class == LONGEST_GAP {
             self.svg.open_tooltip(&tooltip());
             self.svg.rounded(from, self.y + 5.0, (to - from).max(MIN_BAR), ROW - 10.0, 2.0, class);
-            if let Some(label) = labels.iter().find(|label| text_width(label) + 8.0 < to - from) {
+            if let Some(label) = labels.iter().find(|label| fits(label, to - from)) {
                 self.text(from + 4.0, Anchor::Start, "inside", label);
             }
             self.svg.close();
@@ -162,7 +165,19 @@ impl Rows<'_> {
             let Some((from, to)) = fault.window else { continue };
             let label = if name == kind { shortened(&fault.node_list(), 24) } else { shortened(name, 40) };
             let tooltip = || format!("{}, {from} to {to}", clip(&fault.label(), 120));
-            self.bar((from, to), &format!("fault fault-{}", fault.style), &[&label], &tooltip);
+            self.bar(
+                (from, to),
+                &format!("fault fault-{}", fault.style),
+                &[&fault.starred(&label)],
+                &tooltip,
+            );
+
+            // A bar without room for its label has only the star.
+            let (left, right) = self.frame.extent((from, to));
+            let is_narrow = !fits(&fault.starred(&label), right - left);
+            if fault.hit == Some(Role::Leader) && is_narrow && is_shaded(self.run) {
+                self.text(f64::midpoint(left, right), Anchor::Middle, "inside", &fault.starred(""));
+            }
         }
     }
 
@@ -182,9 +197,9 @@ impl Rows<'_> {
     }
 
     fn gaps(&mut self, metrics: &Metrics) {
-        let (gaps, longest) = (&metrics.availability.gaps, metrics.availability.longest);
+        let longest = metrics.availability.longest;
         self.begin("no ok write", longest.is_some());
-        for (from, to) in gaps.iter().copied().chain(longest.filter(|longest| !gaps.contains(longest))) {
+        for &(from, to) in &metrics.availability.outages {
             let class = if Some((from, to)) == longest { LONGEST_GAP } else { "gap" };
             let tooltip = || format!("no acknowledged write for {}, from {from}", span(to - from));
             self.bar((from, to), class, &[&span(to - from)], &tooltip);
@@ -223,6 +238,10 @@ impl Rows<'_> {
             self.bar((from, to), "stall", &[""], &tooltip);
         }
     }
+}
+
+fn fits(label: &str, bar_width: f64) -> bool {
+    text_width(label) + 8.0 < bar_width
 }
 
 /// Draws a vertical line at the start of each phase of the run. If there is not enough room for all names, the important phases

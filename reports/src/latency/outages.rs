@@ -1,0 +1,57 @@
+//! Outages: times without an acknowledged write, in which clients tried in vain.
+//!
+//! At a low rate seconds pass between two writes of a healthy system. So an interval between acknowledged
+//! writes counts only from the first to the last sign of trouble in it: a write that was not served, or a
+//! slow operation.
+
+use history::{Nanos, Outcome};
+
+use super::{Request, Window};
+use crate::metrics::nearest_rank;
+
+/// The shortest outage, which is also the precision of its start and end.
+pub(crate) const MIN_OUTAGE: Nanos = Nanos::from_millis(100);
+/// An operation is slow if it takes this many times as long as the median acknowledged write, and
+/// [`MIN_OUTAGE`].
+const SLOW_FACTOR: u64 = 5;
+
+/// The outages in ascending order. `gaps` are the intervals between acknowledged writes. The last one lasts
+/// beyond `load_end` if the system did not recover.
+pub(crate) fn find(requests: &[Request], gaps: &[Window], load_end: Nanos) -> Vec<Window> {
+    let slow = slow_response(requests);
+    let is_trouble =
+        |request: &&Request| request.duration() >= slow || request.is_write && !request.is_served;
+
+    let mut trouble: Vec<Window> =
+        requests.iter().filter(is_trouble).map(|request| (request.call, request.end)).collect();
+    trouble.extend(gaps.last().filter(|gap| gap.1 > load_end).map(|gap| (load_end, gap.1)));
+    trouble.sort_unstable();
+
+    let long = gaps.iter().filter(|(from, to)| *to - *from >= MIN_OUTAGE);
+    long.filter_map(|gap| outage(*gap, &trouble)).collect()
+}
+
+fn slow_response(requests: &[Request]) -> Nanos {
+    let writes = requests.iter().filter(|request| request.is_write && request.outcome == Outcome::Ok);
+    let mut durations: Vec<u64> = writes.map(|request| request.duration().0).collect();
+    durations.sort_unstable();
+
+    let median = if durations.is_empty() { 0 } else { nearest_rank(&durations, 0.5) };
+    MIN_OUTAGE.max(Nanos(median.saturating_mul(SLOW_FACTOR)))
+}
+
+fn outage((from, to): Window, trouble: &[Window]) -> Option<Window> {
+    // An operation from before the gap does not count: the system has acknowledged a write in spite of it.
+    let position = |time| trouble.partition_point(|(call, _)| *call < time);
+    let inside = &trouble[position(from)..position(to)];
+
+    let first = inside.first()?.0;
+    let last = inside.iter().map(|(_, end)| *end).max()?.min(to);
+    if last - first < MIN_OUTAGE {
+        return None;
+    }
+
+    let start = if first - from < MIN_OUTAGE { from } else { first };
+    let end = if to - last < MIN_OUTAGE { to } else { last };
+    Some((start, end))
+}
