@@ -195,6 +195,8 @@ fn figures(verdict: &Verdict, metrics: &Value) -> Figures {
         ok_per_s: metrics["ok_per_s"].as_f64(),
         p50_ms: availability["outside_faults"]["p50_ms"].as_f64(),
         p99_ms: availability["outside_faults"]["p99_ms"].as_f64(),
+        response_p50_ms: metrics["response_time"]["outside_faults"]["p50_ms"].as_f64(),
+        response_p99_ms: metrics["response_time"]["outside_faults"]["p99_ms"].as_f64(),
         gap_ms: availability["longest_without_ok_write_ms"].as_f64(),
         recovery_ms: recoveries.get(recoveries.len() / 2).copied(),
     }

@@ -85,6 +85,17 @@ fn print(comparison: &Comparison) {
     }
     println!("\n{:<16} {:>10} {:>10} {:>8} {:>8}", "measurement", "before", "after", "change", "noise");
     comparison.differences.iter().for_each(print_difference);
+
+    match comparison.differences.iter().find_map(|difference| difference.measured_from) {
+        Some(MeasuredFrom::Invocation) => {
+            println!("\nLatency is response time outside of faults, from the invocation to the completion.");
+        }
+        Some(MeasuredFrom::ScheduledStart) => println!(
+            "\nLatency counts from the scheduled start, because some runs have no response time in their results.\n\
+             It includes the time that clients were behind their schedule."
+        ),
+        None => {}
+    }
 }
 
 fn print_difference(difference: &Difference) {
@@ -98,17 +109,50 @@ fn print_difference(difference: &Difference) {
 /// Something that every run measures.
 struct Measure {
     name: &'static str,
-    get: fn(&Figures) -> Option<f64>,
+    get: Figure,
+    /// Takes the place of `get` if all runs have it.
+    response_time: Option<Figure>,
     higher_is_better: bool,
 }
 
+type Figure = fn(&Figures) -> Option<f64>;
+
+impl Measure {
+    const fn new(name: &'static str, get: Figure) -> Self {
+        Self { name, get, response_time: None, higher_is_better: false }
+    }
+
+    /// The figure by which these runs can be compared.
+    fn figure<'a>(&self, runs: impl Iterator<Item = &'a Row>) -> (Figure, Option<MeasuredFrom>) {
+        let Some(response_time) = self.response_time else { return (self.get, None) };
+
+        let mut all = runs.filter_map(|row| row.result.as_ref()).map(|result| &result.figures);
+        if all.any(|figures| (self.get)(figures).is_some() && response_time(figures).is_none()) {
+            (self.get, Some(MeasuredFrom::ScheduledStart))
+        } else {
+            (response_time, Some(MeasuredFrom::Invocation))
+        }
+    }
+}
+
 const MEASURES: [Measure; 5] = [
-    Measure { name: "throughput", get: |figures| figures.ok_per_s, higher_is_better: true },
-    Measure { name: "latency", get: |figures| figures.p50_ms, higher_is_better: false },
-    Measure { name: "latency-p99", get: |figures| figures.p99_ms, higher_is_better: false },
-    Measure { name: "without-service", get: |figures| figures.gap_ms, higher_is_better: false },
-    Measure { name: "recovery", get: |figures| figures.recovery_ms, higher_is_better: false },
+    Measure { higher_is_better: true, ..Measure::new("throughput", |run| run.ok_per_s) },
+    Measure { response_time: Some(|run| run.response_p50_ms), ..Measure::new("latency", |run| run.p50_ms) },
+    Measure {
+        response_time: Some(|run| run.response_p99_ms),
+        ..Measure::new("latency-p99", |run| run.p99_ms)
+    },
+    Measure::new("without-service", |run| run.gap_ms),
+    Measure::new("recovery", |run| run.recovery_ms),
 ];
+
+/// Where a latency begins.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+enum MeasuredFrom {
+    Invocation,
+    ScheduledStart,
+}
 
 /// How much worse a measurement may become, or how many failures may be new.
 #[derive(Debug, Clone, PartialEq)]
@@ -141,6 +185,8 @@ impl FromStr for Limit {
 #[derive(Debug, Clone, PartialEq, Serialize)]
 struct Difference {
     measurement: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    measured_from: Option<MeasuredFrom>,
     /// Geometric means over the cells that both campaigns measured.
     before: f64,
     after: f64,
@@ -252,10 +298,10 @@ fn failures(runs: &[Row]) -> BTreeSet<(&str, &str)> {
 }
 
 /// The logarithms of a measurement by cell.
-fn logarithms(measure: &Measure, runs: &[Row]) -> BTreeMap<String, Vec<f64>> {
+fn logarithms(figure: Figure, runs: &[Row]) -> BTreeMap<String, Vec<f64>> {
     let mut values: BTreeMap<String, Vec<f64>> = BTreeMap::new();
     for row in runs {
-        if let Some(value) = row.result.as_ref().and_then(|result| (measure.get)(&result.figures)) {
+        if let Some(value) = row.result.as_ref().and_then(|result| figure(&result.figures)) {
             values.entry(row.planned.cell.name.clone()).or_default().push(value.max(LEAST).ln());
         }
     }
@@ -263,7 +309,10 @@ fn logarithms(measure: &Measure, runs: &[Row]) -> BTreeMap<String, Vec<f64>> {
 }
 
 fn difference(measure: &Measure, before: &[Row], after: &[Row]) -> Option<Difference> {
-    let (before, after) = (logarithms(measure, before), logarithms(measure, after));
+    let (figure, measured_from) = measure.figure(before.iter().chain(after));
+    let before = logarithms(figure, before);
+    let after = logarithms(figure, after);
+
     let (mut weights, mut sum, mut old, mut squares, mut free, mut cells) = (0.0, 0.0, 0.0, 0.0, 0, 0);
     for (cell, a) in &before {
         let Some(b) = after.get(cell) else { continue };
@@ -291,6 +340,7 @@ fn difference(measure: &Measure, before: &[Row], after: &[Row]) -> Option<Differ
     };
     Some(Difference {
         measurement: measure.name,
+        measured_from,
         before: old.exp(),
         after: (old + change).exp(),
         change: change_share,
@@ -364,6 +414,27 @@ pub(super) mod tests {
         assert_eq!(found.exit_code, 1);
         assert_eq!(Comparison::of(&before, &after, &limits("throughput=30%")).exit_code, 0);
         assert_eq!(Comparison::of(&after, &before, &limits("throughput=10%")).exit_code, 0);
+    }
+
+    #[test]
+    fn latency_is_response_time_only_if_both_sides_have_it() {
+        let measured = |p50_ms, response_p50_ms| {
+            let mut row = row("set", 1.0, None);
+            row.result.as_mut().unwrap().figures =
+                Figures { p50_ms: Some(p50_ms), response_p50_ms, ..Figures::default() };
+            side(vec![row; 2])
+        };
+        let compared = |before, after| {
+            let found =
+                Comparison::of(&measured(100.0, before), &measured(900.0, after), &limits("latency=10%"));
+            let latency = &found.differences[0];
+            (latency.measured_from.unwrap(), latency.after.round(), found.exit_code)
+        };
+
+        assert_eq!(compared(Some(5.0), Some(5.0)), (MeasuredFrom::Invocation, 5.0, 0));
+        assert_eq!(compared(Some(5.0), Some(7.0)), (MeasuredFrom::Invocation, 7.0, 1));
+        assert_eq!(compared(None, Some(5.0)), (MeasuredFrom::ScheduledStart, 900.0, 1));
+        assert_eq!(compared(Some(5.0), None), (MeasuredFrom::ScheduledStart, 900.0, 1));
     }
 
     #[test]

@@ -315,10 +315,16 @@ pub struct Figures {
     pub ok: u64,
     /// Acknowledged operations per second of load.
     pub ok_per_s: Option<f64>,
-    /// The median latency of acknowledged operations outside of faults, in milliseconds.
+    /// The median latency of acknowledged operations outside of faults in milliseconds, from their
+    /// intended start.
     pub p50_ms: Option<f64>,
     /// The 99th percentile of the same latency.
     pub p99_ms: Option<f64>,
+    /// The same two quantiles of response time, which counts from the invocation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub response_p50_ms: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub response_p99_ms: Option<f64>,
     /// The longest time without an acknowledged write, in milliseconds.
     pub gap_ms: Option<f64>,
     /// The median time from the end of a fault to the next acknowledged write, in milliseconds.
