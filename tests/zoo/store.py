@@ -21,6 +21,7 @@ PEER_PORT = 8002
 HEARTBEAT_S = 0.05
 SILENCE_S = 0.25
 TIMEOUT_S = 0.5
+STALL_AT_REQUEST = 40
 
 # A counter, a random number that separates concurrent writers, and the value.
 Version = tuple[int, int, str]
@@ -49,6 +50,7 @@ class Node:
         self.heard: dict[int, float] = {}
         self.is_alone = False
         self.requests = 0
+        self.stalled_until = 0.0
 
         path = Path(options.data) / "journal"
         self.was_restarted = path.exists()
@@ -158,12 +160,20 @@ class Node:
             return 504, "no majority"
         return (404 if version == ABSENT else 200), version[2]
 
+    async def delay_response(self) -> None:
+        if self.options.stall and not self.stalled_until and self.requests >= STALL_AT_REQUEST:
+            self.stalled_until = time.monotonic() + self.options.stall
+
+        if delay := self.options.delay + max(0, self.stalled_until - time.monotonic()):
+            await asyncio.sleep(delay)
+
     async def serve_client(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with contextlib.closing(writer), contextlib.suppress(OSError, EOFError):
             while True:
                 path = (await reader.readuntil(b"\r\n\r\n")).split()[1].decode()
                 key, _, value = path[1:].partition("=")
                 status, body = await self.respond(key, value)
+                await self.delay_response()
 
                 if self.options.responses == "always-200":
                     # As Go prints a struct: with all fields, also those that mean nothing.
@@ -202,6 +212,8 @@ def main() -> None:
     parser.add_argument("--responses", choices=["status", "always-200"], default="status")
     parser.add_argument("--start", choices=["direct", "supervised"], default="direct")
     parser.add_argument("--log", default="none", help="a file that every start empties")
+    parser.add_argument("--delay", type=float, default=0, help="seconds before every response")
+    parser.add_argument("--stall", type=float, default=0, help="seconds without any response, once")
     parser.add_argument("--bug", choices=BUGS, default="none", help=str(BUGS))
     options = parser.parse_args()
 
