@@ -44,6 +44,6 @@ fn page_has_the_faults_with_the_longest_outages() {
     assert!(behaviour.contains("kill n2, 26."), "the worst moment is missing");
     expect![[r#"
         <summary>The worst of 900 faults</summary>
-        </div><p class="quiet">890 more faults are listed in nemesis.jsonl.</p>"#]]
-    .assert_eq(&lines_with(&html, &["The worst of", "more faults", "Shaded areas are faults"]));
+        </div><p class="quiet">nemesis.jsonl lists 890 more.</p>"#]]
+    .assert_eq(&lines_with(&html, &["The worst of", "lists 890", "Shaded areas are faults"]));
 }
